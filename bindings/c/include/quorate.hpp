@@ -132,13 +132,21 @@ class Transaction {
     Transaction(quorate_con *con, bool is_own) noexcept : con_(con), is_own_(is_own) {}
 
     void end(int result) {
-        if (result != QUORATE_MISUSE) con_ = nullptr;
+        // After a misuse the library's transaction may be open or not.
+        if (result == QUORATE_MISUSE && is_own_) quorate_rollback(con_);
+        if (result != QUORATE_MISUSE || is_own_) con_ = nullptr;
         check(result);
     }
 
     quorate_con *con_;
     bool is_own_;
 };
+
+// True for a string_view, also in an optional, a pair or a container.
+template <class Type> inline constexpr bool has_view = false;
+template <template <class...> class Outer, class... Inner>
+inline constexpr bool has_view<Outer<Inner...>> =
+    std::is_same_v<Outer<Inner...>, std::string_view> || (has_view<std::decay_t<Inner>> || ...);
 
 // A connection, for one thread at a time. It must outlive its transactions.
 class Connection {
@@ -157,7 +165,7 @@ class Connection {
         if constexpr (std::is_void_v<Result>) {
             run([&](Transaction &tx) { body(tx); }, flags);
         } else {
-            static_assert(!std::is_same_v<Result, std::string_view>,
+            static_assert(!has_view<Result>,
                           "the view would end with the transaction: return a std::string");
             std::optional<Result> result;
             run([&](Transaction &tx) { result.emplace(body(tx)); }, flags);

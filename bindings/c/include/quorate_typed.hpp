@@ -26,9 +26,8 @@ template <class Class> struct Handle {
 
     explicit operator bool() const noexcept { return raw.id || raw.creation; }
     bool operator==(const Handle &other) const noexcept {
-        // The handles of a feed have no scope, while those of a worker's transactions have one.
         return raw.id == other.raw.id && raw.creation == other.raw.creation &&
-               (raw.scope == other.raw.scope || !raw.scope || !other.raw.scope);
+               raw.scope == other.raw.scope;
     }
     bool operator!=(const Handle &other) const noexcept { return !(*this == other); }
 
@@ -118,7 +117,24 @@ template <uint32_t Kind, class Read, class Kept = Read, class Taken = Read> stru
     static constexpr bool nullable = false;
 };
 
+// A number for an integer field. It keeps its value, so that the library sees one that does not
+// fit.
+template <class Type> struct Exact {
+    template <class From, class = std::enable_if_t<std::is_convertible_v<const From &, Type>>>
+    Exact(const From &from) {
+        if constexpr (std::is_floating_point_v<From>)
+            value = quorate_double(static_cast<double>(from));
+        else if constexpr (std::is_unsigned_v<From>)
+            value = quorate_unsigned(from);
+        else
+            value = quorate_signed(static_cast<int64_t>(from));
+    }
+    quorate_value value;
+};
+
 template <class Type, uint32_t Kind> struct Number : Basic<Kind, Type> {
+    static constexpr bool is_integer = std::is_integral_v<Type> && Kind != QUORATE_BOOLEAN;
+    using Given = std::conditional_t<is_integer, Exact<Type>, Type>;
     static constexpr size_t size = sizeof(Type);
 
     static Type decode(const Part &, const quorate_value &value) {
@@ -128,15 +144,14 @@ template <class Type, uint32_t Kind> struct Number : Basic<Kind, Type> {
             return static_cast<Type>(value.as.i);
     }
 
-    // The integer in a key keeps its own type, so that the library sees one that is out of range.
     template <class From> static quorate_value encode(Arena &, From from) {
-        static_assert(std::is_convertible_v<From, Type>, "the field has another type");
+        static_assert(std::is_convertible_v<From, Given>, "the field has another type");
         if constexpr (Kind == QUORATE_BOOLEAN)
             return quorate_boolean(from);
-        else if constexpr (Kind == QUORATE_DOUBLE || std::is_floating_point_v<From>)
+        else if constexpr (Kind == QUORATE_DOUBLE)
             return quorate_double(static_cast<double>(from));
-        else if constexpr (std::is_unsigned_v<From>)
-            return quorate_unsigned(from);
+        else if constexpr (is_integer)
+            return Given(from).value;
         else
             return quorate_signed(static_cast<int64_t>(from));
     }
@@ -144,9 +159,19 @@ template <class Type, uint32_t Kind> struct Number : Basic<Kind, Type> {
 
 inline std::string_view view(const quorate_value &value) { return {value.as.text, value.size}; }
 
+// A string_view that is not made of a bare pointer, which would end at the first zero.
+struct Bytes : std::string_view {
+    Bytes(std::string_view all = {}) : std::string_view(all) {}
+    Bytes(const std::string &all) : std::string_view(all) {}
+    Bytes(const void *first, size_t count)
+        : std::string_view(static_cast<const char *>(first), count) {}
+    Bytes(const void *) = delete; // write {pointer, size}
+};
+
 template <uint32_t Kind> struct String : Basic<Kind, std::string_view, std::string> {
+    using Given = std::conditional_t<Kind == QUORATE_TEXT, std::string_view, Bytes>;
     static std::string_view decode(const Part &, const quorate_value &value) { return view(value); }
-    static quorate_value encode(Arena &, std::string_view from) {
+    static quorate_value encode(Arena &, Given from) {
         return Kind == QUORATE_TEXT ? quorate_text(from.data(), from.size())
                                     : quorate_bytes(from.data(), from.size());
     }
@@ -227,6 +252,7 @@ template <class Item, class Source> class Iterator {
     pointer operator->() const { return &item_.value(); }
     Iterator &operator++() {
         item_ = source_.next();
+        steps_++;
         return *this;
     }
     Iterator operator++(int) {
@@ -234,12 +260,15 @@ template <class Item, class Source> class Iterator {
         ++*this;
         return old;
     }
-    bool operator==(const Iterator &other) const { return !item_ == !other.item_; }
+    bool operator==(const Iterator &other) const {
+        return !item_ == !other.item_ && (!item_ || steps_ == other.steps_);
+    }
     bool operator!=(const Iterator &other) const { return !(*this == other); }
 
   private:
     Source source_{};
     std::optional<Item> item_;
+    size_t steps_ = 0;
 };
 
 } // namespace typed
@@ -289,7 +318,16 @@ template <class Codec> class List {
 template <class Class> class Cursor {
     struct Open {
         quorate_cursor raw{};
+        std::optional<Class> shown; // by an iterator, which has not yet gone past it
         ~Open() { quorate_cursor_close(&raw); }
+    };
+
+    struct Walk {
+        Cursor cursor;
+        std::optional<Class> next() {
+            std::optional<Class> record = cursor.next();
+            return cursor.open_->shown = record;
+        }
     };
 
   public:
@@ -313,16 +351,18 @@ template <class Class> class Cursor {
 
     std::optional<Class> next() {
         auto step = step_;
+        if (open_) open_->shown.reset();
         if (step == quorate_cursor_last) step_ = quorate_cursor_prev;
         return typed::found<Class>(step, raw());
     }
 
-    typed::Iterator<Class, Cursor> begin() const {
-        Cursor walk = *this;
-        std::optional<Class> first = walk.next();
+    typed::Iterator<Class, Walk> begin() const {
+        Walk walk{*this};
+        bool goes_on = open_ && open_->shown && step_ != quorate_cursor_last;
+        std::optional<Class> first = goes_on ? open_->shown : walk.next();
         return {std::move(walk), first};
     }
-    typed::Iterator<Class, Cursor> end() const { return {}; }
+    typed::Iterator<Class, Walk> end() const { return {}; }
 
   private:
     std::shared_ptr<Open> open_;

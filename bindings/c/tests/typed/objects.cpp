@@ -1,5 +1,7 @@
 // Lifetimes, exceptions and ranges in C++, on the schema of the samples.
 
+#include <algorithm>
+
 #include "check.h"
 #include "depot.hpp"
 
@@ -24,6 +26,10 @@ static void ranges(const quorate::Transaction &tx) {
     CHECK(names(index.range("b", {})) == "bc");
     CHECK(names(index.range({}, std::string("c"), QUORATE_EXCLUDE_HIGH).reversed()) == "ba");
     CHECK(names(index.match("x").reversed()).empty());
+    for (const auto &all : {index.match(), index.reversed()})
+        CHECK(all.begin() != all.end() && names(all).size() == 3);
+    auto is_c = [](const Part &part) { return part.name() == "c"; };
+    EQUAL(std::distance(index.begin(), std::find_if(index.begin(), index.end(), is_c)), 2);
     EQUAL(names(Part::scan(tx)).size(), 3);
     THROWS(Part::by_number(tx).find((1ll << 32) + 1), quorate::BadValue);
 }
@@ -43,12 +49,27 @@ static void errors(quorate::Connection &con) {
     THROWS(part.set_name("\xff"), quorate::BadValue);
     THROWS(part.deliveries()[0], quorate::BadValue);
     THROWS(part.deliveries().erase(0), quorate::BadValue);
+    THROWS(part.set_pack(70000), quorate::BadValue);
+    THROWS(part.set_pack(-1), quorate::BadValue);
     part.remove();
     THROWS(part.stock(), quorate::Gone);
     tx.rollback();
     THROWS(part.stock(), quorate::NoTransaction);
     THROWS(Part::scan(tx), quorate::NoTransaction);
+
+    // An object whose commit has failed must not end the next transaction.
+    auto spoiled = con.write();
+    quorate_fail(con.raw(), QUORATE_MISUSE, "spoiled");
+    THROWS(spoiled.commit(), quorate::Misuse);
+    auto next = con.write();
+    spoiled.rollback();
+    next.commit();
 }
+
+using Bytes = quorate::typed::String<QUORATE_BYTES>::Given;
+static_assert(std::is_convertible_v<std::string, Bytes> && !std::is_convertible_v<char *, Bytes>);
+static_assert(quorate::has_view<std::vector<std::optional<std::string_view>>>);
+static_assert(!quorate::has_view<std::pair<std::string, int>>);
 
 static void changes(const quorate::Database &db) {
     quorate::Feed feed = db.subscribe({"Part"}, QUORATE_STATE_FIRST);
