@@ -171,8 +171,8 @@
 // each item of a list that is given whole, they get their defaults.
 #define QUORATE_STRUCT 9
 
-// The flags of a transaction that only reads.
-#define QUORATE_READ 0
+// The transaction only reads, unless it has `QUORATE_WRITE` too.
+#define QUORATE_READ 8
 
 // The transaction may write. It has snapshot isolation.
 #define QUORATE_WRITE 1
@@ -345,6 +345,7 @@ typedef struct quorate_record {
     struct quorate_con *con;
     uint64_t stamp;
     uint64_t layout;
+    // In an empty record: null, or the connection whose commit a getter's false zero must stop.
     const uint8_t *bytes;
     size_t size;
 } quorate_record;
@@ -513,8 +514,9 @@ int quorate_commit_with(struct quorate_con *con, uint32_t flags, uint32_t limit_
 // error's message survives the cleaning up.
 int quorate_rollback(struct quorate_con *con);
 
-// Runs `body` in a transaction that may write, and commits. After a conflict it runs `body` again,
-// so that must have no other effects. If `body` does not return 0, its number is the result.
+// Runs `body` in a transaction, which may write unless `flags` is `QUORATE_READ`, and commits.
+// After a conflict it runs `body` again, so that must have no other effects. If `body` does not
+// return 0, the transaction is rolled back and that number is the result.
 int quorate_transact(struct quorate_con *con, uint32_t flags, quorate_body body, void *context);
 
 // Gives the receipt of the connection's last commit, also after `QUORATE_IN_DOUBT`.

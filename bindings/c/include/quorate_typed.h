@@ -28,7 +28,11 @@ typedef struct quorate_blob {
 #define QUORATE_PRINT(str) (int)(str).size, (str).data
 
 // Initializers for a field that is nullable or has a default. Without one it gets its default.
-#define QUORATE_SOME(...) {NULL, 1, __VA_ARGS__}
+#ifdef __cplusplus
+#define QUORATE_SOME(...) {{}, 1, __VA_ARGS__}
+#else
+#define QUORATE_SOME(...) {.state = 1, .if_given = __VA_ARGS__}
+#endif
 #define QUORATE_NONE {.state = -1}
 
 // Assigns to such a field.
@@ -36,10 +40,24 @@ typedef struct quorate_blob {
 
 // The rest is for generated code.
 
-// A bare value lands in `guard`, where the compiler and quorate_typed_given object to it.
+// A bare zero would look like a member that is left out, so the compiler must object to it. If
+// gcc's warnings are off, any other bare value lands in `guard`, and quorate_typed_given refuses
+// it.
+#if defined(__cplusplus)
+enum quorate_wrap_it_in_QUORATE_SOME : uintptr_t {};
+#define QUORATE_GUARD quorate_wrap_it_in_QUORATE_SOME guard
+#elif defined(__clang__)
+#define QUORATE_GUARD                                                                              \
+    __extension__ int wrap_it_in_QUORATE_SOME[0];                                                  \
+    const void *guard
+#else
+#pragma GCC diagnostic error "-Wmissing-braces"
+#define QUORATE_GUARD const struct quorate_wrap_it_in_QUORATE_SOME *guard
+#endif
+
 #define QUORATE_OPTIONAL(type)                                                                     \
     struct {                                                                                       \
-        const struct quorate_wrap_it_in_QUORATE_SOME *guard;                                       \
+        QUORATE_GUARD;                                                                             \
         int state;                                                                                 \
         type if_given;                                                                             \
     }
@@ -129,7 +147,9 @@ QUORATE_OUTLINE quorate_value quorate_typed_read(const quorate_record *record, c
                                                  size_t size, bool nullable) {
     quorate_value value;
     int result = quorate_typed_get(record, path, at, count, kind, size, nullable, &value);
-    if (result < 0) quorate_fail(record ? record->con : NULL, result, quorate_message());
+    quorate_con *con = record ? record->con : NULL;
+    if (record && !con) memcpy(&con, &record->bytes, sizeof con);
+    if (result < 0) quorate_fail(con, result, quorate_message());
     return value;
 }
 

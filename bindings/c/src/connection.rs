@@ -92,7 +92,13 @@ impl Con {
 
     #[inline(always)]
     pub(crate) fn tx(&self) -> Answer<Tx> {
-        self.tx.ok_or_else(|| no_transaction("no transaction is open", "call quorate_begin first"))
+        self.tx.ok_or_else(|| match self.seat {
+            Some(_) => no_transaction("no transaction is open", "call quorate_begin first"),
+            None => no_transaction(
+                "the record of a change has no transaction",
+                "read its handle in a transaction of your own connection",
+            ),
+        })
     }
 
     /// The transaction, for a write. From now on earlier records are read again by their handles.
@@ -168,7 +174,7 @@ impl Con {
     /// Makes records of these images readable without a transaction, until [`Con::leave`].
     pub(crate) fn enter_images(&mut self, dictionary: &'static Dictionary) {
         self.catalog.follow(dictionary);
-        (self.first, self.scopes) = (self.shell.advance(), Scopes::default());
+        self.first = self.shell.advance();
     }
 
     /// Drops all that is borrowed from the transaction. Fails if that must not commit.

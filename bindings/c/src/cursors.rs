@@ -144,7 +144,10 @@ unsafe fn step(
         go(con.walk(cursor)?, converter).map(|found| con.show(found))
     };
     // SAFETY: the rules.
-    unsafe { giving(record, QUORATE_END, || with(cursor, body)) }
+    unsafe {
+        let con = cursor.as_ref().map_or(std::ptr::null_mut(), |cursor| cursor.con);
+        giving(record, (QUORATE_END, con), || with(cursor, body))
+    }
 }
 
 fn bound(key: &[Value], excluded: u32) -> Bound<&[Value]> {

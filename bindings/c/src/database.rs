@@ -87,7 +87,10 @@ pub(crate) fn not_opened(why: impl std::fmt::Display) -> Failure {
 }
 
 pub(crate) fn parse(schema: &str) -> Answer<Dictionary> {
-    Dictionary::parse(schema).map_err(|why| Failure::new(QUORATE_BAD_SCHEMA, why))
+    let advice =
+        if schema.contains(';') { "" } else { "\ngive the schema's text, not a file name" };
+    Dictionary::parse(schema)
+        .map_err(|why| Failure::new(QUORATE_BAD_SCHEMA, format_args!("{why}{advice}")))
 }
 
 /// Runs `open` aside, with a copy of the options.

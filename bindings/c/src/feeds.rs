@@ -9,7 +9,9 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::{mem, ptr};
 
 use nix::sys::eventfd::{EfdFlags, EventFd};
-use quorate::{Event, EventKind, Interest, Lagged, Record, Subscription, Transaction};
+use quorate::{
+    Access, Error, Event, EventKind, Interest, Isolation, Lagged, Record, Subscription, Transaction,
+};
 
 use crate::border::border;
 use crate::catalog::Catalog;
@@ -18,7 +20,7 @@ use crate::connection::{Con, Seatless, Tx};
 use crate::database::Db;
 use crate::objects::{Object, create, making, object};
 use crate::pointers::{Out, array, expect_flags, string};
-use crate::records::CRecord;
+use crate::records::{CRecord, Scopes};
 use crate::results::{
     Answer, Failure, QUORATE_END, QUORATE_LAGGED, QUORATE_OK, QUORATE_PENDING, QUORATE_SYSTEM,
 };
@@ -189,6 +191,11 @@ pub unsafe extern "C" fn quorate_subscribe(
     let subscribe = |db: &Db, classes: Vec<&str>| {
         let subscription = db.database.subscribe(interest(&classes, flags, max_bytes)?)?;
         let (con, (event, state, class_name, bell)) = (Seatless::new(), Default::default());
+        // If a worker's owner returns with other data, the feed lags, and that renews the scopes.
+        let mut connection = db.database.connect_internal().map_err(Error::from)?;
+        let tx = connection.begin(Access::ReadOnly, Isolation::Snapshot);
+        let scopes = Scopes::of(&tx.map_err(Error::from)?);
+        con.given().with(|con| Ok(mem::replace(&mut con.scopes, scopes)))?;
         Ok(create(|_| Feed { con, event, state, class_name, subscription, bell, is_armed: false }))
     };
     // SAFETY: the rules.

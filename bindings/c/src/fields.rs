@@ -1,6 +1,7 @@
 //! Reading the fields of a record by their names.
 
 use std::ffi::{c_char, c_int};
+use std::rc::Rc;
 
 use foldhash::{HashMap, HashSet};
 use quorate::schema::{Part, RecordRef, Type};
@@ -18,8 +19,8 @@ use crate::values::{
     QUORATE_SIGNED, QUORATE_STRUCT, QUORATE_TEXT, QUORATE_UNSIGNED,
 };
 
-/// Text of an own version is copied up to this size, so that the version can go at the next write.
-const COPIED_BYTES_MAX: usize = 4096;
+/// Longer text is looked for among the copies only once between two writes.
+const SHORT_BYTES_MAX: usize = 4096;
 
 /// How many lists a program can walk side by side, in constant time for each item.
 const LISTS_MAX: usize = 32;
@@ -27,9 +28,10 @@ const LISTS_MAX: usize = 32;
 /// The memory behind the values that C has read from the transaction's own versions of records.
 #[derive(Default)]
 pub(crate) struct Loans {
-    copies: HashSet<Box<[u8]>>,
-    /// By the addresses of their images.
-    versions: HashMap<*const u8, Record<'static>>,
+    /// Text is copied, so that its version can go at the next write.
+    copies: HashSet<Rc<[u8]>>,
+    /// The copies of long text by its address, which the version keeps from being used again.
+    long: HashMap<*const [u8], (Rc<[u8]>, Record<'static>)>,
     /// The last version that was read, with the stamp of that time. Getting one may copy it.
     last: Option<(u64, Handle, Record<'static>)>,
     /// The one that was used last comes first.
@@ -48,14 +50,17 @@ struct List {
 impl Loans {
     /// The same bytes at an address that lasts.
     fn keep<'a>(&'a mut self, version: &Record<'static>, bytes: &'a [u8]) -> &'a [u8] {
-        if bytes.len() > COPIED_BYTES_MAX {
-            self.versions.insert(version.view().image().as_ptr(), version.clone());
-            return bytes;
+        let copy = |copies: &'a mut HashSet<Rc<[u8]>>| {
+            if !copies.contains(bytes) {
+                copies.insert(bytes.into());
+            }
+            copies.get(bytes).expect("it was inserted")
+        };
+        let Loans { copies, long, .. } = self;
+        if bytes.len() <= SHORT_BYTES_MAX {
+            return copy(copies);
         }
-        if !self.copies.contains(bytes) {
-            self.copies.insert(bytes.into());
-        }
-        self.copies.get(bytes).expect("it was inserted")
+        &long.entry(bytes).or_insert_with(|| (Rc::clone(copy(copies)), version.clone())).0
     }
 
     fn offset(&mut self, list: Part<'_>, position: usize, own: Option<&Record<'static>>) -> usize {
@@ -74,7 +79,11 @@ impl Con {
     /// The version of a record that the transaction has now.
     pub(crate) fn version(&mut self, handle: Handle) -> Answer<Record<'static>> {
         let (tx, stamp) = (self.tx()?, self.shell.stamp());
-        match &mut self.held().loans.last {
+        let Loans { last, long, .. } = &mut self.held().loans;
+        if last.as_ref().is_some_and(|(then, ..)| *then != stamp) {
+            *long = HashMap::default();
+        }
+        match last {
             Some((then, of, version)) if (*then, *of) == (stamp, handle) => Ok(version.clone()),
             last => {
                 let version = tx.record(handle)?.ok_or(Error::Gone(handle))?;

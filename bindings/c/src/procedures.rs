@@ -1,7 +1,7 @@
 //! Procedures, which the leader runs, and their calls.
 
 use std::cell::Cell;
-use std::ffi::{CStr, c_char, c_int, c_void};
+use std::ffi::{c_char, c_int, c_void};
 use std::sync::Mutex;
 
 use quorate::{CALL_BYTES_CEILING, CallError, CallOptions, Database, Error, Transaction};
@@ -14,9 +14,7 @@ use crate::objects::object;
 use crate::options::{Options, Plan, planning};
 use crate::params::{Kind, bad};
 use crate::pointers::{Out, array, null, string};
-use crate::results::{
-    Answer, Failure, QUORATE_OK, QUORATE_STOPPED, quorate_last_error, quorate_message,
-};
+use crate::results::{Answer, Failure, QUORATE_OK, QUORATE_STOPPED};
 use crate::transactions::Receipt;
 use crate::values::{CValue, QUORATE_BYTES};
 
@@ -69,11 +67,7 @@ fn run(con: &Seatless, tx: &Transaction<'_>, call: impl FnOnce() -> c_int) -> An
     let reply = con.given().with(|con| Ok(std::mem::take(&mut con.reply)));
     match said? {
         QUORATE_OK => reply,
-        code if code == quorate_last_error() && errors != Failure::reported() => {
-            // SAFETY: it is valid until this thread's next error.
-            Err(Failure::new(code, unsafe { CStr::from_ptr(quorate_message()) }.to_string_lossy()))
-        }
-        code => Err(Failure::new(code, format_args!("it returned {code}"))),
+        code => Err(Failure::of_callback(code, errors)),
     }
 }
 

@@ -39,6 +39,7 @@ pub struct CRecord {
     pub(crate) con: *mut Con,
     pub(crate) stamp: u64,
     pub(crate) layout: u64,
+    /// In an empty record: null, or the connection whose commit a getter's false zero must stop.
     pub(crate) bytes: *const u8,
     pub(crate) size: usize,
 }
@@ -113,6 +114,10 @@ impl CRecord {
     pub(crate) fn none() -> CRecord {
         let (con, bytes) = (ptr::null_mut(), ptr::null());
         CRecord { handle: CHandle::default(), con, stamp: 0, layout: 0, bytes, size: 0 }
+    }
+
+    pub(crate) fn missing_in(con: *mut Con) -> CRecord {
+        CRecord { bytes: con.cast(), ..CRecord::none() }
     }
 
     /// Uses the connection of a record that C has given, unless its transaction has ended.
@@ -190,7 +195,7 @@ impl KeyValues for Parts<'_> {
 #[inline(always)]
 pub(crate) unsafe fn giving(
     record: *mut CRecord,
-    otherwise: c_int,
+    (otherwise, con): (c_int, *mut Con),
     body: impl FnOnce() -> Answer<Option<CRecord>>,
 ) -> c_int {
     // SAFETY: the rules.
@@ -203,7 +208,7 @@ pub(crate) unsafe fn giving(
         }))
     });
     if result != QUORATE_OK {
-        record.set(CRecord::none());
+        record.set(CRecord::missing_in(con));
     }
     result
 }
@@ -231,7 +236,7 @@ pub unsafe extern "C" fn quorate_find(
 ) -> c_int {
     // SAFETY: the rules.
     unsafe {
-        giving(record, QUORATE_NOT_FOUND, || {
+        giving(record, (QUORATE_NOT_FOUND, con), || {
             let (index, key) = (given(index, "index")?, array(key, parts, "key")?);
             object(con)?.with(|con| con.find(index, key))
         })
@@ -252,6 +257,7 @@ pub unsafe extern "C" fn quorate_find_many(
     border(|| {
         // SAFETY: the rules.
         let (con, index, keys, records) = unsafe {
+            Out::array(records, count, "records")?.for_each(|it| it.set(CRecord::missing_in(con)));
             let keys = array(keys, parts.saturating_mul(count), "keys")?;
             (object(con)?, given(index, "index")?, keys, Out::array(records, count, "records")?)
         };
@@ -261,7 +267,7 @@ pub unsafe extern "C" fn quorate_find_many(
             let keys = (0..count).map(|at| known.key(converter, &keys[at * parts..][..parts]));
             let all = tx.look_up_many(&known.lookup, &keys.collect::<Answer<Vec<_>>>()?)?;
             for (record, found) in records.zip(all) {
-                record.set(con.show(found).unwrap_or_else(CRecord::none));
+                con.show(found).into_iter().for_each(|found| record.set(found));
             }
             Ok(QUORATE_OK)
         })
@@ -289,7 +295,7 @@ pub unsafe extern "C" fn quorate_read(
     };
     // SAFETY: the rules.
     unsafe {
-        giving(record, QUORATE_NOT_FOUND, || {
+        giving(record, (QUORATE_NOT_FOUND, con), || {
             let wanted = (!class_name.is_null()).then(|| string(class_name, "class_name"));
             object(con)?.with(|con| read(con, wanted.transpose()?))
         })

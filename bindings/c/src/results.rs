@@ -150,6 +150,15 @@ impl Failure {
         REPORTED.get()
     }
 
+    /// The failure behind a callback's result, if the thread had had `errors` before the call.
+    pub(crate) fn of_callback(code: c_int, errors: u64) -> Failure {
+        let is_ours = code == quorate_last_error() && errors != Failure::reported();
+        let ours = LAST.try_with(|last| Failure::new(code, last.borrow().1.to_string_lossy()));
+        ours.ok().filter(|_| is_ours).unwrap_or_else(|| {
+            Failure::new(code, format_args!("your function returned {code}; nothing was changed"))
+        })
+    }
+
     /// Makes it the thread's last error, and returns its result.
     #[cold]
     pub(crate) fn report(self) -> c_int {

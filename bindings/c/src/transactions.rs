@@ -4,7 +4,8 @@ use std::ffi::{c_int, c_void};
 use std::time::Duration;
 
 use quorate::{
-    Access, Acknowledge, CommitError, CommitOptions, Committed, Error, Isolation, TransactionId,
+    Access, Acknowledge, CommitError, CommitOptions, Committed, Error, Isolation, Transaction,
+    TransactionId,
 };
 
 use crate::border::border;
@@ -13,8 +14,8 @@ use crate::objects::object;
 use crate::pointers::{Out, expect_flags, null};
 use crate::results::{Answer, Failure, QUORATE_OK};
 
-/// The flags of a transaction that only reads.
-pub const QUORATE_READ: u32 = 0;
+/// The transaction only reads, unless it has `QUORATE_WRITE` too.
+pub const QUORATE_READ: u32 = 8;
 /// The transaction may write. It has snapshot isolation.
 pub const QUORATE_WRITE: u32 = 1;
 /// The commit also fails if anything that the transaction has read was changed.
@@ -64,7 +65,7 @@ pub type Body = Option<unsafe extern "C" fn(con: *mut Con, context: *mut c_void)
 
 #[inline(always)]
 fn isolation(flags: u32) -> Answer<Isolation> {
-    expect_flags(flags, QUORATE_WRITE | QUORATE_SERIALIZABLE)?;
+    expect_flags(flags, QUORATE_READ | QUORATE_WRITE | QUORATE_SERIALIZABLE)?;
     Ok(if flags & QUORATE_SERIALIZABLE == 0 {
         Isolation::Snapshot
     } else {
@@ -149,8 +150,9 @@ pub unsafe extern "C" fn quorate_rollback(con: *mut Con) -> c_int {
     })
 }
 
-/// Runs `body` in a transaction that may write, and commits. After a conflict it runs `body` again,
-/// so that must have no other effects. If `body` does not return 0, its number is the result.
+/// Runs `body` in a transaction, which may write unless `flags` is `QUORATE_READ`, and commits.
+/// After a conflict it runs `body` again, so that must have no other effects. If `body` does not
+/// return 0, the transaction is rolled back and that number is the result.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_transact(
     con: *mut Con,
@@ -163,12 +165,21 @@ pub unsafe extern "C" fn quorate_transact(
         let given = unsafe { object(con) }?;
         let (body, isolation) = (body.ok_or_else(|| null("body"))?, isolation(flags)?);
         let mut said = Ok(QUORATE_OK);
+        let mut run = |tx: &Transaction<'_>| {
+            let errors = Failure::reported();
+            // SAFETY: the rules.
+            said = given.lend(tx, || unsafe { body(con, context) });
+            if let Ok(code @ ..0) = said {
+                said = Err(Failure::of_callback(code, errors));
+            }
+            if matches!(said, Ok(QUORATE_OK)) { Ok(()) } else { Err(Error::application("")) }
+        };
         let ended = given.with_connection(|connection| {
-            connection.transact_committed(isolation, |tx| {
-                // SAFETY: the rules.
-                said = given.lend(tx, || unsafe { body(con, context) });
-                if matches!(said, Ok(QUORATE_OK)) { Ok(()) } else { Err(Error::application("")) }
-            })
+            if flags & (QUORATE_READ | QUORATE_WRITE) != QUORATE_READ {
+                return connection.transact_committed(isolation, run);
+            }
+            let tx = connection.begin(Access::ReadOnly, isolation)?;
+            Ok((run(&tx)?, tx.commit()?))
         })?;
         given.with(|con| {
             con.receipt = Receipt::default();

@@ -107,7 +107,7 @@ pub unsafe extern "C" fn quorate_insert(
     border(|| {
         // SAFETY: the rules.
         let record = unsafe { Out::optional(record) };
-        record.set(CRecord::none());
+        record.set(CRecord::missing_in(con));
         // SAFETY: the rules.
         let (con, name, fields) = unsafe {
             (object(con)?, string(class_name, "class_name")?, array(fields, count, "fields")?)

@@ -57,11 +57,12 @@ def test_both_libraries_export_only_what_the_headers_name():
 
 
 def declarations():
-    """Each constant, type and function of quorate.h on one line."""
+    """Each constant, type and function of quorate.h on one line, and the symbols behind mco.h."""
     text = re.sub(
         r"//.*|(?s:#ifdef __cplusplus.*?#endif)", "", (PREFIX / "include/quorate.h").read_text()
     )
     others = re.findall(r"(?:[^;{]|\{[^}]*\})+;", re.sub(r"#.*", "", text))
+    others += re.findall(r"quorate_mco_\w+", run("nm", "--dynamic", SHARED))
     return re.findall(r"#define \w+ .+", text) + [" ".join(one.split()) for one in others]
 
 

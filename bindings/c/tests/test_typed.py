@@ -70,6 +70,16 @@ def test_errors_and_lifetimes(tmp_path, source):
     run(built(tmp_path, HERE / "typed" / source, compiler="clang"))
 
 
+@pytest.mark.parametrize("compiler", ["gcc", "clang", "g++"])
+def test_a_bare_zero_for_a_field_with_a_default_does_not_compile(tmp_path, compiler):
+    generate(tmp_path, DEPOT, "c")
+    for value, status in [("QUORATE_SOME(0)", 0), ("QUORATE_NONE", 0), ("0", 1), ("false", 1)]:
+        text = f"depot_Part_values a = {{0}}, b = {{.number = 1, .pack = {value}}};"
+        (tmp_path / "a.c").write_text('#include "depot.h"\n' + text)
+        command = [compiler, "-fsyntax-only", f"-I{PREFIX}/include", "a.c"]
+        assert subprocess.run(command, cwd=tmp_path, timeout=60).returncode == status
+
+
 def test_an_old_binary_runs_through_a_change_of_the_schema(tmp_path):
     cluster(built(tmp_path, HERE / "typed/upgrade.c"), 2)
 
