@@ -51,6 +51,12 @@ impl<'s> ClassView<'s> {
         self.reader.record_from(self.table(), id)
     }
 
+    /// The first record after a place, in a walk through all.
+    #[inline]
+    pub(crate) fn record_after(&self, id: u64) -> Option<(u64, Stored<'s>)> {
+        self.reader.record_after(self.table(), id)
+    }
+
     /// The last record up to a place.
     pub(crate) fn record_up_to(&self, id: u64) -> Option<(u64, Stored<'s>)> {
         self.reader.record_up_to(self.table(), id)

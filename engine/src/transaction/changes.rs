@@ -87,6 +87,10 @@ impl Changes {
         Some(last)
     }
 
+    pub(super) fn deleted_of(&self, class: ClassId) -> usize {
+        self.list.iter().filter(|((of, _), changed)| *of == class && changed.new.is_none()).count()
+    }
+
     /// Visits all records in the order of class and id.
     #[inline]
     pub(super) fn in_order<'c>(&'c self, show: impl FnMut(&'c ((ClassId, u64), Changed))) {

@@ -16,7 +16,7 @@ use quorate_store::Entries;
 
 use super::overlay::{EntryKey, RecordKey};
 use super::trail::{Trail, Way};
-use super::view::{Place, entry_at};
+use super::view::{Place, entry_at, seek, seek_back};
 use super::{Record, Transaction};
 use crate::store::KeyBytes;
 use crate::{Error, Handle, Lookup, keys};
@@ -67,6 +67,8 @@ pub struct Cursor<'t> {
     equal: Option<Vec<u8>>,
     at: At<'t>,
     trail: Trail,
+    /// Where the last step forward from an `At::Entry` has left the snapshot's index.
+    finger: Option<Box<Entries<'t>>>,
 }
 
 #[derive(Clone)]
@@ -127,7 +129,18 @@ impl Transaction<'_> {
         let Place { class, index, position } = self.place_of(&self.current(lookup)?);
         let (low, high, equal, at) = (Vec::new(), None, None, At::Start);
         let trail = Trail::new(Way::Forward, None, false);
-        Ok(Cursor { transaction: self, class, index, position, low, high, equal, at, trail })
+        Ok(Cursor {
+            transaction: self,
+            class,
+            index,
+            position,
+            low,
+            high,
+            equal,
+            at,
+            trail,
+            finger: None,
+        })
     }
 }
 
@@ -236,13 +249,27 @@ impl<'t> Cursor<'t> {
 
     /// [`Cursor::next`] without its fast path.
     fn step_forward(&mut self) -> Option<(Handle, Record<'t>)> {
+        if self.index.kind == IndexKind::Hash
+            && self.equal.is_none()
+            && !self.transaction.is_certified()
+            && let At::Entry((_, record)) = &mut self.at
+            && let Some(found) = self.transaction.step_in_snapshot(self.class, record)
+        {
+            return Some(found);
+        }
         match self.leave(Way::Forward) {
             At::Start => self.first(),
             At::Snapshot(mut entries) | At::SnapshotBack(mut entries) => {
                 let is_there = entries.next();
                 self.arrive_in_snapshot(entries, is_there, Way::Forward)
             }
-            At::Entry(entry) => self.forward(Bound::Excluded(entry)),
+            At::Entry(entry) => match self.entries_to_resume() {
+                Some(mut entries) => {
+                    let is_there = seek(&mut entries, &entry.0, entry.1, false);
+                    self.arrive_in_snapshot(entries, is_there, Way::Forward)
+                }
+                None => self.forward(Bound::Excluded(entry)),
+            },
             At::End => {
                 self.at = At::End;
                 None
@@ -259,7 +286,13 @@ impl<'t> Cursor<'t> {
                 let is_there = entries.prev();
                 self.arrive_in_snapshot(entries, is_there, Way::Back)
             }
-            At::Entry(entry) => self.backward(Bound::Excluded(entry)),
+            At::Entry(entry) => match self.entries_to_resume() {
+                Some(mut entries) => {
+                    let is_there = seek_back(&mut entries, &entry.0, entry.1, false);
+                    self.arrive_in_snapshot(entries, is_there, Way::Back)
+                }
+                None => self.backward(Bound::Excluded(entry)),
+            },
             At::End => self.last(),
         }
     }
@@ -418,6 +451,12 @@ impl<'t> Cursor<'t> {
         is_plain.then(|| Box::new(transaction.table(self.class).ordered(self.position)))
     }
 
+    /// The same, unless this pass has seen writes that were taken back since: it must go on noting
+    /// the records that it returns.
+    fn entries_to_resume(&self) -> Option<Box<Entries<'t>>> {
+        if self.trail.is_noting() { None } else { self.snapshot_entries() }
+    }
+
     /// Stays at an entry of the snapshot, if there is one in the range.
     fn arrive_in_snapshot(
         &mut self,
@@ -445,7 +484,15 @@ impl<'t> Cursor<'t> {
     }
 
     fn forward(&mut self, from: Bound<EntryKey>) -> Option<(Handle, Record<'t>)> {
-        let mut found = self.first_from(from.clone());
+        let (transaction, place) = (self.transaction, self.place());
+        let mut found = if place.index.kind == IndexKind::Tree && matches!(from, Bound::Excluded(_))
+        {
+            let new = || Box::new(transaction.table(place.class).ordered(place.position));
+            let finger = self.finger.get_or_insert_with(new);
+            transaction.first_entry_by(finger, place, from.clone(), self.high.as_deref())
+        } else {
+            self.first_from(from.clone())
+        };
         while let Some(given) = found.take_if(|entry| self.was_given(entry)) {
             found = self.first_from(Bound::Excluded(given));
         }

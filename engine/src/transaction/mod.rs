@@ -12,6 +12,7 @@
 
 // The API docs list the methods of `Transaction` in the order of these modules, and rustfmt sorts
 // only within a group. Reading and writing come first.
+mod count;
 mod find;
 mod read;
 

@@ -310,6 +310,16 @@ impl Overlay {
         self.inserted.len() + self.load.records.len()
     }
 
+    pub(super) fn inserted_count_of(&self, class: ClassId) -> usize {
+        let loaded = if self.load.class == class { self.load.records.len() } else { 0 };
+        loaded + self.unpacked().filter(|own| own.class == class).count()
+    }
+
+    /// True if this record of the snapshot is deleted.
+    pub(super) fn has_deleted(&self, class: ClassId, id: u64) -> bool {
+        self.changed.get(&(class, id)).is_some_and(|changed| changed.new.is_none())
+    }
+
     /// True if a new record is of this class.
     pub(super) fn has_inserted(&self, class: ClassId) -> bool {
         !self.load.is_empty() && self.load.class == class

@@ -74,6 +74,23 @@ impl<'c> Transaction<'c> {
         Ok(Scan { transaction: self, class, after: RecordKey::MIN })
     }
 
+    /// Moves `after` to the next record by place, if that is of the snapshot and unwritten.
+    #[inline]
+    pub(super) fn step_in_snapshot(
+        &self,
+        class: &'c ClassDef,
+        after: &mut RecordKey,
+    ) -> Option<(Handle, Record<'_>)> {
+        let (id, stored) = self.table(class).record_after(after.committed()?)?;
+        let handle = Handle { class: class.id, id, creation: stored.creation };
+        if !self.is_untouched() && self.has_written(handle) {
+            return None;
+        }
+        self.note_record(handle);
+        *after = RecordKey::Committed(id);
+        Some((handle, self.to_record(class, Image::Snapshot(stored.image))))
+    }
+
     /// One step of a [scan](Self::scan) in either direction: from a record, which may be gone, or
     /// else from an end of the class.
     #[doc(hidden)]
@@ -253,7 +270,23 @@ pub struct Scan<'t> {
 impl<'t> Iterator for Scan<'t> {
     type Item = (Handle, Record<'t>);
 
+    #[inline]
     fn next(&mut self) -> Option<(Handle, Record<'t>)> {
+        let plain = self.transaction.step_in_snapshot(self.class, &mut self.after);
+        plain.or_else(|| self.next_slowly())
+    }
+}
+
+impl<'t> Scan<'t> {
+    /// The same scan, behind a record that an earlier one has returned.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn after(self, record: Handle) -> Self {
+        Scan { after: RecordKey::of(record), ..self }
+    }
+
+    #[inline(never)]
+    fn next_slowly(&mut self) -> Option<(Handle, Record<'t>)> {
         let from = Bound::Excluded(self.after);
         self.after = self.transaction.first_record(self.class, from)?;
         Some(self.transaction.at_record(self.class, self.after))

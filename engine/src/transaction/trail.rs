@@ -56,6 +56,11 @@ impl Trail {
         Trail { way, from, met: is_written.then(Box::default) }
     }
 
+    /// True if it remembers each returned record.
+    pub(super) fn is_noting(&self) -> bool {
+        self.met.is_some()
+    }
+
     /// Call before each step from `here`, where the cursor returned a record. A change of direction
     /// begins a new pass.
     pub(super) fn go_on(&mut self, way: Way, here: &EntryKey, is_written: bool) {

@@ -10,7 +10,7 @@ use quorate_schema::{ClassDef, IndexDef, IndexKind};
 use quorate_store::Entries;
 
 use super::Transaction;
-use super::overlay::{EntryKey, Overlay, Own, RecordKey};
+use super::overlay::{EntryKey, Own, RecordKey};
 use crate::keys;
 use crate::store::{ClassView, KeyBytes, class_in};
 
@@ -107,18 +107,28 @@ impl<'c> Transaction<'c> {
         low: Bound<EntryKey>,
         high: Option<&[u8]>,
     ) -> Option<EntryKey> {
+        self.first_entry_by(&mut self.table(place.class).ordered(place.position), place, low, high)
+    }
+
+    /// The same with the index's `entries`. If they are at `low`, no search is needed.
+    pub(super) fn first_entry_by(
+        &self,
+        entries: &mut Entries<'_>,
+        place: Place<'_>,
+        low: Bound<EntryKey>,
+        high: Option<&[u8]>,
+    ) -> Option<EntryKey> {
         debug_assert_eq!(place.index.kind, IndexKind::Tree, "a hash index has no order");
         let mut state = self.state.borrow_mut();
         let (overlay, index) = (&mut state.overlay, place.index.id);
-        let mut entries = self.table(place.class).ordered(place.position);
         let is_there = match &low {
-            Bound::Included((key, record)) => seek(&mut entries, key, *record, true),
-            Bound::Excluded((key, record)) => seek(&mut entries, key, *record, false),
+            Bound::Included((key, record)) => seek(entries, key, *record, true),
+            Bound::Excluded((key, record)) => go_past(entries, key, *record),
             Bound::Unbounded => entries.first(),
         };
-        let committed = is_there.then(|| entry_at(&mut entries));
+        let committed = is_there.then(|| entry_at(entries));
         let committed = overlay.pass_removed(index, committed, true, |(key, record)| {
-            seek(&mut entries, key, *record, false).then(|| entry_at(&mut entries))
+            go_past(entries, key, *record).then(|| entry_at(entries))
         });
         let found = first(committed, overlay.own_from(index, &low))?;
         debug_assert!(
@@ -170,7 +180,7 @@ impl<'c> Transaction<'c> {
             Bound::Included(_) | Bound::Excluded(_) => None,
         };
         let mut committed = least.into_iter().flat_map(|id| self.table(class).records_from(id));
-        let committed = committed.find(|(id, _)| !is_deleted(overlay, class, *id));
+        let committed = committed.find(|(id, _)| !overlay.has_deleted(class.id, *id));
         if let Some((id, _)) = committed {
             return Some(RecordKey::Committed(id));
         }
@@ -205,17 +215,12 @@ impl<'c> Transaction<'c> {
         };
         loop {
             let (id, _) = self.table(class).record_up_to(most)?;
-            if !is_deleted(overlay, class, id) {
+            if !overlay.has_deleted(class.id, id) {
                 return Some(RecordKey::Committed(id));
             }
             most = id.checked_sub(1)?;
         }
     }
-}
-
-fn is_deleted(overlay: &Overlay, class: &ClassDef, id: u64) -> bool {
-    let changed = overlay.changed.get(&(class.id, id));
-    changed.is_some_and(|changed| changed.new.is_none())
 }
 
 fn first<T: Ord>(a: Option<T>, b: Option<T>) -> Option<T> {
@@ -232,16 +237,32 @@ pub(super) fn entry_at(entries: &mut Entries<'_>) -> EntryKey {
 }
 
 /// Committed entries precede own ones with an equal key.
-fn seek(entries: &mut Entries<'_>, key: &[u8], record: RecordKey, is_included: bool) -> bool {
+pub(super) fn seek(
+    entries: &mut Entries<'_>,
+    key: &[u8],
+    record: RecordKey,
+    is_included: bool,
+) -> bool {
     match record {
         RecordKey::Committed(id) => entries.seek(key, id, is_included),
         RecordKey::Provisional(_) => entries.seek(key, u64::MAX, false),
     }
 }
 
-fn seek_back(entries: &mut Entries<'_>, key: &[u8], record: RecordKey, is_included: bool) -> bool {
+pub(super) fn seek_back(
+    entries: &mut Entries<'_>,
+    key: &[u8],
+    record: RecordKey,
+    is_included: bool,
+) -> bool {
     match record {
         RecordKey::Committed(id) => entries.seek_back(key, id, is_included),
         RecordKey::Provisional(_) => entries.seek_back(key, u64::MAX, true),
     }
+}
+
+/// Moves to the first entry after this one.
+fn go_past(entries: &mut Entries<'_>, key: &[u8], record: RecordKey) -> bool {
+    let is_here = entries.id().map(RecordKey::Committed) == Some(record) && entries.key() == key;
+    if is_here { entries.next() } else { seek(entries, key, record, false) }
 }

@@ -58,6 +58,12 @@ impl<'s> Reader<'s> {
         self.tables[table].records.next_from(self.segment, id)
     }
 
+    /// The first record after `id`. It prefetches for a walk that goes on from there.
+    #[inline]
+    pub fn record_after(&self, table: usize, id: u64) -> Option<(u64, Stored<'s>)> {
+        self.tables[table].records.next_in_walk(self.segment, id + 1)
+    }
+
     /// The last record up to `id`.
     pub fn record_up_to(&self, table: usize, id: u64) -> Option<(u64, Stored<'s>)> {
         self.tables[table].records.last_to(self.segment, id)

@@ -583,6 +583,21 @@ impl Rows {
         }
     }
 
+    /// [`Rows::next_from`], quicker if the place is taken.
+    #[inline]
+    pub(crate) fn next_in_walk<'s>(
+        &self,
+        segment: &'s Segment,
+        id: u64,
+    ) -> Option<(u64, Stored<'s>)> {
+        const AHEAD: u64 = 4 * PLACES as u64;
+        if id.is_multiple_of(PLACES as u64) {
+            self.prefetch(segment, self.spot(segment, id + AHEAD));
+        }
+        let here = self.at(segment, self.spot(segment, id));
+        here.map(|record| (id, record)).or_else(|| self.next_from(segment, id))
+    }
+
     /// The last record up to `id`.
     pub(crate) fn last_to<'s>(&self, segment: &'s Segment, id: u64) -> Option<(u64, Stored<'s>)> {
         if self.bundles.are_used() {

@@ -301,3 +301,40 @@ fn a_loop_can_skip_its_own_inserts() {
     }
     assert_eq!(met, 100);
 }
+
+#[test]
+fn a_count_conflicts_with_inserts_and_deletes_and_a_sample_with_nothing() {
+    for (is_counted, change) in [true, false].into_iter().flat_map(|it| [(it, 0), (it, 1), (it, 2)])
+    {
+        let db = open(3);
+        let (mut one, mut other) = (db.connect().unwrap(), db.connect().unwrap());
+        let tx = one.begin(Access::ReadWrite, Isolation::Serializable).unwrap();
+        insert(&tx, 10..11);
+        let sample = || tx.sample(&tx.dictionary().classes()[0], 9).unwrap().1.len() as u64;
+        assert_eq!(if is_counted { tx.count("Item").unwrap() } else { sample() }, 4);
+        let rival = other.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+        let first = rival.scan("Item").unwrap().next().unwrap().0;
+        match change {
+            0 => rival.update_fields(first, &[("n", 99.into())]).unwrap(),
+            1 => rival.delete(first).unwrap(),
+            _ => insert(&rival, 20..21),
+        }
+        rival.commit().unwrap();
+        assert_eq!(tx.commit().is_err(), is_counted && change > 0);
+    }
+}
+
+#[test]
+fn a_sample_is_spread_over_old_and_new_records_and_over_periods() {
+    let db = open(4000);
+    let mut con = db.connect().unwrap();
+    let tx = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+    insert(&tx, 4000..8000);
+    let (count, sample) = tx.sample(&tx.dictionary().classes()[0], 400).unwrap();
+    let ids: Vec<u64> = sample.iter().map(id).collect();
+    assert!(count == 8000 && ids.len() == 400 && ids.is_sorted_by(|a, b| a < b));
+    for part in 0..4 {
+        assert_eq!(ids.iter().filter(|id| *id / 2000 == part).count(), 100);
+        assert!(ids.iter().filter(|id| *id % 4 == part).count() > 70);
+    }
+}

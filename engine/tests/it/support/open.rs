@@ -367,6 +367,7 @@ impl Open {
         let expected: Vec<(Handle, Vec<Value>)> =
             self.view.values().map(|(handle, row)| (*handle, row.read())).collect();
         assert_eq!(found, expected);
+        assert_eq!(self.tx.count("Item").unwrap(), expected.len() as u64);
         self.note(Read::Membership);
         let handles: Vec<Handle> = expected.into_iter().map(|(handle, _)| handle).collect();
         handles.into_iter().for_each(|handle| self.note_record(handle));
