@@ -152,7 +152,8 @@ pub struct CommitOptions {
     /// How long the commit may take; the default, None, uses the cluster's parameters. A standalone
     /// database never waits, and ignores it.
     pub limit: Option<Duration>,
-    /// The caller will block for the outcome, so submitting may wait a moment for it.
+    /// The caller will block for the outcome, so submitting may wait a moment for it, or leave
+    /// the work to that wait.
     #[doc(hidden)]
     pub is_awaited: bool,
 }

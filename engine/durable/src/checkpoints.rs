@@ -116,6 +116,13 @@ impl Checkpoints {
         }
     }
 
+    /// Keeps the pace of a running checkpoint. True if one is to be collected or begun.
+    pub(crate) fn need_attention(&self) -> bool {
+        let Some(writing) = &self.writing else { return self.is_due() };
+        self.pace.press(self.schedule.pressure());
+        writing.is_finished()
+    }
+
     /// Collects a finished checkpoint, or with `wait` waits for it. Returns the log index up to
     /// which the log can be released: that of the older checkpoint. So if one checkpoint is
     /// damaged, the log still continues from the other.

@@ -1,9 +1,12 @@
-//! The keeper: one thread that certifies, stores, applies and answers.
+//! The keeper: one thread that certifies, stores, applies and answers. While it is idle, a
+//! committing thread does that itself; see `stand_in`.
 //!
 //! During a temporary disk fault, commits wait or are refused; see `trouble`. A commit that was
 //! written but could not be synced may or may not be on disk. It is *undecided*: the log rewrites
 //! it until a sync succeeds, and until then no later commit is stored. A caller that does not wait
 //! that long gets [`CommitError::InDoubt`].
+
+mod stand_in;
 
 use std::io;
 use std::sync::{Arc, mpsc};
@@ -21,6 +24,7 @@ use quorate_planted::plant;
 use quorate_schema::Dictionary;
 use tracing::{error, info, warn};
 
+pub(crate) use self::stand_in::StandIn;
 use crate::checkpoint::Checkpoint;
 use crate::checkpoints::Checkpoints;
 use crate::losers::{Loser, Losers};
@@ -100,9 +104,15 @@ impl Keeper {
             certified: Certified::default(),
             losers: Losers::default(),
             start: now,
+            own_writes: 0,
         };
+        let desk = Arc::new(Mutex::new(Some(Box::new(storing))));
+        let (stand_in, queue) = (StandIn::new(&desk, &path), Arc::clone(&path));
         let thread = Thread::named("quorate-keeper");
-        let thread = thread.spawn(move || storing.run())?;
+        let thread = thread.spawn(move || run(&desk, &queue))?;
+        if !quorate_forks::are_threads_quiet() {
+            path.stand_in.get_or_init(|| stand_in);
+        }
         Ok(Keeper { path, log, thread: Some(thread), renewing })
     }
 
@@ -204,13 +214,29 @@ impl Drop for Keeper {
     }
 }
 
-/// The state of the keeper's thread. Invariant: every applied commit was stored as the mode
-/// requires.
+/// Whoever holds this lock takes commits from the queue, so they keep their order. It is empty
+/// after the keeper's end, or a panic.
+type Desk = Mutex<Option<Box<Storing>>>;
+
+/// The keeper's thread.
+fn run(desk: &Desk, path: &Path) {
+    let mut wake_at = after(MARK_EVERY);
+    loop {
+        let has_work = path.wait_for_work(wake_at);
+        let mut desk = desk.lock();
+        let Some(mut storing) = desk.take() else { return };
+        let Some(waiting) = path.take() else { return storing.end() };
+        storing.work(waiting, has_work);
+        wake_at = desk.insert(storing).wake_at();
+    }
+}
+
+/// The keeper's state. Invariant: every applied commit was stored as the mode requires.
 struct Storing {
     path: Arc<Path>,
     applier: Applier,
     schema: SchemaFile,
-    /// Shared with threads that make backups; only this thread appends.
+    /// Shared with threads that make backups; only the keeper appends.
     log: Arc<Mutex<Log>>,
     checkpoints: Checkpoints,
     mode: Mode,
@@ -226,6 +252,8 @@ struct Storing {
     certified: Certified,
     losers: Losers,
     start: Instant,
+    /// This many writes are not for stand-ins.
+    own_writes: u32,
 }
 
 /// Commits that are written, and may or may not be on disk.
@@ -243,21 +271,24 @@ struct Unstored {
 }
 
 impl Storing {
-    fn run(mut self) {
-        while let Some(mut waiting) = self.path.take(self.wake_at()) {
-            if waiting.is_empty() && !self.tell_losers(false) {
-                self.rest();
-            }
-            while !waiting.is_empty() {
-                let rest = waiting.split_off(batch(&waiting));
-                self.store(std::mem::replace(&mut waiting, rest));
-            }
-            for renewal in self.path.take_renewals() {
-                let renewed = self.renew(&renewal);
-                let _ = renewal.answer.send(renewed); // its caller waits, unless it panicked
-            }
-            self.look_at_checkpoint(false);
+    fn work(&mut self, mut waiting: Vec<Waiting>, was_woken: bool) {
+        self.wait_for_decision(); // of a stand-in's commits
+        if waiting.is_empty() && !self.tell_losers(false) && !was_woken {
+            self.rest();
         }
+        while !waiting.is_empty() {
+            let rest = waiting.split_off(batch(&waiting));
+            self.store(std::mem::replace(&mut waiting, rest));
+        }
+        for renewal in self.path.take_renewals() {
+            let renewed = self.renew(&renewal);
+            let _ = renewal.answer.send(renewed); // its caller waits, unless it panicked
+        }
+        self.look_at_checkpoint(false);
+    }
+
+    fn end(&mut self) {
+        self.wait_for_decision();
         self.tell_losers(true);
         self.look_at_checkpoint(true);
         self.checkpoints.end();
@@ -422,7 +453,9 @@ impl Storing {
         if admitted.is_empty() {
             return admitted;
         }
+        let began = Instant::now();
         let written = self.write(first, &admitted);
+        self.note_write(admitted.len(), began.elapsed());
         let Err(Unstored { error, is_logged }) = written else {
             self.relax();
             self.show(first, &admitted);

@@ -1,7 +1,7 @@
 //! The commit path: submissions wait in a queue until the keeper has stored them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
@@ -12,6 +12,7 @@ use quorate_engine::{
     CommitTicket, Index, Submission, TransactionId, wake_task,
 };
 
+use crate::keeper::StandIn;
 use crate::renewal::Renewal;
 
 /// The most commits in the queue; further submissions block.
@@ -45,6 +46,8 @@ pub(crate) struct Ticket {
 struct TicketState {
     outcome: Option<Outcome>,
     task: Option<Waker>,
+    /// The keeper's thread was not woken, so the first wait must use this.
+    stand_in: Option<StandIn>,
 }
 
 #[derive(Debug, Default)]
@@ -52,10 +55,18 @@ struct Queue {
     waiting: Vec<Waiting>,
     renewals: Vec<Renewal>,
     is_closed: bool,
+    /// The keeper's thread has work, even if nothing waits.
+    is_called: bool,
     /// Why nothing can be stored any more.
     failure: Option<String>,
     /// Why nothing can be stored for now.
     trouble: Option<String>,
+}
+
+impl Queue {
+    fn needs_keeper(&self) -> bool {
+        self.is_called || self.is_closed || !self.renewals.is_empty()
+    }
 }
 
 /// The transaction ids issued since the database was opened.
@@ -99,6 +110,7 @@ pub(crate) struct Path {
     queue: Mutex<Queue>,
     has_work: Condvar,
     has_room: Condvar,
+    pub(crate) stand_in: OnceLock<StandIn>,
 }
 
 impl Path {
@@ -111,23 +123,51 @@ impl Path {
             queue: Mutex::default(),
             has_work: Condvar::new(),
             has_room: Condvar::new(),
+            stand_in: OnceLock::new(),
         }
     }
 
-    /// Takes all waiting commits, blocking until there is work or until `until`. `None` once the
-    /// path is closed and empty.
-    pub(crate) fn take(&self, until: Option<Instant>) -> Option<Vec<Waiting>> {
+    /// Blocks until the keeper's thread has work; false if `until` has come first.
+    pub(crate) fn wait_for_work(&self, until: Option<Instant>) -> bool {
         let mut queue = self.queue.lock();
-        while queue.waiting.is_empty() && queue.renewals.is_empty() && !queue.is_closed {
+        while queue.waiting.is_empty() && !queue.needs_keeper() {
             match until {
                 None => self.has_work.wait(&mut queue),
-                Some(until) if self.has_work.wait_until(&mut queue, until).timed_out() => break,
+                Some(end) if self.has_work.wait_until(&mut queue, end).timed_out() => return false,
                 Some(_) => {}
             }
         }
+        true
+    }
+
+    /// Takes all waiting commits. `None` once the path is closed and empty.
+    pub(crate) fn take(&self) -> Option<Vec<Waiting>> {
+        let mut queue = self.queue.lock();
         let is_over = queue.is_closed && queue.waiting.is_empty();
+        queue.is_called = false;
         self.has_room.notify_all();
         (!is_over).then(|| std::mem::take(&mut queue.waiting))
+    }
+
+    /// The same for a stand-in. `None` if there are more bytes, or other work.
+    pub(crate) fn take_up_to(&self, most_bytes: usize) -> Option<Vec<Waiting>> {
+        let mut queue = self.queue.lock();
+        let bytes: usize = queue.waiting.iter().map(|it| it.submission.write_set.len()).sum();
+        self.has_room.notify_all();
+        (bytes <= most_bytes && !queue.needs_keeper()).then(|| std::mem::take(&mut queue.waiting))
+    }
+
+    /// Calls the keeper's thread, and gives it the commits that a stand-in could not store.
+    pub(crate) fn hand_back(&self, waiting: Vec<Waiting>) {
+        let mut queue = self.queue.lock();
+        queue.waiting.splice(..0, waiting);
+        queue.is_called = true;
+        self.wake();
+    }
+
+    /// Wakes the keeper's thread. A stand-in may be pausing on the same condition.
+    pub(crate) fn wake(&self) {
+        self.has_work.notify_all();
     }
 
     /// Hands a schema change to the keeper. It is dropped if nothing can be stored.
@@ -135,7 +175,7 @@ impl Path {
         let mut queue = self.queue.lock();
         if queue.failure.is_none() && !queue.is_closed {
             queue.renewals.push(renewal);
-            self.has_work.notify_one();
+            self.wake();
         }
     }
 
@@ -173,7 +213,7 @@ impl Path {
         drop(ids);
         self.has_answered.notify_all();
         if let Some(ticket) = ticket {
-            let answered = TicketState { outcome: Some(outcome), task: None };
+            let answered = TicketState { outcome: Some(outcome), ..TicketState::default() };
             let before = std::mem::replace(&mut *ticket.state.lock(), answered);
             ticket.is_there.notify_all();
             wake_task(before.task);
@@ -268,6 +308,9 @@ impl CommitPath for Path {
         options: CommitOptions,
     ) -> Result<Arc<dyn CommitTicket>, CommitError> {
         let (ticket, sequence) = (Arc::<Ticket>::default(), submission.id.sequence);
+        // Not here, where the transaction still holds the memory of its snapshot.
+        let stand_in = self.stand_in.get().filter(|_| options.is_awaited);
+        ticket.state.lock().stand_in = stand_in.cloned();
         let mut queue = self.queue.lock();
         let refusal = loop {
             match &queue.failure {
@@ -285,7 +328,9 @@ impl CommitPath for Path {
         let wants_nodes = options.acknowledge == Acknowledge::AllLive;
         let until = options.limit.and_then(after);
         queue.waiting.push(Waiting { submission, wants_nodes, until, is_in_doubt: false });
-        self.has_work.notify_one();
+        if stand_in.is_none() {
+            self.wake();
+        }
         Ok(ticket)
     }
 
@@ -314,8 +359,16 @@ impl CommitPath for Path {
     }
 }
 
+impl Ticket {
+    fn set_going(&self) {
+        let stand_in = self.state.lock().stand_in.take();
+        stand_in.iter().for_each(StandIn::store_or_wake);
+    }
+}
+
 impl CommitTicket for Ticket {
     fn wait(&self) -> Outcome {
+        self.set_going();
         let mut state = self.state.lock();
         loop {
             match &state.outcome {
@@ -330,6 +383,7 @@ impl CommitTicket for Ticket {
     }
 
     fn wait_for(&self, limit: Duration) -> Option<Outcome> {
+        self.set_going();
         let mut state = self.state.lock();
         if state.outcome.is_none() {
             self.is_there.wait_while_for(&mut state, |state| state.outcome.is_none(), limit);

@@ -40,7 +40,7 @@ use nix::libc;
 pub use self::memory::UnsharedMemory;
 pub use self::passing::{Descriptor, receive_descriptors, send_descriptors};
 pub use self::sending::{Sending, send};
-pub use self::threads::{Thread, quiet_threads};
+pub use self::threads::{Thread, are_threads_quiet, quiet_threads};
 
 /// This slot of the table is unused.
 const FREE: RawFd = -1;

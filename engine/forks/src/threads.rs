@@ -24,6 +24,11 @@ pub fn quiet_threads(on_start: fn(&str)) {
     ON_START.get_or_init(|| on_start);
 }
 
+/// True after [`quiet_threads`]. Work that may raise a signal then belongs in a [`Thread`].
+pub fn are_threads_quiet() -> bool {
+    ON_START.get().is_some()
+}
+
 /// A thread of the library, before its start.
 #[derive(Debug)]
 pub struct Thread(Builder);

@@ -91,8 +91,7 @@ impl Transaction<'_> {
 
     /// As [`Transaction::commit`], with another acknowledgement or time limit.
     pub fn commit_with(self, options: CommitOptions) -> Result<Committed, CommitError> {
-        let is_awaited = self.shared.attached.is_some();
-        self.commit_async(CommitOptions { is_awaited, ..options })?.wait()
+        self.commit_async(CommitOptions { is_awaited: true, ..options })?.wait()
     }
 
     /// Submits the commit and returns a handle that waits for its outcome. So one thread can have

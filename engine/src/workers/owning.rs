@@ -238,6 +238,8 @@ impl Workers {
             series: if series == 0 { 0 } else { 1 << 62 | u64::from(process) << 32 | series },
         };
         shared.pending.expect(id);
+        // This thread must answer its worker at once, even if the disk hangs.
+        let options = CommitOptions { is_awaited: false, ..options };
         let ticket = path.submit(submission, options).unwrap_or_else(|error| Arc::new(Err(error)));
         Ok(CommitHandle::underway(Underway {
             shared: Arc::clone(shared),

@@ -15,5 +15,6 @@ mod power;
 mod refused;
 mod renames;
 mod schema;
+mod stand_ins;
 mod support;
 mod trouble;

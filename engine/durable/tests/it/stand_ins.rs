@@ -1,0 +1,56 @@
+//! Committers that write the log themselves.
+
+use std::thread;
+use std::time::Duration;
+
+use quorate_durable::Durability;
+use quorate_engine::{Access, CommitOptions, Isolation};
+use quorate_kit::disk::{Passing, Trouble};
+use quorate_kit::{Log, Random};
+
+use crate::support::{Machine, insert_sized, numbers};
+
+/// The first write fails, and the thread that has tried it says so. The keeper tries again.
+fn is_tried_here(bytes: usize) -> bool {
+    let (machine, log) = (Machine::default(), Log::default());
+    let (db, _keeper) = machine.open(&Durability::sync("")).unwrap();
+    let error = Passing::ALL.into_iter().find(|error| !error.is_for_want_of_room()).unwrap();
+    machine.0[0].begin_trouble(Trouble { error, after: 0, lasts: 3, chance: Random::for_disk(1) });
+    log.of(|| insert_sized(&db, 1, bytes)).unwrap();
+    assert_eq!(numbers(&db), [1]);
+    log.text().contains("nothing can be stored for now")
+}
+
+#[test]
+fn a_committer_stores_a_small_commit_and_leaves_a_large_one_to_the_keeper() {
+    assert!((0..1000).any(|_| is_tried_here(10)));
+    assert!(!is_tried_here(300_000));
+}
+
+#[test]
+fn commits_keep_their_order_and_survive_whoever_stores_them() {
+    commit_in_threads(Durability::sync(""));
+    commit_in_threads(Durability::every("", Duration::from_millis(1)));
+}
+
+fn commit_in_threads(durability: Durability) {
+    let (machine, durability) = (Machine::default(), durability.checkpoint_bytes(40_000));
+    let (db, keeper) = machine.open(&durability).unwrap();
+    let write = |first: u64| {
+        let (mut con, mut earlier) = (db.connect().unwrap(), None);
+        for number in first..first + 500 {
+            let tx = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+            tx.insert_values("Item", &[("number", number.into())]).unwrap();
+            match earlier.take() {
+                None => earlier = Some(tx.commit_async(CommitOptions::default()).unwrap()),
+                Some(earlier) => {
+                    assert!(tx.commit().unwrap().index > earlier.wait().unwrap().index)
+                }
+            }
+        }
+    };
+    thread::scope(|scope| (0..4).for_each(|part| drop(scope.spawn(move || write(part * 500)))));
+    drop((db, keeper));
+    machine.lose_power(&mut Random::for_disk(1));
+    assert_eq!(numbers(&machine.open(&durability).unwrap().0), Vec::from_iter(0..2000));
+}
