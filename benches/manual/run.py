@@ -41,6 +41,10 @@ STEPS = {
     "contention": "bench contention",
     "python": "python bench",
     "python-sql": "python bench sql",
+    "python-commits": "python bench commits",
+    "oltp": "python bench oltp",
+    "tpch": "python bench tpch",
+    "frames": "python bench frames",
     "sql": "bench sql 1000000 5",
     "sql-small": "bench sql 10000",
     "reading": "bench reading --records 20000",
@@ -83,9 +87,10 @@ def build() -> None:
 
 
 def printed(*command: str | Path, folder: Path = ROOT) -> str:
+    paths = [*(str(ROOT / helper) for helper in HELPERS), os.environ.get("PYTHONPATH")]
     environment = os.environ | {
         "QUORATE_BIN": str(ROOT / "target/shipped/quorate"),
-        "PYTHONPATH": os.pathsep.join(str(ROOT / helper) for helper in HELPERS),
+        "PYTHONPATH": os.pathsep.join(filter(None, paths)),
     }
     done = subprocess.run(
         command, text=True, cwd=folder, env=environment, capture_output=True, timeout=STEP_LIMIT_S
@@ -118,8 +123,9 @@ def measure(step: str) -> str:
         case ["bench", "stalls", *rest]:
             return printed("target/release/quorate-soak", "stalls", *rest)
         case ["python", "bench"]:
-            compared = printed(python, benches / "compare.py")
-            return compared + "\n" + printed(python, benches / "commits.py", BENCH)
+            return printed(python, benches / "compare.py")
+        case ["python", "bench", "commits"]:
+            return printed(python, benches / "commits.py", BENCH)
         case ["python", "bench", name]:
             return printed(python, benches / f"{name}.py")
         case words:
@@ -135,7 +141,6 @@ def machine() -> dict[str, str]:
     model = [*re.findall(r"model name\s*: (.*)", cpu), platform.machine()][0]
     memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     system = platform.freedesktop_os_release()["PRETTY_NAME"]
-    peers = output("dpkg-query", "-Wf", "${source:Package} ${source:Upstream-Version}, ", *PEERS)
     return {
         "processor": f"{os.cpu_count()} {'virtual ' * ('hypervisor' in cpu)}cores, {model}",
         "memory": f"{memory / 2**30:.0f} GiB",
@@ -143,9 +148,17 @@ def machine() -> dict[str, str]:
         "file system": output("findmnt", "-no", "FSTYPE", "--target", ROOT),
         "system": f"{system}, Linux {platform.release().partition('-')[0]}",
         "Rust": output("rustc", "--version").split()[1],
-        "Python": f"{platform.python_version()}, with SQLite {sqlite3.sqlite_version}",
-        "peers": f"{peers} etcd {output('etcd', '--version').split()[2]}",
     }
+
+
+def versions(steps: list[str]) -> dict[str, str]:
+    """Steps in one process of Python can be repeated without the servers of the others."""
+    found = {"Python": f"{platform.python_version()}, with SQLite {sqlite3.sqlite_version}"}
+    if not steps or set(steps) - {"python", "python-sql", "oltp", "tpch", "frames"}:
+        form = "${source:Package} ${source:Upstream-Version}, "
+        peers = output("dpkg-query", "-Wf", form, *PEERS)
+        found["peers"] = f"{peers} etcd {output('etcd', '--version').split()[2]}"
+    return found
 
 
 def main() -> None:
@@ -155,8 +168,8 @@ def main() -> None:
     options = parser.parse_args()
     if unknown := set(options.steps) - set(STEPS):
         parser.error(f"no such step: {', '.join(sorted(unknown))}")
-    here = json.dumps(machine(), indent=2) + "\n"
-    if options.steps and here != MACHINE.read_text():
+    here, used, stored = machine(), versions(options.steps), json.loads(MACHINE.read_text())
+    if options.steps and not here.items() <= stored.items():
         parser.error(f"the other results are from another machine, so run all steps; here:\n{here}")
     if not options.no_build:
         build()
@@ -164,9 +177,10 @@ def main() -> None:
         # A step that fails must not leave an older run's figures on the page.
         for old in RESULTS.glob("*.txt"):
             old.unlink()
-        MACHINE.write_text(here)
+        MACHINE.write_text(json.dumps(stored := here | used, indent=2) + "\n")
     commit = output("git", "rev-parse", "--short", "HEAD")
     run, failed = f"{time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}, commit {commit}", []
+    run += "".join(f"; {name} {it}" for name, it in used.items() if it != stored[name])
     for step in options.steps or STEPS:
         start = time.monotonic()
         os.sync()  # or the kernel writes the last step's files during this one

@@ -4,36 +4,33 @@
 
 Each figure is the median of all rounds. All store records of six fields. SQLite keeps them in
 memory. LMDB, in a memory file system without syncing, and Redis keep them packed by msgpack, and
-unpack what they read. Redis is left out if its server is not installed.
+unpack what they read. A peer that is not installed is left out.
 """
 
 from __future__ import annotations
 
 import contextlib
-import gc
 import itertools
 import random
 import shutil
 import socket
 import sqlite3
-import statistics
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-import lmdb
-import msgpack
 import quorate
-import redis
 from quorate import dbapi, exdb
+from turns import IS_QUICK, Table, peer, race
 
 sys.path.append(str(Path(__file__).parents[1] / "tests"))
 
 from kit import Child, free_port, until
+
+lmdb, msgpack, redis = map(peer, ["lmdb", "msgpack", "redis"])
 
 SCHEMA = """
 declare database compare;
@@ -51,17 +48,20 @@ ROOM = 1 << 30
 WORKS = [
     ("read", "read one field by key", 10_000),
     ("read_wide", "read all six fields by key", 10_000),
+    ("read_alone", "read one field, with its transaction", 5_000),
     ("update", "update a field, with its transaction", 3_000),
+    ("insert_alone", "insert, with its transaction", 3_000),
+    ("insert", "insert one by one, one transaction", 5_000),
+    ("load", "load in key order, one transaction", 5_000),
     ("scan", "scan in key order, one field", 20_000),
     ("scan_wide", "scan in key order, six fields", 20_000),
-    ("load", "load in key order, one transaction", 5_000),
 ]
 
 Item = tuple[str, int, int, float, str, str]
 
 
 class Native:
-    """Each method uses one transaction, except for updates. A scan leaves out the last name."""
+    """A scan leaves out the last name."""
 
     def __init__(self) -> None:
         self.db = quorate.open("native", SCHEMA, segment_size_bytes=ROOM)
@@ -69,6 +69,24 @@ class Native:
     def load(self, items: list[Item]) -> None:
         with self.db.transaction() as tx:
             tx.Item.insert_many(FIELDS, items)
+
+    def insert(self, items: list[Item]) -> None:
+        with self.db.transaction() as tx:
+            insert = tx.Item.insert
+            for name, stock, shop, price, city, note in items:
+                insert(name=name, stock=stock, shop=shop, price=price, city=city, note=note)
+
+    def insert_alone(self, items: list[Item]) -> None:
+        for name, stock, shop, price, city, note in items:
+            with self.db.transaction() as tx:
+                tx.Item.insert(name=name, stock=stock, shop=shop, price=price, city=city, note=note)
+
+    def read_alone(self, names: list[str]) -> list[int]:
+        stocks = []
+        for name in names:
+            with self.db.transaction(write=False) as tx:
+                stocks.append(tx.Item[name].stock)
+        return stocks
 
     def read(self, names: list[str]) -> list[int]:
         with self.db.transaction(write=False) as tx:
@@ -117,6 +135,20 @@ class Exdb:
             it.name, it.stock, it.shop, it.price, it.city, it.note = item
         self.con.commit()
 
+    insert = load
+
+    def insert_alone(self, items: list[Item]) -> None:
+        for item in items:
+            self.load([item])
+
+    def read_alone(self, names: list[str]) -> list[int]:
+        con, stocks = self.con, []
+        for name in names:
+            con.startTransaction(exdb.Transaction.MCO_READ_ONLY)
+            stocks.append(con.cursor().find("Item", "by_name", name).stock)
+            con.rollback()
+        return stocks
+
     def read(self, names: list[str]) -> list[int]:
         with self.reading() as cursor:
             return [cursor.find("Item", "by_name", name).stock for name in names]
@@ -160,10 +192,21 @@ class Sql:
         with self.transaction():
             self.cursor.executemany("INSERT INTO Item VALUES (?, ?, ?, ?, ?, ?)", items)
 
+    def insert(self, items: list[Item]) -> None:
+        with self.transaction():
+            self.insert_alone(items)
+
+    def insert_alone(self, items: list[Item]) -> None:
+        for item in items:
+            self.cursor.execute("INSERT INTO Item VALUES (?, ?, ?, ?, ?, ?)", item)
+
     def read(self, names: list[str]) -> list[int]:
-        select = "SELECT stock FROM Item WHERE name = ?"
-        with self.transaction() as execute:
-            return [execute(select, (name,)).fetchone()[0] for name in names]
+        with self.transaction():
+            return self.read_alone(names)
+
+    def read_alone(self, names: list[str]) -> list[int]:
+        select, execute = "SELECT stock FROM Item WHERE name = ?", self.cursor.execute
+        return [execute(select, (name,)).fetchone()[0] for name in names]
 
     def read_wide(self, names: list[str]) -> list[Item]:
         select = "SELECT * FROM Item WHERE name = ?"
@@ -185,7 +228,8 @@ class Sql:
         return list(self.between("*", names))
 
 
-pack, unpack = msgpack.Packer().pack, msgpack.unpackb
+if msgpack:
+    pack, unpack = msgpack.Packer().pack, msgpack.unpackb
 
 
 class Lmdb:
@@ -195,6 +239,23 @@ class Lmdb:
     def load(self, items: list[Item]) -> None:
         with self.env.begin(write=True) as tx:
             tx.cursor().putmulti([(item[0].encode(), pack(item)) for item in items], append=True)
+
+    def insert(self, items: list[Item]) -> None:
+        with self.env.begin(write=True) as tx:
+            for item in items:
+                tx.put(item[0].encode(), pack(item), append=True)
+
+    def insert_alone(self, items: list[Item]) -> None:
+        for item in items:
+            with self.env.begin(write=True) as tx:
+                tx.put(item[0].encode(), pack(item), append=True)
+
+    def read_alone(self, names: list[str]) -> list[int]:
+        stocks = []
+        for name in names:
+            with self.env.begin() as tx:
+                stocks.append(unpack(tx.get(name.encode()))[1])
+        return stocks
 
     def read(self, names: list[str]) -> list[int]:
         with self.env.begin() as tx:
@@ -257,7 +318,7 @@ def redis_server() -> Iterator[int]:
         yield port
 
 
-def measure(contenders: dict[str, Any], records: int, rounds: int) -> None:
+def measure(contenders: dict[str, Any], records: int) -> None:
     new = ((f"{n:010}", n, n % 1000, n / 4, f"city {n % 97}", f"{n:50}") for n in itertools.count())
     items, chance = list(itertools.islice(new, records)), random.Random(1)
     names = [item[0] for item in items]
@@ -265,47 +326,44 @@ def measure(contenders: dict[str, Any], records: int, rounds: int) -> None:
         contender.load(items)
 
     def argument(work: str, count: int) -> list[Any]:
-        if work == "load":
+        if work.startswith(("load", "insert")):
             return list(itertools.islice(new, count))
         if work.startswith("scan"):
             start = chance.randrange(records - count)
             return names[start : start + count + 1]
         return chance.choices(names, k=count)
 
-    print(f"| microseconds a record, of {records} | {' | '.join(contenders)} |")
-    print("| --- " * (1 + len(contenders)) + "|")
+    title, ours = f"microseconds a record, of {records}", ["native", "dbapi", "exdb"]
+    table = Table(title, contenders, ours, ["sqlite3", "py-lmdb"])
     for work, title, count in WORKS:
-        times: dict[str, list[float]] = {n: [] for n, it in contenders.items() if hasattr(it, work)}
-        for _ in range(rounds):
-            given, answers = argument(work, count), []
-            # The first contender pays for bringing the argument into the cache.
-            for name in chance.sample(list(times), len(times)):
-                start = time.perf_counter()
-                answers.append(getattr(contenders[name], work)(given))
-                times[name].append((time.perf_counter() - start) / count * 1e6)
-            assert all(answer == answers[0] for answer in answers), title
-        cells = [f"{statistics.median(times[n]):.2f}" if n in times else "" for n in contenders]
-        print(f"| {title} | {' | '.join(cells)} |")
+        count = count * records // 100_000
+        works = {name: getattr(it, work) for name, it in contenders.items() if hasattr(it, work)}
+        table.row(title, race(works, (argument(work, count) for _ in range(9))), 1e6 / count)
+    # The writes give no answers, so compare all that they left.
+    scans = {name: it.scan_wide for name, it in contenders.items() if hasattr(it, "scan_wide")}
+    race(scans, [[f"{n:010}" for n in range(next(new)[1] + 1)]])
 
 
 def main() -> None:
-    gc.disable()  # as timeit does: a collection would fall on one contender by chance
     sqlite = sqlite3.connect(":memory:", isolation_level=None)
     sqlite.execute(TABLE)
     with contextlib.ExitStack() as stack:
         db = quorate.open("dbapi", SCHEMA, segment_size_bytes=ROOM)
         contenders = {
-            "quorate": Native(),
-            "quorate.dbapi": Sql(dbapi.connect(db, autocommit=True)),
-            "quorate.exdb": Exdb(),
+            "native": Native(),
+            "dbapi": Sql(dbapi.connect(db, autocommit=True)),
+            "exdb": Exdb(),
             "sqlite3": Sql(sqlite),
-            "py-lmdb": Lmdb(stack.enter_context(tempfile.TemporaryDirectory(dir="/dev/shm"))),
         }
+        if lmdb and msgpack:
+            folder = stack.enter_context(tempfile.TemporaryDirectory(dir="/dev/shm"))
+            contenders["py-lmdb"] = Lmdb(folder)
         try:
-            contenders["redis-py"] = Redis(stack.enter_context(redis_server()))
+            if redis and msgpack:
+                contenders["redis-py"] = Redis(stack.enter_context(redis_server()))
         except FileNotFoundError:
             print("Redis is left out: there is no redis-server")
-        measure(contenders, *((25_000, 1) if "--quick" in sys.argv else (100_000, 9)))
+        measure(contenders, 1000 if IS_QUICK else 100_000)
 
 
 if __name__ == "__main__":

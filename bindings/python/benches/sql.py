@@ -1,100 +1,97 @@
-"""``db.sql`` and ``quorate.dbapi`` beside ``sqlite3`` on a table of its own in memory.
+"""Everyday statements by ``db.sql`` and ``quorate.dbapi``, beside SQLite in memory.
 
     python benches/sql.py [--quick]
 
-All run the same statements on the same rows, in turns, so that all see the same machine. All
-give all rows as Python's values. The figures are medians of the turns.
+All give all rows as Python's values. SQLite has run ANALYZE; apsw brings a newer one than sqlite3.
 """
 
 from __future__ import annotations
 
 import random
 import sqlite3
-import statistics
-import sys
-import time
-from collections.abc import Callable, Sequence
-from contextlib import closing
+from collections.abc import Callable
 from datetime import date, timedelta
+from functools import partial
 from typing import Any
 
 import quorate
 from quorate import dbapi
+from turns import IS_QUICK, Table, are_same_rows, peer, race
 
 TABLES = [
     "CREATE TABLE shop (id INTEGER PRIMARY KEY, city TEXT NOT NULL)",
     """CREATE TABLE sale (id INTEGER PRIMARY KEY, shop INTEGER NOT NULL, amount INTEGER NOT NULL,
-        price REAL NOT NULL, day DATE NOT NULL, note TEXT NOT NULL)""",
+        price REAL NOT NULL, day DATE NOT NULL, state TEXT NOT NULL)""",
+    "CREATE INDEX by_state ON sale (state)",
     "CREATE INDEX by_shop ON sale (shop)",
 ]
-SHOPS = 1000
-UPDATE = "UPDATE sale SET price = price + 1 WHERE id = ?"
-JOINED = "FROM sale JOIN shop ON shop.id = sale.shop"
+SALES, SHOPS = (1000, 100) if IS_QUICK else (200_000, 1000)
+TOTAL = "SELECT sum(price) FROM sale"
+JOIN = "JOIN shop ON shop.id = sale.shop"
 
 #: A statement with a parameter runs for many keys, any other once in a turn.
 CASES = {
     "one column by key": "SELECT price FROM sale WHERE id = ?",
     "six columns by key, one a date": "SELECT * FROM sale WHERE id = ?",
-    "update by key, with its commit": UPDATE,
-    "filter on a number": "SELECT sum(price) FROM sale WHERE amount > 90",
-    "filter on a date": "SELECT sum(price) FROM sale WHERE day >= '2022-06-01'",
-    "GROUP BY": "SELECT amount, count(*), sum(price) FROM sale GROUP BY amount",
-    "join of all sales, grouped": f"SELECT city, sum(price) {JOINED} GROUP BY city",
-    "join from the shops of one city": f"SELECT sum(price) {JOINED} WHERE city = 'city 7'",
+    "update by key, with its commit": "UPDATE sale SET price = price + 1 WHERE id = ?",
+    "update of all rows": "UPDATE sale SET price = price + 1",
     "count of all rows": "SELECT count(*) FROM sale",
+    "sum of all rows": TOTAL,  # checks the updates, too
+    "filter on a number": f"{TOTAL} WHERE amount > 90",
+    "filter on a date": f"{TOTAL} WHERE day >= '2022-06-01'",
+    "two indexes fit": f"{TOTAL} WHERE state = 'done' AND shop = 7",
+    "GROUP BY": "SELECT amount, count(*), sum(price) FROM sale GROUP BY 1 ORDER BY 1",
+    "GROUP BY, filtered": "SELECT day, sum(price) FROM sale WHERE amount > 1 GROUP BY 1 ORDER BY 1",
+    "the ten dearest": "SELECT * FROM sale ORDER BY price DESC, id LIMIT 10",
+    "join of all sales, grouped": f"SELECT city, sum(price) FROM sale {JOIN} GROUP BY 1 ORDER BY 1",
+    "join from the shops of one city": f"{TOTAL} {JOIN} WHERE city = 'city 7'",
 }
 
-Run = Callable[[str, Sequence[Any]], Sequence[Any]]
 
-
-def microseconds(run: Run, statement: str, each: list[tuple[Any, ...]]) -> float:
-    start = time.perf_counter()
-    for parameters in each:
-        run(statement, parameters)
-    return (time.perf_counter() - start) / len(each) * 1e6
-
-
-def filled(connection: Any, count: int) -> Run:
+def filled(connection: Any) -> Any:
     cursor = connection.cursor()
     for table in TABLES:
         cursor.execute(table)
     days = [str(date(2020, 1, 1) + timedelta(day)) for day in range(997)]
     shops = [(key, f"city {key % 97}") for key in range(SHOPS)]
-    sales = [(n, n % SHOPS, n % 101, n % 64 / 4, days[n % 997], f"sale {n}") for n in range(count)]
+    sales = [
+        (n, n % SHOPS, n % 101, n % 64 / 4, days[n % 997], "done" if n % 991 else "open")
+        for n in range(SALES)
+    ]
     cursor.execute("BEGIN")
     cursor.executemany("INSERT INTO shop VALUES (?, ?)", shops)
     cursor.executemany("INSERT INTO sale VALUES (?, ?, ?, ?, ?, ?)", sales)
     cursor.execute("COMMIT")
+    return cursor
 
-    def run(statement: str, values: Sequence[Any]) -> Any:
-        cursor.execute(statement, values)
-        return [] if statement is UPDATE else cursor.fetchall()
 
-    return run
+def repeat(execute: Callable[..., Any], case: tuple[str, list[Any]]) -> list[Any]:
+    statement, each = case
+    if statement.startswith("SELECT"):
+        return [row for values in each for row in execute(statement, values)]
+    for values in each:
+        execute(statement, values)
+    return []
 
 
 def main() -> None:
-    count, turns = (10_000, 1) if "--quick" in sys.argv else (200_000, 7)
-    keys = [(key,) for key in random.Random(1).sample(range(count), 10_000)]
-    with (
-        quorate.open("bench", "declare database bench;") as db,
-        closing(dbapi.connect(db, autocommit=True)) as first,
-        closing(dbapi.connect(autocommit=True)) as second,
-        closing(sqlite3.connect(":memory:", isolation_level=None)) as peer,
-    ):
-        runs = [filled(connection, count) for connection in (first, second, peer)]
-        runs[0] = lambda statement, values: db.sql(statement, values).rows
-        peer.executescript("PRAGMA temp_store = MEMORY; ANALYZE")
-        print(f"| microseconds, {count} sales in {SHOPS} shops | db.sql | dbapi | sqlite3 |")
-        print("| --- | --- | --- | --- |")
-        for name, statement in CASES.items():
-            each: list[tuple[Any, ...]] = [*keys] if "?" in statement else [()]
-            # As text, because sqlite3 has no dates.
-            answers = [sorted([*map(str, row)] for row in run(statement, each[0])) for run in runs]
-            assert answers[0] == answers[1] == answers[2], name
-            times = [[microseconds(run, statement, each) for run in runs] for _ in range(turns)]
-            medians = map(statistics.median, zip(*times, strict=True))
-            print(f"| {name} | {' | '.join(f'{median:.2f}' for median in medians)} |")
+    db = quorate.open("bench", "declare database bench;")
+    filled(dbapi.connect(db, autocommit=True))
+    ways = {"db.sql": db.sql, "dbapi": filled(dbapi.connect(autocommit=True)).execute}
+    peers = {"sqlite3": sqlite3.connect(":memory:", isolation_level=None)}
+    if apsw := peer("apsw"):
+        peers["apsw"] = apsw.Connection(":memory:")
+    for name, connection in peers.items():
+        ways[name] = filled(connection).execute
+        ways[name]("PRAGMA temp_store = MEMORY")
+        ways[name]("ANALYZE")
+    works = {name: partial(repeat, execute) for name, execute in ways.items()}
+    keys = [(key,) for key in random.Random(1).sample(range(SALES), SALES // 40)]
+    title = f"microseconds, {SALES} sales in {SHOPS} shops"
+    table = Table(title, works, ["db.sql", "dbapi"], list(peers))
+    for title, statement in CASES.items():
+        each: list[Any] = keys if "?" in statement else [()]
+        table.row(title, race(works, [(statement, each)] * 7, are_same_rows), 1e6 / len(each))
 
 
 if __name__ == "__main__":

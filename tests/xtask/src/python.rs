@@ -32,7 +32,8 @@ const UNOPTIMISED_BINDINGS: &[&str] =
     &["--config=profile.release.package.quorate-python.opt-level=0"];
 
 /// The programs of `benches/` that `bench NAME` runs.
-const OWN_BENCHES: [&str; 3] = ["objects", "recipes", "sql"];
+const BENCHES: &[&str] =
+    &["commits", "compare", "frames", "objects", "oltp", "recipes", "sql", "tpch"];
 
 /// Runs the tests: with `shipped` on the package as users have it, with `newest` under other
 /// Pythons. `bench` runs the comparison with the alternatives in Python. Other arguments go to
@@ -40,40 +41,17 @@ const OWN_BENCHES: [&str; 3] = ["objects", "recipes", "sql"];
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let python = std::env::var("QUORATE_PYTHON").unwrap_or_else(|_| "python3".to_owned());
     let tools = Environment::make(&python)?;
-    let bench = args.split_first().filter(|(first, _)| *first == "bench");
-    let is_shipped = args == ["shipped"] || bench.is_some();
-    tools.run("maturin", &develop(if is_shipped { "shipped" } else { "release" }))?;
-    if bench.is_none() {
-        build_helpers()?;
+    if args.first().is_some_and(|first| first == "bench") {
+        return bench(&tools, &args[1..]);
     }
+    let is_shipped = args == ["shipped"];
+    tools.run("maturin", &develop(if is_shipped { "shipped" } else { "release" }))?;
+    build_helpers()?;
     if args == ["newest"] {
         return newest(&tools, &[]);
     }
     if args == ["newest", "--quick"] {
         return newest(&tools, NEAR_THE_INTERPRETER);
-    }
-    if let Some((_, [name, rest @ ..])) = bench
-        && OWN_BENCHES.contains(&name.as_str())
-    {
-        if name == "recipes" {
-            crate::tools::ZOOKEEPER.want();
-        }
-        let program = format!("benches/{name}.py");
-        let rest = rest.iter().map(String::as_str);
-        return tools
-            .run("python", &[program.as_str()].into_iter().chain(rest).collect::<Vec<_>>());
-    }
-    if let Some((_, rest)) = bench {
-        crate::tools::REDIS.want();
-        tools.run("pip", &["install", "--quiet", "-r", "../../benches/manual/requirements.txt"])?;
-        let rest: Vec<&str> = rest.iter().map(String::as_str).collect();
-        tools.run("python", &[&["benches/compare.py"], &rest[..]].concat())?;
-        let package = ["--package", "quorate-benches", "--bin", "bench"];
-        let build = ["build", "--profile", "shipped"];
-        process::run(&mut process::cargo(&[&build, &package[..]].concat()))?;
-        let program = process::root().join("target/shipped/bench");
-        let program = program.to_str().ok_or("the path of this folder is no text")?;
-        return tools.run("python", &[&["benches/commits.py", program], &rest[..]].concat());
     }
     if !args.is_empty() && !is_shipped {
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
@@ -90,6 +68,27 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     tools.run("python", &[&stubs[..], &["--mypy-config-file", "pyproject.toml"]].concat())?;
     tools.run("ruff", &["check", "--quiet"])?;
     tools.run("ruff", &["format", "--check", "--quiet"])
+}
+
+fn bench(tools: &Environment, args: &[String]) -> Result<(), String> {
+    let mut args: Vec<&str> = args.iter().map(String::as_str).collect();
+    let is_named = args.first().is_some_and(|first| !first.starts_with('-'));
+    let name = if is_named { args.remove(0) } else { "compare" };
+    if !BENCHES.contains(&name) {
+        return Err(format!("there is no benchmark {name}: choose of {}", BENCHES.join(", ")));
+    }
+    tools.run("maturin", &develop("shipped"))?;
+    tools.run("pip", &["install", "--quiet", "-r", "../../benches/manual/requirements.txt"])?;
+    if name == "compare" {
+        tools::REDIS.want();
+    } else if name == "recipes" {
+        tools::ZOOKEEPER.want();
+    } else if name == "commits" {
+        let package = ["--package", "quorate-benches", "--bin", "bench"];
+        process::run(process::cargo(&["build", "--profile", "shipped"]).args(package))?;
+        args.insert(0, "../../target/shipped/bench");
+    }
+    tools.run("python", &[&[format!("benches/{name}.py").as_str()], &args[..]].concat())
 }
 
 /// A Python that has the package, for the tests of other parts.
