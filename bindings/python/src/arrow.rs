@@ -12,14 +12,17 @@
 //!
 //! [Apache Arrow]: https://arrow.apache.org/docs/format/CDataInterface/PyCapsuleInterface.html
 
+mod batches;
+mod results;
+
 use std::sync::Arc;
 
-use arrow_array::builder::{BooleanBuilder, LargeBinaryBuilder, LargeStringBuilder};
+use arrow_array::builder::{BooleanBuilder, LargeBinaryBuilder};
 use arrow_array::ffi_stream::FFI_ArrowArrayStream;
 use arrow_array::types::Int32Type;
 use arrow_array::{
     ArrayRef, DictionaryArray, FixedSizeListArray, Int32Array, LargeListArray, LargeStringArray,
-    RecordBatch, RecordBatchIterator, RecordBatchOptions, StructArray, make_array,
+    RecordBatch, RecordBatchIterator, StructArray, make_array,
 };
 use arrow_buffer::{MutableBuffer, NullBufferBuilder, OffsetBuffer};
 use arrow_data::ArrayData;
@@ -27,61 +30,47 @@ use arrow_schema::{DataType, Field, Fields, SchemaRef, TimeUnit};
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
 use quorate::Value;
-use quorate::schema::{ClassDef, Dictionary, FieldDef, FieldId, RecordRef, Reference, Type};
+use quorate::schema::{Dictionary, FieldDef, Reference, Type};
+
+pub(crate) use self::batches::Batches;
+pub(crate) use self::results::{number_column, plain_column, result_columns};
 
 /// How many records a batch has at most.
 const BATCH_RECORDS: usize = 1 << 16;
 
 const FITS: &str = "the column was made for this type";
 
-/// Records of one class on their way into columns.
-pub(crate) struct Batches {
+/// Copied columns, for any reader of Arrow: `polars.DataFrame(columns)`. They need no transaction,
+/// and can be read more than once.
+#[pyclass(frozen, module = "quorate")]
+pub(crate) struct Columns {
     schema: SchemaRef,
-    /// The field of each column.
-    ids: Vec<FieldId>,
-    columns: Vec<Column>,
-    /// How many records are in `columns`.
-    records: usize,
-    full: Vec<RecordBatch>,
+    batches: Vec<RecordBatch>,
 }
 
-impl Batches {
-    pub(crate) fn new(dictionary: &Dictionary, class: &ClassDef) -> Batches {
-        let (ids, live): (Vec<FieldId>, Vec<FieldDef>) =
-            dictionary.live_fields(class).map(|(id, field)| (id, field.clone())).unzip();
-        let schema = Arc::new(arrow_schema::Schema::new(fields(dictionary, &live)));
-        Batches { schema, ids, columns: columns(dictionary, &live), records: 0, full: Vec::new() }
+#[pymethods]
+impl Columns {
+    #[pyo3(signature = (requested_schema=None))]
+    fn __arrow_c_stream__<'py>(
+        &self,
+        py: Python<'py>,
+        requested_schema: Option<Bound<'py, PyAny>>,
+    ) -> PyResult<Bound<'py, PyCapsule>> {
+        let _ = requested_schema; // Arrow allows ignoring the request
+        self.stream(py)
     }
 
-    pub(crate) fn push(&mut self, record: &RecordRef<'_>) {
-        for (&field, column) in self.ids.iter().zip(&mut self.columns) {
-            match column {
-                // Most data is text and bytes, so avoid copying these twice.
-                Column::Text(texts) => texts.append_option(record.text(field)),
-                Column::Bytes(all) => all.append_option(record.bytes(field)),
-                column => column.push(record.value(field)),
-            }
-        }
-        self.records += 1;
-        if self.records == BATCH_RECORDS {
-            self.close_batch();
-        }
+    fn __repr__(&self) -> String {
+        let names: Vec<&str> = self.schema.fields().iter().map(|it| it.name().as_str()).collect();
+        format!("<quorate.Columns {}>", names.join(", "))
     }
+}
 
-    fn close_batch(&mut self) {
-        let columns = self.columns.iter_mut().map(Column::finish).collect();
-        let options = RecordBatchOptions::new().with_row_count(Some(self.records));
-        let schema = Arc::clone(&self.schema);
-        self.full.push(RecordBatch::try_new_with_options(schema, columns, &options).expect(FITS));
-        self.records = 0;
-    }
-
-    /// All batches, as the capsule that `__arrow_c_stream__` returns.
-    pub(crate) fn stream(mut self, py: Python<'_>) -> PyResult<Bound<'_, PyCapsule>> {
-        if self.records > 0 {
-            self.close_batch();
-        }
-        let batches = RecordBatchIterator::new(self.full.into_iter().map(Ok), self.schema);
+impl Columns {
+    /// The capsule that `__arrow_c_stream__` returns.
+    pub(crate) fn stream<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyCapsule>> {
+        let batches = self.batches.clone().into_iter().map(Ok);
+        let batches = RecordBatchIterator::new(batches, Arc::clone(&self.schema));
         let stream = FFI_ArrowArrayStream::new(Box::new(batches));
         PyCapsule::new_with_value(py, stream, c"arrow_array_stream")
     }
@@ -136,7 +125,8 @@ fn data_type(dictionary: &Dictionary, ty: &Type) -> DataType {
 /// The values of one field.
 enum Column {
     Boolean(BooleanBuilder),
-    Text(LargeStringBuilder),
+    /// Checked for UTF-8 at the end, all at once.
+    Text(LargeBinaryBuilder),
     Bytes(LargeBinaryBuilder),
     /// Values of a fixed width.
     Fixed {
@@ -179,7 +169,7 @@ impl Column {
         let nulls = NullBufferBuilder::new(BATCH_RECORDS);
         match ty {
             Type::Boolean => Column::Boolean(BooleanBuilder::new()),
-            Type::Char(_) | Type::String => Column::Text(LargeStringBuilder::new()),
+            Type::Char(_) | Type::String => Column::Text(LargeBinaryBuilder::new()),
             Type::Binary(_) | Type::Blob => Column::Bytes(LargeBinaryBuilder::new()),
             Type::Enum(id) => {
                 let declared = dictionary.enumeration(*id).expect("the dictionary is complete");
@@ -211,7 +201,7 @@ impl Column {
             }
             _ => {
                 let ty = data_type(dictionary, ty);
-                Column::Fixed { ty, bytes: MutableBuffer::new(0), nulls }
+                Column::Fixed { ty, bytes: growing(), nulls }
             }
         }
     }
@@ -271,10 +261,12 @@ impl Column {
     fn finish(&mut self) -> ArrayRef {
         match self {
             Column::Boolean(values) => Arc::new(values.finish()),
-            Column::Text(texts) => Arc::new(texts.finish()),
+            Column::Text(texts) => {
+                Arc::new(LargeStringArray::try_from_binary(texts.finish()).expect(FITS))
+            }
             Column::Bytes(all) => Arc::new(all.finish()),
             Column::Fixed { ty, bytes, nulls } => {
-                let bytes = std::mem::replace(bytes, MutableBuffer::new(0));
+                let bytes = std::mem::replace(bytes, growing());
                 let data = ArrayData::builder(ty.clone()).len(nulls.len()).nulls(nulls.finish());
                 make_array(data.add_buffer(bytes.into()).build().expect(FITS))
             }
@@ -301,6 +293,11 @@ impl Column {
             }
         }
     }
+}
+
+/// An empty buffer that can grow in place, which one with Arrow's wide alignment cannot.
+fn growing() -> MutableBuffer {
+    Vec::<u64>::new().into()
 }
 
 /// Appends a value as `width` bytes; zeros for null.

@@ -11,7 +11,7 @@ use pyo3::types::PyCapsule;
 use quorate::schema::IndexId;
 use quorate::{Error, Handle, Lookup, Position, Record, Value};
 
-use crate::arrow::Batches;
+use crate::arrow::{Batches, Columns};
 use crate::errors::{OrRaise, error};
 use crate::row::{Found, Row};
 use crate::schema::key_types;
@@ -279,10 +279,10 @@ impl Rows {
     }
 
     /// The remaining records, as columns.
-    pub(crate) fn columns<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyCapsule>> {
+    pub(crate) fn copy(&self, py: Python<'_>, fields: &[String]) -> PyResult<Columns> {
         let transaction = self.transaction.get();
         let schema = &transaction.view.schema;
-        let mut batches = Batches::new(schema, &schema.classes()[self.class]);
+        let mut batches = Batches::new(py, schema, &schema.classes()[self.class], fields)?;
         let Some(mut ahead) = self.ahead.try_lock() else { return Err(in_use(py)) };
         for found in &*ahead {
             if let Some(found) = transaction.present(py, found.clone())? {
@@ -301,7 +301,7 @@ impl Rows {
         }
         ahead.clear(); // not before: the walk may be refused
         drop(ahead);
-        batches.stream(py)
+        Ok(batches.finish())
     }
 }
 
@@ -328,6 +328,12 @@ impl Rows {
         requested_schema: Option<Bound<'py, PyAny>>,
     ) -> PyResult<Bound<'py, PyCapsule>> {
         let _ = requested_schema; // Arrow allows ignoring the request
-        self.columns(py)
+        self.copy(py, &[])?.stream(py)
+    }
+
+    /// These fields of the remaining records, for data frames.
+    #[pyo3(signature = (*fields))]
+    fn arrow(&self, py: Python<'_>, fields: Vec<String>) -> PyResult<Columns> {
+        self.copy(py, &fields)
     }
 }

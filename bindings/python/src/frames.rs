@@ -10,6 +10,8 @@
 //!
 //! [Apache Arrow]: https://arrow.apache.org/docs/format/CDataInterface/PyCapsuleInterface.html
 
+mod pandas;
+
 use std::collections::HashSet;
 use std::ops::Range;
 
@@ -21,21 +23,67 @@ use arrow_array::types::{
     TimestampMicrosecondType, TimestampMillisecondType, TimestampNanosecondType,
     TimestampSecondType, UInt8Type, UInt16Type, UInt32Type, UInt64Type,
 };
-use arrow_array::{Array, ArrowPrimitiveType, RecordBatch, RecordBatchReader as _};
+use arrow_array::{Array, ArrayAccessor, ArrowPrimitiveType, RecordBatch, RecordBatchReader as _};
 use arrow_schema::{DataType, TimeUnit};
+use pyo3::exceptions::PyTypeError;
+use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
 use quorate::Value;
 use quorate::schema::{ClassDef, Dictionary, Reference, Type};
 
 use crate::errors::error;
+use crate::waiting::give_turn;
 
 const NS_PER_DAY: i128 = 86_400 * 1_000_000_000;
 
+/// How many rows are converted at once: few enough that they stay in the processor's cache.
+const AT_ONCE: usize = 512;
+
+/// Inserts rows of values for the named fields, and returns their count.
+type Insert<'a> = &'a dyn Fn(&[&str], &mut dyn Iterator<Item = &[Value]>) -> PyResult<usize>;
+
+/// Passes the rows of a data frame to `insert`, and returns their count.
+pub(crate) fn load(
+    source: &Bound<'_, PyAny>,
+    schema: &Dictionary,
+    class: &ClassDef,
+    insert: Insert<'_>,
+) -> PyResult<usize> {
+    let py = source.py();
+    if source.hasattr(intern!(py, "itertuples"))? {
+        return pandas::load(source, schema, class, insert);
+    } else if !source.hasattr(intern!(py, "__arrow_c_stream__"))? {
+        let message = "insert_many needs names of fields and rows, or one data frame";
+        return Err(PyTypeError::new_err(message));
+    }
+    let mut frame = Frame::read(source)?;
+    let names = std::mem::take(&mut frame.names);
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let (mut values, mut count) = (Vec::new(), 0);
+    while let Some(batch) = frame.next(py)? {
+        for start in (0..batch.num_rows()).step_by(AT_ONCE) {
+            let rows = start..batch.num_rows().min(start + AT_ONCE);
+            values.resize(rows.len() * names.len(), Value::Null);
+            for (at, (column, name)) in batch.columns().iter().zip(&names).enumerate() {
+                // The engine reports an unknown field.
+                let Some((_, field)) = class.field(name) else { continue };
+                let places = values.chunks_exact_mut(names.len()).map(|row| &mut row[at]);
+                fill(schema, &field.ty, &**column, rows.clone(), places).map_err(|wrong| {
+                    error(py, "FieldError", format!("{}.{name}: {wrong}", class.name))
+                })?;
+            }
+            count += insert(&names, &mut values.chunks(names.len().max(1)))?;
+            give_turn(py)?;
+        }
+    }
+    Ok(count)
+}
+
 /// The batches of a stream, and the names of their columns.
-pub(crate) struct Frame {
+struct Frame {
     batches: RecordBatchStreamReader,
-    pub(crate) names: Vec<String>,
+    names: Vec<String>,
 }
 
 impl Frame {
@@ -44,7 +92,7 @@ impl Frame {
     /// # Errors
     /// The exception that the object raises, or a `UsageError` if its stream holds no tables.
     #[allow(unsafe_code, reason = "a stream comes as a pointer to another library's memory")]
-    pub(crate) fn read(source: &Bound<'_, PyAny>) -> PyResult<Frame> {
+    fn read(source: &Bound<'_, PyAny>) -> PyResult<Frame> {
         let capsule = source.call_method0("__arrow_c_stream__")?.cast_into::<PyCapsule>()?;
         let stream = capsule.pointer_checked(Some(c"arrow_array_stream"))?;
         // SAFETY: a capsule of this name holds such a stream, by Arrow's interface for Python, and
@@ -58,7 +106,7 @@ impl Frame {
     }
 
     /// The next batch of records; `None` at the end.
-    pub(crate) fn next(&mut self, py: Python<'_>) -> PyResult<Option<RecordBatch>> {
+    fn next(&mut self, py: Python<'_>) -> PyResult<Option<RecordBatch>> {
         let batch = self.batches.next().transpose();
         batch.map_err(|wrong| {
             // Polars exports untyped columns in a form of its own.
@@ -77,7 +125,7 @@ impl Frame {
 }
 
 /// Refuses a frame with two columns of one name, of which only one could be stored.
-pub(crate) fn expect_distinct(py: Python<'_>, names: &[String]) -> PyResult<()> {
+fn expect_distinct(py: Python<'_>, names: &[String]) -> PyResult<()> {
     let Some(name) = repeated(names.iter().map(String::as_str)) else { return Ok(()) };
     let message = format!(
         "the frame has two columns named {name:?}; nothing was inserted, rename or drop one of them"
@@ -90,30 +138,77 @@ fn repeated<'n>(names: impl IntoIterator<Item = &'n str>) -> Option<&'n str> {
     names.into_iter().find(|name| !seen.insert(*name))
 }
 
-/// The records of a batch, as the values of its columns one record after the other.
-pub(crate) fn values(
-    py: Python<'_>,
+/// As [`read`], into `places`. The usual columns go there directly.
+fn fill<'v>(
     schema: &Dictionary,
-    class: &ClassDef,
-    batch: &RecordBatch,
-) -> PyResult<Vec<Value>> {
-    let mut columns = Vec::with_capacity(batch.num_columns());
-    let rows: Vec<usize> = (0..batch.num_rows()).collect();
-    for (column, of) in batch.columns().iter().zip(batch.schema().fields()) {
-        let values = match class.field(of.name()) {
-            Some((_, field)) => read(schema, &field.ty, &**column, &rows).map_err(|wrong| {
-                let message = format!("{}.{}: {wrong}", class.name, of.name());
-                error(py, "FieldError", message)
-            })?,
-            None => vec![Value::Null; batch.num_rows()], // the engine reports the unknown field
-        };
-        columns.push(values.into_iter());
+    ty: &Type,
+    column: &dyn Array,
+    rows: Range<usize>,
+    places: impl Iterator<Item = &'v mut Value>,
+) -> Result<(), String> {
+    let places = rows.clone().zip(places);
+    let text = |text: &str, to: &mut Value| checked(text).map(|text| set_text(to, text));
+    match (column.data_type(), ty) {
+        (DataType::Int64, Type::Signed(_)) => numbers::<Int64Type>(column, places, Value::Signed),
+        (DataType::Int32, Type::Signed(_)) => {
+            numbers::<Int32Type>(column, places, |it| Value::Signed(it.into()))
+        }
+        (DataType::Float64, Type::Double) => numbers::<Float64Type>(column, places, Value::Double),
+        (DataType::Date32, _) => numbers::<Date32Type>(column, places, Value::Date),
+        (DataType::Utf8, Type::String | Type::Char(_)) => {
+            put(column.as_string::<i32>(), places, text)
+        }
+        (DataType::LargeUtf8, Type::String | Type::Char(_)) => {
+            put(column.as_string::<i64>(), places, text)
+        }
+        (DataType::Utf8View, Type::String | Type::Char(_)) => {
+            put(column.as_string_view(), places, text)
+        }
+        _ => {
+            let values = read(schema, ty, column, &rows.collect::<Vec<_>>())?;
+            places.zip(values).for_each(|((_, place), value)| *place = value);
+            Ok(())
+        }
     }
-    let mut values = Vec::with_capacity(batch.num_rows() * columns.len());
-    for _ in 0..batch.num_rows() {
-        values.extend(columns.iter_mut().filter_map(Iterator::next));
+}
+
+fn numbers<'v, T: ArrowPrimitiveType>(
+    column: &dyn Array,
+    places: impl Iterator<Item = (usize, &'v mut Value)>,
+    value: impl Fn(T::Native) -> Value,
+) -> Result<(), String> {
+    put(column.as_primitive::<T>(), places, |number, to| {
+        *to = value(number);
+        Ok(())
+    })
+}
+
+fn put<'v, A: ArrayAccessor>(
+    column: A,
+    places: impl Iterator<Item = (usize, &'v mut Value)>,
+    set: impl Fn(A::Item, &mut Value) -> Result<(), String>,
+) -> Result<(), String> {
+    let nulls = column.nulls();
+    for (row, place) in places {
+        if nulls.is_some_and(|nulls| nulls.is_null(row)) {
+            *place = Value::Null;
+        } else {
+            set(column.value(row), place)?;
+        }
     }
-    Ok(values)
+    Ok(())
+}
+
+/// Reuses the memory of an earlier row's text, unless that was long.
+#[inline]
+fn set_text(to: &mut Value, text: &str) {
+    match to {
+        Value::Text(old) if old.capacity() <= 1024 => {
+            old.clear();
+            old.push_str(text);
+        }
+        _ => *to = Value::Text(text.to_owned()),
+    }
 }
 
 /// The values in these rows of a column, for a field of this type.
@@ -184,7 +279,11 @@ fn each(
     rows: &[usize],
     value: &dyn Fn(usize) -> Result<Value, String>,
 ) -> Result<Vec<Value>, String> {
-    rows.iter().map(|row| value(*row)).collect()
+    let mut values = Vec::with_capacity(rows.len());
+    for row in rows {
+        values.push(value(*row)?);
+    }
+    Ok(values)
 }
 
 /// Dates and times.
@@ -292,10 +391,15 @@ fn real(ty: &Type, value: f64) -> Result<Value, String> {
     Ok(Value::Float(rounded))
 }
 
+/// No step between a file and here checks Arrow's text, and the engine trusts a `str`.
+#[inline]
+fn checked(text: &str) -> Result<&str, String> {
+    std::str::from_utf8(text.as_bytes())
+        .map_err(|_| "a text is not UTF-8; decode it first, or store it as bytes".to_owned())
+}
+
 fn text_of(schema: &Dictionary, ty: &Type, text: &str) -> Result<Value, String> {
-    // No step between a file and here checks Arrow's text, and the engine trusts a `str`.
-    let text = std::str::from_utf8(text.as_bytes())
-        .map_err(|_| "a text is not UTF-8; decode it first, or store it as bytes".to_owned())?;
+    let text = checked(text)?;
     let Type::Enum(id) = ty else { return Ok(Value::Text(text.to_owned())) };
     let declared = schema.enumeration(*id).expect("the dictionary is complete");
     let number = declared.number(text).map(Value::Enum);

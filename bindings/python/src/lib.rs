@@ -54,6 +54,8 @@ mod _native {
     const VERSION: &str = env!("CARGO_PKG_VERSION");
 
     #[pymodule_export]
+    use super::arrow::{Columns, number_column, plain_column, result_columns};
+    #[pymodule_export]
     use super::backups::backup_head;
     #[pymodule_export]
     use super::command::command;

@@ -4,15 +4,15 @@ use std::collections::VecDeque;
 use std::ops::Bound as Limit;
 
 use pyo3::exceptions::{PyKeyError, PyTypeError};
-use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyCapsule, PyDict, PyList, PySlice, PyString, PyTuple};
 use quorate::schema::{ClassDef, IndexDef, IndexKind};
 use quorate::{Lookup, Value};
 
+use crate::arrow::Columns;
 use crate::cursor::{Cursor, Range, Rows};
 use crate::errors::{OrRaise, error};
-use crate::frames::{self, Frame};
+use crate::frames;
 use crate::packed::Packed;
 use crate::row::{Found, Row, RowClass};
 use crate::transaction::{Transaction, in_use, named, pairs};
@@ -219,24 +219,10 @@ impl Table {
         fields: &Bound<'py, PyAny>,
         rows: Option<Bound<'py, PyAny>>,
     ) -> PyResult<usize> {
-        let (fields, rows) = match rows {
-            Some(rows) => (names(fields)?, rows),
-            // Arrow would export a pandas frame's index as one more column.
-            None if fields.hasattr(intern!(py, "itertuples"))? => {
-                let rows = fields.call_method1("itertuples", (false, py.None()))?;
-                let names = names(fields)?;
-                frames::expect_distinct(py, &names)?;
-                (names, rows)
-            }
-            None if fields.hasattr(intern!(py, "__arrow_c_stream__"))? => {
-                return self.insert_frame(py, Frame::read(fields)?);
-            }
-            None => {
-                let message = "insert_many needs names of fields and rows, or one data frame";
-                return Err(PyTypeError::new_err(message));
-            }
-        };
-        self.insert_rows(py, &fields, &rows)
+        match rows {
+            Some(rows) => self.insert_rows(py, &names(fields)?, &rows),
+            None => self.insert_frame(py, fields),
+        }
     }
 
     /// A cursor before the first record in the order of the index; with a key, only over the
@@ -280,7 +266,13 @@ impl Table {
         requested_schema: Option<Bound<'py, PyAny>>,
     ) -> PyResult<Bound<'py, PyCapsule>> {
         let _ = requested_schema; // Arrow allows ignoring the request
-        self.__iter__(py)?.columns(py)
+        self.arrow(py, Vec::new())?.stream(py)
+    }
+
+    /// These fields of all records, for data frames: `polars.DataFrame(table.arrow("a", "b"))`.
+    #[pyo3(signature = (*fields))]
+    fn arrow(&self, py: Python<'_>, fields: Vec<String>) -> PyResult<Columns> {
+        self.__iter__(py)?.copy(py, &fields)
     }
 
     fn __repr__(&self) -> String {
@@ -476,24 +468,13 @@ impl Table {
         }
     }
 
-    fn insert_frame(&self, py: Python<'_>, mut frame: Frame) -> PyResult<usize> {
+    fn insert_frame(&self, py: Python<'_>, frame: &Bound<'_, PyAny>) -> PyResult<usize> {
         let schema = &self.transaction.get().view.schema;
         let class = &schema.classes()[self.class];
-        let names = std::mem::take(&mut frame.names);
-        let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        let mut count = 0;
-        while let Some(batch) = frame.next(py)? {
-            for start in (0..batch.num_rows()).step_by(AT_ONCE) {
-                let rows = batch.slice(start, AT_ONCE.min(batch.num_rows() - start));
-                let values = frames::values(py, schema, class, &rows)?;
-                let insert = |tx: &quorate::Transaction<'_>| {
-                    tx.insert_many(&class.name, &names, values.chunks(names.len().max(1)))
-                };
-                count += self.transaction.get().inside(py, insert)?.or_raise(py)?.len();
-                give_turn(py)?;
-            }
-        }
-        Ok(count)
+        frames::load(frame, schema, class, &|names, rows| {
+            let insert = |tx: &quorate::Transaction<'_>| tx.insert_many(&class.name, names, rows);
+            Ok(self.transaction.get().inside(py, insert)?.or_raise(py)?.len())
+        })
     }
 
     /// The record with the least or the greatest key. A descending index has it at the other end;

@@ -64,6 +64,7 @@ from ._native import VERSION as __version__
 from ._native import (
     Canceller,
     Change,
+    Columns,
     CommitHandle,
     Committed,
     Cursor,
@@ -88,6 +89,7 @@ __all__ = [
     "ClosedError",
     "Cluster",
     "ClusterError",
+    "Columns",
     "CommitError",
     "CommitHandle",
     "Committed",

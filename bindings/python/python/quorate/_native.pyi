@@ -4,7 +4,7 @@ The docstrings of public classes are copies of the comments in Rust, for editors
 build, and run ``python tests/stub_docs.py``.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from os import PathLike
 from types import TracebackType
@@ -27,6 +27,18 @@ class _ArrowStream(Protocol):
     """A data frame, or any other object that exports its columns as an Arrow stream."""
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object: ...
+
+@final
+class Columns:
+    """Copied columns, for any reader of Arrow: `polars.DataFrame(columns)`. They need no
+    transaction, and can be read more than once."""
+    def __arrow_c_stream__(self, requested_schema: object = None) -> object: ...
+
+def result_columns(
+    rows: list[Any], names: Sequence[str], types: Sequence[str | None]
+) -> Columns: ...
+def plain_column(rows: list[Any], at: int) -> Columns | None: ...
+def number_column(rows: list[Any], at: int) -> bytearray | None: ...
 
 @final
 class Dictionary:
@@ -308,6 +320,9 @@ class Table:
     def __len__(self) -> int: ...
     def __iter__(self) -> Rows: ...
     def __arrow_c_stream__(self, requested_schema: object = None) -> object: ...
+    def arrow(self, *fields: str) -> Columns:
+        """These fields of all records, for data frames: `polars.DataFrame(table.arrow("a",
+        "b"))`."""
     def get(self, key: Any, default: Any = None) -> Any:
         """The record with this key, or `default`."""
     def get_many(self, keys: Iterable[Any]) -> list[Any]:
@@ -375,6 +390,8 @@ class Rows:
     def __iter__(self) -> Rows: ...
     def __next__(self) -> Any: ...
     def __arrow_c_stream__(self, requested_schema: object = None) -> object: ...
+    def arrow(self, *fields: str) -> Columns:
+        """These fields of the remaining records, for data frames."""
 
 @final
 class Cursor:

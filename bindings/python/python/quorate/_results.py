@@ -8,11 +8,15 @@ from importlib import import_module
 from operator import itemgetter
 from typing import Any, overload
 
+from . import _native
 from ._errors import UsageError
 
 #: How many rows and characters of a value a ``repr`` shows.
 _ROWS_SHOWN = 20
 _WIDTH_SHOWN = 40
+
+#: Fewer rows become a data frame sooner without Arrow.
+_ROWS_FOR_ARROW = 2000
 
 
 class Result(Sequence[Any]):
@@ -56,16 +60,48 @@ class Result(Sequence[Any]):
         self._check_names()
         return [dict(zip(self.columns, row, strict=True)) for row in self._rows]
 
+    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
+        """The columns, for any reader of Arrow: ``pyarrow.table(result)``."""
+        return _native.result_columns(self._rows, self.columns, self.types).__arrow_c_stream__()
+
     def to_pandas(self) -> Any:
         """A ``pandas.DataFrame``."""
-        return import_module("pandas").DataFrame(self._rows, columns=list(self.columns))
+        pandas = import_module("pandas")
+        if len(self) < _ROWS_FOR_ARROW:
+            return pandas.DataFrame(self._rows, columns=list(self.columns))
+        frame = pandas.DataFrame(
+            {at: self._for_pandas(pandas, at) for at in range(len(self.columns))}
+        )
+        frame.columns = list(self.columns)  # two may have one name
+        return frame
 
     def to_polars(self) -> Any:
         """A ``polars.DataFrame``. The columns must have different names."""
         self._check_names()
-        values = {name: [row[at] for row in self._rows] for at, name in enumerate(self.columns)}
+        polars = import_module("polars")
+        values = {name: self._for_polars(polars, at) for at, name in enumerate(self.columns)}
         # An expression may give whole numbers in some rows and fractions in others.
-        return import_module("polars").DataFrame(values, strict=False)
+        return polars.DataFrame(values, strict=False)
+
+    def _for_pandas(self, pandas: Any, at: int) -> Any:
+        """A column with the type that pandas would infer from the rows."""
+        kind = type(self._rows[0][at])
+        if kind in (int, float) and (numbers := _native.number_column(self._rows, at)):
+            return import_module("numpy").frombuffer(numbers, "int64" if kind is int else "float64")
+        if kind is str:
+            dtype = pandas.Series([""]).dtype
+            if getattr(dtype, "storage", None) == "pyarrow":
+                read = getattr(import_module("pyarrow").RecordBatchReader, "from_stream", None)
+                if read and (texts := _native.plain_column(self._rows, at)):
+                    return dtype.__from_arrow__(read(texts).read_all()[0])
+        return pandas.Series([*map(itemgetter(at), self._rows)])
+
+    def _for_polars(self, polars: Any, at: int) -> Any:
+        knows_streams = hasattr(polars.DataFrame, "__arrow_c_stream__")
+        if knows_streams and len(self) >= _ROWS_FOR_ARROW:
+            if column := _native.plain_column(self._rows, at):
+                return polars.DataFrame(column).to_series()
+        return [*map(itemgetter(at), self._rows)]
 
     def _check_names(self) -> None:
         if len(set(self.columns)) < len(self.columns):
