@@ -87,6 +87,10 @@ fn value(dictionary: &Dictionary, ty: &Type, json: &Json) -> Result<Value, Strin
         (_, Json::Object(_)) => {
             return Err(format!("takes {}, not an object", form(dictionary, ty)));
         }
+        // A great number is text in SQL, which `convert` would bring back here without an end.
+        (Type::Struct(_) | Type::Vector(_) | Type::Array(..), Json::Number(number)) => {
+            return Err(format!("takes {}, not {number}", form(dictionary, ty)));
+        }
         (Type::Binary(_) | Type::Blob, Json::String(text)) => {
             return from_hex(text).map(Value::Bytes).ok_or("takes hexadecimal text".into());
         }
