@@ -15,6 +15,8 @@ use crate::{Error, ErrorKind, Session, SqlValue, StatementKind};
 
 impl Session {
     pub(crate) fn write_temporary(&mut self, values: &[SqlValue<'_>]) -> Result<Done, Error> {
+        self.has_temporary = true;
+        self.explicit.iter_mut().for_each(|explicit| explicit.has_written_temporary = true);
         let prepared = self.cache.current_mut();
         let defines = prepared.description.kind == StatementKind::Schema;
         let Action::Temporary { statement, is_insert } = &mut prepared.action else {
@@ -98,6 +100,11 @@ impl Session {
     ) -> Result<(Changed, Option<Error>), Error> {
         let open = self.context.use_open()?;
         self.catch_up_savepoints(&open);
+        if let Some(rows) = self.write_directly(open.transaction(), values) {
+            return Ok((Changed { rows, ..Changed::default() }, None));
+        }
+        self.note_read();
+        self.join_sqlite()?;
         let savepoint = self.explicit.is_some().then(|| open.transaction().savepoint());
         let change = current_change(&mut self.cache);
         self.context.uncommitted.borrow_mut().begin_statement(open.transaction().writes());
@@ -144,7 +151,7 @@ impl Session {
         Ok(changed)
     }
 
-    fn count(&self, changed_rows: u64) {
+    pub(crate) fn count(&self, changed_rows: u64) {
         let Counters { changes, total_changes, .. } = &*self.context.counters;
         changes.set(Some(changed_rows as i64));
         total_changes.set(Some(total_changes.get().unwrap_or(0) + changed_rows as i64));

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use quorate::{CommitError, FreshError, Freshness, Index, Isolation};
 
+use crate::direct::Direct;
 use crate::memory::WRITE_SET_BYTES;
 use crate::session::Done;
 use crate::tokens::Tokens;
@@ -46,6 +47,10 @@ impl Session {
     pub(crate) fn isolation_for(&self, writes: bool, attempts: &Attempts) -> Isolation {
         let (asked, protects_reads) = match &self.explicit {
             Some(explicit) => (explicit.isolation, writes && self.queries_its_table()),
+            // Its read of the row would make an addition conflict.
+            None if self.cache.current().kept.direct.as_ref().is_some_and(Direct::is_update) => {
+                (None, false)
+            }
             None => (self.isolation, attempts.weakened.is_none()),
         };
         asked.unwrap_or(if protects_reads { Isolation::Serializable } else { Isolation::Snapshot })

@@ -30,7 +30,7 @@ pub(crate) type OwnedRow = Vec<SqlValue<'static>>;
 pub(crate) struct Change {
     table: Rc<Table>,
     statement: Statement,
-    on_violation: OnViolation,
+    pub(crate) on_violation: OnViolation,
     is_joined: bool,
     omitted: Rc<[bool]>,
     upserts: Vec<Upsert>,
@@ -51,7 +51,7 @@ pub(crate) struct Changed {
     pub(crate) rows: u64,
     /// The rule that held at the end: in the update of an UPSERT it is always `Abort`.
     pub(crate) on_violation: OnViolation,
-    pub(crate) written: Rc<Vec<Written>>,
+    pub(crate) written: Option<Rc<Vec<Written>>>,
     pub(crate) returned: Vec<OwnedRow>,
 }
 
@@ -281,7 +281,7 @@ impl Change {
     ) -> (Changed, Result<(), Error>) {
         context.writing.replace(Some(Writing {
             on_violation: self.on_violation,
-            omitted: Rc::clone(&self.omitted),
+            omitted: Some(Rc::clone(&self.omitted)),
             proposed: (!self.upserts.is_empty()).then(Vec::new),
             joined: self.is_joined.then(BTreeMap::new),
             written: self.returning.is_some().then(Vec::new),
@@ -303,7 +303,7 @@ impl Change {
         let mut changed = Changed {
             rows: writing.changed_rows,
             on_violation: writing.on_violation,
-            written: Rc::new(writing.written.unwrap_or_default()),
+            written: writing.written.map(Rc::new),
             returned: Vec::new(),
         };
         if result.is_ok() {
@@ -321,7 +321,7 @@ impl Change {
         changed: &mut Changed,
     ) -> Result<(), Error> {
         let Some(returning) = &mut self.returning else { return Ok(()) };
-        let none = context.written.replace(Rc::clone(&changed.written));
+        let none = context.written.replace(changed.written.clone().unwrap_or_default());
         let returned = run_to_end(context, returning, values);
         context.written.replace(none);
         changed.returned = returned?;
@@ -332,7 +332,7 @@ impl Change {
     /// none.
     pub(crate) fn resolve(&self, changed: &mut Changed, committed: &Committed) -> bool {
         let mut is_changed = false;
-        for (handle, values) in Rc::make_mut(&mut changed.written) {
+        for (handle, values) in changed.written.iter_mut().flat_map(Rc::make_mut) {
             if let (Some(field), Some(id)) = (self.table.class().autoid, committed.autoid(*handle))
             {
                 values[field.0 as usize] = Value::Unsigned(id);

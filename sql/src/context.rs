@@ -6,9 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
-use quorate::{
-    Access, BeginError, CommitError, Committed, Connection, Handle, Isolation, Transaction, Value,
-};
+use quorate::{Access, BeginError, Connection, Handle, Isolation, Transaction, Value};
 use self_cell::{MutBorrow, self_cell};
 
 use crate::interrupt::Interrupt;
@@ -21,12 +19,25 @@ type MaybeTransaction<'c> = Option<Transaction<'c>>;
 
 self_cell!(
     /// A transaction of the engine with the connection that it borrows.
-    pub(crate) struct Open {
+    pub struct Own {
         owner: MutBorrow<Connection>,
         #[covariant]
         dependent: MaybeTransaction,
     }
 );
+
+/// The transaction in which statements run.
+pub(crate) enum Open {
+    Own(Own),
+    /// The program's, for one statement; see `lent`.
+    Lent(&'static Transaction<'static>),
+}
+
+impl std::fmt::Debug for Own {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Own").finish_non_exhaustive()
+    }
+}
 
 impl Open {
     #[inline]
@@ -35,27 +46,39 @@ impl Open {
         access: Access,
         isolation: Isolation,
     ) -> Result<Open, BeginError> {
-        Open::try_new(MutBorrow::new(connection), |connection| {
+        Own::try_new(MutBorrow::new(connection), |connection| {
             connection.borrow_mut().begin(access, isolation).map(Some)
         })
+        .map(Open::Own)
     }
 
     #[inline]
     pub(crate) fn transaction(&self) -> &Transaction<'_> {
-        self.borrow_dependent().as_ref().expect("only the commit takes the transaction")
+        match self {
+            Open::Own(own) => own.borrow_dependent().as_ref().expect("only the commit takes it"),
+            Open::Lent(transaction) => transaction,
+        }
     }
 
-    pub(crate) fn commit(mut self) -> (Connection, Result<Committed, CommitError>) {
-        let result = self.with_dependent_mut(|_, transaction| {
-            transaction.take().expect("a transaction commits once").commit()
+    /// Ends the transaction with `commit`.
+    pub(crate) fn end<R>(self, commit: impl FnOnce(Transaction<'_>) -> R) -> (Connection, R) {
+        let mut own = self.into_own();
+        let result = own.with_dependent_mut(|_, transaction| {
+            commit(transaction.take().expect("a transaction commits once"))
         });
-        (self.close(), result)
+        (own.into_owner().into_inner(), result)
     }
 
-    /// Rolls back, unless it has committed.
+    /// Rolls back.
     #[inline]
     pub(crate) fn close(self) -> Connection {
-        self.into_owner().into_inner()
+        self.into_own().into_owner().into_inner()
+    }
+
+    #[inline]
+    pub(crate) fn into_own(self) -> Own {
+        let Open::Own(own) = self else { unreachable!("only its lender ends a transaction") };
+        own
     }
 }
 
@@ -117,7 +140,7 @@ impl Context {
     #[inline]
     pub(crate) fn with_idle<R>(&self, work: impl FnOnce(&mut Transaction<'_>) -> R) -> Option<R> {
         let mut open = self.open.try_borrow_mut().ok()?;
-        let open = Rc::get_mut(open.as_mut()?)?;
+        let Open::Own(open) = Rc::get_mut(open.as_mut()?)? else { return None };
         open.with_dependent_mut(|_, transaction| transaction.as_mut().map(work))
     }
 }

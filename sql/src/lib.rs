@@ -26,6 +26,7 @@
 //! calls back through `vtab`: `plan` chooses an index, `walk` reads, `write` writes. SQLite never
 //! commits anything of the engine's; `transaction` does. Introspection and DDL run on `catalog`, a
 //! second SQLite connection with an empty ordinary table for each class.
+//! `direct` runs the plainest statements on one row without SQLite.
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guides/sql.md")]
@@ -41,11 +42,14 @@ mod context;
 mod convert;
 mod declared;
 mod define;
+mod direct;
+mod driver;
 mod edit;
 mod error;
 mod guard;
 mod interrupt;
 mod json;
+mod lent;
 mod memory;
 mod numeric;
 mod plan;
@@ -68,8 +72,12 @@ mod walk;
 mod write;
 
 #[doc(hidden)]
+pub use context::Own;
+#[doc(hidden)]
 pub use convert::declared_type;
 pub use convert::{to_sql, to_value};
+#[doc(hidden)]
+pub use driver::Batch;
 pub use error::{Error, ErrorKind};
 pub use interrupt::InterruptHandle;
 #[doc(hidden)]

@@ -24,8 +24,8 @@ const MACHINE_BYTES: u64 = 16 << 30;
 /// A meter reports in steps of this size, so that small statements touch nothing shared.
 const STEP_BYTES: u64 = 1 << 20;
 /// The cost of a gathered row, and of a written one, beside its values.
-const GATHERED_ROW_BYTES: u64 = 64;
-const WRITTEN_ROW_BYTES: u64 = 256;
+pub(crate) const GATHERED_ROW_BYTES: u64 = 64;
+pub(crate) const WRITTEN_ROW_BYTES: u64 = 256;
 /// A write set has the class and the length of each new record.
 const INSERT_HEAD_BYTES: u64 = 8;
 
@@ -126,7 +126,7 @@ impl Meter {
     }
 
     #[inline]
-    fn add(&mut self, bytes: u64) -> Result<(), Error> {
+    pub(crate) fn add(&mut self, bytes: u64) -> Result<(), Error> {
         self.bytes += bytes;
         if self.bytes < self.reported + STEP_BYTES { Ok(()) } else { self.report() }
     }
@@ -162,7 +162,7 @@ impl Drop for Meter {
 /// An estimate of the memory of a transaction's writes.
 #[derive(Default)]
 pub(crate) struct Uncommitted {
-    meter: Meter,
+    pub(crate) meter: Meter,
     /// The bytes and the records of the transaction before the running statement.
     before: (u64, usize),
     /// The rows that the running statement has changed or proposed, at the last look.
@@ -238,7 +238,7 @@ impl Uncommitted {
 }
 
 #[inline]
-fn length(value: &SqlValue<'_>) -> u64 {
+pub(crate) fn length(value: &SqlValue<'_>) -> u64 {
     match value {
         SqlValue::Text(text) => text.len() as u64,
         SqlValue::Blob(bytes) => bytes.len() as u64,

@@ -50,6 +50,7 @@ pub struct Description {
 pub(crate) struct Prepared {
     pub(crate) description: Description,
     pub(crate) action: Action,
+    pub(crate) kept: crate::driver::Kept,
     pub(crate) has_collate: bool,
     pub(crate) has_numeric_text: bool,
     /// A write that names no autoid, and so must not make its rows take one early.
@@ -141,6 +142,7 @@ impl Prepared {
         Prepared {
             description,
             action,
+            kept: crate::driver::Kept::default(),
             has_collate: false,
             has_numeric_text: false,
             ignores_autoids: false,

@@ -41,9 +41,19 @@ pub(crate) struct Rowids {
     pub(crate) last: Cell<LastRow>,
     /// The rows of the open transaction for which the program has an [`AwaitedRow`].
     awaited: RefCell<Vec<(Handle, Weak<OnceLock<i64>>)>>,
+    /// The records that a statement updates or deletes in a lent transaction.
+    pub(crate) touched: RefCell<Vec<Handle>>,
+    pub(crate) notes_touched: Cell<bool>,
 }
 
 impl Rowids {
+    #[inline]
+    pub(crate) fn touch(&self, handle: Handle) {
+        if self.notes_touched.get() {
+            self.touched.borrow_mut().push(handle);
+        }
+    }
+
     /// The transaction has ended: with this commit, or without one.
     pub(crate) fn settle(&self, committed: Option<&Committed>) {
         let lasting = |handle| {

@@ -6,7 +6,7 @@ use crate::change::OwnedRow;
 use crate::memory::Meter;
 use crate::prepare::Action;
 use crate::sqlite::Statement;
-use crate::{Error, Session, SqlValue};
+use crate::{Batch, Error, Session, SqlValue};
 
 /// A column of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +29,8 @@ pub struct Rows<'s> {
     copied: std::vec::IntoIter<OwnedRow>,
     current: OwnedRow,
     changed_rows: Option<u64>,
+    /// The query outlives this, for [`Session::resume`].
+    goes_on: bool,
 }
 
 /// One row, valid until the next one is asked for.
@@ -42,7 +44,13 @@ pub struct Row<'r> {
 impl<'s> Rows<'s> {
     #[inline]
     pub(crate) fn new(session: &'s mut Session, rows: Vec<OwnedRow>, changed: Option<u64>) -> Self {
-        Rows { session, copied: rows.into_iter(), current: Vec::new(), changed_rows: changed }
+        Rows {
+            session,
+            copied: rows.into_iter(),
+            current: Vec::new(),
+            changed_rows: changed,
+            goes_on: false,
+        }
     }
 
     /// The columns; empty for a statement that gives no rows.
@@ -110,12 +118,26 @@ impl<'s> Rows<'s> {
         }
         Ok(values)
     }
+
+    /// Copies of all rows, or of about `most` and true if the query goes on.
+    #[doc(hidden)]
+    #[inline]
+    pub fn into_batch(mut self, most: Option<usize>) -> Result<(Batch, bool), Error> {
+        if !self.session.is_streaming {
+            return Ok((Batch::of(std::mem::take(&mut self.copied).collect()), false));
+        }
+        let mut batch = Batch::default();
+        self.goes_on = batch.fill(&mut self, most)?;
+        Ok((batch, self.goes_on))
+    }
 }
 
 impl Drop for Rows<'_> {
     #[inline]
     fn drop(&mut self) {
-        self.session.finish();
+        if !self.goes_on {
+            self.session.finish();
+        }
         self.session.context.pause();
     }
 }

@@ -43,6 +43,11 @@ pub struct Session {
     pub(crate) is_stale: bool,
     pub(crate) wants_foreign_keys: bool,
     pub(crate) last_commit: Option<Index>,
+    /// It has made a temporary table or view at some time.
+    pub(crate) has_temporary: bool,
+    /// SQLite's `BEGIN` and `COMMIT`, once they were used.
+    pub(crate) brackets: [Option<sqlite::Statement>; 2],
+    pub(crate) commit_check: Option<crate::interrupt::Check>,
     warning_handler: Box<dyn FnMut(&str) + Send>,
 }
 
@@ -88,6 +93,9 @@ impl Session {
             is_stale: false,
             wants_foreign_keys: true,
             last_commit: None,
+            has_temporary: false,
+            brackets: [None, None],
+            commit_check: None,
             warning_handler: Box::new(|warning| tracing::warn!("{warning}")),
         })
     }
@@ -235,6 +243,14 @@ impl Session {
 
     #[inline]
     fn act(&mut self, sql: &str, values: &[SqlValue<'_>]) -> Result<Done, Error> {
+        if !matches!(self.cache.current().action, Action::Control(_)) {
+            self.note_read();
+            if let Some(rows) = self.read_directly(values) {
+                self.leave();
+                return Ok((rows, None));
+            }
+            self.join_sqlite()?;
+        }
         let result = match &mut self.cache.current_mut().action {
             Action::Read(statement) | Action::Describe(statement) => {
                 self.is_streaming = true;
@@ -268,7 +284,7 @@ impl Session {
     fn prepare(&mut self, sql: &str) -> Result<(), Error> {
         self.refresh()?;
         if !self.cache.select(sql) {
-            let prepared = match self.compile(sql) {
+            let mut prepared = match self.compile(sql) {
                 // Another node may have acknowledged the table or column that is missing here.
                 Err(error) if error.kind() == ErrorKind::Statement && self.finds_newer_schema() => {
                     self.refresh()?;
@@ -276,6 +292,7 @@ impl Session {
                 }
                 compiled => compiled?,
             };
+            prepared.kept.direct = self.recognise(sql, &prepared);
             self.cache.insert(sql, prepared);
         }
         Ok(())
@@ -285,12 +302,16 @@ impl Session {
     /// schema of its snapshot.
     #[inline]
     pub(crate) fn refresh(&mut self) -> Result<(), Error> {
-        let is_current =
-            self.tables.are_of(self.database.dictionary()) || self.context.open.borrow().is_some();
+        let is_current = self.has_current_tables();
         if !is_current || self.is_stale {
             (self.cache, self.catalog, self.is_stale) = (Cache::default(), None, false);
         }
         if is_current { Ok(()) } else { self.declare_tables() }
+    }
+
+    #[inline]
+    pub(crate) fn has_current_tables(&self) -> bool {
+        self.context.open.borrow().is_some() || self.tables.are_of(self.database.dictionary())
     }
 
     /// Declares the tables of the newest schema.

@@ -251,6 +251,16 @@ impl Table {
         is_numbered.then_some((index, column))
     }
 
+    /// True if a new row that has NULL in this column gets a number there.
+    pub(crate) fn is_filled_later(&self, at: usize) -> bool {
+        self.columns[at].ty == Type::Autoid || self.numbered().is_some_and(|key| key.1 == at)
+    }
+
+    /// A struct, vector or array can declare no default, so it needs none.
+    pub(crate) fn has_default(&self, at: usize) -> bool {
+        self.field(at).default.is_some() || self.columns[at].is_json()
+    }
+
     /// The value of a column as SQLite gets it.
     #[inline]
     pub(crate) fn shown<'v>(&self, column: usize, value: SqlValue<'v>) -> SqlValue<'v> {

@@ -1,21 +1,32 @@
 //! The transactions of a session: the engine's, and beside it SQLite's for temporary tables.
 //!
 //! Invariants:
-//! * `Session::explicit` is set exactly while SQLite is in a transaction.
+//! * SQLite is in a transaction only inside `BEGIN`, from the first statement that it runs there.
 //! * The engine's transaction is open while a statement runs. Between statements it is open only
 //!   inside `BEGIN`, from the first statement that has used a class.
 //! * The engine commits first, and SQLite then commits or rolls back as the engine did.
 
 use std::rc::Rc;
+use std::time::Duration;
 
-use quorate::{Access, BeginError, Committed, Isolation, Savepoint};
+use quorate::{
+    Access, BeginError, CommitOptions, Committed, Handle, Isolation, Savepoint, Transaction,
+};
 use self_cell::MutBorrow;
 
 use crate::attempts::Attempts;
-use crate::context::Open;
+use crate::context::{Open, Own};
+use crate::interrupt::Check;
 use crate::shape::Control;
+use crate::sqlite::Statement;
 use crate::undo::Made;
 use crate::{Error, ErrorKind, Session, status, turns};
+
+/// The wait for a commit between two checks, and the last wait, which may still learn its outcome.
+const SLICE: Duration = Duration::from_millis(20);
+const GRACE: Duration = Duration::from_millis(250);
+/// Each addition takes room in the commit, so further ones are plain updates.
+const ADDITIONS_MAX: usize = 1024;
 
 /// A transaction that `BEGIN` or `SAVEPOINT` began.
 pub(crate) struct Explicit {
@@ -31,6 +42,13 @@ pub(crate) struct Explicit {
     pub(crate) cannot_write: Option<BeginError>,
     /// A rollback may take temporary objects away, or bring them back.
     pub(crate) has_defined_temporary: bool,
+    /// The records that it has added to without a conflict.
+    pub(crate) added: Vec<Handle>,
+    /// It has done more than add and insert, so the program may rely on its conflicts.
+    pub(crate) has_read: bool,
+    pub(crate) has_written_temporary: bool,
+    is_in_sqlite: bool,
+    is_lent: bool,
 }
 
 /// A savepoint.
@@ -44,6 +62,32 @@ struct Mark {
 }
 
 impl Explicit {
+    fn new(isolation: Option<Isolation>, access: Access, is_savepoint: bool) -> Explicit {
+        Explicit {
+            isolation,
+            access,
+            is_savepoint,
+            savepoints: Vec::new(),
+            made: Vec::new(),
+            cannot_write: None,
+            has_defined_temporary: false,
+            added: Vec::new(),
+            has_read: false,
+            has_written_temporary: false,
+            is_in_sqlite: false,
+            is_lent: false,
+        }
+    }
+
+    /// For one statement in the program's transaction, which may have read anything.
+    pub(crate) fn lent(access: Access) -> Explicit {
+        Explicit { has_read: true, is_lent: true, ..Explicit::new(None, access, false) }
+    }
+
+    pub(crate) fn may_add(&self) -> bool {
+        !self.has_read && self.added.len() < ADDITIONS_MAX
+    }
+
     pub(crate) fn is_read_only(&self) -> bool {
         self.access == Access::ReadOnly
     }
@@ -88,10 +132,11 @@ impl Session {
         if attempts.losses == 0 {
             return Open::begin(connection, access, isolation);
         }
-        Open::try_new(MutBorrow::new(connection), |connection| {
+        Own::try_new(MutBorrow::new(connection), |connection| {
             let Attempts { losses, series, .. } = attempts;
             connection.borrow_mut().begin_again(isolation, *losses, series).map(Some)
         })
+        .map(Open::Own)
     }
 
     /// A node that cannot write can still be read, and BEGIN does not say which is wanted.
@@ -132,17 +177,19 @@ impl Session {
             turns::give_way(&self.database, &self.context.interrupt)?;
         }
         let Some(open) = self.take_open() else { return Ok(None) };
-        let (connection, result) = open.commit();
+        let (connection, result) = open.end(|it| commit(it, self.commit_check.as_mut()));
         self.connection = Some(connection);
         self.context.rowids.settle(result.as_ref().ok());
-        let committed = result.map_err(engine)?;
+        let committed = result?;
         self.last_commit = Some(committed.index);
         Ok(Some(committed))
     }
 
     /// After an error: SQLite rolls its transaction back for some, such as an interrupted write.
     pub(crate) fn follow_sqlite(&mut self, error: Error) -> Error {
-        if self.explicit.is_none() || !self.main.connection.is_autocommit() {
+        if self.explicit.as_ref().is_none_or(|it| !it.is_in_sqlite)
+            || !self.main.connection.is_autocommit()
+        {
             return error;
         }
         match self.end(false) {
@@ -173,16 +220,56 @@ impl Session {
         if self.explicit.is_some() {
             return Err(misplaced("a transaction is open already; end it, or use SAVEPOINT"));
         }
-        self.main.run("BEGIN")?;
-        self.explicit = Some(Explicit {
-            isolation: isolation.or(self.isolation),
-            access: if is_read_only { Access::ReadOnly } else { Access::ReadWrite },
-            is_savepoint,
-            savepoints: Vec::new(),
-            made: Vec::new(),
-            cannot_write: None,
-            has_defined_temporary: false,
-        });
+        let access = if is_read_only { Access::ReadOnly } else { Access::ReadWrite };
+        self.explicit = Some(Explicit::new(isolation.or(self.isolation), access, is_savepoint));
+        Ok(())
+    }
+
+    #[inline]
+    pub(crate) fn note_read(&mut self) {
+        self.explicit.iter_mut().for_each(|explicit| explicit.has_read = true);
+    }
+
+    /// Begins SQLite's side of the explicit transaction, before SQLite runs a statement.
+    #[inline]
+    pub(crate) fn join_sqlite(&mut self) -> Result<(), Error> {
+        if self.explicit.as_ref().is_some_and(|it| !it.is_in_sqlite && !it.is_lent) {
+            self.bracket(false)?;
+            self.explicit.iter_mut().for_each(|explicit| explicit.is_in_sqlite = true);
+        }
+        Ok(())
+    }
+
+    /// Runs SQLite's `BEGIN` or `COMMIT`.
+    fn bracket(&mut self, commits: bool) -> Result<(), Error> {
+        let sql = if commits { "COMMIT" } else { "BEGIN" };
+        let (main, kept) = (&self.main, &mut self.brackets[usize::from(commits)]);
+        main.trusted(|_| {
+            if kept.is_none() {
+                *kept = Statement::new(&main.connection, sql).ok();
+            }
+            if let Some(statement) = kept {
+                let _ = statement.step();
+                statement.reset();
+            }
+            Ok(())
+        })?;
+        // The steps of all its runs add up, so an interrupt can meet a kept statement.
+        if main.connection.is_autocommit() == commits { Ok(()) } else { main.run(sql) }
+    }
+
+    /// Makes updates of the additions of a transaction that went on to read.
+    fn protect_additions(&self, explicit: &Explicit) -> Result<(), Error> {
+        if !explicit.has_read || explicit.added.is_empty() || self.context.open.borrow().is_none() {
+            return Ok(());
+        }
+        let open = self.context.use_open()?;
+        let transaction = open.transaction();
+        for handle in &explicit.added {
+            if transaction.has_written(*handle) && transaction.record(*handle)?.is_some() {
+                transaction.update_fields(*handle, &[])?;
+            }
+        }
         Ok(())
     }
 
@@ -195,15 +282,17 @@ impl Session {
                 "FOREIGN KEY constraint failed in a temporary table; the transaction was rolled \
                  back, give each row its parent before COMMIT",
             )),
-            true => self.commit_engine().map(drop),
+            true => self.protect_additions(&explicit).and_then(|()| self.commit_engine().map(drop)),
             false => Ok(()),
         };
         self.rollback_engine();
         self.context.rowids.settle(None);
         self.is_stale |= explicit.has_defined_temporary;
         if !self.main.connection.is_autocommit() {
-            // An interrupt must not report a commit as failed. Each of these is too short for one.
-            let is_kept = commits && result.is_ok() && self.main.run("COMMIT").is_ok();
+            // An interrupt must not report a commit as failed. Without temporary tables SQLite has
+            // nothing to roll back.
+            let is_kept =
+                (commits && result.is_ok() || !self.has_temporary) && self.bracket(true).is_ok();
             if !is_kept {
                 self.main.run("ROLLBACK")?;
             }
@@ -218,10 +307,38 @@ impl Session {
         }
     }
 
+    /// Gives the open transaction away with its writes, paused.
+    #[doc(hidden)]
+    pub fn hand_over(&mut self) -> Result<Own, Error> {
+        self.finish();
+        let explicit = self.explicit.as_mut().ok_or_else(|| misplaced("no transaction is open"))?;
+        if !explicit.made.is_empty()
+            || !explicit.savepoints.is_empty()
+            || explicit.has_written_temporary
+        {
+            return Err(misplaced(
+                "this transaction has used SQL with a savepoint, a change of the schema or a \
+                 temporary table, so objects cannot share it; nothing was done, commit or roll \
+                 back first",
+            ));
+        }
+        explicit.has_read = true;
+        let isolation = explicit.isolation.unwrap_or(Isolation::Snapshot);
+        while self.context.open.borrow().is_none() {
+            self.refresh()?;
+            self.enter(Access::ReadWrite, isolation, &mut Attempts::default())?;
+        }
+        self.explicit.iter().try_for_each(|explicit| self.protect_additions(explicit))?;
+        self.context.pause();
+        let open = self.take_open().expect("it was begun above");
+        self.end(false).map(|()| open.into_own())
+    }
+
     fn savepoint(&mut self, name: String) -> Result<(), Error> {
         if self.explicit.is_none() {
             self.start(None, false, true)?;
         }
+        self.join_sqlite()?;
         let Explicit { savepoints, made, .. } = self.explicit.as_mut().expect("it was begun above");
         self.main.run(&format!("SAVEPOINT s{}", savepoints.len()))?;
         let open = self.context.open.borrow();
@@ -284,6 +401,20 @@ impl Session {
         }
         Ok(())
     }
+}
+
+fn commit(transaction: Transaction<'_>, check: Option<&mut Check>) -> Result<Committed, Error> {
+    let Some(check) = check else { return transaction.commit().map_err(engine) };
+    let mut options = CommitOptions::default();
+    options.is_awaited = true;
+    let mut underway = transaction.commit_async(options).map_err(engine)?;
+    while !underway.is_done_within(SLICE) {
+        if check() && !underway.is_done_within(GRACE) {
+            let message = "the commit goes on, and may succeed; look for what it wrote";
+            return Err(Error::new(ErrorKind::InDoubt, message));
+        }
+    }
+    underway.wait().map_err(engine)
 }
 
 pub(crate) fn engine(error: impl Into<quorate::Error>) -> Error {

@@ -1,10 +1,11 @@
 //! Writing single rows to a class, with SQL's rules for omitted columns and violated constraints.
 
 use std::collections::{BTreeMap, HashMap};
+use std::hash::BuildHasherDefault;
 use std::rc::Rc;
 
-use quorate::schema::{ClassId, Type};
-use quorate::{Handle, Transaction, Value};
+use quorate::schema::ClassId;
+use quorate::{Handle, MultiplyHasher, Transaction, Value};
 
 use crate::context::Written;
 use crate::convert::{convert, integer, misfit};
@@ -25,9 +26,9 @@ type Assignment = (usize, Result<Value, Error>);
 pub(crate) struct Writing {
     pub(crate) on_violation: OnViolation,
     /// For each column, true if the INSERT leaves it out. SQLite gives NULL for those.
-    pub(crate) omitted: Rc<[bool]>,
+    pub(crate) omitted: Option<Rc<[bool]>>,
     /// The records behind the rowids that SQLite was given.
-    pub(crate) handles: HashMap<(ClassId, i64), Handle>,
+    pub(crate) handles: HashMap<(ClassId, i64), Handle, BuildHasherDefault<MultiplyHasher>>,
     /// The rows that an UPSERT inserts, which wait here until SQLite has made all of them.
     pub(crate) proposed: Option<Vec<Vec<Value>>>,
     /// The last assignments to each rowid in an `UPDATE ... FROM`. SQLite updates a row of its own
@@ -63,17 +64,15 @@ pub(crate) fn rowid(handle: Handle, key: Option<SqlValue<'_>>) -> i64 {
 impl Writing {
     pub(crate) fn insert(&mut self, target: Target<'_>, row: &[Argument<'_>]) -> Result<(), Error> {
         let table = target.table;
-        let numbered = table.numbered().map(|(_, column)| column);
         let mut values = vec![Value::Null; table.class().fields.len()];
         for (at, argument) in row[..table.visible].iter().enumerate() {
             let (column, field) = (&table.columns[at], table.field(at));
-            let is_omitted = self.omitted.get(at) == Some(&true);
-            // A struct, vector or array can declare no default, so it needs none.
-            let value = match is_omitted && (field.default.is_some() || column.is_json()) {
+            let is_omitted = self.omitted.as_ref().is_some_and(|omitted| omitted[at]);
+            let value = match is_omitted && table.has_default(at) {
                 true => table.dictionary.initial_value(field),
                 false => value_of(table, at, *argument)?,
             };
-            let is_filled_later = numbered == Some(at) || column.ty == Type::Autoid;
+            let is_filled_later = value.is_null() && table.is_filled_later(at);
             let value =
                 if is_filled_later { Some(value) } else { self.not_null(table, at, value)? };
             let Some(value) = value else { return Ok(()) };
@@ -97,23 +96,17 @@ impl Writing {
         if self.on_violation == OnViolation::Replace {
             target.make_room(&values, None)?;
         }
-        let class = table.class();
+        let class = &transaction.dictionary().classes()[table.class.0 as usize];
         let autoid = target.given_autoid(&values);
-        let key = match table.row_key.map(|column| &values[table.columns[column].field()]) {
-            _ if class.autoid.is_some() => autoid.map(|autoid| autoid as i64),
-            Some(Value::Signed(key)) => Some(*key),
-            Some(Value::Unsigned(key)) => Some(*key as i64),
-            Some(Value::Boolean(key)) => Some(i64::from(*key)),
-            _ => None,
-        };
-        let names = class.fields.iter().map(|field| field.name.as_str());
-        let mut named: Vec<(&str, Value)> = names.zip(values).collect();
+        let key = target.row_key(&values);
         let inserted = match autoid.zip(class.autoid) {
             Some((autoid, field)) => {
+                let names = class.fields.iter().map(|field| field.name.as_str());
+                let mut named: Vec<(&str, Value)> = names.zip(values).collect();
                 named.remove(field.0 as usize);
                 transaction.insert_with_autoid(&class.name, autoid, &named)
             }
-            None => transaction.insert_values(&class.name, &named),
+            None => transaction.insert_row(class, &values, None),
         };
         let Some(handle) = self.unless_ignored(inserted)? else { return Ok(()) };
         rowids.last.set(key.map_or(LastRow::Awaited(handle), LastRow::Known));
@@ -146,6 +139,7 @@ impl Writing {
         let handle = self.handle(target.table, rowid)?;
         // OR REPLACE may have deleted the record since SQLite has read it.
         let Some(record) = transaction.record(handle)? else { return Ok(()) };
+        target.rowids.touch(handle);
         let mut replaced =
             (self.on_violation == OnViolation::Replace).then(|| record.view().values());
         let mut changes = Vec::new();
@@ -191,6 +185,7 @@ impl Writing {
 
     pub(crate) fn delete(&mut self, target: Target<'_>, rowid: i64) -> Result<(), Error> {
         let handle = self.handle(target.table, rowid)?;
+        target.rowids.touch(handle);
         let is_last = matches!(target.rowids.last.get(), LastRow::Awaited(last) if last == handle);
         if is_last && rowid > 0 {
             target.rowids.last.set(LastRow::Known(rowid));
@@ -244,8 +239,19 @@ impl Writing {
 }
 
 impl Target<'_> {
+    /// The rowid of a new record with these values, if they tell it.
+    pub(crate) fn row_key(&self, values: &[Value]) -> Option<i64> {
+        match values[self.table.columns[self.table.row_key?].field()] {
+            _ if self.table.class().autoid.is_some() => Some(self.given_autoid(values)? as i64),
+            Value::Signed(key) => Some(key),
+            Value::Unsigned(key) => Some(key as i64),
+            Value::Boolean(key) => Some(i64::from(key)),
+            _ => None,
+        }
+    }
+
     /// The autoid among these values. NULL and 0 ask for a new one.
-    fn given_autoid(&self, values: &[Value]) -> Option<u64> {
+    pub(crate) fn given_autoid(&self, values: &[Value]) -> Option<u64> {
         match values[self.table.class().autoid?.0 as usize] {
             Value::Unsigned(autoid @ 1..) => Some(autoid),
             _ => None,
@@ -294,6 +300,7 @@ impl Target<'_> {
     fn make_room(&self, values: &[Value], own: Option<Handle>) -> Result<(), Error> {
         for index in &self.table.indexes {
             if let Some(holder) = self.holder(index, values)?.filter(|found| Some(*found) != own) {
+                self.rowids.touch(holder);
                 self.transaction.delete(holder)?;
             }
         }

@@ -80,6 +80,7 @@ const UNSAFE: &[&str] = &[
     "engine/forks/src/memory.rs",
     "engine/forks/src/passing.rs",
     "engine/forks/tests/children.rs",
+    "sql/src/lent.rs",
     "sql/src/sqlite.rs",
     "sql/src/status.rs",
     "sql/src/vtab.rs",

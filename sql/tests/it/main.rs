@@ -3,6 +3,7 @@
 
 mod cluster;
 mod declarations;
+mod direct;
 mod isolation;
 mod keys;
 mod logic;

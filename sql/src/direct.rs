@@ -1,0 +1,361 @@
+//! Statements on one row, run without SQLite's machine: an INSERT of plain values, and a SELECT,
+//! UPDATE or DELETE by a whole unique key.
+//!
+//! SQLite has compiled each of them too. A run gives up at anything unusual, such as a key of
+//! another type or any error, before it has written. SQLite then runs the statement, so all rules
+//! for conversions and all messages stay in one place.
+
+mod recognise;
+
+use std::rc::Rc;
+
+use quorate::schema::Type;
+use quorate::{Handle, Record, Transaction, Value};
+
+use crate::change::OwnedRow;
+use crate::convert::{convert, integer, read};
+use crate::rowid::LastRow;
+use crate::shape::OnViolation;
+use crate::tables::Table;
+use crate::write::{Target, Writing};
+use crate::{Error, Session, SqlValue, numeric};
+
+/// The engine's sums saturate in silence. Within these bounds that would take 2^30 additions
+/// between a snapshot and its commit.
+const ADDEND_MAX: u64 = 1 << 32;
+const SUM_MAX: u64 = 1 << 62;
+/// The most parts of a key.
+const PARTS_MAX: usize = 4;
+/// A larger row is left to SQLite, which has the limits on values.
+const ROW_BYTES_MAX: u64 = 1 << 20;
+
+pub(crate) struct Direct {
+    table: Rc<Table>,
+    work: Work,
+}
+
+enum Work {
+    Select(Key, Vec<usize>),
+    Update(Key, Vec<Set>),
+    Delete(Key),
+    /// A term for each column that is not omitted.
+    Insert(Vec<Option<Term>>, OnViolation),
+}
+
+/// A unique index, and a term for each of its parts.
+struct Key(usize, Vec<Term>);
+
+#[derive(Clone)]
+enum Term {
+    Parameter(usize),
+    Literal(SqlValue<'static>),
+}
+
+/// `column = term`, or with a sign `column = column + sign * term`.
+struct Set {
+    column: usize,
+    sign: Option<i8>,
+    term: Term,
+}
+
+/// What a write did.
+enum Wrote {
+    Nothing,
+    Inserted,
+    Added(Handle),
+    Changed,
+}
+
+impl Term {
+    #[inline]
+    fn of<'a>(&'a self, values: &'a [SqlValue<'a>]) -> &'a SqlValue<'a> {
+        match self {
+            Term::Parameter(at) => &values[*at],
+            Term::Literal(value) => value,
+        }
+    }
+}
+
+impl Direct {
+    /// True if it writes the only row that it reads, so that all isolations are alike for it.
+    pub(crate) fn is_update(&self) -> bool {
+        matches!(self.work, Work::Update(..))
+    }
+
+    /// The row of a key. The outer none gives up.
+    fn find<'t>(
+        &self,
+        Key(index, terms): &Key,
+        transaction: &'t Transaction<'_>,
+        values: &[SqlValue<'_>],
+    ) -> Option<Option<(Handle, Record<'t>)>> {
+        let (index, mut key) = (&self.table.indexes[*index], [const { Value::Null }; PARTS_MAX]);
+        for ((part, term), (column, _)) in key.iter_mut().zip(terms).zip(&index.parts) {
+            let column = &self.table.columns[*column];
+            *part = match term.of(values) {
+                SqlValue::Integer(number) => integer(&column.ty, (*number).into())?,
+                SqlValue::Text(text) if column.is_text() => Value::Text((**text).to_owned()),
+                _ => return None,
+            };
+        }
+        let found = transaction.look_up(index.lookup().ok()?, &key[..terms.len()]).ok()?;
+        let may_lack_autoid = self.table.class().autoid.is_some()
+            && found.as_ref().map_or_else(|| transaction.writes() > 0, |it| it.0.is_provisional());
+        (!may_lack_autoid).then_some(found)
+    }
+
+    #[inline]
+    fn column<'r>(&self, record: &'r Record<'_>, at: usize) -> SqlValue<'r> {
+        let column = &self.table.columns[at];
+        self.table.shown(at, read(record.view(), column.path[0], &column.ty))
+    }
+
+    /// The value that a column stores.
+    #[inline]
+    fn stored(&self, at: usize, value: &SqlValue<'_>) -> Option<Value> {
+        let column = &self.table.columns[at];
+        match (&column.ty, value) {
+            (Type::Signed(8), SqlValue::Integer(number)) => return Some(Value::Signed(*number)),
+            (Type::String, SqlValue::Text(text)) => return Some(Value::Text((**text).to_owned())),
+            (_, SqlValue::Real(number)) if number.is_nan() || column.is_text() => return None,
+            _ => {}
+        }
+        let stored = convert(&self.table.dictionary, &column.ty, value).ok()?;
+        (!column.is_numeric || numeric::expect_exact(value, &stored).is_ok()).then_some(stored)
+    }
+
+    /// A value for each field of a new record.
+    fn row(&self, terms: &[Option<Term>], values: &[SqlValue<'_>]) -> Option<Vec<Value>> {
+        let table = &*self.table;
+        let mut row = Vec::new();
+        row.resize_with(table.class().fields.len(), || Value::Null);
+        for (at, (term, column)) in terms.iter().zip(&table.columns).enumerate() {
+            let value = match term {
+                Some(term) => self.stored(at, term.of(values))?,
+                None if table.has_default(at) => table.dictionary.initial_value(table.field(at)),
+                None => Value::Null,
+            };
+            if value.is_null() && !column.is_nullable && !table.is_filled_later(at) {
+                return None;
+            }
+            row[column.field()] = value;
+        }
+        Some(row)
+    }
+
+    fn write(&self, target: Target<'_>, values: &[SqlValue<'_>], may_add: bool) -> Option<Wrote> {
+        let Target { table, transaction, rowids } = target;
+        let key = match &self.work {
+            Work::Select(..) => return None,
+            Work::Update(key, _) | Work::Delete(key) => key,
+            Work::Insert(terms, on_violation) => {
+                let mut writing = Writing { on_violation: *on_violation, ..Writing::default() };
+                let row =
+                    self.row(terms, values).filter(|row| target.given_autoid(row).is_none())?;
+                writing.insert_row(target, row).ok()?;
+                return Some(if writing.changed_rows > 0 {
+                    Wrote::Inserted
+                } else {
+                    Wrote::Nothing
+                });
+            }
+        };
+        let Some((handle, record)) = self.find(key, transaction, values)? else {
+            return Some(Wrote::Nothing);
+        };
+        rowids.touch(handle);
+        let Work::Update(_, sets) = &self.work else {
+            return transaction.delete(handle).ok().map(|()| Wrote::Changed);
+        };
+        if may_add && sets.iter().all(|set| self.addend(set, &record, values).is_some()) {
+            let add = |set: &Set| {
+                let addend = self.addend(set, &record, values).ok_or(())?;
+                transaction.add(handle, &table.field(set.column).name, addend).map_err(drop)
+            };
+            let added = match &sets[..] {
+                [only] => add(only),
+                _ => transaction.attempt(|| sets.iter().try_for_each(add)),
+            };
+            return added.ok().map(|()| Wrote::Added(handle));
+        }
+        let mut changes = Vec::with_capacity(sets.len());
+        for Set { column, sign, term } in sets {
+            let value = match sign {
+                Some(sign) => &sum(&self.column(&record, *column), *sign, term.of(values))?,
+                None => term.of(values),
+            };
+            let value = self.stored(*column, value)?;
+            if value.is_null() && !table.columns[*column].is_nullable {
+                return None;
+            }
+            changes.push((table.field(*column).name.as_str(), value));
+        }
+        transaction.update_fields(handle, &changes).ok().map(|()| Wrote::Changed)
+    }
+
+    /// The number to add without a conflict, if concurrent additions cannot overflow the column.
+    fn addend(&self, set: &Set, record: &Record<'_>, values: &[SqlValue<'_>]) -> Option<i64> {
+        let (sign, SqlValue::Integer(number)) = (set.sign?, set.term.of(values)) else {
+            return None;
+        };
+        let (addend, ty) = (number.checked_mul(sign.into())?, &self.table.columns[set.column].ty);
+        let is_wide = *ty == Type::Signed(8) || *ty == Type::Unsigned(8) && addend > 0;
+        let mut parts = self.table.indexes.iter().flat_map(|index| &index.parts);
+        let is_far = |old| matches!(old, SqlValue::Integer(old) if old.unsigned_abs() <= SUM_MAX);
+        // A program adds 0 only for the sake of the conflict.
+        let is_safe = is_wide
+            && (1..=ADDEND_MAX).contains(&addend.unsigned_abs())
+            && is_far(self.column(record, set.column))
+            && parts.all(|part| part.0 != set.column);
+        is_safe.then_some(addend)
+    }
+
+    /// An estimate of the memory that the row takes until its commit.
+    fn bytes(&self, values: &[SqlValue<'_>]) -> Option<u64> {
+        let length = |term: &Term| crate::memory::length(term.of(values));
+        let given: u64 = match &self.work {
+            Work::Insert(terms, _) => terms.iter().flatten().map(length).sum(),
+            Work::Update(_, sets) => sets.iter().map(|set| length(&set.term)).sum(),
+            _ => return Some(crate::memory::WRITTEN_ROW_BYTES),
+        };
+        let columns = (self.table.visible * size_of::<SqlValue<'_>>()) as u64;
+        (given <= ROW_BYTES_MAX).then_some(crate::memory::WRITTEN_ROW_BYTES + columns + given)
+    }
+}
+
+fn sum(old: &SqlValue<'_>, sign: i8, term: &SqlValue<'_>) -> Option<SqlValue<'static>> {
+    if let (SqlValue::Integer(old), SqlValue::Integer(term)) = (old, term) {
+        return Some(old.checked_add(term.checked_mul(sign.into())?)?.into());
+    }
+    let real = |value: &SqlValue<'_>| match value {
+        SqlValue::Integer(number) => Some(*number as f64),
+        SqlValue::Real(number) => Some(*number),
+        _ => None,
+    };
+    Some((real(old)? + f64::from(sign) * real(term)?).into())
+}
+
+impl Session {
+    /// True if the current statement takes microseconds with these values, and waits for nothing.
+    #[doc(hidden)]
+    pub fn is_brief(&self, values: &[SqlValue<'_>]) -> bool {
+        let prepared = self.cache.current();
+        let Some(Direct { table, work }) = &prepared.kept.direct else { return false };
+        let fits = |Key(index, terms): &Key| {
+            terms.iter().zip(&table.indexes[*index].parts).all(|(term, part)| {
+                match term.of(values) {
+                    SqlValue::Integer(_) => !table.columns[part.0].is_text(),
+                    SqlValue::Text(_) => table.columns[part.0].is_text(),
+                    _ => false,
+                }
+            })
+        };
+        let is_inside = self.explicit.is_some();
+        let may_reserve = is_inside && table.class().autoid.is_some();
+        values.len() == prepared.description.parameters.len()
+            && !may_reserve
+            && match work {
+                Work::Select(key, _) => fits(key),
+                _ if !is_inside || self.may_lag => false,
+                Work::Update(key, _) | Work::Delete(key) => fits(key),
+                Work::Insert(..) => true,
+            }
+    }
+
+    /// The rows of the current query, unless SQLite must run it.
+    #[inline]
+    pub(crate) fn read_directly(&self, values: &[SqlValue<'_>]) -> Option<Vec<OwnedRow>> {
+        let direct = self.cache.current().kept.direct.as_ref()?;
+        let Work::Select(key, columns) = &direct.work else { return None };
+        let open = self.context.use_open().ok()?;
+        let Some((_, record)) = direct.find(key, open.transaction(), values)? else {
+            return Some(Vec::new());
+        };
+        let row = columns.iter().map(|at| direct.column(&record, *at).into_owned());
+        (record.view().image().len() as u64 <= ROW_BYTES_MAX).then(|| vec![row.collect()])
+    }
+
+    /// How many rows the current write has changed, unless SQLite must run it.
+    pub(crate) fn write_directly(
+        &mut self,
+        transaction: &Transaction<'_>,
+        values: &[SqlValue<'_>],
+    ) -> Option<u64> {
+        let direct = self.cache.current().kept.direct.as_ref()?;
+        let target = Target { table: &direct.table, transaction, rowids: &self.context.rowids };
+        let bytes = direct.bytes(values)?;
+        let wrote = match &mut self.explicit {
+            None => direct.write(target, values, true)?,
+            Some(explicit) => {
+                let mut uncommitted = self.context.uncommitted.borrow_mut();
+                let before = (uncommitted.bytes(), transaction.writes());
+                let has_room = uncommitted.meter.add(bytes).ok();
+                let wrote =
+                    has_room.and_then(|()| direct.write(target, values, explicit.may_add()));
+                if transaction.writes() <= before.1 {
+                    uncommitted.lower_to(before.0);
+                }
+                match wrote.as_ref()? {
+                    Wrote::Inserted => {}
+                    Wrote::Added(handle) => explicit.added.push(*handle),
+                    Wrote::Nothing | Wrote::Changed => explicit.has_read = true,
+                }
+                wrote?
+            }
+        };
+        Some(u64::from(!matches!(wrote, Wrote::Nothing)))
+    }
+
+    /// Runs a statement once for each row of parameters, until one fails, and gives the number of
+    /// changed rows. Inside `BEGIN` plain INSERTs are made together, which is faster; outside, each
+    /// run commits by itself. Errors as [`Session::query`].
+    pub fn execute_many(&mut self, sql: &str, rows: &[Vec<SqlValue<'_>>]) -> Result<u64, Error> {
+        let Some((first, rest)) = rows.split_first() else { return Ok(0) };
+        let mut changed = self.execute(sql, first)?;
+        let together = self.insert_together(rest).unwrap_or(0);
+        self.context.pause();
+        for row in &rest[together..] {
+            if self.context.interrupt.is_due() {
+                return Err(Error::interrupted().with_note("its runs before stay"));
+            }
+            changed += self.execute(sql, row)?;
+        }
+        Ok(changed + together as u64)
+    }
+
+    /// Inserts the rows before the first unusual one, and gives their number.
+    fn insert_together(&self, rows: &[Vec<SqlValue<'_>>]) -> Option<usize> {
+        let prepared = self.cache.current();
+        let direct = prepared.kept.direct.as_ref().filter(|_| self.explicit.is_some())?;
+        let (table, class) = (&*direct.table, direct.table.class());
+        let Work::Insert(terms, _) = &direct.work else { return None };
+        let open = self.context.use_open().ok().filter(|_| class.autoid.is_none())?;
+        let (transaction, rowids) = (open.transaction(), &self.context.rowids);
+        let mut uncommitted = self.context.uncommitted.borrow_mut();
+        let (bytes, first) = (uncommitted.bytes(), transaction.next_id());
+        let made = rows.iter().enumerate().map_while(|(step, values)| {
+            self.context.interrupt.at_step(step).ok()?;
+            (values.len() == prepared.description.parameters.len()).then_some(())?;
+            uncommitted.meter.add(direct.bytes(values)?).ok()?;
+            direct.row(terms, values)
+        });
+        let names: Vec<&str> = class.fields.iter().map(|field| field.name.as_str()).collect();
+        let writes = transaction.writes();
+        // The row that fails runs again by itself, and so does one that needs a number.
+        let _ = transaction.insert_many(&class.name, &names, made);
+        let count = transaction.writes() - writes;
+        if count < rows.len() {
+            let kept: u64 = rows[..count].iter().filter_map(|row| direct.bytes(row)).sum();
+            uncommitted.lower_to(bytes + kept);
+        }
+        let last = count.checked_sub(1)?;
+        let target = Target { table, transaction, rowids };
+        let key = direct.row(terms, &rows[last]).and_then(|row| target.row_key(&row));
+        let (id, creation) = (first + last as u64, quorate::Reference::PROVISIONAL);
+        let handle = Handle::from_reference(table.class, quorate::Reference { id, creation });
+        rowids.last.set(key.map_or(LastRow::Awaited(handle), LastRow::Known));
+        self.count(count as u64);
+        self.context.counters.changes.set(Some(1));
+        Some(count)
+    }
+}

@@ -1,0 +1,128 @@
+//! Statements that run without SQLite's machine, additions, batches, and lent transactions.
+
+use quorate::{Access, Isolation};
+use quorate_sql::{ErrorKind, Session, SqlValue};
+
+use crate::support::{ask, failure, session};
+
+const KINDS: &str = "enum E { a, b }; class t {
+    int8 k; nullable char<3> s; int8 n = 5; nullable uint1 u; nullable uint8 w; double d = 1;
+    nullable float f; double<numeric> m = 2; nullable date day; nullable boolean yes; E e = a;
+    nullable binary b; vector<int4> v;
+    unique tree<k> primary_key; unique hash<s, u> by_both; unique tree<w> by_wide; };";
+const COUNTS: &str = "class t { int8 k; int8 n = 0; uint1 u = 0; unique tree<k> primary_key; };";
+
+fn outcome(session: &mut Session, sql: &str, values: &[SqlValue<'_>]) -> String {
+    let rows = session.query(sql, values).and_then(|it| Ok((it.changed_rows(), it.into_vec()?)));
+    let rows = rows.map_err(|error| (error.kind(), error.to_string()));
+    format!("{rows:?} {}", state(session))
+}
+
+fn state(session: &mut Session) -> String {
+    ask(session, "SELECT *, changes(), total_changes(), last_insert_rowid() FROM t ORDER BY k")
+}
+
+#[test]
+fn direct_statements_answer_as_those_that_sqlite_runs() {
+    let mut values = vec![SqlValue::Null, vec![1_u8].into()];
+    values.extend([0, 1, 2, -1, 255, i64::MAX, i64::MIN].map(SqlValue::from));
+    values.extend([1.0, 0.1, 1e300, f64::INFINITY, f64::NAN].map(SqlValue::from));
+    values.extend(["1", "b", "", "2024-02-29", "[1]", "18446744073709551615"].map(SqlValue::from));
+    let mut statements = [
+        "SELECT * FROM @t WHERE k = ?",
+        "SELECT t.n AS x, [s] FROM @t WHERE u = 1 AND s = :s",
+        "SELECT k FROM @t WHERE w = ?1",
+        "SELECT k FROM @t WHERE k = 1 AND k = ?",
+        "UPDATE @t SET n = n + :x, w = (t.w + 1) WHERE k = :x",
+        "UPDATE @t SET n = u + 1, n = ? WHERE k = 1",
+        "DELETE FROM @t WHERE s = '1' AND u = ?",
+    ]
+    .map(String::from)
+    .to_vec();
+    for c in "k s n u w d f m day yes e b v".split(' ') {
+        let sets = ["?".to_owned(), format!("{c} + ?"), format!("{c} - ?")];
+        statements.extend(sets.map(|set| format!("UPDATE @t SET {c} = {set} WHERE k = 1")));
+        statements
+            .extend(["", "OR IGNORE"].map(|or| format!("INSERT {or} INTO @t ({c}) VALUES (?)")));
+    }
+    // The name of a schema leaves a statement to SQLite.
+    let mut both = [(session(KINDS), ""), (session(KINDS), "main.")];
+    for (session, _) in &mut both {
+        ask(session, "INSERT INTO t (k, s, u, w, f) VALUES (1, '1', 1, 1, 0.1), (2, 'b', 1, 2, 2)");
+    }
+    for (sql, value) in statements.iter().flat_map(|sql| values.chunks(1).map(move |it| (sql, it)))
+    {
+        let [direct, usual] = both.each_mut().map(|(session, schema)| {
+            ask(session, "BEGIN");
+            outcome(session, &sql.replace('@', schema), value) + &ask(session, "ROLLBACK")
+        });
+        assert_eq!(direct, usual, "{sql} with {value:?}");
+    }
+    ask(&mut both[0].0, "CREATE TEMP VIEW t AS SELECT k, 9 AS n FROM main.t");
+    assert_eq!(ask(&mut both[0].0, "SELECT n FROM t WHERE k = 1"), "9");
+}
+
+#[test]
+fn only_blind_additions_that_cannot_overflow_pass_each_other() {
+    const ADD: &str = "UPDATE t SET n = n + 1 WHERE k = 1";
+    for (start, script, passes) in [
+        (0, "@", true),
+        (0, "INSERT INTO t (k) VALUES (3); @", true),
+        (i64::MAX - 1, "@", false),
+        (0, "@ AND n >= 0", false),
+        (0, "@ RETURNING n", false),
+        (0, "SELECT n FROM t WHERE k = 1; @", false),
+        (0, "@; SELECT n FROM t WHERE k = 1", false),
+        (0, "@; SAVEPOINT s; SELECT sum(n) FROM t; ROLLBACK TO s", false),
+        (0, "@; INSERT INTO t (n) SELECT n FROM t", false),
+        (0, "UPDATE t SET n = n + 9223372036854775807 WHERE k = 1", false),
+        (0, "UPDATE t SET u = u + 1 WHERE k = 1", false),
+    ] {
+        let mut one = session(COUNTS);
+        one.execute("INSERT INTO t (n) VALUES (?)", &[start.into()]).unwrap();
+        one.execute_script(&format!("BEGIN; {}", script.replace('@', ADD))).unwrap();
+        ask(&mut Session::new(one.database()).unwrap(), ADD);
+        let lost = one.execute("COMMIT", ()).err().map(|error| error.kind());
+        assert_eq!(lost, (!passes).then_some(ErrorKind::Conflict), "{script}");
+        let sum = start + 1 + i64::from(passes);
+        assert_eq!(ask(&mut one, "SELECT n FROM t WHERE k = 1"), sum.to_string(), "{script}");
+    }
+}
+
+#[test]
+fn a_batch_ends_as_its_single_runs_do() {
+    for odd in [vec![99.into()], vec![3.into()], vec![SqlValue::Null], vec!["x".into()], vec![]] {
+        for sql in ["INSERT INTO t (k) VALUES (?)", "INSERT OR IGNORE INTO t (k) VALUES (?)"] {
+            let mut rows: Vec<Vec<SqlValue<'_>>> = (0..40).map(|k| vec![k.into()]).collect();
+            rows[20].clone_from(&odd);
+            let (mut many, mut each) = (session(COUNTS), session(COUNTS));
+            assert_eq!(ask(&mut many, "BEGIN"), ask(&mut each, "BEGIN"));
+            let sum: Result<u64, _> = rows.iter().map(|row| each.execute(sql, row)).sum();
+            assert_eq!(format!("{:?}", many.execute_many(sql, &rows)), format!("{sum:?}"));
+            assert_eq!(state(&mut many), state(&mut each), "{sql} with {odd:?}");
+        }
+    }
+}
+
+#[test]
+fn statements_and_records_share_a_transaction() {
+    let mut sql = session(COUNTS);
+    let mut connection = sql.database().connect().unwrap();
+    let tx = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+    let record = tx.insert_values("t", &[("k", 1.into())]).unwrap();
+    assert_eq!(sql.execute_in(&tx, "UPDATE t SET n = 7", ()).unwrap(), 1);
+    assert_eq!(tx.record(record).unwrap().unwrap().value("n").unwrap(), 7.into());
+    sql.execute_in(&tx, "INSERT INTO t (k) VALUES (2), (1)", ()).unwrap_err();
+    for refused in ["COMMIT", "DROP TABLE t", "UPDATE OR ROLLBACK t SET n = 1"] {
+        assert_eq!(sql.execute_in(&tx, refused, ()).unwrap_err().kind(), ErrorKind::Refused);
+    }
+    assert_eq!(sql.query_in(&tx, "SELECT n FROM t", ()).unwrap().into_vec().unwrap(), [[7.into()]]);
+    assert_eq!(ask(&mut sql, "SELECT n FROM t"), "");
+    assert_eq!(failure(&mut sql, "COMMIT").kind(), ErrorKind::Transaction);
+    tx.commit().unwrap();
+    assert_eq!(ask(&mut sql, "SELECT n FROM t"), "7");
+
+    let tx = connection.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
+    ask(&mut sql, "ALTER TABLE t DROP COLUMN u");
+    assert_eq!(sql.execute_in(&tx, "SELECT * FROM t", ()).unwrap_err().kind(), ErrorKind::Conflict);
+}
