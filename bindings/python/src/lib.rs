@@ -82,7 +82,7 @@ mod _native {
     #[pymodule_export]
     use super::seats::{Seat, Seats};
     #[pymodule_export]
-    use super::sql::{AwaitedRow, Interrupter, SqlSession};
+    use super::sql::{Interrupter, SqlCursor, SqlSession};
     #[pymodule_export]
     use super::status::{StatusServer, serve_status};
     #[pymodule_export]

@@ -68,6 +68,8 @@ pub(crate) struct Transaction {
     /// would get a `ThreadError`.
     is_over: AtomicBool,
     has_failed: AtomicBool,
+    /// The database's connection, if SQL began the transaction on one of its own.
+    token: Option<Box<Mutex<Option<Connection>>>>,
     committed: OnceLock<quorate::Committed>,
     /// The autoids that rows have shown, by provisional id: for a commit without an outcome.
     early_autoids: Mutex<std::collections::HashMap<u64, u64>>,
@@ -287,6 +289,17 @@ impl Transaction {
         row.get().delete(slf)
     }
 
+    /// Runs a query, INSERT, UPDATE or DELETE in this transaction, and returns all its rows. SQL
+    /// and objects see each other's writes. A statement that fails leaves the transaction open.
+    #[pyo3(signature = (statement, parameters=None))]
+    fn sql<'py>(
+        slf: &Bound<'py, Self>,
+        statement: &str,
+        parameters: Option<&Bound<'py, PyAny>>,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        crate::sql::run_in(slf, statement, parameters)
+    }
+
     /// Commits, and waits until the commit is certain and visible on this node.
     ///
     /// With `everywhere` it waits until all live nodes show it; `limit` is in seconds.
@@ -300,7 +313,7 @@ impl Transaction {
             }
             Underway::new(underway).wait(py, None)?.expect("it has no limit").or_raise(py)
         });
-        self.database.get().give_back(connection); // not earlier: it blocks `close`
+        self.give_back(connection); // not earlier: it blocks `close`
         self.ended(ended)
     }
 
@@ -319,7 +332,7 @@ impl Transaction {
         let (py, this) = (slf.py(), slf.get());
         let options = commit_options(py, everywhere, limit)?;
         let (connection, submitted) = this.submit(py, options, Duration::ZERO)?;
-        this.database.get().give_back(connection);
+        this.give_back(connection);
         match submitted {
             Ok(underway) => {
                 this.end("handed over to be committed");
@@ -335,7 +348,7 @@ impl Transaction {
         let connection = py.detach(move || running.into_owner().into_inner());
         self.has_failed.store(true, Ordering::Release);
         self.end("rolled back");
-        self.database.get().give_back(connection);
+        self.give_back(connection);
         Ok(())
     }
 
@@ -428,6 +441,7 @@ impl Transaction {
             state,
             is_over,
             has_failed,
+            token: None,
             committed,
             early_autoids,
             called_at_ms,
@@ -479,6 +493,42 @@ impl Transaction {
             Ok::<_, Error>(tx.record(handle)?.map(|record| self.found(handle, &record)))
         };
         self.inside(py, read)?.or_raise(py)
+    }
+
+    /// As [`Transaction::inside`], while other threads run.
+    pub(crate) fn detached<R: Send>(
+        &self,
+        py: Python<'_>,
+        work: impl FnOnce(&quorate::Transaction<'_>) -> R + Send,
+    ) -> PyResult<R> {
+        if self.called_at_ms.is_some() {
+            return self.inside(py, |_| ()).map(|()| py.detach(|| in_lent(work)));
+        }
+        let mut running = self.leave(py)?;
+        let done = py.detach(|| resumed(&mut running, work));
+        *self.state.lock() = State::Running(running);
+        done.or_raise(py)
+    }
+
+    /// Takes over a transaction that SQL began.
+    pub(crate) fn adopt(
+        py: Python<'_>,
+        database: Py<Database>,
+        mut running: Running,
+        token: Option<Connection>,
+    ) -> PyResult<Transaction> {
+        let data_id = resumed(&mut running, |tx| tx.data_id()).unwrap_or_default();
+        let begun = running.borrow_dependent().as_ref().expect("it was begun");
+        let view = database.get().view(py, begun.dictionary())?;
+        let mut adopted = Transaction::new(database, view, State::Running(running), None);
+        (adopted.data_id, adopted.token) = (data_id, Some(Box::new(Mutex::new(token))));
+        Ok(adopted)
+    }
+
+    #[inline]
+    fn give_back(&self, connection: Connection) {
+        let token = self.token.as_ref().and_then(|token| token.lock().take());
+        self.database.get().give_back(token.unwrap_or(connection));
     }
 
     fn leave(&self, py: Python<'_>) -> PyResult<Running> {
@@ -587,7 +637,7 @@ impl Drop for Transaction {
         if !process.is_this() {
             return let_go(running, process); // its snapshot may be in memory that is gone
         }
-        self.database.get().give_back(running.into_owner().into_inner());
+        self.give_back(running.into_owner().into_inner());
         Python::try_attach(|py| {
             if PyErr::occurred(py) {
                 return; // that exception ended the transaction, and must not be lost

@@ -219,8 +219,8 @@ def test_rows_are_fetched(db: exdb.Database) -> None:
         assert cursor.rowcount == -1
         refused: list[Callable[..., object]] = [cursor.execute, cursor.execute_many]
         for call in refused:
-            with pytest.raises(exdb.UsageError, match="SQL and objects cannot share"):
-                call("DELETE FROM Record", [])
+            with pytest.raises(exdb.UsageError, match="no such table"):
+                call("DELETE FROM Missing", [])
         con.rollback()
 
 

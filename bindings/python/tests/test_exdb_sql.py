@@ -74,18 +74,25 @@ def test_statements_join_the_transaction_that_the_program_began(con: exdb.Connec
     assert keys(con) == [1]
 
 
-def test_one_transaction_refuses_to_mix_sql_and_objects(con: exdb.Connection) -> None:
+def test_sql_and_objects_share_a_transaction_in_any_order(con: exdb.Connection) -> None:
+    cursor = con.cursor()
     con.startTransaction()
     quote = con.new("Quote")
     quote.key = 1
-    with pytest.raises(exdb.UsageError, match="has used objects"):
-        con.cursor().execute("SELECT * FROM Quote")
+    assert cursor.execute_many("UPDATE Quote SET symbol = ?", [["A"], ["B"]]).rowcount == 2
+    assert quote.symbol == "B"
     con.commit()
-    con.cursor().execute("INSERT INTO Quote (key) VALUES (2)")
+    for end, committed in ((con.rollback, [1]), (con.commit, [1, 3])):
+        cursor.execute("INSERT INTO Quote (key) VALUES (2)")
+        found = cursor.find("Quote", "by_key", 2)
+        assert found is not None
+        found.key = 3
+        assert cursor.execute("SELECT max(key) FROM Quote").fetchall() == [(3,)]
+        end()
+        assert keys(con) == committed
+    cursor.execute("SAVEPOINT before")
     with pytest.raises(exdb.UsageError, match="has used SQL"):
-        quote.key = 3
-    con.commit()
-    assert keys(con) == [1, 2]
+        con.new("Quote")
 
 
 def test_with_mursiw_transactions_of_statements_take_turns(con: exdb.Connection) -> None:

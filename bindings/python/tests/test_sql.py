@@ -175,7 +175,7 @@ def test_a_table_from_sql_is_a_class_and_hides_no_method(db: quorate.Database) -
     db.sql("CREATE TABLE sql (id INTEGER PRIMARY KEY, text TEXT)")
     assert db.sql("INSERT INTO sql (text) VALUES ('a')").last_id == 1
     with db.transaction(write=False) as tx:
-        assert tx.sql[1].text == "a"
+        assert tx.sql[1].text == "a"  # type: ignore[index]
 
 
 def test_threads_share_a_database_and_lose_no_update(counts: quorate.Database) -> None:

@@ -195,7 +195,7 @@ class Database:
         """Runs one SQL statement as a transaction of its own, and returns all its rows.
 
         ``parameters`` is a sequence for ``?``, or a mapping for ``:name``. A statement that writes
-        is retried after a conflict. For transactions of several statements use ``quorate.dbapi``.
+        is retried after a conflict. For several statements use ``tx.sql`` or ``quorate.dbapi``.
 
         >>> with open("demo", "declare database demo; class Note { string text; list; };") as db:
         ...     db.sql("INSERT INTO Note VALUES (?), (?)", ("hello", "world")).changes

@@ -93,7 +93,7 @@ from ._exdb.dictionary import Class, Index, index_of, read_schema, refuse_files
 from ._exdb.keys import WaitingKeys
 from ._exdb.ranges import whole
 from ._exdb.scan import Scan
-from ._exdb.statements import MIXED, SqlTransaction, with_naive_times
+from ._exdb.statements import Lent, SqlTransaction, with_naive_times
 from ._exdb.turns import Turns, await_answer, changes
 from ._native import Seat
 from ._statements import Description, Fetched, Parameters, Statements
@@ -953,13 +953,14 @@ class Connection:
     def _transaction(self) -> _native.Transaction:
         self._check()
         if self._tx is None:
-            if self._sql is not None:
-                raise UsageError(MIXED.format("SQL"))
-            raise UsageError("no transaction is open; call startTransaction first")
+            if self._sql is None:
+                raise UsageError("no transaction is open; call startTransaction first")
+            self._tx = self._sql.statements.session.hand_over()
+            self._may_write, self._sql = self._sql.may_write, None
         self._has_used_objects = True
         return self._tx
 
-    def _enter_sql(self, sql: str) -> Statements:
+    def _enter_sql(self, sql: str) -> Statements | Lent:
         """Turns the open transaction into an SQL transaction, or begins one."""
         self._check()
         database = self.database
@@ -967,7 +968,8 @@ class Connection:
             self._statements = Statements(database._native, None)
         statements, tx = self._statements, self._tx
         if tx is not None and self._has_used_objects:
-            raise UsageError(MIXED.format("objects"))
+            self.flush()
+            return Lent(statements, tx)
         kind = statements.session.kind(sql)  # a wrong statement begins nothing
         if self._sql is None:
             if tx is not None:
@@ -1181,7 +1183,7 @@ class Cursor:
 
     def execute(self, sql: str, args: Parameters = ()) -> Cursor:
         """Runs an SQL statement in the open transaction, or in one that it begins and that
-        ``commit`` ends. A transaction uses either SQL or objects."""
+        ``commit`` ends. SQL and objects see each other's writes."""
         self._fetched = Fetched()  # after an error there are no rows, neither old ones nor records
         self._fetched = self._connection._enter_sql(sql).execute(sql, self._stored(args))
         return self

@@ -21,6 +21,7 @@ use parking_lot::Mutex;
 use pyo3::prelude::*;
 use quorate::{Handle, MultiplyHasher};
 
+use crate::errors::OrRaise;
 use crate::transaction::Transaction;
 
 /// Enough groups that a row held during a loop seldom shares one with the record being written.
@@ -94,6 +95,19 @@ impl Written {
     pub(super) fn newest(&self, record: Handle) -> (u32, Option<Newest>) {
         let records = self.records.lock();
         (self.count(record), records.get(&record).cloned())
+    }
+
+    /// Shows the rows of a transaction the records that SQL has written.
+    pub(crate) fn follow(writer: &Bound<'_, Transaction>, records: Vec<Handle>) -> PyResult<()> {
+        for record in records {
+            let read = |tx: &quorate::Transaction<'_>| {
+                tx.record(record).map(|found| found.map(|it| Arc::from(it.view().image())))
+            };
+            let image = writer.get().inside(writer.py(), read)?.or_raise(writer.py())?;
+            let _seat = Seat::take(writer, record);
+            writer.get().written.note(record, image.as_ref());
+        }
+        Ok(())
     }
 
     pub(crate) fn is_deleted(&self, record: Handle) -> bool {

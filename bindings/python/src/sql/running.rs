@@ -1,9 +1,9 @@
 //! Running one statement while other threads run and Ctrl-C is heard.
 //!
-//! A statement runs in the caller's thread, without the interpreter. In the main thread, the only
-//! one that Python gives signals to, SQLite's progress callback looks for them. A commit has no
-//! such callback and may wait for seconds, so the main thread hands a statement that commits to a
-//! helper thread, and looks for signals while it waits. A greenlet hands over every statement.
+//! A statement runs in the caller's thread, and without the interpreter unless it is brief. In the
+//! main thread, the only one that Python gives signals to, SQLite's progress callback and the wait
+//! for a commit look for them. Other waits for a cluster cannot, so the main thread hands such a
+//! statement to a helper thread, and looks for signals meanwhile. A greenlet hands over every one.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,17 +11,21 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use pyo3::prelude::*;
-use quorate_sql::{Error, ErrorKind, Session, StatementKind};
+use quorate_sql::{Error, ErrorKind, Session};
 
-use super::values::{Answer, AwaitedRow, Given, LastId, Outcome};
+use super::shape::{Inserts, Kind, Shape};
+use super::values::{Given, LastId, Outcome};
 use crate::callers::{is_greenlet, is_main_thread};
 use crate::database::Database;
 use crate::errands::Errand;
-use crate::errors::{OrRaise, error};
+use crate::errors::OrRaise;
+use crate::row::Written;
+use crate::transaction::Transaction;
 use crate::waiting::PATIENCE;
 
 /// How long an interrupted caller waits for the helper, so that it can say how the statement ended.
 const GRACE: Duration = Duration::from_millis(250);
+const COMPLETED: &str = "the statement was completed all the same";
 
 /// Ends one statement from another thread, also if that begins only later.
 #[pyclass(frozen, module = "quorate._native")]
@@ -46,11 +50,13 @@ impl Interrupter {
     }
 }
 
+#[derive(Default)]
 pub(super) struct Job<'s> {
     pub(super) statement: &'s str,
     pub(super) given: Given,
     pub(super) interrupter: Option<Interrupter>,
-    /// The next statement may get another session, so this one must leave nothing in it.
+    /// A query stops after so many rows, to go on later.
+    pub(super) most: Option<usize>,
     pub(super) is_pooled: bool,
 }
 
@@ -58,6 +64,7 @@ pub(super) struct Job<'s> {
 pub(super) struct Watched {
     pub(super) session: Session,
     watch: Arc<Mutex<Watch>>,
+    schema: Option<(usize, Arc<quorate::Dictionary>)>,
 }
 
 #[derive(Default)]
@@ -70,121 +77,75 @@ struct Watch {
     warnings: Vec<String>,
 }
 
-/// The statements that the caller's thread must not run.
-#[derive(Clone, Copy, PartialEq)]
-enum HandsOver {
-    Nothing,
-    Commits,
-    All,
-}
-
-enum Tried {
-    Done(Outcome),
-    /// The statement was not run, as it may take too long for this thread.
-    WantsHelper,
-    /// The statement was not run, as it would leave this in a session of the pool.
-    Lasts(&'static str),
-}
-
-/// Runs a statement on the session at `place`, which is made if it is missing. The caller holds a
-/// token of the database.
-pub(super) fn run<'py>(
-    py: Python<'py>,
+/// Runs the statement that the session at `place` has just compiled. The caller holds a token of
+/// the database.
+#[inline]
+pub(super) fn run(
+    py: Python<'_>,
     database: &Database,
-    place: &mut Option<Watched>,
+    place: &mut Option<Box<Watched>>,
+    shape: &Shape,
     job: Job<'_>,
-) -> PyResult<Answer<'py>> {
-    let (statement, is_greenlet) = (job.statement, is_greenlet(py)?);
-    let hears_signals = !is_greenlet && is_main_thread(py)?;
-    let Watched { session, watch } = Watched::at(py, database, place)?;
-    *watch.lock() =
-        Watch { interrupter: job.interrupter.clone(), hears_signals, ..Watch::default() };
-    let hands_over = if is_greenlet {
-        HandsOver::All
-    } else if hears_signals && database.has_slow_commits {
-        HandsOver::Commits
-    } else {
-        HandsOver::Nothing
-    };
-    let tried = py.detach(|| attempt(session, &job, hands_over));
-    let Watch { raised, mut warnings, .. } = std::mem::take(&mut *watch.lock());
-    if let Some(raised) = raised {
-        if let Err(error) = &tried {
-            raised.add_note(py, error.to_string())?; // it says whether a transaction goes on
-        }
-        return Err(raised);
+) -> PyResult<Outcome> {
+    if is_greenlet(py)? {
+        return by_helper(py, place, shape.inserts, job);
     }
-    let tried_helper = matches!(tried, Ok(Tried::WantsHelper));
-    let outcome = match tried.map_err(|error| (error, statement)).or_raise(py)? {
-        Tried::Done(outcome) => outcome,
-        Tried::WantsHelper => by_helper(py, place, job)?,
-        Tried::Lasts(thing) => {
-            let message = format!(
-                "db.sql runs each statement by itself, so it keeps no {thing}; nothing was run, \
-                 use quorate.dbapi.connect(db)"
-            );
-            return Err(error(py, "SqlRefusedError", message));
-        }
-    };
-    let Watched { session, watch } =
-        place.as_ref().expect("a statement that ends gives its session back");
-    if tried_helper {
-        warnings = std::mem::take(&mut watch.lock().warnings);
+    let watched = place.as_mut().expect("the statement was compiled on it");
+    let (session, Job { statement, given, most, .. }) = (&watched.session, &job);
+    let is_brief = matches!(shape.kind, Kind::Begin { .. })
+        || matches!(given, Given::Positional(values) if session.is_brief(values));
+    if is_brief {
+        let outcome = watched.execute(None, statement, given, shape.inserts, None);
+        return outcome.map_err(|error| (error, *statement)).or_raise(py);
     }
-    for warning in warnings {
-        py.import("quorate._parameters")?.call_method1("warn", (warning,))?;
+    let (inner, is_inside) = (session.database(), session.in_transaction());
+    let waits_deafly = database.has_slow_commits
+        && match shape.kind {
+            Kind::Schema => true,
+            // A guest waits for an id before its commit, and a node may have to catch up.
+            Kind::Commit => is_inside && inner.is_guest(),
+            Kind::Write => !is_inside && (inner.is_guest() || inner.cluster().is_some()),
+            _ => false,
+        };
+    if waits_deafly && is_main_thread(py)? {
+        return by_helper(py, place, shape.inserts, job);
     }
-    outcome.into_python(py, session.database().dictionary())
+    watched.detached(py, statement, job.interrupter.clone(), |watched| {
+        watched.execute(None, statement, given, shape.inserts, *most)
+    })
 }
 
-fn attempt(session: &mut Session, job: &Job<'_>, hands_over: HandsOver) -> Result<Tried, Error> {
-    let is_inside = session.in_transaction();
-    let commits = match session.describe(job.statement)?.kind {
-        StatementKind::Transaction if job.is_pooled => return Ok(Tried::Lasts("transaction")),
-        StatementKind::Schema if job.is_pooled && is_temporary(job.statement) => {
-            return Ok(Tried::Lasts("temporary table or view"));
-        }
-        StatementKind::Schema => true,
-        StatementKind::Transaction => {
-            is_inside && !first_words(job.statement)[0].eq_ignore_ascii_case("ROLLBACK")
-        }
-        StatementKind::Write => !is_inside,
-        _ => false,
-    };
-    if hands_over == HandsOver::All || (commits && hands_over == HandsOver::Commits) {
-        return Ok(Tried::WantsHelper);
-    }
-    execute(session, job.statement, &job.given).map(Tried::Done)
-}
-
-fn execute(session: &mut Session, statement: &str, given: &Given) -> Result<Outcome, Error> {
-    // Asking for a rowid that is still awaited would reserve autoids.
-    let last_row = |session: &Session| match session.awaited_row() {
-        Some(row) => Some(LastId::Awaited(AwaitedRow(row))),
-        None => session.last_insert_rowid().map(LastId::Known),
-    };
-    let id_before = last_row(session);
-    let mut outcome = given.with_params(|params| {
-        let rows = session.query(statement, params)?;
-        let (columns, changes) = (rows.columns().to_vec(), rows.changed_rows());
-        Ok::<_, Error>(Outcome { columns, values: rows.into_values()?, changes, last_id: None })
-    })?;
-    // The session keeps its last id, which may be that of another caller's statement.
-    let has_inserted = |id: &LastId| Some(id) != id_before.as_ref() || is_plain_insert(statement);
-    if outcome.changes.is_some_and(|changes| changes > 0) {
-        outcome.last_id = last_row(session).filter(has_inserted);
-    }
-    Ok(outcome)
+/// Runs a statement in a transaction of objects, whose rows then show its writes.
+pub(super) fn run_in(
+    transaction: &Bound<'_, Transaction>,
+    place: &mut Option<Box<Watched>>,
+    statement: &str,
+    given: &Given,
+) -> PyResult<Outcome> {
+    let (py, lender) = (transaction.py(), transaction.get());
+    let watched = Watched::at(py, lender.database.get(), place)?;
+    let inserts = watched.compile(py, statement)?.inserts;
+    watched.arm(py, None)?;
+    let result =
+        lender.detached(py, |tx| watched.execute(Some(tx), statement, given, inserts, None));
+    let shown = Written::follow(transaction, watched.session.take_touched());
+    let outcome = watched.disarm(py, statement, result?)?;
+    shown.map(|()| outcome)
 }
 
 /// After an interruption the session stays with the helper if the commit is still under way.
-fn by_helper(py: Python<'_>, place: &mut Option<Watched>, job: Job<'_>) -> PyResult<Outcome> {
+fn by_helper(
+    py: Python<'_>,
+    place: &mut Option<Box<Watched>>,
+    inserts: Inserts,
+    job: Job<'_>,
+) -> PyResult<Outcome> {
     let mut watched = place.take().expect("the statement was compiled on it");
     let interrupter = job.interrupter.unwrap_or_default();
-    watched.watch.lock().interrupter = Some(interrupter.clone());
+    *watched.watch.lock() = Watch { interrupter: Some(interrupter.clone()), ..Watch::default() };
     let (statement, given) = (job.statement.to_owned(), job.given);
     let mut errand = Errand::start(move || {
-        let result = execute(&mut watched.session, &statement, &given);
+        let result = watched.execute(None, &statement, &given, inserts, None);
         watched.watch.lock().interrupter = None;
         (watched, result)
     })?;
@@ -201,12 +162,12 @@ fn by_helper(py: Python<'_>, place: &mut Option<Watched>, job: Job<'_>) -> PyRes
         }
     };
     let (watched, result) = ended?;
-    *place = Some(watched);
+    let watched = place.insert(watched);
     let Some(raised) = interrupted else {
-        return result.map_err(|error| (error, job.statement)).or_raise(py);
+        return watched.disarm(py, job.statement, result);
     };
     match result {
-        Ok(_) => raised.add_note(py, "the statement was completed all the same")?,
+        Ok(_) => raised.add_note(py, COMPLETED)?,
         Err(error) if job.is_pooled && error.kind() == ErrorKind::Interrupted => {}
         Err(error) => raised.add_note(py, error.to_string())?,
     }
@@ -218,7 +179,7 @@ impl Watched {
     pub(super) fn at<'p>(
         py: Python<'_>,
         database: &Database,
-        place: &'p mut Option<Watched>,
+        place: &'p mut Option<Box<Watched>>,
     ) -> PyResult<&'p mut Watched> {
         if let Some(watched) = place {
             return Ok(watched);
@@ -231,7 +192,89 @@ impl Watched {
         session.set_interrupt_check(move || is_due(&seen));
         let told = Arc::clone(&watch);
         session.set_warning_handler(move |text| told.lock().warnings.push(text.to_owned()));
-        Ok(place.insert(Watched { session, watch }))
+        if database.has_slow_commits && !session.database().is_guest() {
+            let seen = Arc::clone(&watch);
+            session.set_commit_check(move || is_due(&seen) && seen.lock().raised.is_some());
+        }
+        Ok(place.insert(Box::new(Watched { session, watch, schema: None })))
+    }
+
+    /// Makes a statement the session's current one.
+    #[inline]
+    pub(super) fn compile(&mut self, py: Python<'_>, statement: &str) -> PyResult<Arc<Shape>> {
+        if !self.session.select(statement) {
+            self.detached(py, statement, None, |it| it.session.describe(statement).map(drop))?;
+        }
+        Ok(self.shape(statement))
+    }
+
+    #[inline]
+    fn shape(&mut self, statement: &str) -> Arc<Shape> {
+        self.session.note(|facts, schema| Shape::new(statement, facts, schema, &mut self.schema))
+    }
+
+    /// Runs `work` while other threads run and Ctrl-C is heard.
+    #[inline]
+    pub(super) fn detached<R: Send>(
+        &mut self,
+        py: Python<'_>,
+        statement: &str,
+        interrupter: Option<Interrupter>,
+        work: impl FnOnce(&mut Watched) -> Result<R, Error> + Send,
+    ) -> PyResult<R> {
+        self.arm(py, interrupter)?;
+        let result = py.detach(|| work(self));
+        self.disarm(py, statement, result)
+    }
+
+    fn arm(&self, py: Python<'_>, interrupter: Option<Interrupter>) -> PyResult<()> {
+        let hears_signals = is_main_thread(py)?;
+        *self.watch.lock() = Watch { interrupter, hears_signals, ..Watch::default() };
+        Ok(())
+    }
+
+    /// Raises what a signal handler raised, or gives the statement's warnings.
+    #[inline]
+    fn disarm<R>(&self, py: Python<'_>, statement: &str, result: Result<R, Error>) -> PyResult<R> {
+        let Watch { raised, warnings, .. } = std::mem::take(&mut *self.watch.lock());
+        if let Some(raised) = raised {
+            // An error says whether a transaction goes on.
+            raised.add_note(py, result.map_or_else(|it| it.to_string(), |_| COMPLETED.into()))?;
+            return Err(raised);
+        }
+        let done = result.map_err(|error| (error, statement)).or_raise(py)?;
+        for warning in warnings {
+            py.import("quorate._parameters")?.call_method1("warn", (warning,))?;
+        }
+        Ok(done)
+    }
+
+    fn execute(
+        &mut self,
+        lent: Option<&quorate::Transaction<'_>>,
+        statement: &str,
+        given: &Given,
+        inserts: Inserts,
+        most: Option<usize>,
+    ) -> Result<Outcome, Error> {
+        // Asking for a rowid that is still awaited would reserve autoids.
+        let last_row = |session: &Session| match session.awaited_row() {
+            Some(row) => Some(LastId::Awaited(row)),
+            None => session.last_insert_rowid().map(LastId::Known),
+        };
+        // The session keeps its last id, which may be that of another caller's statement.
+        let id_before = if inserts == Inserts::Some { last_row(&self.session) } else { None };
+        let rows = given.with_params(|params| match lent {
+            Some(transaction) => self.session.query_in(transaction, statement, params),
+            None => self.session.query(statement, params),
+        })?;
+        let (changes, mut last_id) = (rows.changed_rows(), None);
+        let (batch, goes_on) = rows.into_batch(most)?;
+        if inserts != Inserts::None && changes > Some(0) {
+            last_id = last_row(&self.session).filter(|id| Some(id) != id_before.as_ref());
+        }
+        // The run may have compiled the statement anew, for another schema.
+        Ok(Outcome { shape: self.shape(statement), batch, goes_on, changes, last_id })
     }
 }
 
@@ -249,24 +292,4 @@ fn is_due(shared: &Mutex<Watch>) -> bool {
     let mut watch = shared.lock();
     (watch.looked, watch.raised) = (None, raised);
     watch.raised.is_some()
-}
-
-/// The first two words of a statement, behind any comments before it.
-pub(super) fn first_words(statement: &str) -> [&str; 2] {
-    let text = quorate_sql::split(statement).next().map_or("", |(_, text)| text);
-    let mut words = text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
-    [(); 2].map(|()| words.next().unwrap_or_default())
-}
-
-pub(super) fn is_temporary(statement: &str) -> bool {
-    let [_, second] = first_words(statement);
-    ["TEMP", "TEMPORARY"].iter().any(|word| second.eq_ignore_ascii_case(word))
-}
-
-/// True if each row that the statement changes is surely an inserted one.
-fn is_plain_insert(statement: &str) -> bool {
-    let [first, _] = first_words(statement);
-    let mut words = statement.split(|c: char| !c.is_alphanumeric());
-    ["INSERT", "REPLACE"].iter().any(|word| first.eq_ignore_ascii_case(word))
-        && !words.any(|word| word.eq_ignore_ascii_case("UPDATE"))
 }

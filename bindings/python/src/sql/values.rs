@@ -3,13 +3,16 @@
 //! SQL has five kinds of values. A column that is a field as it stands gets back the Python type of
 //! that field; an expression stays as SQL has it. `quorate/_parameters.py` has the other direction.
 
+use std::sync::Arc;
+
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyByteArray, PyBytes, PyFloat, PyInt, PyList, PyMapping, PyString, PyTuple};
 use quorate::Dictionary as Schema;
 use quorate::schema::{FieldDef, Type};
-use quorate_sql::{Column, Params, SqlValue, to_value};
+use quorate_sql::{AwaitedRow, Batch, Column, Params, SqlValue, to_value};
 
+use super::shape::Shape;
 use crate::errors::error;
 use crate::row::Row;
 use crate::values::{Handle, half_a_character, to_python};
@@ -20,7 +23,7 @@ const VALUES_PER_TURN: usize = 4096;
 
 /// Names and declared types of the columns, the rows, the changed rows, the last inserted id.
 pub(crate) type Answer<'py> =
-    (Bound<'py, PyTuple>, Bound<'py, PyTuple>, Bound<'py, PyList>, Option<u64>, Option<LastId>);
+    (Bound<'py, PyTuple>, Bound<'py, PyTuple>, Bound<'py, PyList>, Option<u64>, Option<i64>);
 
 /// Parameters that need no interpreter any more.
 pub(super) enum Given {
@@ -28,32 +31,40 @@ pub(super) enum Given {
     Named(Vec<(String, SqlValue<'static>)>),
 }
 
-/// A statement that has run to its end.
+/// A statement that has run.
 pub(super) struct Outcome {
-    pub(super) columns: Vec<Column>,
-    /// Row after row.
-    pub(super) values: Vec<SqlValue<'static>>,
+    pub(super) shape: Arc<Shape>,
+    pub(super) batch: Batch,
+    /// The session may have more rows.
+    pub(super) goes_on: bool,
     pub(super) changes: Option<u64>,
     pub(super) last_id: Option<LastId>,
 }
 
 /// The rowid of the last row that a statement inserted.
-#[derive(IntoPyObject, PartialEq)]
-pub(crate) enum LastId {
+#[derive(PartialEq)]
+pub(super) enum LastId {
     Known(i64),
     Awaited(AwaitedRow),
 }
 
-/// A row of an open transaction that has no rowid yet; see `SqlSession.rowid_of`.
-#[pyclass(frozen, module = "quorate._native")]
-#[derive(PartialEq)]
-pub(crate) struct AwaitedRow(pub(super) quorate_sql::AwaitedRow);
+impl Default for Given {
+    fn default() -> Given {
+        Given::Positional(Vec::new())
+    }
+}
 
 impl Given {
     pub(super) fn new(given: &Bound<'_, PyAny>) -> PyResult<Given> {
         if let Ok(tuple) = given.cast::<PyTuple>() {
-            let values = tuple.iter().map(|value| parameter(&value));
-            return values.collect::<PyResult<_>>().map(Given::Positional);
+            let mut values = Vec::with_capacity(tuple.len());
+            for value in tuple.iter_borrowed() {
+                values.push(parameter(&value)?);
+            }
+            return Ok(Given::Positional(values));
+        }
+        if let Ok(list) = given.cast_exact::<PyList>() {
+            return Given::new(&list.to_tuple());
         }
         if given.is_none() {
             return Ok(Given::Positional(Vec::new()));
@@ -80,6 +91,16 @@ impl Given {
             return Err(error(given.py(), "SqlError", message));
         };
         items.map(|value| parameter(&value?)).collect::<PyResult<_>>().map(Given::Positional)
+    }
+
+    /// The size of its positional texts and blobs.
+    pub(super) fn bytes(&self) -> usize {
+        let length = |value: &SqlValue<'_>| match value {
+            SqlValue::Text(text) => text.len(),
+            SqlValue::Blob(bytes) => bytes.len(),
+            _ => 0,
+        };
+        if let Given::Positional(values) = self { values.iter().map(length).sum() } else { 0 }
     }
 
     pub(super) fn with_params<R>(&self, run: impl FnOnce(Params<'_>) -> R) -> R {
@@ -132,35 +153,27 @@ fn plain_parameter(value: &Bound<'_, PyAny>) -> PyResult<Option<SqlValue<'static
 }
 
 impl Outcome {
-    pub(super) fn into_python<'py>(
-        self,
-        py: Python<'py>,
-        schema: &Schema,
-    ) -> PyResult<Answer<'py>> {
-        let Outcome { columns, values, changes, last_id } = self;
-        let fields: Vec<_> = columns.iter().map(|column| field_of(schema, column)).collect();
-        let (rows, width) = (PyList::empty(py), columns.len().max(1));
-        let (mut row, rows_per_turn) = (Vec::with_capacity(width), VALUES_PER_TURN.div_ceil(width));
-        for value in values {
-            row.push(match &fields[row.len()] {
-                Some(field) => typed(py, schema, field, value)?,
-                None => plain(py, value)?,
-            });
-            if row.len() == width {
-                rows.append(PyTuple::new(py, row.drain(..))?)?;
-                if rows.len().is_multiple_of(rows_per_turn) {
-                    give_turn(py)?;
-                }
+    pub(super) fn into_python(self, py: Python<'_>) -> PyResult<Answer<'_>> {
+        let Outcome { shape, batch, changes, last_id, .. } = self;
+        let (rows, turn) = (PyList::empty(py), rows_per_turn(&shape));
+        for row in 0..batch.rows() {
+            rows.append(shape.tuple(py, &batch, row)?)?;
+            if (row + 1).is_multiple_of(turn) {
+                give_turn(py)?;
             }
         }
-        let names = PyTuple::new(py, columns.iter().map(|column| &column.name))?;
-        let types = PyTuple::new(py, columns.iter().map(|it| it.declared_type.as_deref()))?;
-        Ok((names, types, rows, changes, last_id))
+        let [names, types, _] = shape.head(py)?;
+        let last_id = if let Some(LastId::Known(id)) = last_id { Some(id) } else { None };
+        Ok((names.bind(py).clone(), types.bind(py).clone(), rows, changes, last_id))
     }
 }
 
+pub(super) fn rows_per_turn(shape: &Shape) -> usize {
+    VALUES_PER_TURN.div_ceil(shape.columns.len().max(1))
+}
+
 /// A field for a column with values that have another form in Python than in SQL.
-fn field_of(schema: &Schema, column: &Column) -> Option<FieldDef> {
+pub(super) fn field_of(schema: &Schema, column: &Column) -> Option<FieldDef> {
     /// The schema may be newer than the statement, and may have lost a struct or an enum.
     fn is_declared(schema: &Schema, ty: &Type) -> bool {
         match ty {
@@ -183,19 +196,19 @@ fn field_of(schema: &Schema, column: &Column) -> Option<FieldDef> {
 }
 
 /// A value of another arm of a `UNION` may not fit the field; then it stays as SQL has it.
-fn typed<'py>(
+pub(super) fn typed<'py>(
     py: Python<'py>,
     schema: &Schema,
     field: &FieldDef,
-    value: SqlValue<'_>,
+    value: &SqlValue<'_>,
 ) -> PyResult<Bound<'py, PyAny>> {
     let has_its_form = match value {
         SqlValue::Integer(_) => field.ty == Type::Boolean,
         SqlValue::Text(_) => field.ty != Type::Boolean,
         _ => false,
     };
-    let Some(Ok(stored)) = has_its_form.then(|| to_value(schema, field, &value)) else {
-        return plain(py, value);
+    let Some(Ok(stored)) = has_its_form.then(|| to_value(schema, field, value)) else {
+        return Ok(plain(py, value));
     };
     to_python(py, schema, &field.ty, stored).map_err(|raised| {
         if !raised.is_instance_of::<pyo3::exceptions::PyOverflowError>(py) {
@@ -210,12 +223,13 @@ fn typed<'py>(
     })
 }
 
-fn plain<'py>(py: Python<'py>, value: SqlValue<'_>) -> PyResult<Bound<'py, PyAny>> {
-    Ok(match value {
+#[inline]
+pub(super) fn plain<'py>(py: Python<'py>, value: &SqlValue<'_>) -> Bound<'py, PyAny> {
+    match value {
         SqlValue::Null => py.None().into_bound(py),
-        SqlValue::Integer(number) => number.into_pyobject(py)?.into_any(),
-        SqlValue::Real(number) => PyFloat::new(py, number).into_any(),
-        SqlValue::Text(text) => PyString::new(py, &text).into_any(),
-        SqlValue::Blob(bytes) => PyBytes::new(py, &bytes).into_any(),
-    })
+        SqlValue::Integer(number) => PyInt::new(py, *number).into_any(),
+        SqlValue::Real(number) => PyFloat::new(py, *number).into_any(),
+        SqlValue::Text(text) => PyString::new(py, text).into_any(),
+        SqlValue::Blob(bytes) => PyBytes::new(py, bytes).into_any(),
+    }
 }

@@ -1,4 +1,5 @@
-"""Connections and cursors."""
+"""Connections and cursors. Each frequent method is one native call, and translates its errors
+itself, since a decorator would cost as much as a statement."""
 
 from __future__ import annotations
 
@@ -6,11 +7,11 @@ import weakref
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from .. import _native
+from .. import _errors, _native
 from .._database import Database
-from .._statements import Description, Fetched, Parameters, Statements
+from .._statements import Description, Parameters, Statements
 from . import _exceptions
-from ._exceptions import InterfaceError, ProgrammingError, translated
+from ._exceptions import InterfaceError, ProgrammingError, translate, translated
 
 
 class Connection:
@@ -34,9 +35,11 @@ class Connection:
     def __init__(self, database: Database, give_back: Callable[[], None] | None = None) -> None:
         #: The database that it is connected to.
         self.database = database
-        self._statements = Statements(database._native, "BEGIN")
+        self._statements = Statements(database._native, "BEGIN", streams=True)
+        self._session = self._statements.session
+        self._is_open = True
         self._autocommit = self._serializable = False
-        self._end = weakref.finalize(self, _end, self._statements.session, give_back)
+        self._end = weakref.finalize(self, _end, self._session, give_back)
         self._end.atexit = False
 
     @property
@@ -66,7 +69,8 @@ class Connection:
 
     def cursor(self) -> Cursor:
         """A new cursor. All cursors of a connection share its transaction."""
-        self._open()
+        if not self._is_open:
+            self._open()
         return Cursor(self)
 
     def execute(self, operation: str, parameters: Parameters | None = None) -> Cursor:
@@ -77,20 +81,25 @@ class Connection:
         """``cursor().executemany(...)``"""
         return self.cursor().executemany(operation, seq_of_parameters)
 
-    @translated
     def commit(self) -> None:
         """Commits the open transaction, if there is one. It ends also if that fails."""
-        self._open().end("COMMIT")
+        try:
+            self._session.end("COMMIT")
+        except _errors.Error as error:
+            translate(error)
 
-    @translated
     def rollback(self) -> None:
         """Ends the open transaction, if there is one, without a trace."""
-        self._open().end("ROLLBACK")
+        try:
+            self._session.end("ROLLBACK")
+        except _errors.Error as error:
+            translate(error)
 
     @translated
     def close(self) -> None:
         """Rolls back. The last connection to a database that ``connect`` opened closes that."""
-        self._statements.session.reset()  # refuses while another thread runs a statement
+        self._session.close()  # refuses while another thread runs a statement
+        self._is_open = False
         self._end()
 
     def __enter__(self) -> Connection:
@@ -99,11 +108,11 @@ class Connection:
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         if kind is None:
             self.commit()
-        elif self._end.alive:
+        elif self._is_open:
             self.rollback()
 
     def __repr__(self) -> str:
-        state = "" if self._end.alive else " closed"
+        state = "" if self._is_open else " closed"
         return f"<quorate.dbapi.Connection to {self.database.name!r}{state}>"
 
     def _choose(self, autocommit: bool, serializable: bool) -> None:
@@ -113,71 +122,75 @@ class Connection:
             raise ProgrammingError("a transaction is open; commit or roll back first")
         self._autocommit, self._serializable = autocommit, serializable
         begin = "BEGIN SERIALIZABLE" if serializable else "BEGIN"
-        self._statements.begin = None if autocommit else begin
-        self._statements.is_serializable = serializable
+        self._session.choose(None if autocommit else begin, serializable=serializable)
 
     def _open(self) -> Statements:
-        if not self._end.alive:
+        if not self._is_open:
             raise InterfaceError("the connection is closed; connect again")
         return self._statements
 
 
 def _end(session: _native.SqlSession, give_back: Callable[[], None] | None) -> None:
-    session.reset()
+    session.close()
     if give_back is not None:
         give_back()
 
 
-class Cursor:
-    """Runs statements, and holds all rows of the last one. As a context manager it is closed."""
+class Cursor(_native.SqlCursor):
+    """Runs statements, and gives the rows of the last one. As a context manager it is closed."""
 
     #: How many rows ``fetchmany`` gives if nothing is said.
     arraysize = 1
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
-        self._fetched = _NOTHING
-        self._is_open = True
+
+    def __init_subclass__(cls, **options: Any) -> None:
+        super().__init_subclass__(**options)
+        if cls.__next__ is Cursor.__next__:
+            cls.__next__ = _next_by_fetchone  # type: ignore[method-assign, assignment]
 
     @property
     def description(self) -> Description | None:
         """For each column its name and declared type, which is None for an expression. None if
         the statement gives no rows."""
-        return self._fetched.description
+        return self._description()
 
     @property
+    @translated
     def rowcount(self) -> int:
-        """How many rows the last statement changed or found; -1 for other statements."""
-        return self._fetched.rowcount
+        """How many rows the last statement changed or found; -1 for other statements, and for a
+        query that was closed before all its rows were made."""
+        return self._rowcount()
 
     @property
     @translated
     def lastrowid(self) -> int | None:
         """The integer key or autoid of the row that the last ``execute`` inserted. A row with
         neither has its number only after the commit."""
-        last_id = self._fetched.last_id
-        if isinstance(last_id, _native.AwaitedRow):
-            return self.connection._statements.session.rowid_of(last_id)
-        return last_id
+        return self._lastrowid()
 
-    @translated
     def execute(self, operation: str, parameters: Parameters | None = None) -> Cursor:
         """Runs one statement, with a sequence for ``?`` or a mapping for ``:name``."""
-        statements, self._fetched = self._open(), _NOTHING
-        self._fetched = statements.execute(operation, parameters)
+        try:
+            self._execute(self.connection._session, operation, parameters)
+        except _errors.Error as error:
+            translate(error)
         return self
 
     @translated
     def executemany(self, operation: str, seq_of_parameters: Iterable[Parameters]) -> Cursor:
         """Runs an INSERT, UPDATE or DELETE once for each set of parameters. With ``autocommit``
         all runs commit together."""
-        statements, self._fetched = self._open(), _NOTHING
-        self._fetched = statements.execute_many(operation, seq_of_parameters)
+        connection = self.connection
+        self._reset(connection._session, None)
+        changes = connection._open().repeat(operation, seq_of_parameters, connection._serializable)
+        self._reset(connection._session, changes)
         return self
 
     def fetchone(self) -> Any:
         """The next row, or None."""
-        return next(iter(self._take(1)), None)
+        return self._one()
 
     def fetchmany(self, size: int | None = None) -> list[Any]:
         """The next ``size`` rows, by default ``arraysize``."""
@@ -195,17 +208,10 @@ class Cursor:
 
     def close(self) -> None:
         """Frees its rows. ``rowcount`` and ``lastrowid`` stay."""
-        self._is_open = False
-        self._fetched.discard()
+        self._close()
 
     def __iter__(self) -> Cursor:
         return self
-
-    def __next__(self) -> Any:
-        row = self.fetchone()
-        if row is None:
-            raise StopIteration
-        return row
 
     def __enter__(self) -> Cursor:
         return self
@@ -213,16 +219,15 @@ class Cursor:
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _take(self, count: int | None) -> list[Any]:
-        self._open()
-        if self._fetched.description is None:
-            raise ProgrammingError("the cursor has no rows to fetch; execute a query first")
-        return self._fetched.take(count)
-
-    def _open(self) -> Statements:
-        if not self._is_open:
-            raise InterfaceError("the cursor is closed; make another one")
-        return self.connection._open()
+    def _raise(self, error: BaseException) -> None:
+        if isinstance(error, ProgrammingError):
+            self.connection._open()  # a cursor that has run nothing knows no session
+        translate(error)
 
 
-_NOTHING = Fetched()
+def _next_by_fetchone(self: Cursor) -> Any:
+    """A subclass may give its rows another form."""
+    row = self.fetchone()
+    if row is None:
+        raise StopIteration
+    return row

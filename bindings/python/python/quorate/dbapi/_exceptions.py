@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import wraps
-from typing import ParamSpec, TypeVar
+from typing import NoReturn, ParamSpec, TypeVar
 
 from .. import _errors
 
@@ -87,20 +87,25 @@ _BECOMES: list[tuple[tuple[type[_errors.Error], ...], type[Error]]] = [
 ]
 
 
+def translate(error: BaseException) -> NoReturn:
+    """Raises an error of ``quorate`` as this module's, with the attributes of the original."""
+    if isinstance(error, Error) or not isinstance(error, _errors.Error):
+        raise error
+    other = InternalError if type(error) is _errors.Error else OperationalError
+    kind = next((new for old, new in _BECOMES if isinstance(error, old)), other)
+    made = kind(str(error))
+    vars(made).update(vars(error), retryable=error.retryable, code=error.code)
+    raise made from error
+
+
 def translated(call: Callable[P, T]) -> Callable[P, T]:
-    """Lets a function raise this module's exceptions, with the attributes of the originals."""
+    """Lets a function raise this module's exceptions."""
 
     @wraps(call)
     def translating(*args: P.args, **named: P.kwargs) -> T:
         try:
             return call(*args, **named)
-        except Error:
-            raise
         except _errors.Error as error:
-            other = InternalError if type(error) is _errors.Error else OperationalError
-            kind = next((new for old, new in _BECOMES if isinstance(error, old)), other)
-            made = kind(str(error))
-            vars(made).update(vars(error), retryable=error.retryable, code=error.code)
-            raise made from error
+            translate(error)
 
     return translating

@@ -1,0 +1,241 @@
+//! The result of a cursor's last statement, and how far it has been read.
+//!
+//! A query may go on in its session, which gives more rows when they are asked for. Before the
+//! session does anything else it puts all the rest aside, so that the cursor loses none.
+
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
+use pyo3::prelude::*;
+use pyo3::types::{PyDict, PyList, PyTuple};
+use quorate_sql::Batch;
+
+use super::session::{SqlSession, in_use, misuse};
+use super::shape::Shape;
+use super::values::{Given, LastId, Outcome, rows_per_turn};
+use crate::waiting::give_turn;
+
+/// The rows that `execute` makes at once, and the most of a later batch.
+const FIRST_ROWS: usize = 16;
+const BATCH_ROWS: usize = 4096;
+
+/// The place for the rest of a query that goes on.
+pub(super) type Aside = Mutex<Option<PyResult<Batch>>>;
+
+/// The part of a cursor of SQL that holds its rows.
+#[pyclass(frozen, subclass, module = "quorate._native")]
+#[derive(Default)]
+pub(crate) struct SqlCursor(Mutex<Fetched>);
+
+#[derive(Default)]
+struct Fetched {
+    session: Option<Py<SqlSession>>,
+    /// None unless the statement gives rows.
+    shape: Option<Arc<Shape>>,
+    batch: Batch,
+    at: usize,
+    /// The batch after this one, if all rows were asked for before its end.
+    last: Option<Batch>,
+    /// There while more rows may come.
+    aside: Option<Arc<Aside>>,
+    /// The changed rows, or the rows found so far.
+    count: Option<u64>,
+    last_id: Option<LastId>,
+    is_closed: bool,
+}
+
+#[pymethods]
+impl SqlCursor {
+    #[new]
+    #[pyo3(signature = (*_args, **_named), text_signature = "(*args, **named)")]
+    fn new(_args: &Bound<'_, PyTuple>, _named: Option<&Bound<'_, PyDict>>) -> SqlCursor {
+        SqlCursor::default()
+    }
+
+    fn _execute(
+        &self,
+        session: &Bound<'_, SqlSession>,
+        statement: &str,
+        parameters: &Bound<'_, PyAny>,
+    ) -> PyResult<()> {
+        let (py, given) = (session.py(), Given::new(parameters));
+        let mut fetched = self.cleared(session)?;
+        let (outcome, aside) = session.get().execute(py, statement, given?, FIRST_ROWS)?;
+        fetched.show(outcome);
+        fetched.aside = aside;
+        Ok(())
+    }
+
+    /// As `_execute`, in a transaction of objects.
+    fn _execute_in(
+        &self,
+        session: &Bound<'_, SqlSession>,
+        transaction: &Bound<'_, crate::transaction::Transaction>,
+        statement: &str,
+        parameters: &Bound<'_, PyAny>,
+    ) -> PyResult<()> {
+        let outcome = session.get().execute_in(transaction, statement, &Given::new(parameters)?)?;
+        self.cleared(session)?.show(outcome);
+        Ok(())
+    }
+
+    /// Forgets the last statement, in favour of one that has changed so many rows.
+    fn _reset(&self, session: &Bound<'_, SqlSession>, changes: Option<u64>) -> PyResult<()> {
+        self.cleared(session)?.count = changes;
+        Ok(())
+    }
+
+    fn _description(&self, py: Python<'_>) -> PyResult<Option<Py<PyTuple>>> {
+        self.lock(py)?.shape.as_ref().map(|it| Ok(it.head(py)?[2].clone_ref(py))).transpose()
+    }
+
+    fn _rowcount(&self, py: Python<'_>) -> PyResult<i64> {
+        let mut fetched = self.lock(py)?;
+        if fetched.aside.is_some() {
+            if fetched.session.as_ref().is_some_and(|it| it.get().is_closed()) {
+                return Ok(-1);
+            }
+            fetched.last = fetched.more(py, None)?;
+        }
+        Ok(fetched.count.map_or(-1, u64::cast_signed))
+    }
+
+    fn _lastrowid(&self, py: Python<'_>) -> PyResult<Option<i64>> {
+        let fetched = self.lock(py)?;
+        match (&fetched.last_id, &fetched.session) {
+            (Some(LastId::Known(rowid)), _) => Ok(Some(*rowid)),
+            (Some(LastId::Awaited(row)), Some(session)) => session.get().rowid_of(py, row),
+            _ => Ok(None),
+        }
+    }
+
+    fn _one<'py>(slf: &Bound<'py, Self>) -> PyResult<Option<Bound<'py, PyAny>>> {
+        SqlCursor::fetch(slf, |fetched| fetched.next(slf.py(), false))
+    }
+
+    /// The next rows; with None all that are left.
+    fn _take<'py>(slf: &Bound<'py, Self>, count: Option<i64>) -> PyResult<Bound<'py, PyList>> {
+        SqlCursor::fetch(slf, |fetched| {
+            let (py, rows) = (slf.py(), PyList::empty(slf.py()));
+            let turn = fetched.shape.as_deref().map_or(1, rows_per_turn) as i64;
+            for taken in 1..=count.unwrap_or(i64::MAX) {
+                let Some(row) = fetched.next(py, count.is_none())? else { break };
+                rows.append(row)?;
+                if taken % turn == 0 {
+                    give_turn(py)?;
+                }
+            }
+            Ok(rows)
+        })
+    }
+
+    fn _close(&self, py: Python<'_>) -> PyResult<()> {
+        let mut fetched = self.lock(py)?;
+        fetched.discard();
+        fetched.is_closed = true;
+        Ok(())
+    }
+
+    fn __next__<'py>(slf: &Bound<'py, Self>) -> PyResult<Option<Bound<'py, PyAny>>> {
+        SqlCursor::_one(slf)
+    }
+}
+
+impl SqlCursor {
+    fn lock(&self, py: Python<'_>) -> PyResult<MutexGuard<'_, Fetched>> {
+        self.0.try_lock().ok_or_else(|| in_use(py))
+    }
+
+    fn cleared(&self, session: &Bound<'_, SqlSession>) -> PyResult<MutexGuard<'_, Fetched>> {
+        let mut fetched = self.lock(session.py())?;
+        fetched.expect_open(session.py(), Some(session.get()))?;
+        fetched.discard();
+        (fetched.shape, fetched.count, fetched.last_id) = (None, None, None);
+        if !fetched.session.as_ref().is_some_and(|known| known.is(session)) {
+            fetched.session = Some(session.clone().unbind());
+        }
+        Ok(fetched)
+    }
+
+    /// The subclass chooses the exception, in its method `_raise`.
+    #[inline]
+    fn fetch<R>(
+        slf: &Bound<'_, Self>,
+        take: impl FnOnce(&mut Fetched) -> PyResult<R>,
+    ) -> PyResult<R> {
+        let py = slf.py();
+        let taken = slf.get().lock(py).and_then(|mut fetched| {
+            fetched.expect_open(py, fetched.session.as_ref().map(Py::get))?;
+            if fetched.shape.is_none() {
+                let message = "the cursor has no rows to fetch; execute a query first";
+                return Err(misuse(py, "ProgrammingError", message));
+            }
+            take(&mut fetched)
+        });
+        taken.map_err(|raised| slf.call_method1("_raise", (&raised,)).err().unwrap_or(raised))
+    }
+}
+
+impl Fetched {
+    #[inline]
+    fn expect_open(&self, py: Python<'_>, session: Option<&SqlSession>) -> PyResult<()> {
+        if self.is_closed {
+            return Err(misuse(py, "InterfaceError", "the cursor is closed; make another one"));
+        }
+        session.map_or(Ok(()), |session| session.expect_open(py))
+    }
+
+    #[inline]
+    fn show(&mut self, Outcome { shape, batch, changes, last_id, .. }: Outcome) {
+        self.shape = Some(shape).filter(|shape| !shape.columns.is_empty());
+        self.count = changes.or(self.shape.as_ref().map(|_| batch.rows() as u64));
+        (self.batch, self.last_id) = (batch, last_id);
+    }
+
+    #[inline]
+    fn next<'py>(
+        &mut self,
+        py: Python<'py>,
+        wants_all: bool,
+    ) -> PyResult<Option<Bound<'py, PyAny>>> {
+        while self.at == self.batch.rows() {
+            // All at once count against the limit on SQL's memory.
+            let most = (!wants_all).then_some((self.at * 4).clamp(FIRST_ROWS, BATCH_ROWS));
+            (self.batch, self.at) = (Batch::default(), 0);
+            let Some(batch) = self.more(py, most)? else { return Ok(None) };
+            self.batch = batch;
+        }
+        self.at += 1;
+        self.shape.as_ref().map(|shape| shape.named(py, &self.batch, self.at - 1)).transpose()
+    }
+
+    fn more(&mut self, py: Python<'_>, most: Option<usize>) -> PyResult<Option<Batch>> {
+        let (Some(aside), Some(session)) = (&self.aside, &self.session) else {
+            return Ok(self.last.take());
+        };
+        let (batch, goes_on) = session.get().more(py, aside, most)?;
+        self.count = self.count.map(|count| count + batch.rows() as u64);
+        self.aside.take_if(|_| !goes_on);
+        Ok(Some(batch))
+    }
+
+    #[inline]
+    fn discard(&mut self) {
+        (self.batch, self.at, self.last) = (Batch::default(), 0, None);
+        self.abandon();
+    }
+
+    #[inline]
+    fn abandon(&mut self) {
+        if let (Some(aside), Some(session)) = (self.aside.take(), &self.session) {
+            self.count = None;
+            session.get().abandon(&aside);
+        }
+    }
+}
+
+impl Drop for Fetched {
+    fn drop(&mut self) {
+        self.abandon();
+    }
+}

@@ -1,0 +1,426 @@
+//! The session of one connection of `quorate.dbapi` or `quorate.exdb`, whose transactions begin by
+//! themselves, as PEP 249 has them.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+
+use parking_lot::{Mutex, MutexGuard};
+use pyo3::prelude::*;
+use pyo3::types::{PyList, PyTuple};
+use quorate::Connection;
+use quorate_sql::{AwaitedRow, Batch};
+
+use super::cursor::Aside;
+use super::running::{self, Job, Watched};
+use super::shape::{Kind, Shape};
+use super::values::{Given, Outcome};
+use crate::callers::is_greenlet;
+use crate::database::Database;
+use crate::errors::{OrRaise, error};
+use crate::transaction::Transaction;
+use crate::waiting::{briefly, give_turn, let_go};
+
+/// `executemany` copies so many rows, or bytes, before it runs them.
+const CHUNK_ROWS: usize = 512;
+const CHUNK_BYTES: usize = 256 << 10;
+
+/// A session of one connection of `quorate.dbapi` or `quorate.exdb`.
+#[pyclass(frozen, module = "quorate._native")]
+pub(crate) struct SqlSession {
+    database: Py<Database>,
+    /// Locked for a whole statement, so it is never waited for with the interpreter held.
+    held: Option<Arc<Mutex<Held>>>,
+    /// A query inside a transaction may outlast its `execute`.
+    streams: bool,
+    is_closed: AtomicBool,
+}
+
+#[derive(Default)]
+pub(super) struct Held {
+    /// Made when it is wanted, and again if an interrupted commit has taken it along.
+    pub(super) session: Option<Box<Watched>>,
+    /// There while a transaction is open.
+    token: Option<Connection>,
+    /// There while a query goes on.
+    aside: Option<Weak<Aside>>,
+    /// The statement that begins its transactions; with none each statement commits by itself.
+    begin: Option<Arc<str>>,
+    /// The program's own plain `BEGIN` is to be serializable.
+    is_serializable: bool,
+    /// The program has asked for the transaction, so its rollback must undo a change of the schema.
+    is_explicit: bool,
+    /// The open transaction began by itself and has only read.
+    is_idle: bool,
+    /// The open transaction has changed the schema and has written nothing else.
+    has_only_defined: bool,
+}
+
+#[pymethods]
+impl SqlSession {
+    #[new]
+    fn new(py: Python<'_>, database: Py<Database>, streams: bool) -> PyResult<SqlSession> {
+        let token = database.get().take(py)?;
+        let held = Arc::<Mutex<Held>>::default();
+        {
+            let mut all = database.get().sessions.held.lock();
+            all.retain(|place| place.strong_count() > 0);
+            all.push(Arc::downgrade(&held));
+        }
+        database.get().give_back(token);
+        Ok(SqlSession { database, held: Some(held), streams, is_closed: AtomicBool::new(false) })
+    }
+
+    /// Says how its next transactions begin.
+    #[pyo3(signature = (begin, *, serializable=false, explicit=false))]
+    fn choose(
+        &self,
+        py: Python<'_>,
+        begin: Option<&str>,
+        serializable: bool,
+        explicit: bool,
+    ) -> PyResult<()> {
+        let mut held = self.lock(py)?;
+        held.begin = begin.map(Arc::from);
+        (held.is_serializable, held.is_explicit) = (serializable, explicit);
+        Ok(())
+    }
+
+    /// True between `BEGIN` and the end of its transaction.
+    #[getter]
+    fn in_transaction(&self, py: Python<'_>) -> PyResult<bool> {
+        Ok(self.lock(py)?.is_inside())
+    }
+
+    /// False if ending the open transaction, if there is one, loses nothing.
+    #[getter]
+    fn may_have_written(&self, py: Python<'_>) -> PyResult<bool> {
+        self.lock(py).map(|held| held.is_inside() && !held.is_idle)
+    }
+
+    /// True for a write that decides by rows of its table that it only reads.
+    fn queries_its_table(&self, py: Python<'_>, statement: &str) -> PyResult<bool> {
+        self.with_held(py, |held| Ok(self.shape(py, held, statement)?.queries_its_table))
+    }
+
+    /// Compiles a statement, and names its sort: "write", "schema" or "other".
+    fn kind(&self, py: Python<'_>, statement: &str) -> PyResult<&'static str> {
+        Ok(match self.with_held(py, |held| self.shape(py, held, statement))?.kind {
+            Kind::Write => "write",
+            Kind::Schema => "schema",
+            _ => "other",
+        })
+    }
+
+    /// Begins the transaction for a write, if they begin by themselves. True if one is open.
+    fn prepare_write(&self, py: Python<'_>) -> PyResult<bool> {
+        self.with_held(py, |held| self.prepare(py, held, Kind::Write).map(|_| held.is_inside()))
+    }
+
+    /// Runs a write for each set of parameters, and counts the changed rows.
+    fn repeat(&self, statement: &str, each: &Bound<'_, PyAny>) -> PyResult<u64> {
+        let py = each.py();
+        // An iterator is the program's code, which may look at the rows that it has given.
+        let is_plain =
+            each.is_exact_instance_of::<PyList>() || each.is_exact_instance_of::<PyTuple>();
+        let may_gather = is_plain && !is_greenlet(py)?;
+        let (mut changes, mut chunk, mut bytes) = (0, Vec::new(), 0);
+        for (step, parameters) in each.try_iter()?.enumerate() {
+            let given = Given::new(&parameters?);
+            bytes += given.as_ref().map_or(0, Given::bytes);
+            let single = match given {
+                Ok(Given::Positional(values)) if may_gather => {
+                    chunk.push(values);
+                    None
+                }
+                other => Some(other),
+            };
+            if single.is_some() || chunk.len() == CHUNK_ROWS || bytes >= CHUNK_BYTES {
+                changes += self.run_chunk(py, statement, &chunk)?;
+                bytes = 0;
+                chunk.clear();
+            }
+            if let Some(given) = single {
+                changes += self.execute(py, statement, given?, 0)?.0.changes.unwrap_or(0);
+            }
+            if step % CHUNK_ROWS == CHUNK_ROWS - 1 {
+                give_turn(py)?;
+            }
+        }
+        Ok(changes + self.run_chunk(py, statement, &chunk)?)
+    }
+
+    /// Ends the open transaction, if there is one, with COMMIT or ROLLBACK.
+    fn end(&self, py: Python<'_>, statement: &str) -> PyResult<()> {
+        self.expect_open(py)?;
+        if !self.in_transaction(py)? {
+            return Ok(());
+        }
+        self.with_held(py, |held| {
+            // A transaction that has only read needs no commit, unless its reads are to be checked.
+            let is_moot =
+                std::mem::take(&mut held.is_idle) && held.begin.as_deref() == Some("BEGIN");
+            self.control(py, held, if is_moot { "ROLLBACK" } else { statement })
+        })
+    }
+
+    /// Turns its transaction into one of objects.
+    fn hand_over(&self, py: Python<'_>) -> PyResult<Transaction> {
+        self.with_held(py, |held| {
+            self.prepare(py, held, Kind::Query)?;
+            let session = &mut Watched::at(py, self.database.get(), &mut held.session)?.session;
+            let running = session.hand_over().map_err(|error| (error, "")).or_raise(py)?;
+            Transaction::adopt(py, self.database.clone_ref(py), running, held.token.take())
+        })
+    }
+
+    /// Rolls back, for good. A forked child leaves the session alone.
+    fn close(&self, py: Python<'_>) -> PyResult<()> {
+        let process = self.database.get().process;
+        if process.is_this() {
+            let taken = std::mem::take(&mut *self.lock(py)?);
+            let_go(taken, process);
+        }
+        self.is_closed.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+impl SqlSession {
+    pub(super) fn is_closed(&self) -> bool {
+        self.is_closed.load(Ordering::Relaxed)
+    }
+
+    #[inline]
+    pub(super) fn expect_open(&self, py: Python<'_>) -> PyResult<()> {
+        match self.is_closed() {
+            true => Err(misuse(py, "InterfaceError", "the connection is closed; connect again")),
+            false => Ok(()),
+        }
+    }
+
+    /// Runs a statement. A query that has more than `first` rows may go on.
+    #[inline]
+    pub(super) fn execute(
+        &self,
+        py: Python<'_>,
+        mut statement: &str,
+        given: Given,
+        first: usize,
+    ) -> PyResult<(Outcome, Option<Arc<Aside>>)> {
+        self.with_held(py, |held| {
+            let mut shape = self.shape(py, held, statement)?;
+            if held.is_serializable && shape.kind == (Kind::Begin { is_plain: true }) {
+                statement = "BEGIN SERIALIZABLE";
+            }
+            if self.prepare(py, held, shape.kind)? {
+                shape = self.shape(py, held, statement)?;
+            }
+            // Outside of a transaction a half-read cursor must keep no snapshot and no token.
+            let most = (self.streams && held.is_inside()).then_some(first);
+            let job = Job { statement, given, most, ..Job::default() };
+            let outcome = running::run(py, self.database.get(), &mut held.session, &shape, job)?;
+            let aside = outcome.goes_on.then(Arc::default);
+            held.aside = aside.as_ref().map(Arc::downgrade);
+            Ok((outcome, aside))
+        })
+    }
+
+    /// The transaction stands in for the token.
+    pub(super) fn execute_in(
+        &self,
+        transaction: &Bound<'_, Transaction>,
+        statement: &str,
+        given: &Given,
+    ) -> PyResult<Outcome> {
+        running::run_in(transaction, &mut self.lock(transaction.py())?.session, statement, given)
+    }
+
+    /// The next rows of a query, and true if it goes on. Its error is given again and again.
+    pub(super) fn more(
+        &self,
+        py: Python<'_>,
+        aside: &Aside,
+        most: Option<usize>,
+    ) -> PyResult<(Batch, bool)> {
+        let mut held = self.lock(py)?;
+        let rest = aside.lock().take();
+        let more = match rest {
+            Some(rest) => rest.map(|batch| (batch, false)),
+            None => self.resume(py, &mut held, most),
+        };
+        self.release(held);
+        more.inspect_err(|raised| *aside.lock() = Some(Err(raised.clone_ref(py))))
+    }
+
+    /// Ends a query whose rows nobody wants, so that its transaction lies idle.
+    pub(super) fn abandon(&self, aside: &Arc<Aside>) {
+        if self.database.get().process.is_this()
+            && let Some(mut held) = self.held.as_ref().and_then(|held| held.try_lock())
+            && held.aside.take_if(|own| own.as_ptr() == Arc::as_ptr(aside)).is_some()
+            && let Some(watched) = &mut held.session
+        {
+            drop(watched.session.resume());
+        }
+    }
+
+    /// The rowid of a row that this session inserted; an autoid is taken now if it must be.
+    pub(super) fn rowid_of(&self, py: Python<'_>, row: &AwaitedRow) -> PyResult<Option<i64>> {
+        if row.rowid().is_some() || self.lock(py)?.session.is_none() {
+            return Ok(row.rowid());
+        }
+        self.with_held(py, |Held { session: place, .. }| {
+            let (Some(watched), row) = (place.take(), row.clone()) else { return Ok(None) };
+            let (rowid, watched) = briefly(py, move || (watched.session.rowid_of(&row), watched))?;
+            *place = Some(watched);
+            rowid.map_err(|error| (error, "")).or_raise(py)
+        })
+    }
+
+    fn resume(
+        &self,
+        py: Python<'_>,
+        held: &mut Held,
+        most: Option<usize>,
+    ) -> PyResult<(Batch, bool)> {
+        let aside = held.aside.take();
+        let watched = Watched::at(py, self.database.get(), &mut held.session)?;
+        let more = watched.detached(py, "", None, |it| it.session.resume()?.into_batch(most))?;
+        held.aside = aside.filter(|_| more.1);
+        Ok(more)
+    }
+
+    /// Puts the rest of the query aside. Its error is its cursor's, unless it concerns the caller.
+    #[cold]
+    fn drain(&self, py: Python<'_>, held: &mut Held) -> PyResult<()> {
+        let Some(aside) = held.aside.take().and_then(|aside| aside.upgrade()) else {
+            return Ok(());
+        };
+        let ours = py.import("quorate._errors")?.getattr("Error")?;
+        let rest = self.resume(py, held, None).map(|(batch, _)| batch);
+        let raised =
+            rest.as_ref().err().filter(|it| !held.is_inside() || !it.is_instance(py, &ours));
+        let result = raised.map_or(Ok(()), |raised| Err(raised.clone_ref(py)));
+        *aside.lock() = Some(rest);
+        result
+    }
+
+    fn run_chunk(
+        &self,
+        py: Python<'_>,
+        statement: &str,
+        rows: &[Vec<quorate_sql::SqlValue<'_>>],
+    ) -> PyResult<u64> {
+        if rows.is_empty() {
+            return Ok(0);
+        }
+        self.with_held(py, |held| {
+            let watched = Watched::at(py, self.database.get(), &mut held.session)?;
+            watched.detached(py, statement, None, |it| it.session.execute_many(statement, rows))
+        })
+    }
+
+    /// Begins or ends the transaction as a statement needs it. True if that may have run another.
+    #[inline]
+    fn prepare(&self, py: Python<'_>, held: &mut Held, kind: Kind) -> PyResult<bool> {
+        let is_inside = held.is_inside();
+        if kind == Kind::Schema {
+            return self.prepare_definition(py, held).map(|()| true);
+        }
+        held.has_only_defined &=
+            is_inside && matches!(kind, Kind::Query | Kind::Temporary | Kind::Savepoint);
+        held.is_idle &= kind == Kind::Query;
+        let begins = !is_inside && matches!(kind, Kind::Query | Kind::Write | Kind::Savepoint);
+        let Some(begin) = held.begin.as_ref().filter(|_| begins).cloned() else { return Ok(false) };
+        self.control(py, held, &begin)?;
+        held.is_idle = kind == Kind::Query;
+        Ok(true)
+    }
+
+    fn prepare_definition(&self, py: Python<'_>, held: &mut Held) -> PyResult<()> {
+        if held.is_inside() {
+            if held.has_only_defined {
+                return Ok(());
+            }
+            if !held.is_idle {
+                let message = "a change of the schema commits by itself, so it cannot be part of \
+                               this transaction; nothing was run, commit or roll back first";
+                return Err(error(py, "SqlRefusedError", message));
+            }
+            self.control(py, held, "ROLLBACK")?;
+        }
+        (held.is_idle, held.has_only_defined) = (false, held.is_explicit);
+        if held.is_explicit { self.control(py, held, "BEGIN") } else { Ok(()) }
+    }
+
+    fn control(&self, py: Python<'_>, held: &mut Held, statement: &str) -> PyResult<()> {
+        let (shape, job) = (self.shape(py, held, statement)?, Job { statement, ..Job::default() });
+        running::run(py, self.database.get(), &mut held.session, &shape, job).map(drop)
+    }
+
+    #[inline]
+    fn shape(&self, py: Python<'_>, held: &mut Held, statement: &str) -> PyResult<Arc<Shape>> {
+        Watched::at(py, self.database.get(), &mut held.session)?.compile(py, statement)
+    }
+
+    #[inline]
+    fn lock(&self, py: Python<'_>) -> PyResult<MutexGuard<'_, Held>> {
+        self.database.get().process.check(py)?;
+        self.held.as_ref().expect("only the drop takes it").try_lock().ok_or_else(|| in_use(py))
+    }
+
+    /// Runs `work` with a token, and with no query going on.
+    #[inline]
+    fn with_held<R>(
+        &self,
+        py: Python<'_>,
+        work: impl FnOnce(&mut Held) -> PyResult<R>,
+    ) -> PyResult<R> {
+        self.expect_open(py)?;
+        let mut held = self.lock(py)?;
+        if held.token.is_none() {
+            drop(held); // a greenlet may wait for the token, while another closes the database
+            let token = self.database.get().take(py)?;
+            held = self.lock(py)?;
+            held.token.get_or_insert(token);
+        }
+        let drained = if held.aside.is_some() { self.drain(py, &mut held) } else { Ok(()) };
+        let result = drained.and_then(|()| work(&mut held));
+        self.release(held);
+        result
+    }
+
+    #[inline]
+    fn release(&self, mut held: MutexGuard<'_, Held>) {
+        if !held.is_inside()
+            && let Some(token) = held.token.take()
+        {
+            drop(held);
+            self.database.get().give_back(token);
+        }
+    }
+}
+
+impl Held {
+    fn is_inside(&self) -> bool {
+        self.session.as_ref().is_some_and(|watched| watched.session.in_transaction())
+    }
+}
+
+impl Drop for SqlSession {
+    fn drop(&mut self) {
+        let_go(self.held.take(), self.database.get().process);
+    }
+}
+
+#[cold]
+pub(super) fn in_use(py: Python<'_>) -> PyErr {
+    let message = "another thread uses this connection; nothing was done, give each thread its own";
+    error(py, "ThreadError", message)
+}
+
+/// An exception of `quorate.dbapi`.
+#[cold]
+pub(super) fn misuse(py: Python<'_>, class: &str, message: &str) -> PyErr {
+    let made = py.import("quorate.dbapi").and_then(|dbapi| dbapi.call_method1(class, (message,)));
+    made.map_or_else(|raised| raised, PyErr::from_value)
+}

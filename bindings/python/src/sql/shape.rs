@@ -1,0 +1,143 @@
+//! The facts of a statement that stay with its compiled form: its sort, and how its rows look.
+
+use std::sync::Arc;
+
+use pyo3::prelude::*;
+use pyo3::sync::PyOnceLock;
+use pyo3::types::PyTuple;
+use quorate::Dictionary as Schema;
+use quorate::schema::FieldDef;
+use quorate_sql::{Batch, Column, Description, StatementKind};
+
+use super::values::{field_of, plain, typed};
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Kind {
+    Query,
+    Write,
+    Schema,
+    Temporary,
+    Savepoint,
+    /// `is_plain` if it says nothing of isolation and access.
+    Begin {
+        is_plain: bool,
+    },
+    Rollback,
+    /// `COMMIT` or `RELEASE`.
+    Commit,
+}
+
+/// Which of the rows that a statement changes are new.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Inserts {
+    None,
+    Some,
+    All,
+}
+
+pub(super) struct Shape {
+    pub(super) kind: Kind,
+    pub(super) inserts: Inserts,
+    pub(super) queries_its_table: bool,
+    pub(super) columns: Vec<Column>,
+    /// For each column whose values have another form in Python than in SQL.
+    fields: Vec<Option<(FieldDef, Arc<Schema>)>>,
+    head: PyOnceLock<[Py<PyTuple>; 3]>,
+    row_type: PyOnceLock<Py<PyAny>>,
+}
+
+impl Shape {
+    /// `copy` is the session's copy of the schema, with the address of the original.
+    pub(super) fn new(
+        statement: &str,
+        description: &Description,
+        schema: &Schema,
+        copy: &mut Option<(usize, Arc<Schema>)>,
+    ) -> Shape {
+        let text = quorate_sql::split(statement).next().map_or("", |(_, text)| text);
+        let words = || text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
+        let is = |word: &str, any: &[&str]| any.iter().any(|it| word.eq_ignore_ascii_case(it));
+        let has = |at, any: &[&str]| words().nth(at).is_some_and(|word| is(word, any));
+        let kind = match description.kind {
+            StatementKind::Write => Kind::Write,
+            StatementKind::Schema if has(1, &["TEMP", "TEMPORARY"]) => Kind::Temporary,
+            StatementKind::Schema => Kind::Schema,
+            StatementKind::Transaction if has(0, &["SAVEPOINT"]) => Kind::Savepoint,
+            StatementKind::Transaction if has(0, &["ROLLBACK"]) => Kind::Rollback,
+            StatementKind::Transaction if has(0, &["BEGIN", "START"]) => Kind::Begin {
+                is_plain: words().skip(1).all(|word| is(word, &["DEFERRED", "TRANSACTION"])),
+            },
+            StatementKind::Transaction => Kind::Commit,
+            _ => Kind::Query,
+        };
+        let inserts = if kind != Kind::Write || has(0, &["UPDATE", "DELETE"]) {
+            Inserts::None
+        } else if has(0, &["INSERT", "REPLACE"]) && !words().any(|word| is(word, &["UPDATE"])) {
+            Inserts::All
+        } else {
+            Inserts::Some
+        };
+        let address = std::ptr::from_ref(schema).addr();
+        copy.take_if(|copy| copy.0 != address);
+        let mut copied =
+            || Arc::clone(&copy.get_or_insert_with(|| (address, Arc::new(schema.clone()))).1);
+        let columns = description.columns.clone();
+        Shape {
+            kind,
+            inserts,
+            queries_its_table: description.queries_its_table,
+            fields: columns.iter().map(|it| Some((field_of(schema, it)?, copied()))).collect(),
+            columns,
+            head: PyOnceLock::new(),
+            row_type: PyOnceLock::new(),
+        }
+    }
+
+    /// The names of the columns, their declared types, and the description of PEP 249.
+    pub(super) fn head(&self, py: Python<'_>) -> PyResult<&[Py<PyTuple>; 3]> {
+        self.head.get_or_try_init(py, || {
+            let (columns, none) = (self.columns.iter(), None::<bool>);
+            let names = PyTuple::new(py, columns.clone().map(|column| &column.name))?;
+            let types = PyTuple::new(py, columns.map(|it| it.declared_type.as_deref()))?;
+            let facts = |(name, ty)| (name, ty, none, none, none, none, none);
+            let description = PyTuple::new(py, names.iter().zip(&types).map(facts))?;
+            Ok([names, types, description].map(Bound::unbind))
+        })
+    }
+
+    #[inline]
+    pub(super) fn tuple<'py>(
+        &self,
+        py: Python<'py>,
+        batch: &Batch,
+        row: usize,
+    ) -> PyResult<Bound<'py, PyTuple>> {
+        let mut failure = None;
+        let values = self.fields.iter().enumerate().map(|(column, field)| {
+            let value = batch.get(row, column);
+            let Some((field, schema)) = field else { return plain(py, &value) };
+            typed(py, schema, field, &value).unwrap_or_else(|raised| {
+                failure.get_or_insert(raised);
+                py.None().into_bound(py)
+            })
+        });
+        let tuple = PyTuple::new(py, values);
+        failure.map_or(tuple, Err)
+    }
+
+    /// A row whose values are attributes too.
+    #[inline]
+    pub(super) fn named<'py>(
+        &self,
+        py: Python<'py>,
+        batch: &Batch,
+        row: usize,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        static MAKE: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
+        let row_type = self.row_type.get_or_try_init(py, || {
+            let make = MAKE.import(py, "quorate._results", "row_type")?;
+            make.call1((&self.head(py)?[0],)).map(Bound::unbind)
+        })?;
+        row_type.bind(py).call1((self.tuple(py, batch, row)?,))
+    }
+}
