@@ -10,10 +10,10 @@ use std::ops::Bound;
 use quorate::schema::Type;
 use quorate::{Dictionary, Value};
 
-use crate::SqlValue;
 use crate::convert::{from_text, integer, integer_range};
 use crate::plan::Operator;
 use crate::sqlite::Argument;
+use crate::{Error, SqlValue};
 
 /// The values of a column that may equal an argument.
 pub(crate) enum Equal {
@@ -24,6 +24,7 @@ pub(crate) enum Equal {
 }
 
 /// The values of a column that may pass its limits.
+#[derive(Debug)]
 pub(crate) struct Span {
     pub(crate) low: Bound<Value>,
     pub(crate) high: Bound<Value>,
@@ -53,6 +54,31 @@ pub(crate) fn equal(dictionary: &Dictionary, ty: &Type, argument: Argument<'_>) 
         _ => None,
     };
     key.map_or(Equal::None, Equal::One)
+}
+
+/// The values that may pass an `IN`; none if they are not known, or if it has more than `most`.
+pub(crate) fn listed(
+    dictionary: &Dictionary,
+    ty: &Type,
+    list: Argument<'_>,
+    most: usize,
+) -> Result<Option<Vec<Value>>, Error> {
+    let (mut keys, mut count, mut are_known) = (Vec::new(), 0, true);
+    list.for_each_item(|item| {
+        match equal(dictionary, ty, item) {
+            Equal::None => {}
+            Equal::One(key) => keys.push(key),
+            Equal::Unknown => are_known = false,
+        }
+        count += 1;
+        are_known &= count <= most;
+        are_known
+    })?;
+    Ok(are_known.then_some(keys))
+}
+
+pub(crate) fn is_exact_as_real(number: i64) -> bool {
+    number.unsigned_abs() < 1 << f64::MANTISSA_DIGITS
 }
 
 /// The number behind the text of a `uint8` from 2^63 on.
@@ -97,11 +123,11 @@ impl Span {
                 self.high = bound(dictionary, ty, &value, is_strict);
             }
             (Operator::Like, SqlValue::Text(pattern)) => {
-                let prefix = literal_prefix(pattern, &['%', '_']);
+                let prefix = literal_pieces(pattern, operator).next().unwrap_or_default();
                 *self = Span::of_prefixes(prefix.to_ascii_uppercase(), prefix.to_ascii_lowercase());
             }
             (Operator::Glob, SqlValue::Text(pattern)) => {
-                let prefix = literal_prefix(pattern, &['*', '?', '[']);
+                let prefix = literal_pieces(pattern, operator).next().unwrap_or_default();
                 *self = Span::of_prefixes(prefix.to_owned(), prefix.to_owned());
             }
             _ => {}
@@ -159,6 +185,9 @@ fn bound(
     };
     let key = match (ty, value) {
         (Type::Double, SqlValue::Real(number)) => Some((Value::Double(*number), true)),
+        (Type::Double, SqlValue::Integer(number)) => {
+            Some((Value::Double(*number as f64), is_exact_as_real(*number)))
+        }
         (Type::Float | Type::Double, value) => real(ty, value).map(|key| (key, false)),
         (Type::Binary(_), SqlValue::Blob(bytes)) if !bytes.is_empty() => {
             Some((Value::Bytes(bytes.to_vec()), true))
@@ -187,8 +216,11 @@ fn real(ty: &Type, value: &SqlValue<'_>) -> Option<Value> {
     Some(if *ty == Type::Float { Value::Float(number as f32) } else { Value::Double(number) })
 }
 
-fn literal_prefix<'p>(pattern: &'p str, wildcards: &[char]) -> &'p str {
+/// The texts between the wildcards of a `LIKE` or `GLOB`, up to its first set of characters.
+pub(crate) fn literal_pieces(pattern: &str, operator: Operator) -> impl Iterator<Item = &str> {
+    let is_glob = operator == Operator::Glob;
+    let wildcards = if is_glob { ['*', '?'] } else { ['%', '_'] };
     // SQLite's patterns end at NUL, and take U+FFFE and U+FFFF for U+FFFD.
-    let is_end = |c: char| wildcards.contains(&c) || matches!(c, '\0' | '\u{FFFD}'..='\u{FFFF}');
-    &pattern[..pattern.find(is_end).unwrap_or(pattern.len())]
+    let end = pattern.find(|c| c == '\0' || is_glob && c == '[').unwrap_or(pattern.len());
+    pattern[..end].split(move |c| wildcards.contains(&c) || matches!(c, '\u{FFFD}'..='\u{FFFF}'))
 }

@@ -5,10 +5,46 @@ use std::cmp::Ordering;
 
 use quorate::schema::calendar::{DAY_NS, SECOND_NS, date_text, days, time_text};
 
+const DATE_BYTES: usize = 10;
+
 /// `2024-02-29 13:05:00` in UTC, as SQLite's `datetime()` writes it.
 pub(crate) fn datetime_text(time_ns: i64) -> String {
     let (days, of_day_ns) = (time_ns.div_euclid(DAY_NS), time_ns.rem_euclid(DAY_NS));
-    format!("{} {}", date_text(days as i32), time_text(of_day_ns as u64))
+    let date = plain_date(days as i32).expect("a datetime lies between 1677 and 2262");
+    let (seconds, fraction_ns) = ((of_day_ns / SECOND_NS) as u32, (of_day_ns % SECOND_NS) as u32);
+    let mut text = b"0000-00-00 00:00:00.000000000".to_vec();
+    text[..DATE_BYTES].copy_from_slice(&date);
+    put_digits(seconds / 3600, &mut text[11..13]);
+    put_digits(seconds / 60 % 60, &mut text[14..16]);
+    put_digits(seconds % 60, &mut text[17..19]);
+    put_digits(fraction_ns, &mut text[20..29]);
+    if fraction_ns % 1000 == 0 {
+        text.truncate(if fraction_ns == 0 { 19 } else { 26 });
+    }
+    String::from_utf8(text).expect("digits are text")
+}
+
+/// As [`date_text`] without an allocation, for the years 1 to 9999.
+#[inline]
+pub(crate) fn plain_date(days: i32) -> Option<[u8; DATE_BYTES]> {
+    // Quarters of days since 0000-03-01: the leap day is then the last of its year.
+    let quarters =
+        (-719_162..=2_932_896).contains(&days).then(|| (days + 719_468) as u32 * 4 + 3)?;
+    let (century, of_century) = (quarters / 146_097, (quarters % 146_097) | 3);
+    let (year, of_year) = (century * 100 + of_century / 1461, of_century % 1461 / 4);
+    let from_march = (5 * of_year + 2) / 153;
+    let mut text = *b"0000-00-00";
+    put_digits(year + u32::from(from_march >= 10), &mut text[..4]);
+    put_digits((from_march + 2) % 12 + 1, &mut text[5..7]);
+    put_digits(of_year - (153 * from_march + 2) / 5 + 1, &mut text[8..]);
+    Some(text)
+}
+
+#[inline(always)]
+fn put_digits(mut number: u32, digits: &mut [u8]) {
+    for digit in digits.iter_mut().rev() {
+        (*digit, number) = (b'0' + (number % 10) as u8, number / 10);
+    }
 }
 
 /// A date, or a datetime at midnight in UTC.
@@ -50,6 +86,16 @@ pub(crate) fn compare_instants(a: &str, b: &str) -> Ordering {
         (Some(a), Some(b)) => a.cmp(&b),
         _ => key(a).cmp(&key(b)),
     }
+}
+
+/// As [`compare_instants`]. Text as long as a date is a plain date or no instant, and so needs no
+/// parsing.
+#[inline]
+pub(crate) fn compare_instant_bytes(a: &[u8], b: &[u8]) -> Ordering {
+    if a.len() == DATE_BYTES && b.len() == DATE_BYTES && a.is_ascii() && b.is_ascii() {
+        return a.cmp(b);
+    }
+    compare_instants(&String::from_utf8_lossy(a), &String::from_utf8_lossy(b))
 }
 
 /// As [`compare_instants`], for times of day.

@@ -103,6 +103,7 @@ pub(crate) struct Context {
     pub(crate) has_defined_collate: Cell<bool>,
     /// The running statement reads a column of numeric affinity that may hold text.
     pub(crate) has_numeric_text: Cell<bool>,
+    pub(crate) planning: RefCell<crate::plan::Planning>,
     pub(crate) uncommitted: RefCell<crate::memory::Uncommitted>,
     pub(crate) interrupt: Arc<Interrupt>,
     pub(crate) counters: Arc<Counters>,

@@ -212,7 +212,7 @@ fn whole_number(value: &SqlValue<'_>) -> Option<i128> {
     }
 }
 
-fn real_number(value: &SqlValue<'_>) -> Option<f64> {
+pub(crate) fn real_number(value: &SqlValue<'_>) -> Option<f64> {
     match value {
         SqlValue::Integer(number) => Some(*number as f64),
         SqlValue::Real(number) => Some(*number),

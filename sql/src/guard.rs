@@ -13,8 +13,8 @@ use rusqlite::{Connection, OpenFlags};
 
 use crate::error::internal;
 use crate::interrupt::Interrupt;
-use crate::sqlite::Statement;
-use crate::{Error, calendar};
+use crate::sqlite::{IS_VOLATILE, Statement, add_instant_collation};
+use crate::{Error, calendar, functions};
 
 /// Pragmas that only describe, whatever their argument.
 const DESCRIBING: &[&str] = &[
@@ -125,7 +125,8 @@ fn configured(interrupt: Arc<Interrupt>, facts: Arc<Mutex<Facts>>) -> rusqlite::
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_DQS_DML, false)?;
     // Otherwise SQLite compiles a statement again for each new pattern of LIKE.
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
-    connection.create_collation("instant", calendar::compare_instants)?;
+    functions::add(&connection)?;
+    add_instant_collation(&connection)?;
     connection.create_collation("time_of_day", calendar::compare_times)?;
     connection.create_collation("unsigned", |a, b| (a.len(), a).cmp(&(b.len(), b)))?;
     connection.progress_handler(STEPS_PER_LOOK, Some(move || interrupt.is_due()))?;
@@ -184,6 +185,9 @@ impl Facts {
             } => {
                 return Err(format!("{name}() is not available: SQL loads no extensions"));
             }
+            AuthAction::Function {
+                function_name: "random" | "randomblob" | "last_insert_rowid",
+            } => IS_VOLATILE.set(true),
             AuthAction::Select
             | AuthAction::Recursive
             | AuthAction::Function { .. }

@@ -46,6 +46,7 @@ mod direct;
 mod driver;
 mod edit;
 mod error;
+mod functions;
 mod guard;
 mod interrupt;
 mod json;

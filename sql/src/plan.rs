@@ -5,14 +5,22 @@
 //! * Every condition that a plan relies on is one of its arguments, even `IS NULL`, which has no
 //!   value. Only so does SQLite learn where the plan is valid: a condition of a LEFT JOIN must not
 //!   select the rows of the left table.
-//! * SQLite checks every condition again on each row, but for the key of a point by integers.
+//! * SQLite checks every condition again on each row, but for equalities on the leading integers of
+//!   a key, and for literals that the cursor compares exactly.
+//! * Statistics decide between plans, and never what a plan gives.
 //! * SQLite compares a `uint8` from 2^63 on rounded, so the cursor checks such equalities too.
+
+mod cost;
+mod statistics;
 
 use std::rc::Rc;
 
 use quorate::schema::Type;
 
 use crate::tables::{Table, TableColumn, TableIndex};
+use crate::walk::filter::{Check, Key};
+use cost::{Estimator, POINT};
+pub(crate) use statistics::{Assumptions, Planning, Statistics, Survey};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operator {
@@ -41,6 +49,14 @@ pub(crate) struct Condition {
     pub(crate) column: usize,
     pub(crate) operator: Operator,
     pub(crate) collation: String,
+    /// Its check, if the other side is a literal and the column has keys.
+    pub(crate) literal: Option<Check>,
+    /// That check passes no value too many.
+    pub(crate) is_exact: bool,
+    /// The other side seems to depend on no table.
+    pub(crate) is_constant: bool,
+    /// The other side may differ each time that it is evaluated.
+    pub(crate) is_volatile: bool,
 }
 
 /// The question of SQLite's planner.
@@ -51,29 +67,49 @@ pub(crate) struct Request {
     pub(crate) order: Vec<(usize, bool)>,
     /// The order is that of a GROUP BY, and SQLite knows of no condition at all.
     pub(crate) is_plain_grouping: bool,
+    /// The order may be that of a GROUP BY, and no condition joins the table to another.
+    pub(crate) may_group: bool,
+    /// The position of the condition that asks for the number of rows.
+    pub(crate) count: Option<usize>,
     /// The statement says `COLLATE`, which SQLite does not report for the right side of `IN`.
     pub(crate) has_collate: bool,
 }
 
 /// A way to read a table. Its arguments are those of `access`, then one for each of `matched`, then
-/// the arguments that only `wide` needs.
+/// those of `filters`, and those that only `wide` needs.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Plan {
     pub(crate) access: Access,
     /// Columns with an equality that `access` does not use. SQLite builds no index of its own on a
     /// virtual table, so a join would take quadratic time: the cursor builds a hash table instead.
     pub(crate) matched: Vec<usize>,
+    /// It has such a column, or an equality with a literal, whose rows are worth keeping too.
+    pub(crate) may_hash: bool,
+    pub(crate) filters: Vec<Filter>,
+    /// An equality may be with `random()`, so a single search leaves `matched` to SQLite.
+    pub(crate) is_volatile: bool,
+    /// The rows are gathered by hash into the groups of `order`. That beats SQLite's sorter.
+    pub(crate) is_grouped: bool,
     /// The equalities on `uint8` columns: the position of each argument, and its column.
     pub(crate) wide: Vec<(usize, usize)>,
     /// The order that the plan promises.
     pub(crate) order: Vec<(usize, bool)>,
 }
 
+/// A condition that the cursor tests.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Filter {
+    pub(crate) column: usize,
+    pub(crate) operator: Operator,
+    pub(crate) argument: usize,
+    pub(crate) is_literal: bool,
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Access {
     Scan,
-    /// All rows, gathered by hash into the groups of the plan's order. That beats SQLite's sorter.
-    Groups,
+    /// One row, with the number of all rows in its last hidden column.
+    Count,
     /// The row with a given `_ref`.
     Reference,
     /// The rows for `RETURNING`.
@@ -100,48 +136,64 @@ pub(crate) struct Choice {
     pub(crate) arguments: Vec<(usize, bool)>,
     pub(crate) rows: f64,
     pub(crate) cost: f64,
+    /// It has an equality for each part of a unique key.
+    is_point: bool,
     /// At most one row comes. An UPDATE or DELETE then looks at the first row only.
     pub(crate) is_single: bool,
-    /// The row passes the conditions of this many first arguments, so SQLite need not check them.
-    pub(crate) sure_arguments: usize,
+    /// The positions of the conditions that each row passes, so SQLite need not check them.
+    pub(crate) sure: Vec<usize>,
 }
 
-/// The size assumed for every table. The engine counts records only under the lock of commits.
-const ROWS: f64 = 1e6;
-/// The cost of finding the start in an index, in rows.
-const SEEK: f64 = 10.0;
+/// A check that is made anew for each search pays from so many rows on; that of an `IN` later.
+const ROWS_FOR_CHECK: f64 = 8.0;
+const ROWS_FOR_LIST: f64 = 256.0;
 /// SQLite tells `IN` from `=` for this many conditions. It runs a later `IN` as a loop.
 const REPORTED_LISTS: usize = 32;
 /// The share of the cost that is left by one more equality. At equal cost SQLite would take the
 /// plan that needs fewer other tables.
 const GAIN: f64 = 0.75;
 
-pub(crate) fn choose(table: &Table, request: &Request) -> Choice {
+pub(crate) fn choose(survey: &Survey<'_>, request: &Request) -> Choice {
+    let table = &**survey.table;
+    if let Some(position) = request.count {
+        let (arguments, sure) = (vec![(position, false)], vec![position]);
+        return Choice { arguments, sure, ..Choice::new(Access::Count, &[]) };
+    }
     let on_hidden = |column: usize| {
         let is_it = |c: &&Condition| c.column == column && c.operator == Operator::Equal;
         request.conditions.iter().filter(is_it).find(|c| c.collation.eq_ignore_ascii_case("BINARY"))
     };
     if let Some(condition) = on_hidden(table.columns.len() + 1) {
-        return Choice::new(Access::Written, &[condition], 1.0, 0.1);
+        return Choice { cost: 0.1, ..Choice::new(Access::Written, &[condition]) };
     }
     let usable: Vec<&Condition> =
         request.conditions.iter().filter(|c| is_usable(table, request, c)).collect();
     if let Some(condition) = on_hidden(table.columns.len()) {
-        let mut choice = Choice::new(Access::Reference, &[condition], 1.0, SEEK / 2.0);
+        let mut choice =
+            Choice { cost: POINT / 2.0, ..Choice::new(Access::Reference, &[condition]) };
         choice.match_wide_numbers(table, &usable);
         return Choice { is_single: true, ..choice };
     }
-    let sorted_cost = |choice: &Choice| match choice.plan.order.len() == request.order.len() {
-        true => choice.cost,
-        false => choice.cost + choice.rows * 2.0,
-    };
     let indexed = (0..table.indexes.len()).filter_map(|at| by_index(table, at, &usable, request));
-    let all = indexed.chain([without_index(table, request)]);
-    let best = all.min_by(|a, b| sorted_cost(a).total_cmp(&sorted_cost(b)));
-    let mut best = best.expect("a scan is always possible");
-    if !best.is_single {
-        best.match_the_rest(&usable);
-    }
+    let (points, mut others): (Vec<_>, Vec<_>) = indexed.partition(|choice| choice.is_point);
+    let mut best = points.into_iter().min_by_key(|point| !point.is_single).unwrap_or_else(|| {
+        let estimator = Estimator::new(survey, &usable);
+        // An index that only gives the order reads all rows, unless a LIMIT ends it early.
+        if others.iter().any(|choice| !choice.arguments.is_empty()) {
+            others.retain(|choice| !choice.arguments.is_empty());
+        } else if others.is_empty() {
+            others.push(without_index(table, request, &estimator));
+        }
+        others.iter_mut().for_each(|choice| estimator.weigh_access(choice));
+        let sorted_cost = |choice: &Choice| match choice.plan.order.len() == request.order.len() {
+            true => choice.cost + choice.rows,
+            false => choice.cost + choice.rows * 8.0,
+        };
+        let best = others.into_iter().min_by(|a, b| sorted_cost(a).total_cmp(&sorted_cost(b)));
+        let mut best = best.expect("a scan is always possible");
+        estimator.complete(&mut best);
+        best
+    });
     best.match_wide_numbers(table, &usable);
     best
 }
@@ -181,18 +233,18 @@ fn differs_in_loop(column: &TableColumn, request: &Request) -> bool {
     reads_as_text(column) || request.has_collate && compares_text(column)
 }
 
-fn without_index(table: &Table, request: &Request) -> Choice {
+fn without_index(table: &Table, request: &Request, estimator: &Estimator<'_>) -> Choice {
     let can_group = |(column, _): &(usize, bool)| {
         let column = table.columns.get(*column);
         column.is_some_and(|column| column.is_ordered() || matches!(column.ty, Type::Enum(_)))
     };
-    if request.is_plain_grouping && request.order.iter().all(can_group) {
-        let mut choice = Choice::new(Access::Groups, &[], ROWS, ROWS * 1.5);
-        choice.plan.order.clone_from(&request.order);
-        return choice;
-    }
+    let is_grouped = request.order.iter().all(can_group)
+        && (request.is_plain_grouping
+            || request.may_group
+                && estimator.has_large_groups(request.order.iter().map(|it| it.0)));
     // Programs for SQLite count on the order of an INTEGER PRIMARY KEY, even without ORDER BY.
     let access = match (table.numbered(), table.primary) {
+        _ if is_grouped && request.is_plain_grouping => Access::Scan,
         (Some(_), Some(index)) => Access::Index(IndexAccess {
             index,
             equal: Vec::new(),
@@ -201,7 +253,11 @@ fn without_index(table: &Table, request: &Request) -> Choice {
         }),
         _ => Access::Scan,
     };
-    Choice::new(access, &[], ROWS, ROWS)
+    let mut choice = Choice::new(access, &[]);
+    if is_grouped {
+        (choice.plan.is_grouped, choice.plan.order) = (true, request.order.clone());
+    }
+    choice
 }
 
 fn by_index(table: &Table, at: usize, usable: &[&Condition], request: &Request) -> Option<Choice> {
@@ -236,24 +292,21 @@ fn by_index(table: &Table, at: usize, usable: &[&Condition], request: &Request) 
     }
     let is_whole = equal.len() == index.parts.len();
     let is_point = is_whole && index.is_unique && equal.iter().all(|op| *op == Operator::Equal);
-    let rows = match equal.len() {
-        _ if is_point => 1.0,
-        0 => ROWS,
-        parts => 10.0 + if is_whole && index.is_unique { 0.0 } else { 100.0 / parts as f64 },
-    };
-    let rows = rows / 4_f64.powi(limits.len() as i32);
     let is_backward = direction.unwrap_or(false);
     let access = Access::Index(IndexAccess { index: at, equal, limits, is_backward });
-    let mut choice = Choice::new(access, &used, rows, SEEK + rows);
+    let mut choice = Choice { is_point, ..Choice::new(access, &used) };
     if direction.is_some() {
         choice.plan.order.clone_from(&request.order);
     }
     // A number can equal several texts ('1' and '1.0'), or several integers above 2^63.
     let is_exact = |column: &TableColumn| !column.is_text() && column.ty != Type::Unsigned(8);
     choice.is_single = is_point && index.parts.iter().all(|part| is_exact(&table.columns[part.0]));
-    let is_signed = |part: &(usize, bool)| matches!(table.columns[part.0].ty, Type::Signed(_));
-    if is_point && index.parts.iter().all(is_signed) {
-        choice.sure_arguments = index.parts.len();
+    let is_sure = |c: &&Condition| {
+        c.operator == Operator::Equal && matches!(table.columns[c.column].ty, Type::Signed(_))
+    };
+    // A hash index is given up for a scan if any part has no single key.
+    if index.is_tree || used.iter().all(is_sure) {
+        choice.sure = used.into_iter().take_while(is_sure).map(|c| c.position).collect();
     }
     Some(choice)
 }
@@ -285,10 +338,32 @@ fn direction(
 }
 
 impl Choice {
-    fn new(access: Access, used: &[&Condition], rows: f64, cost: f64) -> Choice {
+    /// With the rows and the cost of a point.
+    fn new(access: Access, used: &[&Condition]) -> Choice {
         let arguments = used.iter().map(|c| (c.position, c.operator == Operator::In)).collect();
-        let plan = Plan { access, matched: Vec::new(), wide: Vec::new(), order: Vec::new() };
-        Choice { plan, arguments, rows, cost, is_single: false, sure_arguments: 0 }
+        let plan = Plan {
+            access,
+            matched: Vec::new(),
+            may_hash: false,
+            filters: Vec::new(),
+            is_volatile: false,
+            is_grouped: false,
+            wide: Vec::new(),
+            order: Vec::new(),
+        };
+        Choice {
+            plan,
+            arguments,
+            rows: 1.0,
+            cost: POINT,
+            is_point: false,
+            is_single: false,
+            sure: Vec::new(),
+        }
+    }
+
+    fn uses(&self, condition: &Condition) -> bool {
+        self.arguments.iter().any(|(at, _)| *at == condition.position)
     }
 
     /// True if the plan would give wrong rows, should one of its equalities be a field of a row
@@ -312,8 +387,8 @@ impl Choice {
             self.plan.wide.push((used.unwrap_or(self.arguments.len()), condition.column));
             if used.is_none() {
                 self.arguments.push((condition.position, false));
-                self.cost *= GAIN;
             }
+            self.cost *= GAIN;
         }
     }
 
@@ -324,17 +399,36 @@ impl Choice {
         }
         for condition in usable {
             let is_equality = condition.operator == Operator::Equal;
-            let is_used = self.arguments.iter().any(|(at, _)| *at == condition.position);
-            if is_equality && !is_used && !self.plan.matched.contains(&condition.column) {
+            let is_new = !self.uses(condition) && !self.plan.matched.contains(&condition.column);
+            self.plan.may_hash |= is_equality && is_new;
+            if is_equality && is_new && condition.literal.is_none() {
+                self.plan.is_volatile |= condition.is_volatile;
                 self.plan.matched.push(condition.column);
                 self.arguments.push((condition.position, false));
             }
         }
-        if !self.plan.matched.is_empty() && self.rows > 1000.0 {
-            (self.rows, self.cost) = (self.rows / 1000.0, self.cost / 100.0);
+    }
+
+    /// `rows` is the number that one search would test.
+    fn filter_the_rest(&mut self, table: &Table, usable: &[&Condition], rows: f64) {
+        for condition in usable.iter().filter(|c| Key::fits(&table.columns[c.column])) {
+            let Condition { column, operator, position, .. } = **condition;
+            let is_literal = condition.literal.is_some();
+            let is_worth_it = match operator {
+                _ if is_literal => true,
+                _ if condition.is_volatile => false,
+                // It may be a field of a row value, for each of whose rows SQLite would search.
+                Operator::Equal => false,
+                Operator::In => rows >= ROWS_FOR_LIST,
+                _ => rows >= ROWS_FOR_CHECK,
+            };
+            if is_worth_it && !self.uses(condition) {
+                let argument = self.arguments.len();
+                self.plan.filters.push(Filter { column, operator, argument, is_literal });
+                self.arguments.push((position, operator == Operator::In));
+                self.sure.extend(condition.is_exact.then_some(position));
+            }
         }
-        let gain = GAIN.powi(self.plan.matched.len() as i32);
-        (self.rows, self.cost) = (self.rows * gain, self.cost * gain);
     }
 }
 
@@ -352,11 +446,12 @@ impl Plan {
     pub(crate) fn describe(&self, table: &Table) -> String {
         let mut text = match &self.access {
             Access::Scan => "all rows".to_owned(),
-            Access::Groups => "all rows in groups".to_owned(),
+            Access::Count => "number of rows".to_owned(),
             Access::Reference => format!("{}=?", table.reference_name),
             Access::Written => "written rows".to_owned(),
             Access::Index(access) => access.describe(table),
         };
+        text.extend(self.is_grouped.then_some(" in groups"));
         for (at, column) in self.matched.iter().enumerate() {
             text.extend([if at == 0 { " hashed by " } else { ", " }, &table.columns[*column].name]);
         }
@@ -368,8 +463,8 @@ impl Access {
     /// How many of the plan's arguments it takes.
     pub(crate) fn arguments(&self) -> usize {
         match self {
-            Access::Scan | Access::Groups => 0,
-            Access::Reference | Access::Written => 1,
+            Access::Scan => 0,
+            Access::Count | Access::Reference | Access::Written => 1,
             Access::Index(access) => access.equal.len() + access.limits.len(),
         }
     }

@@ -1,4 +1,6 @@
-//! The pragmas that the session answers itself: `foreign_keys` and `memory_limit`.
+//! The pragmas that the session answers itself, and `ANALYZE`.
+
+use std::borrow::Cow;
 
 use rusqlite::config::DbConfig;
 
@@ -13,6 +15,32 @@ use crate::{Column, Error, ErrorKind, Session, SqlValue, StatementKind};
 pub(crate) enum Pragma {
     ForeignKeys(Option<bool>),
     MemoryLimit(Option<u64>),
+    Analyze,
+    /// It changes nothing, and answers with this row unless that is empty.
+    Idle(&'static [SqlValue<'static>]),
+    /// It asks for synced commits, which is not for a session to decide.
+    Synced,
+}
+
+const ZERO: SqlValue<'static> = SqlValue::Integer(0);
+const MEMORY: &[SqlValue<'static>] = &[SqlValue::Text(Cow::Borrowed("memory"))];
+const NO_LOG: &[SqlValue<'static>] = &[ZERO, SqlValue::Integer(-1), SqlValue::Integer(-1)];
+
+/// The pragmas that tune SQLite's files, caches and locks, none of which a class has. Programs set
+/// them when they connect. Each gives a row if SQLite's does.
+fn tuning(name: &str, value: &str) -> Option<Pragma> {
+    Some(Pragma::Idle(match (name, value) {
+        ("optimize", _) => return Some(Pragma::Analyze),
+        ("synchronous", "full" | "extra" | "2" | "3") => return Some(Pragma::Synced),
+        ("journal_mode", _) => MEMORY,
+        ("wal_checkpoint", _) => NO_LOG,
+        ("temp_store", "") => &[SqlValue::Integer(2)],
+        ("busy_timeout" | "journal_size_limit" | "mmap_size" | "wal_autocheckpoint", _)
+        | ("auto_vacuum" | "cache_size" | "page_size" | "synchronous", "") => &[ZERO],
+        ("auto_vacuum" | "cache_size" | "page_size" | "synchronous", _)
+        | ("temp_store", "memory" | "default" | "0" | "2") => &[],
+        _ => return None,
+    }))
 }
 
 /// None for any other statement.
@@ -43,12 +71,20 @@ pub(crate) fn compile(tokens: &[Token<'_>]) -> Result<Option<Prepared>, Error> {
             let form = format!("a number of bytes from {LIMIT_MIN_BYTES} on, or 0 for the default");
             Pragma::MemoryLimit(Some(bytes.ok_or_else(|| wrong(&form))?))
         }
-        _ => return Ok(None),
+        (name, value) => match tuning(name, value) {
+            Some(pragma) => pragma,
+            None => return Ok(None),
+        },
     };
+    let names: &[&str] = match pragma {
+        Pragma::Idle([_, _, _]) => &["busy", "log", "checkpointed"],
+        Pragma::Idle([_]) | Pragma::ForeignKeys(None) | Pragma::MemoryLimit(None) => &[&name],
+        _ => &[],
+    };
+    let column =
+        |name: &&str| Column { name: (*name).into(), declared_type: None, field_type: None };
     let mut prepared = Prepared::new(StatementKind::Query, Action::Pragma(pragma));
-    if rest.is_empty() {
-        prepared.description.columns = vec![Column { name, declared_type: None, field_type: None }];
-    }
+    prepared.description.columns = names.iter().map(column).collect();
     Ok(Some(prepared))
 }
 
@@ -56,6 +92,16 @@ impl Session {
     pub(crate) fn pragma(&mut self, pragma: Pragma) -> Result<Done, Error> {
         let answer = |number: u64| Ok((vec![vec![SqlValue::from(number)]], None));
         match pragma {
+            Pragma::Idle([]) => {}
+            Pragma::Idle(row) => return Ok((vec![row.to_vec()], None)),
+            Pragma::Synced => self.warn(
+                "PRAGMA synchronous changes nothing: durability is chosen when the database is \
+                 opened",
+            ),
+            Pragma::Analyze => {
+                self.tables.all.iter().for_each(|table| table.statistics.forget());
+                self.is_stale = true;
+            }
             Pragma::ForeignKeys(None) => return answer(0),
             Pragma::MemoryLimit(None) => return answer(memory::limit_bytes()),
             Pragma::MemoryLimit(Some(bytes)) => memory::choose(bytes),

@@ -1,18 +1,19 @@
 //! From the text of a statement to the things that run it, and the cache of those.
 
-use std::collections::HashMap;
 use std::rc::Rc;
 
+use foldhash::HashMap;
 use quorate::schema::Type;
 
 use crate::change::Change;
 use crate::define::query_start;
 use crate::guard::{Facts, is_catalog};
+use crate::plan::{Assumptions, Planning};
 use crate::pragmas::{self, Pragma};
 use crate::shape::{self, Control, Reader};
 use crate::sqlite::{ResultColumn, Statement};
 use crate::tokens::Token;
-use crate::{Column, Error, Session};
+use crate::{Column, Error, Session, quote_name};
 
 /// The statements that a session keeps compiled, and the bytes of their texts.
 const CACHED_STATEMENTS: usize = 256;
@@ -55,6 +56,7 @@ pub(crate) struct Prepared {
     pub(crate) has_numeric_text: bool,
     /// A write that names no autoid, and so must not make its rows take one early.
     pub(crate) ignores_autoids: bool,
+    pub(crate) assumptions: Assumptions,
 }
 
 pub(crate) enum Action {
@@ -146,23 +148,33 @@ impl Prepared {
             has_collate: false,
             has_numeric_text: false,
             ignores_autoids: false,
+            assumptions: Vec::new(),
         }
     }
 }
 
 impl Session {
     pub(crate) fn compile(&mut self, sql: &str) -> Result<Prepared, Error> {
+        let prepared = self.compile_and_plan(sql);
+        // The planner may have resumed the transaction, and perhaps no statement follows.
+        self.context.pause();
+        prepared
+    }
+
+    pub(crate) fn compile_and_plan(&mut self, sql: &str) -> Result<Prepared, Error> {
         let tokens = shape::statement(sql)?;
         let has_collate = tokens.iter().any(|token| token.is("COLLATE"));
         self.context.has_collate.set(has_collate);
         if has_collate && tokens[0].is("CREATE") {
             self.context.has_defined_collate.set(true);
         }
+        self.context.planning.replace(Planning::new(&tokens));
         let mut prepared = self.compile_tokens(sql, &tokens).map_err(|error| {
             // A table that could not be declared has the better message.
             self.context.failure.take().unwrap_or(error)
         })?;
         prepared.has_collate = has_collate;
+        prepared.assumptions = self.context.planning.take().assumptions;
         Ok(prepared)
     }
 
@@ -174,8 +186,11 @@ impl Session {
         if starts("VACUUM") && tokens.len() > 1 {
             return Err(Error::refused("SQL reaches no files; make a backup of the database"));
         }
-        if tokens.is_empty() || starts("VACUUM") || starts("ANALYZE") || starts("REINDEX") {
+        if tokens.is_empty() || starts("VACUUM") || starts("REINDEX") {
             return Ok(Prepared::new(StatementKind::Query, Action::Nothing));
+        }
+        if starts("ANALYZE") {
+            return Ok(Prepared::new(StatementKind::Query, Action::Pragma(Pragma::Analyze)));
         }
         if let Some(pragma) = pragmas::compile(tokens)? {
             return Ok(pragma);
@@ -225,7 +240,9 @@ impl Session {
         let (parameters, columns) = (statement.parameter_names(), self.columns_of(&statement));
         let (kind, action) = match is_insert {
             _ if describes => (StatementKind::Query, Action::Describe(statement)),
-            _ if is_read => (StatementKind::Query, Action::Read(statement)),
+            _ if is_read => {
+                (StatementKind::Query, Action::Read(self.counting(sql).unwrap_or(statement)))
+            }
             Some(is_insert) => (StatementKind::Write, Action::Temporary { statement, is_insert }),
             None if facts.definition.is_some() => {
                 return Err(Error::refused("say CREATE TEMP for a temporary object"));
@@ -236,6 +253,18 @@ impl Session {
         (prepared.description.parameters, prepared.description.columns) = (parameters, columns);
         prepared.has_numeric_text = self.has_numeric_text(&facts);
         Ok(prepared)
+    }
+
+    /// The query with the engine's counts, if it counts all rows of a class.
+    fn counting(&self, sql: &str) -> Option<Statement> {
+        let text = shape::counts::replaced(sql, |name| {
+            let table = self.tables.find(name)?;
+            // A temporary table or view may hide the class.
+            let (_, facts) =
+                self.main.compile(&format!("SELECT * FROM {}", quote_name(name))).ok()?;
+            (!facts.uses_temporary).then(|| table.written_name.clone())
+        })?;
+        Some(self.main.compile(&text).ok()?.0)
     }
 
     fn defines_temporary(&self, sql: &str, tokens: &[Token<'_>]) -> Result<bool, Error> {

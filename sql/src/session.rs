@@ -224,6 +224,7 @@ impl Session {
                     continue;
                 }
             }
+            self.follow_data(sql)?;
             if !writes {
                 return self.act(sql, &values);
             }

@@ -3,6 +3,7 @@
 //! SQLite tells a virtual table neither which columns an INSERT names, nor does it run
 //! `ON CONFLICT` or `RETURNING` there. Expressions are never parsed here: they go back to SQLite.
 
+pub(crate) mod counts;
 pub(crate) mod row_values;
 
 use quorate::Isolation;

@@ -6,7 +6,7 @@
 
 use std::borrow::Cow;
 use std::cell::Cell;
-use std::ffi::{CStr, c_char, c_int};
+use std::ffi::{CStr, c_char, c_int, c_void};
 use std::marker::PhantomData;
 use std::ptr::{self, NonNull};
 use std::rc::Rc;
@@ -14,9 +14,11 @@ use std::rc::Rc;
 use rusqlite::functions::FunctionFlags;
 use rusqlite::{Connection, ffi};
 
+use crate::calendar::compare_instant_bytes;
 use crate::context::Context;
 use crate::shape::row_values;
 use crate::vtab::hidden::plain_type;
+use crate::vtab::items;
 use crate::{Error, ErrorKind, Session, SqlValue};
 
 // SAFETY: a session is not `Send` by itself for its `Rc`s, the pointers of SQLite, and cursors that
@@ -52,6 +54,30 @@ pub(crate) fn add_last_insert_rowid(
         .create_scalar_function("last_insert_rowid", 0, flags, move |_| owned.last_insert_rowid())
 }
 
+/// Adds the collation of dates. rusqlite's way would decode both texts for each comparison.
+pub(crate) fn add_instant_collation(connection: &Connection) -> rusqlite::Result<()> {
+    type Start = *const c_void;
+    unsafe extern "C" fn compare(_: *mut c_void, m: c_int, a: Start, n: c_int, b: Start) -> c_int {
+        // SAFETY: SQLite gives two texts with their lengths, valid during this call.
+        let (a, b) = unsafe { (items(a.cast::<u8>(), m), items(b.cast::<u8>(), n)) };
+        std::panic::catch_unwind(|| compare_instant_bytes(a, b) as c_int).unwrap_or(0)
+    }
+    // SAFETY: the connection is open, SQLite copies the name, and the function needs no state.
+    let code = unsafe {
+        let (db, name) = (connection.handle(), c"instant".as_ptr());
+        ffi::sqlite3_create_collation_v2(
+            db,
+            name,
+            ffi::SQLITE_UTF8,
+            ptr::null_mut(),
+            Some(compare),
+            None,
+        )
+    };
+    let failure = || rusqlite::Error::SqliteFailure(ffi::Error::new(code), None);
+    (code == ffi::SQLITE_OK).then_some(()).ok_or_else(failure)
+}
+
 const _: () = {
     const fn is_send<T: Send>() {}
     is_send::<(Connection, quorate::Connection, quorate::Transaction<'static>)>();
@@ -61,6 +87,9 @@ thread_local! {
     /// Set by the planner, which SQLite calls on the thread that compiles, for a plan that must not
     /// be offered the fields of a row value.
     pub(crate) static FEARS_ROW_VALUES: Cell<bool> = const { Cell::new(false) };
+    /// Set by the guard before the planner runs: the statement calls a function such as `random()`,
+    /// so the other side of a condition may differ from row to row.
+    pub(crate) static IS_VOLATILE: Cell<bool> = const { Cell::new(false) };
 }
 
 /// A compiled statement.
@@ -85,6 +114,7 @@ impl Statement {
     /// Compiles the first statement of `sql`; a second time if [`row_values`] must be hidden.
     pub(crate) fn new(connection: &Rc<Connection>, sql: &str) -> Result<Statement, Error> {
         FEARS_ROW_VALUES.set(false);
+        IS_VOLATILE.set(false);
         let statement = Statement::verbatim(connection, sql)?;
         let Some(text) = row_values::hidden(sql, FEARS_ROW_VALUES.get()) else {
             return Ok(statement);
@@ -241,6 +271,13 @@ impl Drop for Statement {
 pub(crate) struct Argument<'a>(*mut ffi::sqlite3_value, PhantomData<&'a ()>);
 
 impl<'a> Argument<'a> {
+    /// # Safety
+    ///
+    /// `raw` is null, or a value that stays valid for `'a`.
+    pub(crate) unsafe fn new(raw: *mut ffi::sqlite3_value) -> Option<Self> {
+        (!raw.is_null()).then_some(Argument(raw, PhantomData))
+    }
+
     /// Text that is not UTF-8 gets replacement characters.
     #[inline]
     pub(crate) fn value(self) -> SqlValue<'a> {
@@ -287,13 +324,15 @@ impl<'a> Argument<'a> {
         }
     }
 
-    /// Goes through the values of an `IN` that was asked for as a whole.
-    pub(crate) fn for_each_item(self, mut each: impl FnMut(Argument<'_>)) -> Result<(), Error> {
+    /// Goes through the values of an `IN` that was asked for as a whole, until `each` says false.
+    pub(crate) fn for_each_item(
+        self,
+        mut each: impl FnMut(Argument<'_>) -> bool,
+    ) -> Result<(), Error> {
         let mut item = ptr::null_mut();
         // SAFETY: the value is valid; SQLite answers with an error if it is no such list.
         let mut code = unsafe { ffi::sqlite3_vtab_in_first(self.0, &raw mut item) };
-        while code == ffi::SQLITE_OK && !item.is_null() {
-            each(Argument(item, PhantomData));
+        while code == ffi::SQLITE_OK && !item.is_null() && each(Argument(item, PhantomData)) {
             // SAFETY: as above. The item before cannot have left `each`.
             code = unsafe { ffi::sqlite3_vtab_in_next(self.0, &raw mut item) };
         }

@@ -9,8 +9,9 @@ use quorate::schema::{ClassDef, ClassId, FieldDef, FieldId, IndexDef, IndexKind,
 use quorate::{Database, Dictionary, Lookup, Value};
 
 use crate::convert::{declared_type, integer_range};
-use crate::plan::Plan;
+use crate::plan::{Plan, Statistics};
 use crate::vtab::hidden::marked_type;
+use crate::walk::spot::Spot;
 use crate::{Error, ErrorKind, SqlValue, json, numeric, quote_name, to_sql};
 
 /// The name of the index that `PRIMARY KEY` makes.
@@ -91,6 +92,7 @@ pub(crate) struct Table {
     pub(crate) row_key: Option<usize>,
     /// The plans that statements name by their position here. Each is there once.
     pub(crate) plans: RefCell<Vec<Rc<Plan>>>,
+    pub(crate) statistics: Statistics,
 }
 
 pub(crate) struct TableColumn {
@@ -100,6 +102,7 @@ pub(crate) struct TableColumn {
     pub(crate) is_nullable: bool,
     /// It was declared `NUMERIC` or `DECIMAL`.
     pub(crate) is_numeric: bool,
+    pub(crate) spot: Option<Spot>,
 }
 
 pub(crate) struct TableIndex {
@@ -218,6 +221,7 @@ impl Table {
             primary,
             row_key,
             plans: RefCell::default(),
+            statistics: Statistics::default(),
         }
     }
 
@@ -383,6 +387,7 @@ impl TableColumn {
             ty: steps.last().expect("a path has a field").ty.clone(),
             is_nullable: steps.iter().any(|field| field.accepts_null()),
             is_numeric: dictionary.is_numeric(class, path[0]),
+            spot: Spot::of(dictionary, class, path),
         }
     }
 

@@ -18,12 +18,15 @@ use std::{mem, ptr, slice};
 use quorate::schema::Type;
 use rusqlite::{Connection, ffi};
 
+use crate::calendar::plain_date;
 use crate::context::Context;
 use crate::error::internal;
-use crate::plan::{self, Choice, Condition, Operator, Request};
+use crate::plan::{self, Choice, Condition, Operator, Request, Survey};
 use crate::rowid::unless_refused;
-use crate::sqlite::{Argument, FEARS_ROW_VALUES, parts, text};
+use crate::sqlite::{Argument, FEARS_ROW_VALUES, IS_VOLATILE, parts, text};
 use crate::tables::{Table, Tables};
+use crate::walk::filter::{Check, Key};
+use crate::walk::spot::Form;
 use crate::walk::{Cursor, Search, Walk};
 use crate::write::{self, Target};
 use crate::{Error, ErrorKind, SqlValue};
@@ -50,6 +53,8 @@ struct VirtualCursor {
 
 /// Set in the number of a plan whose statement uses the autoid of the table.
 const READS_AUTOID: c_int = 1 << 30;
+/// Under this constraint SQLite's sorter keeps few rows, while groups would keep all.
+const LIMIT: u8 = ffi::SQLITE_INDEX_CONSTRAINT_LIMIT as u8;
 
 static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
     iVersion: 1,
@@ -111,6 +116,39 @@ impl Binding {
         }
     }
 
+    fn condition(
+        &self,
+        position: usize,
+        column: usize,
+        operator: Operator,
+        collation: String,
+        value: Option<Argument<'_>>,
+    ) -> Condition {
+        let (dictionary, field) = (&self.table.dictionary, self.table.columns.get(column));
+        let is_constant = value.is_some()
+            || matches!(operator, Operator::In | Operator::IsNull)
+            || field.is_some_and(|field| self.context.planning.borrow().has_parameter_for(field));
+        let (is_exact, literal) = match (field.filter(|field| Key::fits(field)), value) {
+            (Some(_), _) if operator == Operator::IsNull => (false, Some(Check::Null)),
+            (Some(field), Some(value)) => (
+                Check::is_exact(dictionary, &field.ty, (operator, value)),
+                Check::new(dictionary, &field.ty, (operator, value), false).ok().flatten(),
+            ),
+            _ => (false, None),
+        };
+        let is_volatile = IS_VOLATILE.get();
+        Condition {
+            position,
+            column,
+            operator,
+            collation,
+            literal,
+            is_exact,
+            is_constant,
+            is_volatile,
+        }
+    }
+
     /// A column of the cursor's row. A pending autoid is taken now.
     #[inline]
     fn column<'a>(&'a self, cursor: &'a Cursor, at: usize) -> Result<SqlValue<'a>, Error> {
@@ -153,7 +191,7 @@ unsafe fn release<T>(raw: *mut T) -> c_int {
 ///
 /// `start` leads to `count` items that stay valid for `'a`, or `count` is 0.
 #[inline]
-unsafe fn items<'a, T>(start: *const T, count: c_int) -> &'a [T] {
+pub(crate) unsafe fn items<'a, T>(start: *const T, count: c_int) -> &'a [T] {
     // SAFETY: the caller's promise.
     if count <= 0 { &[] } else { unsafe { slice::from_raw_parts(start, count as usize) } }
 }
@@ -205,7 +243,13 @@ unsafe extern "C" fn best_index(
     binding.run(|| {
         // SAFETY: `info` is that of this call.
         let request = unsafe { request(info, binding) };
-        let choice = plan::choose(&binding.table, &request);
+        let Binding { context, table } = binding;
+        // If the snapshot has ended, the statement says so when it runs.
+        context.with_idle(|transaction| transaction.resume());
+        let open = context.open.borrow();
+        let transaction = open.as_ref().map(|open| open.transaction());
+        let choice =
+            plan::choose(&Survey { table, transaction, planning: &context.planning }, &request);
         if choice.fears_row_values(&binding.table, &request) {
             FEARS_ROW_VALUES.set(true);
         }
@@ -230,7 +274,7 @@ unsafe fn request(info: *mut ffi::sqlite3_index_info, binding: &Binding) -> Requ
     let is_rowid = |at: &usize| matches!(table.columns[*at].ty, Type::Signed(_));
     let rowid = table.row_key.filter(is_rowid).unwrap_or(usize::MAX);
     let column = |number: c_int| usize::try_from(number).unwrap_or(rowid);
-    let mut conditions = Vec::new();
+    let (mut conditions, mut count) = (Vec::new(), None);
     for (position, constraint) in constraints.iter().enumerate().filter(|(_, c)| c.usable != 0) {
         // SAFETY: the position is one of the list; -1 only asks. The name ends with NUL.
         let (is_list, collation) = unsafe {
@@ -248,14 +292,33 @@ unsafe fn request(info: *mut ffi::sqlite3_index_info, binding: &Binding) -> Requ
             ffi::SQLITE_INDEX_CONSTRAINT_LE => Operator::Below { is_strict: false },
             ffi::SQLITE_INDEX_CONSTRAINT_LIKE => Operator::Like,
             ffi::SQLITE_INDEX_CONSTRAINT_GLOB => Operator::Glob,
+            ffi::SQLITE_INDEX_CONSTRAINT_MATCH
+                if column(constraint.iColumn) == table.columns.len() + 1 =>
+            {
+                count = Some(position);
+                continue;
+            }
             _ => continue,
         };
         let column = column(constraint.iColumn);
         let collation = hidden::usual_name(collation.unwrap_or_default());
-        conditions.push(Condition { position, column, operator, collation });
+        // SAFETY: as above. The value stays null unless it is a literal, and lasts for the call.
+        let literal = unsafe {
+            let mut value = ptr::null_mut();
+            ffi::sqlite3_vtab_rhs_value(info, position as c_int, &raw mut value);
+            Argument::new(value)
+        };
+        conditions.push(binding.condition(position, column, operator, collation, literal));
     }
+    // A GROUP BY with the same ORDER BY is offered as a mere order.
+    let may_group = (is_grouping || binding.context.planning.borrow().has_group_by)
+        && !order.is_empty()
+        && constraints.iter().all(|it| it.usable != 0 && it.op != LIMIT)
+        && conditions.iter().all(|condition| condition.is_constant);
     Request {
         conditions,
+        count,
+        may_group,
         order: order.iter().map(|term| (column(term.iColumn), term.desc != 0)).collect(),
         is_plain_grouping: is_grouping && constraints.is_empty() && !order.is_empty(),
         has_collate: binding.context.has_collate.get() || binding.context.has_defined_collate.get(),
@@ -272,7 +335,8 @@ unsafe fn answer(info: *mut ffi::sqlite3_index_info, table: &Table, choice: Choi
     unsafe {
         for (at, (position, is_list)) in choice.arguments.into_iter().enumerate() {
             let usage = &mut *(*info).aConstraintUsage.add(position);
-            (usage.argvIndex, usage.omit) = (at as c_int + 1, u8::from(at < choice.sure_arguments));
+            (usage.argvIndex, usage.omit) =
+                (at as c_int + 1, u8::from(choice.sure.contains(&position)));
             if is_list {
                 ffi::sqlite3_vtab_in(info, position as c_int, 1);
             }
@@ -282,7 +346,7 @@ unsafe fn answer(info: *mut ffi::sqlite3_index_info, table: &Table, choice: Choi
         info.needToFreeIdxStr = 1;
         info.orderByConsumed = c_int::from(!choice.plan.order.is_empty());
         info.estimatedCost = choice.cost;
-        info.estimatedRows = choice.rows.ceil() as i64;
+        info.estimatedRows = choice.rows.round().max(1.0) as i64;
         info.idxFlags = if choice.is_single { ffi::SQLITE_INDEX_SCAN_UNIQUE } else { 0 };
         info.idxNum = choice.plan.keep_in(table) as c_int;
         // The last bit stands for all further columns.
@@ -317,7 +381,7 @@ unsafe extern "C" fn close(cursor: *mut ffi::sqlite3_vtab_cursor) -> c_int {
 unsafe extern "C" fn filter(
     cursor: *mut ffi::sqlite3_vtab_cursor,
     plan: c_int,
-    _description: *const c_char,
+    description: *const c_char,
     count: c_int,
     arguments: *mut *mut ffi::sqlite3_value,
 ) -> c_int {
@@ -334,8 +398,10 @@ unsafe extern "C" fn filter(
             if reads_autoid {
                 unless_refused(transaction.give_autoids(&table.class().name))?;
             }
-            walk.start(&Search { context, table, transaction, plan, arguments })?;
-            *is_at_end = walk.handle().is_none();
+            // Each place in the statement owns the text that `answer` made for it.
+            let site = description.addr();
+            walk.start(&Search { context, table, transaction, plan, arguments, site })?;
+            *is_at_end = walk.is_at_end();
             Ok(())
         })
     })
@@ -346,10 +412,10 @@ unsafe extern "C" fn next(cursor: *mut ffi::sqlite3_vtab_cursor) -> c_int {
     let VirtualCursor { binding, cursor, is_at_end, .. } = unsafe { &mut *cursor.cast() };
     binding.run(|| {
         cursor.with_dependent_mut(|_, walk| {
-            walk.advance();
-            *is_at_end = walk.handle().is_none();
-        });
-        Ok(())
+            walk.advance(&binding.context, &binding.table)?;
+            *is_at_end = walk.is_at_end();
+            Ok(())
+        })
     })
 }
 
@@ -369,6 +435,64 @@ unsafe extern "C" fn column(
     if is_unchanged {
         return ffi::SQLITE_OK;
     }
+    // SAFETY: `result` is that of this call.
+    let in_place = || unsafe { give_in_place(binding, cursor, result, column as usize) };
+    match catch_unwind(AssertUnwindSafe(in_place)) {
+        Ok(Some(())) => ffi::SQLITE_OK,
+        // SAFETY: as above. A panic comes again there, and is reported.
+        _ => unsafe { give(binding, cursor, result, column) },
+    }
+}
+
+/// The short way for the most common values; none for the others.
+///
+/// # Safety
+///
+/// `result` is that of a running call of `column`.
+#[inline(always)]
+unsafe fn give_in_place(
+    binding: &Binding,
+    cursor: &Cursor,
+    result: *mut ffi::sqlite3_context,
+    column: usize,
+) -> Option<()> {
+    let column = binding.table.columns.get(column)?;
+    let spot = column.spot.as_ref()?;
+    let key = cursor.with_dependent(|_, walk| Some(spot.read(walk.record()?)))?;
+    // SAFETY: the caller's promise. SQLite copies the bytes, of which there are as many as told.
+    unsafe {
+        let give_text = |bytes: &[u8]| {
+            let (start, length) = parts(bytes);
+            ffi::sqlite3_result_text(
+                result,
+                start,
+                length.try_into().ok()?,
+                ffi::SQLITE_TRANSIENT(),
+            );
+            Some(())
+        };
+        match (spot.form, key) {
+            (Form::Integer, Key::Whole(number)) => ffi::sqlite3_result_int64(result, number as i64),
+            (Form::Date, Key::Whole(days)) => give_text(&plain_date(days as i32)?)?,
+            (_, Key::Real(real)) if !column.is_numeric => ffi::sqlite3_result_double(result, real),
+            (_, Key::Bytes(text)) => give_text(text)?,
+            (_, Key::Null) => ffi::sqlite3_result_null(result),
+            _ => return None,
+        }
+    }
+    Some(())
+}
+
+/// # Safety
+///
+/// `result` is that of a running call of `column`.
+#[inline(never)]
+unsafe fn give(
+    binding: &Binding,
+    cursor: &Cursor,
+    result: *mut ffi::sqlite3_context,
+    column: c_int,
+) -> c_int {
     binding.run(|| {
         let (copy, value) = (ffi::SQLITE_TRANSIENT(), binding.column(cursor, column as usize)?);
         // SAFETY: SQLite copies the bytes, of which there are as many as it is told.

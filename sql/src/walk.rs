@@ -3,25 +3,66 @@
 //! A row is a record borrowed from the snapshot. A column is read in place when SQLite asks for it.
 #![allow(clippy::mem_forget)] // inside of `self_cell!`
 
+pub(crate) mod filter;
+mod site;
+pub(crate) mod spot;
+
 use std::cmp::Ordering;
-use std::collections::HashMap;
 use std::ops::Bound;
 use std::rc::Rc;
 
+use foldhash::HashMap;
 use quorate::schema::Type;
 use quorate::{Handle, Record, Transaction, Value};
 use self_cell::self_cell;
+use smallvec::SmallVec;
 
 use crate::bounds::{self, Equal, Span};
 use crate::context::{Context, Open, Written};
 use crate::convert::{self, parse_reference, reference_text};
 use crate::plan::{Access, IndexAccess, Operator, Plan};
 use crate::sqlite::Argument;
-use crate::tables::{Table, TableColumn};
+use crate::tables::{Table, TableColumn, TableIndex};
 use crate::{Error, SqlValue, to_sql};
+use filter::Key;
+use site::Site;
 
 type Found<'t> = (Handle, Record<'t>);
-type Source<'t> = Box<dyn Iterator<Item = Found<'t>> + 't>;
+type Parts = SmallVec<[Value; 4]>;
+type Source<'t> = Box<dyn Steps<'t> + 't>;
+
+/// The loops over an iterator, compiled for each one. Returning each row through a dynamic call
+/// takes longer than testing it.
+trait Steps<'t>: Iterator<Item = Found<'t>> {
+    fn step(&mut self, current: &mut Option<Found<'t>>) {
+        *current = self.next();
+    }
+
+    /// Stops at a row that passes or at the end. False if it is time to look for an interrupt.
+    fn step_checked(
+        &mut self,
+        (site, table): (&Site<'t>, &Table),
+        skipped: &mut usize,
+        current: &mut Option<Found<'t>>,
+    ) -> bool {
+        for (handle, record) in self {
+            if site.passes(table, &record) {
+                *current = Some((handle, record));
+                break;
+            }
+            *skipped += 1;
+            if skipped.is_multiple_of(ROWS_PER_LOOK) {
+                return false;
+            }
+        }
+        true
+    }
+}
+
+impl<'t, I: Iterator<Item = Found<'t>>> Steps<'t> for I {}
+
+/// The skipped rows between two looks for an interrupt.
+const ROWS_PER_LOOK: usize = 1024;
 
 self_cell!(
     /// A walk with the transaction that it borrows.
@@ -35,13 +76,32 @@ self_cell!(
 #[derive(Default)]
 pub(crate) struct Walk<'t> {
     current: Option<Found<'t>>,
-    rest: Option<Source<'t>>,
+    rest: Rest<'t>,
+    sites: Vec<Site<'t>>,
+    /// The rows that have failed a check. SQLite cannot look for an interrupt among those.
+    skipped: usize,
+}
+
+/// The rows behind the current one.
+#[derive(Default)]
+enum Rest<'t> {
+    #[default]
+    None,
+    All(Source<'t>),
+    /// Those that pass the checks of a site.
+    Checked {
+        site: usize,
+        rows: Source<'t>,
+    },
+    /// The same, from its hash table.
+    Hashed {
+        site: usize,
+        next: usize,
+    },
     /// In place of records: the rows for `RETURNING`, and the position among them.
-    written: Option<(Rc<Vec<Written>>, usize)>,
-    /// The plan and the arguments of its access in the last search with matched columns.
-    last_search: Option<(Rc<Plan>, Vec<SqlValue<'static>>)>,
-    /// The rows of that search by their matched columns, once it was repeated.
-    hashed: Option<HashMap<Vec<u8>, Rc<[Found<'t>]>>>,
+    Written(Rc<Vec<Written>>, usize),
+    /// In place of records: their number.
+    Count(u64),
 }
 
 /// One call of SQLite to start a walk.
@@ -51,6 +111,8 @@ pub(crate) struct Search<'s, 't> {
     pub(crate) transaction: &'t Transaction<'t>,
     pub(crate) plan: &'s Rc<Plan>,
     pub(crate) arguments: &'s [Argument<'s>],
+    /// Tells apart the places in the statement that use this cursor.
+    pub(crate) site: usize,
 }
 
 /// The rows of an access. A point needs no iterator.
@@ -71,26 +133,93 @@ impl<'t> Hits<'t> {
 impl<'t> Walk<'t> {
     #[inline]
     pub(crate) fn start(&mut self, search: &Search<'_, 't>) -> Result<(), Error> {
-        (self.current, self.rest, self.written) = (None, None, None);
-        if search.plan.access == Access::Written {
-            self.written = Some((Rc::clone(&search.context.written.borrow()), 0));
-            return Ok(());
-        }
+        (self.current, self.rest) = (None, Rest::None);
         let plan = search.plan;
-        let hits = if plan.matched.is_empty() { search.hits()? } else { self.matching(search)? };
-        match if plan.wide.is_empty() { hits } else { search.exactly(hits) } {
-            Hits::Point(found) => self.current = found,
-            Hits::Many(mut source) => (self.current, self.rest) = (source.next(), Some(source)),
+        match plan.access {
+            Access::Written => {
+                self.rest = Rest::Written(Rc::clone(&search.context.written.borrow()), 0)
+            }
+            Access::Count => self.rest = Rest::Count(search.count()?),
+            _ if plan.matched.is_empty() && plan.filters.is_empty() => {
+                let hits = search.hits(None)?;
+                self.give(if plan.wide.is_empty() { hits } else { search.exactly(hits) });
+            }
+            _ => self.start_checked(search)?,
         }
         Ok(())
     }
 
     #[inline]
-    pub(crate) fn advance(&mut self) {
-        self.current = self.rest.as_mut().and_then(Iterator::next);
-        if let Some((_, at)) = &mut self.written {
-            *at += 1;
+    fn give(&mut self, hits: Hits<'t>) {
+        match hits {
+            Hits::Point(found) => self.current = found,
+            Hits::Many(mut rows) => (self.current, self.rest) = (rows.next(), Rest::All(rows)),
         }
+    }
+
+    fn start_checked(&mut self, search: &Search<'_, 't>) -> Result<(), Error> {
+        let known = self.sites.iter().position(|site| site.id == search.site);
+        let at = known.unwrap_or(self.sites.len());
+        if known.is_none() {
+            self.sites.push(Site::new(search)?);
+        }
+        let site = &mut self.sites[at];
+        let exact = |hits| search.exactly(hits).into_source();
+        self.rest = match site.start(search)? {
+            Some(next) if !search.has_wide_number() => Rest::Hashed { site: at, next },
+            Some(next) => {
+                let chain = std::iter::successors(site.rows.get(next), |row| site.rows.get(row.1));
+                let rows: Vec<Found<'t>> = chain.map(|row| row.0.clone()).collect();
+                Rest::Checked { site: at, rows: exact(Hits::Many(Box::new(rows.into_iter()))) }
+            }
+            None if search.plan.is_grouped => Rest::All(exact(search.hits(Some(site))?)),
+            None => Rest::Checked { site: at, rows: exact(search.hits(None)?) },
+        };
+        self.advance(search.context, search.table)
+    }
+
+    #[inline]
+    pub(crate) fn advance(&mut self, context: &Context, table: &Table) -> Result<(), Error> {
+        self.current = None;
+        match &mut self.rest {
+            Rest::All(rows) => (**rows).step(&mut self.current),
+            Rest::Checked { site, rows } => {
+                let checks = (&self.sites[*site], table);
+                while !(**rows).step_checked(checks, &mut self.skipped, &mut self.current) {
+                    if context.interrupt.is_due() {
+                        return Err(Error::interrupted());
+                    }
+                }
+            }
+            Rest::Hashed { site, next } => {
+                let site = &self.sites[*site];
+                while let Some((found, after)) = site.rows.get(*next) {
+                    *next = *after;
+                    if site.passes(table, &found.1) {
+                        self.current = Some(found.clone());
+                        break;
+                    }
+                    self.skipped += 1;
+                    context.interrupt.at_step(self.skipped)?;
+                }
+            }
+            Rest::Written(_, at) => *at += 1,
+            Rest::Count(_) => self.rest = Rest::None,
+            Rest::None => {}
+        }
+        Ok(())
+    }
+
+    #[inline]
+    pub(crate) fn is_at_end(&self) -> bool {
+        self.current.is_none()
+            && self.written_row().is_none()
+            && !matches!(self.rest, Rest::Count(_))
+    }
+
+    #[inline]
+    pub(crate) fn record(&self) -> Option<&Record<'t>> {
+        self.current.as_ref().map(|found| &found.1)
     }
 
     #[inline]
@@ -109,66 +238,43 @@ impl<'t> Walk<'t> {
             (None, _) if at == table.columns.len() => {
                 self.handle().map(|handle| reference_text(handle.reference())).into()
             }
-            (None, _) => self.written.is_some().into(),
+            (None, _) => match self.rest {
+                Rest::Count(rows) => rows.into(),
+                _ => matches!(self.rest, Rest::Written(..)).into(),
+            },
         }
     }
 
     fn written_row(&self) -> Option<&Written> {
-        self.written.as_ref().and_then(|(rows, at)| rows.get(*at))
-    }
-
-    /// The rows of a plan with matched columns. A search that comes once gives all rows of its
-    /// access. One that comes again is the inner loop of a join, and is worth a hash table.
-    fn matching(&mut self, search: &Search<'_, 't>) -> Result<Hits<'t>, Error> {
-        let Search { table, plan, arguments, .. } = *search;
-        let (of_access, of_matched) = arguments.split_at(plan.access.arguments());
-        let values = of_access.iter().map(|argument| argument.value());
-        let is_repeated = self.last_search.as_ref().is_some_and(|(last, last_values)| {
-            Rc::ptr_eq(last, plan) && values.clone().eq(last_values.iter().map(SqlValue::borrowed))
-        });
-        // The values of an IN cannot be compared with those of the call before.
-        let has_list =
-            matches!(&plan.access, Access::Index(by) if by.equal.contains(&Operator::In));
-        let is_repeated = is_repeated && !has_list;
-        if !is_repeated || of_access.iter().any(|argument| argument.is_broken_text()) {
-            self.last_search = Some((Rc::clone(plan), values.map(SqlValue::into_owned).collect()));
-            self.hashed = None;
-        }
-        let mut key = Vec::new();
-        for (column, argument) in plan.matched.iter().zip(of_matched) {
-            let ty = &table.columns[*column].ty;
-            match bounds::equal(&table.dictionary, ty, *argument) {
-                Equal::None => return Ok(Hits::Point(None)),
-                Equal::Unknown => return search.hits(),
-                Equal::One(value) => put_key(&to_sql(&table.dictionary, ty, &value), &mut key),
-            }
-        }
-        if !is_repeated {
-            return search.hits();
-        }
-        if self.hashed.is_none() {
-            let groups = search.gather(search.hits()?.into_source(), &plan.matched)?;
-            self.hashed = Some(groups.into_iter().map(|(key, rows)| (key, rows.into())).collect());
-        }
-        Ok(match self.hashed.as_ref().and_then(|hashed| hashed.get(&key)).cloned() {
-            Some(rows) => Hits::Many(Box::new((0..rows.len()).map(move |at| rows[at].clone()))),
-            None => Hits::Point(None),
-        })
+        let Rest::Written(rows, at) = &self.rest else { return None };
+        rows.get(*at)
     }
 }
 
 impl<'t> Search<'_, 't> {
+    /// The rows of the access. Only groups are made of those that pass the checks of `site`.
     #[inline]
-    fn hits(&self) -> Result<Hits<'t>, Error> {
+    fn hits(&self, site: Option<&Site<'t>>) -> Result<Hits<'t>, Error> {
+        if self.plan.is_grouped { self.groups(site) } else { self.by_access() }
+    }
+
+    fn count(&self) -> Result<u64, Error> {
+        // The engine goes through the own writes of all classes, which may take longer than a scan.
+        let (class, few) = (self.table.class(), self.transaction.writes() / 64);
+        if self.transaction.count_in_snapshot(class)? < few as u64 {
+            let rows = self.scan()?.take(few).count();
+            if rows < few {
+                return Ok(rows as u64);
+            }
+        }
+        Ok(self.transaction.count(&class.name)?)
+    }
+
+    #[inline]
+    fn by_access(&self) -> Result<Hits<'t>, Error> {
         match &self.plan.access {
             Access::Index(access) => self.by_index(access),
-            Access::Scan | Access::Written => self.scan().map(Hits::Many),
-            Access::Groups => {
-                let columns: Vec<usize> = self.plan.order.iter().map(|term| term.0).collect();
-                let groups = self.gather(self.scan()?, &columns)?.into_values().collect();
-                let groups = self.sorted(groups, |rows: &Vec<Found<'t>>| &rows[0].1);
-                Ok(Hits::Many(Box::new(groups.flat_map(fetching_ahead))))
-            }
+            Access::Scan | Access::Written | Access::Count => self.scan().map(Hits::Many),
             Access::Reference => {
                 let SqlValue::Text(text) = self.arguments[0].value() else {
                     return Ok(Hits::Point(None));
@@ -178,6 +284,10 @@ impl<'t> Search<'_, 't> {
                 Ok(Hits::Point(self.transaction.record(handle)?.map(|record| (handle, record))))
             }
         }
+    }
+
+    fn has_wide_number(&self) -> bool {
+        self.plan.wide.iter().any(|it| bounds::wide_number(&self.arguments[it.0].value()).is_some())
     }
 
     /// Drops the neighbours of a `uint8` from 2^63 on, which SQLite would take for equal.
@@ -216,25 +326,42 @@ impl<'t> Search<'_, 't> {
     fn by_parts(&self, access: &IndexAccess) -> Result<Hits<'t>, Error> {
         let (table, index) = (self.table, &self.table.indexes[access.index]);
         let mut arguments = self.arguments.iter().copied();
-        let (mut prefix, mut list) = (Vec::with_capacity(index.parts.len()), None);
+        let (mut prefix, mut list) = (Parts::new(), None);
         for (operator, (column, _)) in access.equal.iter().zip(&index.parts) {
             let argument = arguments.next().expect("each condition has an argument");
-            let Some(mut keys) = self.keys(&table.columns[*column], *operator, argument)? else {
-                // The parts from here on are left to SQLite.
-                prefix.truncate(list.map_or(prefix.len(), |(at, _)| at));
-                let rows = match index.is_tree {
-                    true => self.range(access, &prefix, &Span::ALL)?,
-                    false => self.scan()?,
-                };
-                return Ok(self.in_order(rows));
+            let TableColumn { ty, is_nullable, .. } = &table.columns[*column];
+            let key = match operator {
+                Operator::In => {
+                    match bounds::listed(&table.dictionary, ty, argument, usize::MAX)? {
+                        Some(mut keys) if keys.len() > 1 => {
+                            keys.sort_by(Value::key_order);
+                            keys.dedup_by(|a, b| a.key_order(b).is_eq());
+                            Equal::One(list.insert((prefix.len(), keys)).1[0].clone())
+                        }
+                        Some(mut keys) => keys.pop().map_or(Equal::None, Equal::One),
+                        None => Equal::Unknown,
+                    }
+                }
+                Operator::Is | Operator::IsNull
+                    if *is_nullable && argument.value() == SqlValue::Null =>
+                {
+                    Equal::One(Value::Null)
+                }
+                _ => bounds::equal(&table.dictionary, ty, argument),
             };
-            let Some(first) = keys.first().cloned() else { return Ok(Hits::Point(None)) };
-            if keys.len() > 1 {
-                keys.sort_by(Value::key_order);
-                keys.dedup_by(|a, b| a.key_order(b).is_eq());
-                list = Some((prefix.len(), keys));
+            match key {
+                Equal::One(key) => prefix.push(key),
+                Equal::None => return Ok(Hits::Point(None)),
+                Equal::Unknown if !index.is_tree => return Ok(self.in_order(self.scan()?)),
+                Equal::Unknown => {
+                    // The parts from here on are left to SQLite.
+                    prefix.truncate(list.map_or(prefix.len(), |(at, _)| at));
+                    return Ok(self.in_order(self.range(access, &prefix, &Span::ALL)?));
+                }
             }
-            prefix.push(first);
+        }
+        if list.is_none() && is_point(index, &prefix) {
+            return Ok(Hits::Point(self.transaction.look_up(index.lookup()?, &prefix)?));
         }
         let mut span = Span::ALL;
         for limit in access.limits.iter().copied().zip(arguments) {
@@ -256,31 +383,6 @@ impl<'t> Search<'_, 't> {
         Ok(Hits::Many(Box::new(ranges.into_iter().flatten())))
     }
 
-    /// The values of a column that may pass an equality; none if they are not known.
-    fn keys(
-        &self,
-        column: &TableColumn,
-        operator: Operator,
-        argument: Argument<'_>,
-    ) -> Result<Option<Vec<Value>>, Error> {
-        let (mut keys, mut are_known) = (Vec::new(), true);
-        let mut add = |argument: Argument<'_>| match bounds::equal(
-            &self.table.dictionary,
-            &column.ty,
-            argument,
-        ) {
-            Equal::None => {}
-            Equal::One(key) => keys.push(key),
-            Equal::Unknown => are_known = false,
-        };
-        match operator {
-            Operator::In => argument.for_each_item(add)?,
-            _ if operator == Operator::Equal || argument.value() != SqlValue::Null => add(argument),
-            _ => keys.extend(column.is_nullable.then_some(Value::Null)),
-        }
-        Ok(are_known.then_some(keys))
-    }
-
     fn range(
         &self,
         access: &IndexAccess,
@@ -288,11 +390,11 @@ impl<'t> Search<'_, 't> {
         span: &Span,
     ) -> Result<Source<'t>, Error> {
         let index = &self.table.indexes[access.index];
-        if index.is_unique && prefix.len() == index.parts.len() && !prefix.contains(&Value::Null) {
+        if is_point(index, prefix) {
             return Ok(Box::new(self.transaction.look_up(index.lookup()?, prefix)?.into_iter()));
         }
         let cursor = self.transaction.cursor_of(index.lookup()?)?;
-        let mut cursor = match index.parts.get(prefix.len()) {
+        let mut cursor = match index.parts.get(prefix.len()).filter(|_| !access.limits.is_empty()) {
             None => cursor.prefix(prefix)?,
             Some((_, is_descending)) => {
                 let key = |bound: &Bound<Value>| match bound {
@@ -356,26 +458,32 @@ impl<'t> Search<'_, 't> {
         items.into_iter().map(|(_, item)| item).collect::<Vec<T>>().into_iter()
     }
 
-    /// The rows by the values of some columns; each group keeps the order of `rows`.
-    fn gather(
-        &self,
-        rows: Source<'t>,
-        columns: &[usize],
-    ) -> Result<HashMap<Vec<u8>, Vec<Found<'t>>>, Error> {
-        let (mut groups, mut key) = (HashMap::<_, Vec<_>>::new(), Vec::new());
-        for (step, found) in rows.enumerate() {
+    /// The rows in the order of the plan; each group keeps the order of the access.
+    fn groups(&self, site: Option<&Site<'t>>) -> Result<Hits<'t>, Error> {
+        let (mut groups, mut key) = (HashMap::<_, Vec<_>>::default(), Vec::new());
+        for (step, found) in self.by_access()?.into_source().enumerate() {
             self.context.interrupt.at_step(step)?;
+            if site.is_some_and(|site| !site.passes(self.table, &found.1)) {
+                continue;
+            }
             key.clear();
-            columns
-                .iter()
-                .for_each(|at| put_key(&read(&self.table.columns[*at], &found.1), &mut key));
+            for (column, _) in &self.plan.order {
+                put_column(&self.table.columns[*column], &found.1, &mut key);
+            }
             match groups.get_mut(&key) {
                 Some(group) => group.push(found),
                 None => drop(groups.insert(key.clone(), vec![found])),
             }
         }
-        Ok(groups)
+        let groups =
+            self.sorted(groups.into_values().collect(), |rows: &Vec<Found<'t>>| &rows[0].1);
+        Ok(Hits::Many(Box::new(fetching_ahead(groups))))
     }
+}
+
+#[inline]
+fn is_point(index: &TableIndex, key: &[Value]) -> bool {
+    index.is_unique && key.len() == index.parts.len() && !key.iter().any(Value::is_null)
 }
 
 #[inline(always)]
@@ -393,13 +501,20 @@ fn read_inside(column: &TableColumn, record: &Record<'_>) -> SqlValue<'static> {
 }
 
 /// The records of a group lie far apart. Touching several at once overlaps their cache misses.
-fn fetching_ahead(rows: Vec<Found<'_>>) -> impl Iterator<Item = Found<'_>> {
+fn fetching_ahead<'t>(
+    mut groups: impl Iterator<Item = Vec<Found<'t>>>,
+) -> impl Iterator<Item = Found<'t>> {
     const AHEAD: usize = 32;
-    let mut rows = rows.into_iter();
+    let mut rows = Vec::new().into_iter();
     std::iter::from_fn(move || {
-        if rows.len().is_multiple_of(AHEAD) {
-            let ahead = rows.as_slice().iter().take(AHEAD);
-            let bytes = ahead.filter_map(|(_, record)| record.view().image().first().copied());
+        let is_new = rows.len() == 0;
+        if is_new {
+            rows = groups.next()?.into_iter();
+        }
+        if is_new || rows.len().is_multiple_of(AHEAD) {
+            let ahead = rows.as_slice().iter().take(AHEAD).filter_map(|it| it.1.in_snapshot());
+            // The fields of fixed size often reach into a second line of the cache.
+            let bytes = ahead.filter_map(|it| Some(it.first()? ^ it.get(63).or(it.last())?));
             std::hint::black_box(bytes.fold(0, |sum, byte| sum ^ byte));
         }
         rows.next()
@@ -418,16 +533,45 @@ fn sort_key(column: &TableColumn, record: &Record<'_>) -> Value {
 }
 
 /// Appends bytes that are equal exactly if two values of one column are.
-#[inline]
-fn put_key(value: &SqlValue<'_>, key: &mut Vec<u8>) {
-    let (tag, number, bytes): (u8, u64, &[u8]) = match value {
-        SqlValue::Null => (0, 0, &[]),
-        SqlValue::Integer(number) => (1, *number as u64, &[]),
-        SqlValue::Real(number) => (2, (number + 0.0).to_bits(), &[]), // -0 becomes 0
-        SqlValue::Text(text) => (3, text.len() as u64, text.as_bytes()),
-        SqlValue::Blob(bytes) => (4, bytes.len() as u64, bytes),
+#[inline(always)]
+pub(crate) fn put_column(column: &TableColumn, record: &Record<'_>, bytes: &mut Vec<u8>) {
+    match Key::fits(column) {
+        true => put_key(Key::read(column, record), bytes),
+        false => put_shown(&read(column, record), bytes),
+    }
+}
+
+/// The same for a value that the column may have.
+fn put_value(table: &Table, column: &TableColumn, value: &Value, bytes: &mut Vec<u8>) {
+    match Key::fits(column) {
+        true => put_key(Key::of(value), bytes),
+        false => put_shown(&to_sql(&table.dictionary, &column.ty, value), bytes),
+    }
+}
+
+fn put_shown(value: &SqlValue<'_>, bytes: &mut Vec<u8>) {
+    let key = match value {
+        SqlValue::Null => Key::Null,
+        SqlValue::Integer(number) => Key::Whole((*number).into()),
+        SqlValue::Real(number) => Key::Real(*number),
+        SqlValue::Text(text) => Key::Bytes(text.as_bytes()),
+        SqlValue::Blob(blob) => Key::Bytes(blob),
     };
-    key.push(tag);
-    key.extend_from_slice(&number.to_le_bytes());
-    key.extend_from_slice(bytes);
+    put_key(key, bytes);
+}
+
+#[inline(always)]
+fn put_key(key: Key<'_>, bytes: &mut Vec<u8>) {
+    // Whole words, as the hash reads them: a read across two fresh writes stalls the processor.
+    let (tag, number): (u64, u64) = match key {
+        Key::Null => (0, 0),
+        Key::Whole(number) => (1, number as u64),
+        Key::Real(number) => (2, (number + 0.0).to_bits()), // -0 becomes 0
+        Key::Bytes(more) => (3, more.len() as u64),
+    };
+    bytes.extend_from_slice(&tag.to_le_bytes());
+    bytes.extend_from_slice(&number.to_le_bytes());
+    if let Key::Bytes(more) = key {
+        bytes.extend_from_slice(more);
+    }
 }

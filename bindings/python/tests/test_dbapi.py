@@ -176,7 +176,7 @@ def test_errors_have_the_classes_of_the_specification(con: dbapi.Connection) -> 
         ("SELECT ?", dbapi.ProgrammingError),
         ("UPDATE note SET day = 'soon'", dbapi.DataError),
         ("UPDATE note SET text = NULL", dbapi.IntegrityError),
-        ("PRAGMA journal_mode", dbapi.NotSupportedError),
+        ("PRAGMA writable_schema", dbapi.NotSupportedError),
     ]
     for statement, kind in cases:
         with pytest.raises(kind):

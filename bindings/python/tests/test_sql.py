@@ -154,7 +154,7 @@ def test_errors_keep_their_meaning_and_change_nothing(counts: quorate.Database) 
         ("SELECT ?", "a", quorate.SqlError),
         ("SELECT ?", 5, quorate.SqlError),
         ("DELETE FROM Count; SELECT 1", (), quorate.SqlError),
-        ("PRAGMA journal_mode", (), quorate.SqlRefusedError),
+        ("PRAGMA writable_schema", (), quorate.SqlRefusedError),
         ("BEGIN", (), quorate.SqlRefusedError),
         ("/* one */ CREATE TEMP TABLE t (x)", (), quorate.SqlRefusedError),
     ]

@@ -87,7 +87,7 @@ fn results_are_described_in_the_words_of_the_user() {
 }
 
 fn check(name: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/logic").join(name);
+    let path = Path::new("tests/logic").join(name);
     let script = std::fs::read_to_string(path.with_extension("slt")).unwrap();
     let classes = std::fs::read_to_string(path.with_extension("ddl")).ok();
     if classes.is_none() {

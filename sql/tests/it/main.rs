@@ -9,6 +9,7 @@ mod keys;
 mod logic;
 mod manual;
 mod names;
+mod planner;
 mod random;
 mod session;
 mod support;

@@ -10,6 +10,7 @@
 mod dice;
 mod kinds;
 mod queries;
+mod shortcuts;
 mod tables;
 mod writes;
 
@@ -24,7 +25,7 @@ use queries::Author;
 use tables::{Key, Table};
 
 const SEEDS_IN_CI: u64 = 150;
-const STATEMENTS: usize = 60;
+const STATEMENTS: usize = 80;
 
 #[test]
 fn random_statements_give_what_sqlite_gives() {
@@ -62,11 +63,11 @@ fn run(seed: u64, is_shown: bool) {
     let author = Author { dice: &dice, tables: &tables };
     for _ in 0..STATEMENTS {
         let table = dice.pick(&tables[..3]);
-        match dice.below(12) {
+        match dice.below(16) {
             0 => pair.control(dice.pick::<&str>(writes::CONTROL)),
             1..=3 => pair.write(table, &author.write(table)),
-            _ => {
-                pair.both(&author.query());
+            sort => {
+                pair.both(&if sort < 12 { author.query() } else { author.shortcut() });
                 continue;
             }
         }

@@ -1,0 +1,208 @@
+//! What a session knows of the data: the sizes of tables, and samples of the columns in conditions.
+//!
+//! All of it is read in the statement's own transaction, and none of it is certified. A statement
+//! is compiled before that begins, so it is compiled once more if its plan lacked something.
+
+use std::cell::{Cell, RefCell};
+use std::hash::BuildHasher;
+use std::rc::Rc;
+
+use foldhash::HashMap;
+use foldhash::quality::FixedState;
+use quorate::schema::ClassDef;
+use quorate::{Record, Transaction, Value};
+
+use crate::tables::{Table, TableColumn};
+use crate::tokens::{Kind, Token};
+use crate::walk::filter::Key;
+use crate::walk::put_column;
+use crate::{Error, Session};
+
+const SAMPLED_ROWS: u64 = 1024;
+const HASHED_BYTES: usize = 512;
+/// The values that are kept of a sample, to try literals on, and the bytes of each.
+const KEPT_VALUES: usize = 128;
+const KEPT_BYTES: usize = 64;
+/// Smaller tables count as equal in size, or a short queue would be planned for again and again.
+pub(super) const FEW_ROWS: u64 = 32;
+
+/// The statistics of one table.
+#[derive(Default)]
+pub(crate) struct Statistics {
+    /// The size at which the samples hold. Plans are made for it.
+    rows: Cell<Option<u64>>,
+    samples: RefCell<HashMap<usize, Rc<Sample>>>,
+    /// The writes of a transaction when they were last counted, and the rows that they added.
+    own: Cell<(u64, i64)>,
+}
+
+pub(super) struct Sample {
+    /// The different values of the whole column.
+    pub(super) distinct: f64,
+    /// Empty for a column without keys.
+    pub(super) values: Vec<Value>,
+}
+
+/// The tables of a statement, each with the size that it was planned for; none for a guess.
+pub(crate) type Assumptions = Vec<(Rc<Table>, Option<u64>)>;
+
+/// The planner's notes on the statement that is being compiled.
+#[derive(Default)]
+pub(crate) struct Planning {
+    pub(crate) assumptions: Assumptions,
+    pub(crate) has_group_by: bool,
+    /// The names that are compared with a parameter. SQLite offers `a = ?` as it offers a join.
+    /// Only costs depend on this, so a namesake does no harm.
+    compared: Vec<String>,
+}
+
+impl Planning {
+    pub(crate) fn new(tokens: &[Token<'_>]) -> Planning {
+        let is_sign = |token: &&Token<'_>| token.is_any(&["=", "<", ">", "IS", "BETWEEN", "LIKE"]);
+        let mut compared = Vec::new();
+        for at in (0..tokens.len()).filter(|at| tokens[*at].kind == Kind::Parameter) {
+            let before = tokens[..at].iter().rev().find(|token| !is_sign(token));
+            let after = tokens[at + 1..].iter().find(|token| !is_sign(token));
+            compared.extend(before.into_iter().chain(after).filter_map(Token::name));
+        }
+        compared.sort_unstable();
+        compared.dedup();
+        let has_group_by = tokens.iter().any(|token| token.is("GROUP"));
+        Planning { assumptions: Vec::new(), has_group_by, compared }
+    }
+
+    pub(crate) fn has_parameter_for(&self, column: &TableColumn) -> bool {
+        self.compared.iter().any(|name| name.eq_ignore_ascii_case(&column.name))
+    }
+}
+
+/// The planner's way to the statistics of a table. It notes on what the plan rests.
+pub(crate) struct Survey<'s> {
+    pub(crate) table: &'s Rc<Table>,
+    pub(crate) transaction: Option<&'s Transaction<'s>>,
+    pub(crate) planning: &'s RefCell<Planning>,
+}
+
+impl Survey<'_> {
+    pub(super) fn rows(&self) -> f64 {
+        if let Some(transaction) = self.transaction {
+            follow(self.table, transaction);
+        }
+        let rows = self.table.statistics.rows.get();
+        self.assume(rows);
+        rows.filter(|rows| *rows > 0).unwrap_or(FEW_ROWS) as f64
+    }
+
+    pub(super) fn sample(&self, column: usize) -> Option<Rc<Sample>> {
+        let mut samples = self.table.statistics.samples.borrow_mut();
+        if let Some(sample) = samples.get(&column) {
+            return Some(Rc::clone(sample));
+        }
+        let Some(transaction) = self.transaction else {
+            self.assume(None);
+            return None;
+        };
+        let (rows, records) =
+            transaction.sample(class(self.table, transaction), SAMPLED_ROWS).ok()?;
+        let sample = Rc::new(Sample::new(&self.table.columns[column], rows, &records));
+        samples.insert(column, Rc::clone(&sample));
+        Some(sample)
+    }
+
+    fn assume(&self, rows: Option<u64>) {
+        let all = &mut self.planning.borrow_mut().assumptions;
+        match all.iter_mut().find(|(table, _)| Rc::ptr_eq(table, self.table)) {
+            Some((_, assumed)) => *assumed = rows.and(*assumed),
+            None => all.push((Rc::clone(self.table), rows)),
+        }
+    }
+}
+
+impl Sample {
+    fn new(column: &TableColumn, rows: u64, records: &[Record<'_>]) -> Sample {
+        if records.is_empty() {
+            return Sample { distinct: FEW_ROWS as f64 / 2.0, values: Vec::new() };
+        }
+        let (mut seen, mut key) = (HashMap::<u64, u32>::default(), Vec::new());
+        for record in records {
+            key.clear();
+            match Key::fits(column).then(|| Key::read(column, record)) {
+                // Planning must not read through large values.
+                Some(Key::Bytes(all)) if all.len() > HASHED_BYTES => {
+                    key.extend(&all[..HASHED_BYTES])
+                }
+                _ => put_column(column, record, &mut key),
+            }
+            *seen.entry(FixedState::default().hash_one(&key)).or_default() += 1;
+        }
+        // The estimator of Haas and Stokes: values that came once stand for those that never came.
+        let once = seen.values().filter(|times| **times == 1).count() as f64;
+        let size = records.len() as f64;
+        let distinct =
+            size * seen.len() as f64 / (size - once + once * size / size.max(rows as f64));
+        let value = |record: &Record<'_>| match Key::read(column, record) {
+            Key::Bytes(bytes) => Value::Bytes(bytes[..bytes.len().min(KEPT_BYTES)].to_vec()),
+            _ => record.view().value(column.path[0]),
+        };
+        // The steps vary, or they could fall in with a period of the data.
+        let parts = records.chunks(records.len().div_ceil(KEPT_VALUES)).enumerate();
+        let kept = parts.map(|(at, part)| &part[at % part.len()]).filter(|_| Key::fits(column));
+        Sample { distinct, values: kept.map(value).collect() }
+    }
+}
+
+impl Statistics {
+    pub(crate) fn forget(&self) {
+        self.rows.set(None);
+        self.own.take();
+        self.samples.take();
+    }
+}
+
+fn class<'t>(table: &Table, transaction: &Transaction<'t>) -> &'t ClassDef {
+    &transaction.dictionary().classes()[table.class.0 as usize]
+}
+
+/// Starts the statistics anew if the table has doubled or halved.
+fn follow(table: &Table, transaction: &Transaction<'_>) {
+    let (statistics, class) = (&table.statistics, class(table, transaction));
+    let Ok(stored) = transaction.count_in_snapshot(class) else { return };
+    let known = statistics.rows.get().map(|rows| rows.max(FEW_ROWS));
+    // Counting the own writes takes time in proportion to them, so it is done ever more rarely.
+    let writes = transaction.writes() as u64;
+    if writes <= stored.max(FEW_ROWS) / 4 {
+        statistics.own.take();
+    } else if writes.abs_diff(statistics.own.get().0) > (known.unwrap_or(0) / 4).max(writes / 32) {
+        let Ok((rows, _)) = transaction.sample(class, 0) else { return };
+        statistics.own.set((writes, rows as i64 - stored as i64));
+    }
+    let rows = stored.saturating_add_signed(statistics.own.get().1);
+    if known.is_none_or(|known| rows >= known * 2 || rows.max(FEW_ROWS) * 2 <= known) {
+        statistics.rows.set(Some(rows));
+        statistics.samples.take();
+    }
+}
+
+impl Session {
+    /// Compiles the current statement again if it was planned for other data than the open
+    /// transaction has. A search by a unique key assumes nothing, and pays nothing here.
+    #[inline]
+    pub(crate) fn follow_data(&mut self, sql: &str) -> Result<(), Error> {
+        if !self.cache.current().assumptions.is_empty() && self.has_outdated_plan() {
+            let prepared = self.compile_and_plan(sql).inspect_err(|_| self.leave())?;
+            let current = self.cache.current_mut();
+            (current.action, current.assumptions) = (prepared.action, prepared.assumptions);
+        }
+        Ok(())
+    }
+
+    fn has_outdated_plan(&self) -> bool {
+        // If the snapshot has ended, the statement says so when it uses a table.
+        self.context.with_idle(|transaction| transaction.resume());
+        let Some(open) = &*self.context.open.borrow() else { return false };
+        self.cache.current().assumptions.iter().any(|(table, assumed)| {
+            follow(table, open.transaction());
+            table.statistics.rows.get() != *assumed
+        })
+    }
+}

@@ -1,0 +1,170 @@
+//! Plans follow the data, and the cursor's shortcuts keep the promises of a scan.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use quorate_sql::{ErrorKind, Session, SqlValue};
+
+use crate::support::{ask, failure, lines, session, warnings};
+
+const SHOP: &str = "
+    CREATE TABLE customer (id INTEGER PRIMARY KEY, name TEXT);
+    CREATE TABLE sale (id INTEGER PRIMARY KEY, a INT, b INT, note TEXT, day DATE);
+    CREATE INDEX by_a ON sale (a);
+    CREATE INDEX by_b ON sale (b)";
+const BOTH: &str = "SELECT count(*) FROM sale WHERE a = ? AND b = ?";
+
+fn series(rows: u32) -> String {
+    format!("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {rows})")
+}
+
+fn sell(session: &mut Session, rows: u32, a_and_b: &str) {
+    let values = format!("NULL, {a_and_b}, 'n' || i, date(2460000 + i)");
+    ask(session, &format!("{} INSERT INTO sale SELECT {values} FROM n", series(rows)));
+}
+
+fn shop(sales: u32) -> Session {
+    let mut session = session("");
+    session.execute_script(SHOP).unwrap();
+    sell(&mut session, sales, "1, i % 100");
+    session
+}
+
+/// The answer, and the work for it: the session calls its check once for 1024 rows that a cursor
+/// skips, and once for some hundred rows that reach SQLite.
+fn work(session: &mut Session, sql: &str, values: &[SqlValue<'_>]) -> (String, u32) {
+    let calls = Arc::new(AtomicU32::new(0));
+    let counted = Arc::clone(&calls);
+    session.set_interrupt_check(move || counted.fetch_add(1, Ordering::Relaxed) == u32::MAX);
+    let rows = session.query(sql, values).unwrap().into_vec().unwrap();
+    (lines(&rows, " ").join(", "), calls.load(Ordering::Relaxed))
+}
+
+#[test]
+fn few_rows_are_read_and_fewer_reach_sqlite() {
+    let mut session = shop(3000);
+    ask(&mut session, &format!("{} INSERT INTO customer SELECT i, 'c' || i FROM n", series(100)));
+    let cases: [(&str, &[SqlValue<'_>], &str, u32); 11] = [
+        ("", &[], "3000", 0),
+        ("WHERE a = 1 AND b = 7", &[], "30", 0),
+        ("WHERE a = ? AND b = ?", &[1.into(), 7.into()], "30", 0),
+        ("WHERE a = 2 AND b > 0", &[], "0", 0),
+        ("JOIN customer c ON c.id = b WHERE name LIKE 'c77%'", &[], "30", 0),
+        ("JOIN customer c ON c.id = b WHERE name = ?", &["c77".into()], "30", 0),
+        ("WHERE note = ?", &["n7".into()], "1", 2),
+        ("WHERE note IN ('n7', ?)", &["n8".into()], "2", 2),
+        ("WHERE note LIKE ?", &["N%777".into()], "3", 2),
+        ("WHERE day BETWEEN ? AND '2024-03-01'", &["2024-02-28".into()], "3", 2),
+        ("WHERE day = '2024-03-01' GROUP BY note", &[], "1", 2),
+    ];
+    for (rest, values, answer, calls) in cases {
+        let sql = format!("SELECT count(*) FROM sale {rest}");
+        assert_eq!(work(&mut session, &sql, values), (answer.into(), calls), "{sql}");
+    }
+    let inner = "SELECT count(*) FROM customer CROSS JOIN sale WHERE note = 'n7'";
+    assert_eq!(work(&mut session, inner, &[]), ("100".into(), 4));
+    session.set_interrupt_check(|| true);
+    let error = failure(&mut session, "SELECT id FROM sale WHERE note = 'none'");
+    assert_eq!(error.kind(), ErrorKind::Interrupted);
+}
+
+#[test]
+fn a_compiled_statement_is_planned_again_for_other_data() {
+    let ones = [1.into(), 1.into()];
+    for (begin, end) in [("", ""), ("BEGIN", "COMMIT")] {
+        let mut session = shop(50);
+        assert_eq!(work(&mut session, BOTH, &ones), ("1".into(), 0));
+        ask(&mut session, begin);
+        sell(&mut session, 1100, "i, 1");
+        assert_eq!(work(&mut session, BOTH, &ones), ("2".into(), 0), "{begin}");
+        let explain = format!("EXPLAIN QUERY PLAN {BOTH}");
+        assert!(work(&mut session, &explain, &ones).0.contains("by_a"));
+        ask(&mut session, "DELETE FROM sale WHERE id > 50");
+        assert!(work(&mut session, &explain, &ones).0.contains("by_b"));
+        ask(&mut session, end);
+        session.execute_script("UPDATE sale SET a = b, b = a; ANALYZE").unwrap();
+        assert!(work(&mut session, &explain, &ones).0.contains("by_a"));
+    }
+}
+
+#[test]
+fn skipped_and_counted_rows_are_certified_and_sampled_ones_are_not() {
+    for (condition, write, conflicts) in [
+        ("WHERE note = 'x'", "UPDATE sale SET note = 'x' WHERE id = 5", true),
+        ("", "INSERT INTO sale (a) VALUES (1)", true),
+        ("", "DELETE FROM sale WHERE id = 5", true),
+        ("WHERE a = 1 AND b = 7", "DELETE FROM sale WHERE id = 5", false),
+    ] {
+        let mut first = shop(10);
+        let read = format!("BEGIN SERIALIZABLE; SELECT count(*) FROM sale {condition}");
+        first.execute_script(&format!("{read}; INSERT INTO customer VALUES (1, '')")).unwrap();
+        ask(&mut Session::new(first.database()).unwrap(), write);
+        let error = first.execute("COMMIT", ()).err().map(|error| error.kind());
+        assert_eq!(error, conflicts.then_some(ErrorKind::Conflict), "{read}; {write}");
+    }
+}
+
+#[test]
+fn a_count_is_of_whatever_has_the_name() {
+    let mut session = shop(3);
+    assert_eq!(
+        session.describe("SELECT COUNT( * ) FROM sale").unwrap().columns[0].name,
+        "COUNT( * )"
+    );
+    assert_eq!(ask(&mut session, "SELECT \"count(*)\" FROM (SELECT count(*) FROM sale s)"), "3");
+    assert_eq!(ask(&mut session, "WITH sale AS (SELECT 1) SELECT count(*) FROM sale"), "1");
+    ask(&mut session, "CREATE TEMP VIEW sale AS SELECT 1 AS _written");
+    assert_eq!(ask(&mut session, "SELECT count(*) FROM sale"), "1");
+    assert_eq!(ask(&mut session, "SELECT count(*) FROM main.sale"), "3");
+}
+
+#[test]
+fn each_row_draws_its_own_random_number() {
+    let mut session = session("class t { int8 n; };");
+    ask(&mut session, &format!("{} INSERT INTO t SELECT 1 FROM n", series(100)));
+    for sign in ["=", "<="].repeat(10) {
+        let sql = format!("SELECT count(*) % 100 FROM t WHERE n {sign} (RANDOM() > 0)");
+        assert_ne!(ask(&mut session, &sql), "0", "{sql}");
+    }
+}
+
+#[test]
+fn dates_read_as_they_were_written() {
+    let mut session = session("class t { date day; string said; };");
+    for day in [
+        "date(1721060 + i * 2434)",
+        "date('1899-01-01', i || ' days')",
+        "date('1999-01-01', i || ' days')",
+    ] {
+        ask(&mut session, &format!("{} INSERT INTO t SELECT {day}, {day} FROM n", series(1500)));
+    }
+    assert_eq!(ask(&mut session, "SELECT day, said FROM t WHERE day || '' != said"), "");
+}
+
+#[test]
+fn math_patterns_and_tuning_work() {
+    let mut session = session("");
+    let told = warnings(&mut session);
+    for (sql, answer) in [
+        ("SELECT floor(-1.5), ceil(7), trunc('2'), floor('x'), sqrt(' 4')", "-2.0 7 2 NULL 2.0"),
+        ("SELECT sqrt(-1), ln(0), log(1, 2), mod(1, 0), pow(NULL, 0)", "NULL NULL NULL NULL NULL"),
+        ("SELECT log(100), log(2, 4), mod(-7, 2), degrees(pi())", "2.0 2.0 -1.0 180.0"),
+        (
+            "SELECT 'aéc' REGEXP '^a.c', 12 REGEXP '^2', NULL REGEXP '', '' REGEXP NULL",
+            "1 0 NULL NULL",
+        ),
+        ("SELECT 'a' REGEXP column1 FROM (VALUES ('a'), ('b'))", "1, 0"),
+        ("PRAGMA main.journal_mode = WAL", "memory"),
+        ("PRAGMA cache_size = -2000", ""),
+        ("PRAGMA wal_checkpoint(TRUNCATE)", "0 -1 -1"),
+        ("PRAGMA synchronous = NORMAL", ""),
+        ("PRAGMA synchronous = FULL", ""),
+    ] {
+        assert_eq!(ask(&mut session, sql), answer, "{sql}");
+    }
+    assert_eq!(told.try_iter().count(), 1);
+    for pattern in ["(".into(), "(a{999}){999}".into(), "(a)".repeat(101), "a".repeat(50_001)] {
+        let error = failure(&mut session, &format!("SELECT '' REGEXP '{pattern}'"));
+        assert!(error.to_string().contains("REGEXP cannot use"), "{error}");
+    }
+}
