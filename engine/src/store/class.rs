@@ -1,7 +1,7 @@
 //! One class as a version shows it.
 
 use quorate_schema::{ClassDef, ClassId, Dictionary, IndexDef, IndexKind};
-use quorate_store::{Entries, Ids, Reader, Stored};
+use quorate_store::{ByPlace, Entries, Ids, Reader, Stored};
 
 use crate::{Handle, keys};
 
@@ -51,10 +51,10 @@ impl<'s> ClassView<'s> {
         self.reader.record_from(self.table(), id)
     }
 
-    /// The first record after a place, in a walk through all.
+    /// For a walk through all records.
     #[inline]
-    pub(crate) fn record_after(&self, id: u64) -> Option<(u64, Stored<'s>)> {
-        self.reader.record_after(self.table(), id)
+    pub(crate) fn by_place(&self) -> ByPlace<'s> {
+        self.reader.by_place(self.table())
     }
 
     /// The last record up to a place.

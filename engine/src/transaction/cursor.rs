@@ -253,7 +253,8 @@ impl<'t> Cursor<'t> {
             && self.equal.is_none()
             && !self.transaction.is_certified()
             && let At::Entry((_, record)) = &mut self.at
-            && let Some(found) = self.transaction.step_in_snapshot(self.class, record)
+            && let places = &mut self.transaction.table(self.class).by_place()
+            && let Some(found) = self.transaction.step_in_snapshot(self.class, places, record)
         {
             return Some(found);
         }

@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use quorate_schema::{ClassDef, IndexDef};
-use quorate_store::Stored;
+use quorate_store::{ByPlace, Stored};
 
 use super::overlay::RecordKey;
 use super::record::Image;
@@ -71,17 +71,23 @@ impl<'c> Transaction<'c> {
     pub fn scan(&self, class: &str) -> Result<Scan<'_>, Error> {
         let class = self.class(class)?;
         self.note_class(class);
-        Ok(Scan { transaction: self, class, after: RecordKey::MIN })
+        Ok(Scan {
+            transaction: self,
+            class,
+            places: self.table(class).by_place(),
+            after: RecordKey::MIN,
+        })
     }
 
     /// Moves `after` to the next record by place, if that is of the snapshot and unwritten.
-    #[inline]
-    pub(super) fn step_in_snapshot(
-        &self,
+    #[inline(always)]
+    pub(super) fn step_in_snapshot<'t>(
+        &'t self,
         class: &'c ClassDef,
+        places: &mut ByPlace<'t>,
         after: &mut RecordKey,
-    ) -> Option<(Handle, Record<'_>)> {
-        let (id, stored) = self.table(class).record_after(after.committed()?)?;
+    ) -> Option<(Handle, Record<'t>)> {
+        let (id, stored) = places.after(after.committed()?)?;
         let handle = Handle { class: class.id, id, creation: stored.creation };
         if !self.is_untouched() && self.has_written(handle) {
             return None;
@@ -264,16 +270,18 @@ impl<'c> Transaction<'c> {
 pub struct Scan<'t> {
     transaction: &'t Transaction<'t>,
     class: &'t ClassDef,
+    places: ByPlace<'t>,
     after: RecordKey,
 }
 
 impl<'t> Iterator for Scan<'t> {
     type Item = (Handle, Record<'t>);
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<(Handle, Record<'t>)> {
-        let plain = self.transaction.step_in_snapshot(self.class, &mut self.after);
-        plain.or_else(|| self.next_slowly())
+        let plain =
+            self.transaction.step_in_snapshot(self.class, &mut self.places, &mut self.after);
+        plain.or_else(|| self.next_slowly().map(|found| *found))
     }
 }
 
@@ -285,10 +293,11 @@ impl<'t> Scan<'t> {
         Scan { after: RecordKey::of(record), ..self }
     }
 
+    /// Boxed, so that the callers of `next` keep a record of the snapshot in registers.
     #[inline(never)]
-    fn next_slowly(&mut self) -> Option<(Handle, Record<'t>)> {
+    fn next_slowly(&mut self) -> Option<Box<(Handle, Record<'t>)>> {
         let from = Bound::Excluded(self.after);
         self.after = self.transaction.first_record(self.class, from)?;
-        Some(self.transaction.at_record(self.class, self.after))
+        Some(Box::new(self.transaction.at_record(self.class, self.after)))
     }
 }

@@ -42,7 +42,7 @@ pub use pins::{Head, Held, Paused, Pinned, Publisher, Session, Slot};
 pub use planted::Bug;
 pub use reader::{Ids, Reader};
 pub use region::{Assembly, Drafts, IndexShape, Origin, Region};
-pub use rows::Stored;
+pub use rows::{ByPlace, Stored};
 pub use segment::opened_bytes;
 pub use space::Memory;
 pub use version::sharing::{MetaWords, Mirror, SESSIONS_MAX, WorkerPins, layout};

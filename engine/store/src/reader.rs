@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::entries::Entries;
 use crate::region::{Index, IndexShape, Table};
-use crate::rows::Stored;
+use crate::rows::{ByPlace, Stored};
 use crate::segment::Segment;
 use crate::tree::Cursor;
 use crate::trie::Candidates;
@@ -58,10 +58,10 @@ impl<'s> Reader<'s> {
         self.tables[table].records.next_from(self.segment, id)
     }
 
-    /// The first record after `id`. It prefetches for a walk that goes on from there.
+    /// For a walk through all records.
     #[inline]
-    pub fn record_after(&self, table: usize, id: u64) -> Option<(u64, Stored<'s>)> {
-        self.tables[table].records.next_in_walk(self.segment, id + 1)
+    pub fn by_place(&self, table: usize) -> ByPlace<'s> {
+        ByPlace::new(self.segment, &self.tables[table].records)
     }
 
     /// The last record up to `id`.

@@ -26,6 +26,7 @@
 #![allow(unsafe_code)]
 
 mod bundles;
+mod by_place;
 mod listed;
 mod quick;
 mod runs;
@@ -38,6 +39,7 @@ use crate::segment::{Address, Segment, UNIT_BYTES};
 use crate::space::Space;
 use bundles::Bundles;
 pub(crate) use bundles::{Walk, take_bundle_apart};
+pub use by_place::ByPlace;
 use runs::Runs;
 
 /// Records of a page; at most 8, a bit for each.
@@ -581,21 +583,6 @@ impl Rows {
             }
             (number, places) = (found + 1, u8::MAX);
         }
-    }
-
-    /// [`Rows::next_from`], quicker if the place is taken.
-    #[inline]
-    pub(crate) fn next_in_walk<'s>(
-        &self,
-        segment: &'s Segment,
-        id: u64,
-    ) -> Option<(u64, Stored<'s>)> {
-        const AHEAD: u64 = 4 * PLACES as u64;
-        if id.is_multiple_of(PLACES as u64) {
-            self.prefetch(segment, self.spot(segment, id + AHEAD));
-        }
-        let here = self.at(segment, self.spot(segment, id));
-        here.map(|record| (id, record)).or_else(|| self.next_from(segment, id))
     }
 
     /// The last record up to `id`.
