@@ -2,6 +2,9 @@
 
     python benches/tpch.py [--quick]
 
+The tables and queries in tpch.sql are derived from the TPC Benchmark H of the Transaction
+Processing Performance Council. The results cannot be compared with published ones.
+
 SQLite is apsw's, which is as new as Quorate's, after ANALYZE. DuckDB has one thread and no further
 indexes. A query that takes SQLite too long is stopped, and counts with its time until then.
 """
