@@ -73,6 +73,7 @@ const UNSAFE: &[&str] = &[
     "bindings/c/src/lib.rs", // for all its modules, which take pointers from C
     "bindings/python/src/frames.rs",
     "bindings/python/src/procedures.rs",
+    "bindings/python/src/shortcuts.rs",
     "cli/src/name_services.rs",
     "cluster/src/transport/mpi/calls.rs",
     "cluster/tests/it/sockets/forks.rs",

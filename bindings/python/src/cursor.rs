@@ -1,26 +1,25 @@
 //! Walking an index. The engine's cursor borrows its transaction, which a Python object cannot do.
 //! So only the position is kept here, and each step opens a cursor at that position.
 
-use std::collections::VecDeque;
 use std::ops::Bound as Limit;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use pyo3::prelude::*;
-use pyo3::types::PyCapsule;
+use pyo3::types::{PyCapsule, PyTuple};
 use quorate::schema::IndexId;
 use quorate::{Error, Handle, Lookup, Position, Record, Value};
 
+use crate::ahead::{AT_ONCE, Ahead};
 use crate::arrow::{Batches, Columns};
 use crate::errors::{OrRaise, error};
 use crate::row::{Found, Row};
 use crate::schema::key_types;
+use crate::shortcuts::Exclusive;
 use crate::transaction::{Transaction, in_use};
 use crate::values;
 use crate::waiting::give_turn;
-
-/// How many records an iterator reads at once.
-const AT_ONCE: usize = 64;
 
 /// How many records are copied to columns before other threads may run.
 const MANY: usize = 1 << 12;
@@ -36,7 +35,7 @@ pub(crate) enum Range {
 /// A position in the order of an index. Each step sees the transaction's earlier writes.
 #[pyclass(frozen, module = "quorate")]
 pub(crate) struct Cursor {
-    transaction: Py<Transaction>,
+    pub(crate) transaction: Py<Transaction>,
     class: usize,
     index: IndexId,
     lookup: Lookup,
@@ -60,7 +59,7 @@ impl Cursor {
     /// Moves to the next record, and returns it; None at the end. With a `moment` it skips the
     /// records that the transaction inserted after that moment.
     #[pyo3(signature = (moment=None))]
-    fn next<'py>(
+    pub(crate) fn next<'py>(
         &self,
         py: Python<'py>,
         moment: Option<u64>,
@@ -90,7 +89,7 @@ impl Cursor {
     /// skips all keys that equal `key` or start with it. With `equal` it returns None unless the
     /// record's key equals `key` or starts with it.
     #[pyo3(signature = (key, *, after=false, equal=false))]
-    fn seek<'py>(
+    pub(crate) fn seek<'py>(
         &self,
         key: &Bound<'py, PyAny>,
         after: bool,
@@ -132,7 +131,7 @@ impl Cursor {
             backwards: self.backwards,
             at: Mutex::new(self.at.lock().clone()),
         };
-        cursor.into()
+        Rows::new(py, cursor)
     }
 }
 
@@ -160,6 +159,50 @@ impl Cursor {
     /// If the range is invalid. This reports the error before the first step.
     pub(crate) fn check(&self, py: Python<'_>) -> PyResult<()> {
         self.transaction.get().inside(py, |tx| self.open(tx).map(drop))?.or_raise(py)
+    }
+
+    /// Moves to where a search for `key` has found this record, even if it was written since.
+    pub(crate) fn move_to(&self, key: &Bound<'_, PyAny>, record: Handle) -> PyResult<()> {
+        let (py, schema) = (key.py(), &self.transaction.get().view.schema);
+        let index = schema.index(self.index).expect("the index is one of this dictionary");
+        let key =
+            values::key(schema, key_types(schema, &schema.classes()[self.class], index), key)?;
+        let place = |tx: &quorate::Transaction<'_>| {
+            let key = schema.key_from_values(index, &key)?;
+            Ok::<_, Error>(self.open(tx)?.at_entry(&key, record, true).position())
+        };
+        let position = self.transaction.get().inside(py, place)?.or_raise(py)?;
+        *self.at.lock() = Some(position);
+        Ok(())
+    }
+
+    pub(crate) fn position(&self) -> Option<Position> {
+        self.at.lock().clone()
+    }
+
+    /// Reads up to `most` records ahead.
+    pub(crate) fn read_ahead(
+        &self,
+        py: Python<'_>,
+        ahead: &mut Ahead,
+        most: usize,
+    ) -> PyResult<()> {
+        let push = |at, record: &Record<'_>| ahead.push(self.transaction.get(), at, record, most);
+        self.walk(py, &u64::MAX.into(), most, push).map(drop)
+    }
+
+    /// Moves to so many `steps` behind an earlier position.
+    pub(crate) fn return_to(
+        &self,
+        py: Python<'_>,
+        from: Option<Position>,
+        steps: usize,
+    ) -> PyResult<()> {
+        *self.at.lock() = from;
+        if steps == 0 {
+            return Ok(());
+        }
+        self.walk(py, &u64::MAX.into(), steps, |_, _| {}).map(drop)
     }
 
     fn open<'t>(&self, tx: &'t quorate::Transaction<'t>) -> Result<quorate::Cursor<'t>, Error> {
@@ -209,7 +252,7 @@ impl Cursor {
         let read = |tx: &quorate::Transaction<'_>| {
             let mut cursor = self.open(tx)?;
             let began = *began.get_or_init(|| tx.next_id());
-            let (mut is_start, mut taken) = (self.at.lock().is_none(), 0);
+            let (mut is_start, mut taken) = (self.backwards && self.at.lock().is_none(), 0);
             while taken < most {
                 let record = match (self.backwards, is_start) {
                     (false, _) => cursor.next(),
@@ -245,37 +288,56 @@ pub(crate) struct Rows {
     /// When the loop began: see `Cursor::walk`.
     began: OnceLock<u64>,
     /// Records are read ahead in batches.
-    ahead: Mutex<VecDeque<Found>>,
-}
-
-impl From<Cursor> for Rows {
-    fn from(cursor: Cursor) -> Rows {
-        let transaction = Python::attach(|py| cursor.transaction.clone_ref(py));
-        let (class, began, ahead) = (cursor.class, OnceLock::new(), Mutex::default());
-        Rows { transaction, class, cursor: Some(cursor), began, ahead }
-    }
+    ahead: Exclusive<Ahead>,
+    /// The size of the next batch; 0 once the cursor has reached its end.
+    batch: AtomicUsize,
 }
 
 impl Rows {
-    /// An iterator over exactly these records.
-    pub(crate) fn of(transaction: Py<Transaction>, class: usize, found: VecDeque<Found>) -> Rows {
-        Rows { transaction, class, cursor: None, began: OnceLock::new(), ahead: Mutex::new(found) }
+    #[inline]
+    pub(crate) fn new(py: Python<'_>, cursor: Cursor) -> Rows {
+        let batch = match cursor.range {
+            // A batch keeps its order when the loop changes keys, so programs can tell its size.
+            _ if !cursor.transaction.get().is_read_only => AT_ONCE,
+            // Of a range with an open end, often only the first record is wanted.
+            Range::All
+            | Range::Between(Limit::Unbounded, _)
+            | Range::Between(_, Limit::Unbounded) => 1,
+            _ => 16,
+        };
+        let rows = Rows::of(cursor.transaction.clone_ref(py), cursor.class, Ahead::default());
+        Rows { cursor: Some(cursor), batch: batch.into(), ..rows }
     }
 
+    /// An iterator over exactly these records.
+    #[inline]
+    pub(crate) fn of(transaction: Py<Transaction>, class: usize, found: Ahead) -> Rows {
+        let (began, ahead) = (OnceLock::new(), Exclusive::new(found));
+        Rows { transaction, class, cursor: None, began, ahead, batch: 0.into() }
+    }
+
+    #[inline]
     fn take(&self, py: Python<'_>) -> PyResult<Option<Found>> {
         self.transaction.get().database.get().process.check(py)?;
-        let lock = || self.ahead.try_lock().ok_or_else(|| in_use(py));
-        let first = lock()?.pop_front();
-        let (None, Some(cursor)) = (&first, &self.cursor) else { return Ok(first) };
-        give_turn(py)?;
-        // Locked during the read: if two threads read ahead at once, one would lose its records.
-        let mut ahead = lock()?;
-        if ahead.is_empty() {
-            cursor.walk(py, &self.began, AT_ONCE, |handle, record| {
-                ahead.push_back(self.transaction.get().found(handle, record));
-            })?;
+        let first = self.ahead.take(py).ok_or_else(|| in_use(py))?.next();
+        if first.is_some() { Ok(first) } else { self.read_on(py) }
+    }
+
+    #[inline(never)]
+    fn read_on(&self, py: Python<'_>) -> PyResult<Option<Found>> {
+        let (transaction, most) = (self.transaction.get(), self.batch.load(Ordering::Relaxed));
+        let Some(cursor) = &self.cursor else { return Ok(None) };
+        if most == AT_ONCE && self.began.get().is_some() {
+            give_turn(py)?;
         }
-        Ok(ahead.pop_front())
+        // Taken during the read: if two threads read ahead at once, one would lose its records.
+        let mut ahead = self.ahead.take(py).ok_or_else(|| in_use(py))?;
+        if ahead.len() == 0 && (most > 0 || !transaction.is_open()) {
+            let push = |at, record: &Record<'_>| ahead.push(transaction, at, record, most);
+            let is_full = cursor.walk(py, &self.began, most, push)? == most;
+            self.batch.store(if is_full { AT_ONCE.min(most * 8) } else { 0 }, Ordering::Relaxed);
+        }
+        Ok(ahead.next())
     }
 
     /// The remaining records, as columns.
@@ -283,9 +345,9 @@ impl Rows {
         let transaction = self.transaction.get();
         let schema = &transaction.view.schema;
         let mut batches = Batches::new(py, schema, &schema.classes()[self.class], fields)?;
-        let Some(mut ahead) = self.ahead.try_lock() else { return Err(in_use(py)) };
-        for found in &*ahead {
-            if let Some(found) = transaction.present(py, found.clone())? {
+        let Some(mut ahead) = self.ahead.take(py) else { return Err(in_use(py)) };
+        for found in ahead.clone() {
+            if let Some(found) = transaction.present(py, found)? {
                 batches.push(&found.view(schema));
             }
         }
@@ -299,7 +361,7 @@ impl Rows {
             };
             while walk().inspect_err(|_: &PyErr| cursor.at.lock().clone_from(&start))? {}
         }
-        ahead.clear(); // not before: the walk may be refused
+        *ahead = Ahead::default(); // not before: the walk may be refused
         drop(ahead);
         Ok(batches.finish())
     }
@@ -320,6 +382,16 @@ impl Rows {
         Ok(None)
     }
 
+    /// The values of these fields, or of all, as a tuple for each remaining record.
+    #[pyo3(signature = (*fields))]
+    pub(crate) fn tuples(slf: Py<Self>, fields: &Bound<'_, PyTuple>) -> PyResult<Tuples> {
+        let class = &slf.get().transaction.get().view.rows[slf.get().class];
+        let position = |name| class.position(&name)?.ok_or_else(|| class.unknown(&name));
+        let chosen: Vec<usize> = fields.iter().map(position).collect::<PyResult<_>>()?;
+        let fields = if chosen.is_empty() { class.live.clone() } else { chosen };
+        Ok(Tuples { rows: slf, fields })
+    }
+
     /// The remaining records, for data frames: `polars.DataFrame(rows)`. All are copied at once.
     #[pyo3(signature = (requested_schema=None))]
     fn __arrow_c_stream__<'py>(
@@ -335,5 +407,29 @@ impl Rows {
     #[pyo3(signature = (*fields))]
     fn arrow(&self, py: Python<'_>, fields: Vec<String>) -> PyResult<Columns> {
         self.copy(py, &fields)
+    }
+}
+
+/// An iterator like `Rows` that yields tuples of values.
+#[pyclass(frozen, module = "quorate")]
+pub(crate) struct Tuples {
+    rows: Py<Rows>,
+    fields: Vec<usize>,
+}
+
+#[pymethods]
+impl Tuples {
+    fn __iter__(slf: Py<Self>) -> Py<Self> {
+        slf
+    }
+
+    fn __next__<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyTuple>>> {
+        let transaction = self.rows.get().transaction.get();
+        while let Some(found) = self.rows.get().take(py)? {
+            if let Some(found) = transaction.present(py, found)? {
+                return found.tuple(py, transaction, &self.fields).map(Some);
+            }
+        }
+        Ok(None)
     }
 }

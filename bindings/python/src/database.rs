@@ -1,6 +1,7 @@
 //! The native database object, which lives as long as the program uses the data.
 
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
@@ -31,6 +32,8 @@ use crate::{backups, guests, nodes, options, procedures, sql, status, workers};
 #[pyclass(frozen, weakref, module = "quorate")]
 pub(crate) struct Database {
     inner: Mutex<Option<quorate::Database>>,
+    /// Mirrors `inner`, which spares each transaction a lock.
+    is_closed: AtomicBool,
     /// Connections that no transaction uses.
     idle: Mutex<Vec<Connection>>,
     pub(crate) process: Process,
@@ -166,7 +169,7 @@ impl Database {
     ///
     /// `serializable` also protects the records that were only read. `freshness` is "local",
     /// "linearizable" or a log index; the last two may wait for other nodes.
-    #[pyo3(signature = (*, write=true, serializable=false, freshness=None))]
+    #[pyo3(signature = (write=true, serializable=false, freshness=None))]
     fn begin(
         slf: &Bound<'_, Self>,
         write: bool,
@@ -235,6 +238,7 @@ impl Database {
         let Some(database) = self.inner.lock().clone() else { return Ok(()) };
         self.idle.lock().clear();
         database.close().or_raise(py)?;
+        self.is_closed.store(true, Ordering::Release);
         let last = self.inner.lock().take();
         drop(database);
         let tree = self.tree.write().take();
@@ -434,6 +438,7 @@ impl Database {
         Database {
             name: inner.name().to_owned(),
             inner: Mutex::new(Some(inner)),
+            is_closed: AtomicBool::new(false),
             idle: Mutex::default(),
             process: Process::this(),
             view: Mutex::default(),
@@ -529,7 +534,7 @@ impl Database {
     }
 
     pub(crate) fn give_back(&self, connection: Connection) {
-        if !self.process.is_this() || self.inner.lock().is_none() {
+        if !self.process.is_this() || self.is_closed.load(Ordering::Acquire) {
             return let_go(connection, self.process);
         }
         self.idle.lock().push(connection);

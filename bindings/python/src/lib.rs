@@ -9,6 +9,7 @@
 //! Python threads run (`waiting`), and so does dropping a value that could wait for one of them.
 //! All decisions about data are the engine's.
 
+mod ahead;
 mod arrow;
 mod backups;
 mod callbacks;
@@ -20,11 +21,13 @@ mod database;
 mod errands;
 mod errors;
 mod events;
+mod exdb;
 mod frames;
 mod guests;
 mod hindrances;
 mod logs;
 mod members;
+mod moments;
 mod nodes;
 mod options;
 mod packed;
@@ -34,6 +37,7 @@ mod row;
 mod running;
 mod schema;
 mod seats;
+mod shortcuts;
 mod sql;
 mod status;
 mod table;
@@ -50,6 +54,16 @@ use pyo3::prelude::*;
 /// See the crate.
 #[pymodule]
 mod _native {
+    use pyo3::prelude::*;
+
+    use super::shortcuts::take_keywords;
+
+    #[pymodule_init]
+    fn init(module: &Bound<'_, PyModule>) -> PyResult<()> {
+        take_keywords::<Table>(module.py())?;
+        take_keywords::<Transaction>(module.py())
+    }
+
     #[pymodule_export]
     const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -62,11 +76,13 @@ mod _native {
     #[pymodule_export]
     use super::commits::CommitHandle;
     #[pymodule_export]
-    use super::cursor::{Cursor, Rows};
+    use super::cursor::{Cursor, Rows, Tuples};
     #[pymodule_export]
     use super::database::Database;
     #[pymodule_export]
     use super::events::{Change, Events};
+    #[pymodule_export]
+    use super::exdb::{BaseConnection, BaseCursor, Object};
     #[pymodule_export]
     use super::logs::{forward_logs, relay_logs};
     #[pymodule_export]

@@ -1,21 +1,23 @@
 //! The records of a class in a transaction, found by the key of one of its indexes.
 
-use std::collections::VecDeque;
 use std::ops::Bound as Limit;
 
 use pyo3::exceptions::{PyKeyError, PyTypeError};
+use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyCapsule, PyDict, PyList, PySlice, PyString, PyTuple};
 use quorate::schema::{ClassDef, IndexDef, IndexKind};
 use quorate::{Lookup, Value};
 
+use crate::ahead::Ahead;
 use crate::arrow::Columns;
-use crate::cursor::{Cursor, Range, Rows};
+use crate::cursor::{Cursor, Range, Rows, Tuples};
 use crate::errors::{OrRaise, error};
 use crate::frames;
 use crate::packed::Packed;
 use crate::row::{Found, Row, RowClass};
-use crate::transaction::{Transaction, in_use, named, pairs};
+use crate::shortcuts::{Keywords, own_attribute};
+use crate::transaction::{Transaction, in_use, with_fields};
 use crate::values;
 use crate::waiting::give_turn;
 
@@ -54,12 +56,16 @@ pub(crate) struct Table {
 #[pymethods]
 impl Table {
     /// The same class with another index. Use this if the index has the name of a method.
-    fn index(&self, py: Python<'_>, name: &str) -> PyResult<Table> {
-        let transaction = self.transaction.clone_ref(py);
-        let class = &transaction.get().view.schema.classes()[self.class];
-        let lookup = transaction.get().database.get().lookup(py, &class.name, name)?;
+    pub(crate) fn index(&self, py: Python<'_>, name: &str) -> PyResult<Table> {
+        let class = self.row_class().class();
         let index = class.indexes.iter().position(|index| index.name == name);
-        Ok(Table { transaction, class: self.class, index, lookup: Some(lookup) })
+        let mut table = Table::at(self.transaction.bind(py), self.class, index)?;
+        if index.is_none() {
+            // The engine's error suggests names of indexes.
+            let database = self.transaction.get().database.get();
+            table.lookup = Some(database.lookup(py, &class.name, name)?);
+        }
+        Ok(table)
     }
 
     /// Indexes first: they may have the name of a method that is newer than the program.
@@ -69,10 +75,10 @@ impl Table {
     ) -> PyResult<Bound<'py, PyAny>> {
         let (py, this) = (slf.py(), slf.get());
         let Some(index) = this.row_class().indexes.position(name)? else {
-            return values::own_attribute(slf.as_any(), name);
+            return own_attribute(slf.as_any(), name);
         };
-        let class = &this.transaction.get().view.schema.classes()[this.class];
-        Ok(Bound::new(py, this.index(py, &class.indexes[index].name)?)?.into_any())
+        Ok(Bound::new(py, Table::at(this.transaction.bind(py), this.class, Some(index))?)?
+            .into_any())
     }
 
     fn __getattr__(&self, py: Python<'_>, name: &str) -> PyResult<Table> {
@@ -166,7 +172,21 @@ impl Table {
     /// Every record with a key that equals `key` or starts with it, in the order of the index.
     fn all(&self, key: &Bound<'_, PyAny>) -> PyResult<Rows> {
         let key = self.key(key)?;
-        Ok(self.range(key.py, Range::Prefix(key.values), false)?.into())
+        Ok(Rows::new(key.py, self.range(key.py, Range::Prefix(key.values), false)?))
+    }
+
+    /// The values of these fields, or of all, as a tuple for each record. This is the fastest loop.
+    /// Ranges have it too: `table[1:9].tuples("name")`.
+    ///
+    ///     >>> import quorate
+    ///     >>> schema = "declare database d; class Item { string name; int4 stock; };"
+    ///     >>> with quorate.open("demo", schema) as db, db.transaction() as tx:
+    ///     ...     tea = tx.Item.insert(name="tea", stock=3)
+    ///     ...     dict(tx.Item.tuples("name", "stock"))
+    ///     {'tea': 3}
+    #[pyo3(signature = (*fields))]
+    fn tuples(&self, fields: &Bound<'_, PyTuple>) -> PyResult<Tuples> {
+        Rows::tuples(Py::new(fields.py(), self.__iter__(fields.py())?)?, fields)
     }
 
     /// Inserts a record, and returns its row. Fields that are not named get their default. Raises
@@ -183,20 +203,7 @@ impl Table {
         py: Python<'py>,
         fields: Option<&Bound<'py, PyDict>>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        let schema = &self.transaction.get().view.schema;
-        let class = &schema.classes()[self.class];
-        let named = fields.map(|given| named(schema, class, given)).transpose()?;
-        let (names, values) = named.unwrap_or_default();
-        let fields = pairs(&names, values);
-        let insert = |tx: &quorate::Transaction<'_>| {
-            let handle = tx.insert_values(&class.name, &fields)?;
-            let transaction = self.transaction.get();
-            Ok::<_, quorate::Error>(
-                tx.record(handle)?.map(|record| transaction.found(handle, &record)),
-            )
-        };
-        let found = self.transaction.get().inside(py, insert)?.or_raise(py)?;
-        self.row(py, found)?.ok_or_else(|| in_use(py)) // another thread deleted it
+        self.insert_fields(py, fields.into_iter().flatten())
     }
 
     /// Inserts a record for each row of values of these fields, and returns the count. It is
@@ -228,7 +235,11 @@ impl Table {
     /// A cursor before the first record in the order of the index; with a key, only over the
     /// records of `all(key)`.
     #[pyo3(signature = (key=None))]
-    fn cursor(&self, py: Python<'_>, key: Option<&Bound<'_, PyAny>>) -> PyResult<Cursor> {
+    pub(crate) fn cursor(
+        &self,
+        py: Python<'_>,
+        key: Option<&Bound<'_, PyAny>>,
+    ) -> PyResult<Cursor> {
         let range = match key {
             Some(key) => Range::Prefix(self.key(key)?.values),
             None => Range::All,
@@ -236,11 +247,10 @@ impl Table {
         self.range(py, range, false)
     }
 
-    /// The number of records. This scans them all.
+    /// The number of records.
     fn __len__(&self, py: Python<'_>) -> PyResult<usize> {
-        let mut count = 0;
-        self.scan(py, |_, _| count += 1)?;
-        Ok(count)
+        let class = &self.row_class().class().name;
+        Ok(self.transaction.get().inside(py, |tx| tx.count(class))?.or_raise(py)?.try_into()?)
     }
 
     fn __bool__(&self) -> bool {
@@ -249,11 +259,11 @@ impl Table {
 
     fn __iter__(&self, py: Python<'_>) -> PyResult<Rows> {
         if self.lookup.is_some() {
-            return Ok(self.range(py, Range::All, false)?.into());
+            return Ok(Rows::new(py, self.range(py, Range::All, false)?));
         }
-        let mut found = VecDeque::new();
+        let mut found = Ahead::default();
         self.scan(py, |handle, record| {
-            found.push_back(self.transaction.get().found(handle, record));
+            found.push(self.transaction.get(), handle, record, usize::MAX);
         })?;
         Ok(Rows::of(self.transaction.clone_ref(py), self.class, found))
     }
@@ -291,6 +301,21 @@ struct Key<'py> {
     values: Vec<Value>,
 }
 
+impl Keywords for Table {
+    const METHOD: &str = "insert";
+
+    fn call<'py>(
+        slf: &Bound<'py, Self>,
+        positional: impl ExactSizeIterator<Item = Bound<'py, PyAny>>,
+        keywords: impl Iterator<Item = (Bound<'py, PyAny>, Bound<'py, PyAny>)>,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        if positional.len() > 0 {
+            return Err(PyTypeError::new_err("insert() takes fields by their names only"));
+        }
+        slf.get().insert_fields(slf.py(), keywords)
+    }
+}
+
 impl Table {
     pub(crate) fn new(transaction: &Bound<'_, Transaction>, name: &str) -> PyResult<Table> {
         let (py, database) = (transaction.py(), transaction.get().database.get());
@@ -306,25 +331,51 @@ impl Table {
 
     /// The table of the class at this position in the schema.
     pub(crate) fn of(transaction: &Bound<'_, Transaction>, position: usize) -> PyResult<Table> {
-        let (py, database) = (transaction.py(), transaction.get().database.get());
         let class = &transaction.get().view.schema.classes()[position];
         let unique = class.indexes.iter().position(|index| index.unique);
-        let index = unique.or((!class.indexes.is_empty()).then_some(0));
-        let known = &transaction.get().view.rows[position].lookup;
-        let lookup = match (known.get(), index) {
-            (Some(known), _) => Some(*known),
-            (None, Some(index)) => {
-                let found = database.lookup(py, &class.name, &class.indexes[index].name)?;
-                Some(*known.get_or_init(|| found))
+        Table::at(transaction, position, unique.or((!class.indexes.is_empty()).then_some(0)))
+    }
+
+    #[inline]
+    fn at(
+        transaction: &Bound<'_, Transaction>,
+        class: usize,
+        index: Option<usize>,
+    ) -> PyResult<Table> {
+        let (rows, database) = (&transaction.get().view.rows[class], &transaction.get().database);
+        let lookup = |index: usize| {
+            if let Some(known) = rows.lookups[index].get() {
+                return Ok(*known);
             }
-            (None, None) => None,
+            let (py, class) = (transaction.py(), rows.class());
+            let found = database.get().lookup(py, &class.name, &class.indexes[index].name)?;
+            Ok::<_, PyErr>(*rows.lookups[index].get_or_init(|| found))
         };
-        let transaction = transaction.clone().unbind();
-        Ok(Table { transaction, class: position, index, lookup })
+        let lookup = index.map(lookup).transpose()?;
+        Ok(Table { transaction: transaction.clone().unbind(), class, index, lookup })
+    }
+
+    /// Inserts a record, given as names and values, and returns its row.
+    pub(crate) fn insert_fields<'py>(
+        &self,
+        py: Python<'py>,
+        fields: impl Iterator<Item = (Bound<'py, PyAny>, Bound<'py, PyAny>)>,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let (transaction, class) = (self.transaction.get(), self.row_class());
+        let found = with_fields(class, fields, |fields| {
+            let insert = |tx: &quorate::Transaction<'_>| {
+                let handle = tx.insert_values(&class.class().name, fields)?;
+                let found = tx.record(handle)?.map(|record| transaction.found(handle, &record));
+                Ok::<_, quorate::Error>(found)
+            };
+            transaction.inside(py, insert)?.or_raise(py)
+        })?;
+        self.row(py, found)?.ok_or_else(|| in_use(py)) // another thread deleted it
     }
 
     /// The class, and the index used for lookups.
-    fn by(&self, py: Python<'_>) -> PyResult<(&ClassDef, &IndexDef, Lookup)> {
+    #[inline]
+    pub(crate) fn by(&self, py: Python<'_>) -> PyResult<(&ClassDef, &IndexDef, Lookup)> {
         let class = &self.transaction.get().view.schema.classes()[self.class];
         match (self.index, self.lookup) {
             (Some(index), Some(lookup)) => Ok((class, &class.indexes[index], lookup)),
@@ -342,7 +393,7 @@ impl Table {
         Ok(Key { py: key.py(), values: values::key(schema, types, key)? })
     }
 
-    fn find<'py>(&self, key: &Bound<'py, PyAny>) -> PyResult<Option<Bound<'py, PyAny>>> {
+    pub(crate) fn find<'py>(&self, key: &Bound<'py, PyAny>) -> PyResult<Option<Bound<'py, PyAny>>> {
         let (py, (class, index, lookup)) = (key.py(), self.by(key.py())?);
         let schema = &self.transaction.get().view.schema;
         let find = |tx: &quorate::Transaction<'_>, values: &[Value]| {
@@ -358,6 +409,7 @@ impl Table {
         self.row(py, found)
     }
 
+    #[inline]
     fn row<'py>(
         &self,
         py: Python<'py>,
@@ -390,17 +442,17 @@ impl Table {
         let limit = |end: Bound<'_, PyAny>| {
             if end.is_none() { Ok(None) } else { Ok::<_, PyErr>(Some(self.key(&end)?.values)) }
         };
-        let backwards = match end("step")? {
+        let backwards = match end(intern!(py, "step"))? {
             step if step.is_none() => false,
             step if step.eq(1)? => false,
             step if step.eq(-1)? => true,
             _ => return Err(error(py, "UsageError", "a range of keys has the step 1 or -1")),
         };
         // In both directions the range includes `start` and excludes `stop`.
-        let first = limit(end("start")?)?.map_or(Limit::Unbounded, Limit::Included);
-        let second = limit(end("stop")?)?.map_or(Limit::Unbounded, Limit::Excluded);
+        let first = limit(end(intern!(py, "start"))?)?.map_or(Limit::Unbounded, Limit::Included);
+        let second = limit(end(intern!(py, "stop"))?)?.map_or(Limit::Unbounded, Limit::Excluded);
         let (low, high) = if backwards { (second, first) } else { (first, second) };
-        Ok(self.range(py, Range::Between(low, high), backwards)?.into())
+        Ok(Rows::new(py, self.range(py, Range::Between(low, high), backwards)?))
     }
 
     fn insert_rows(

@@ -3,30 +3,29 @@
 //! A transaction serves one thread at a time. A thread that uses it during another thread's call or
 //! commit gets a `ThreadError`.
 
-use std::borrow::Cow;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, ThreadId};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
-use pyo3::exceptions::PyResourceWarning;
+use pyo3::exceptions::{PyResourceWarning, PyTypeError};
 use pyo3::prelude::*;
-use pyo3::types::{PyDict, PyTuple};
-use quorate::schema::ClassDef;
+use pyo3::types::PyDict;
 use quorate::{
-    Access, Acknowledge, CommitOptions, Connection, Dictionary as Schema, Error, Isolation,
-    TransactionId, Value,
+    Access, Acknowledge, CommitOptions, Connection, Error, Isolation, TransactionId, Value,
 };
 use self_cell::MutBorrow;
+use smallvec::SmallVec;
 
 use crate::callers::is_greenlet;
 use crate::commits::{CommitHandle, Underway};
 use crate::database::Database;
 use crate::errors::{OrRaise, error};
 use crate::procedures::in_lent;
-use crate::row::{Count, Found, Row, View, Written};
+use crate::row::{Count, Found, Row, RowClass, View, Written};
 use crate::running::Running;
+use crate::shortcuts::{Keywords, own_attribute};
 use crate::table::Table;
 use crate::values::{self, Handle, from_python};
 use crate::waiting::{PATIENCE, let_go, limit_of, patiently};
@@ -60,6 +59,8 @@ enum State {
 pub(crate) struct Transaction {
     /// See [`quorate::Transaction::data_id`].
     pub(crate) data_id: Option<u32>,
+    /// Such a transaction ends without a wait, and nothing changes under its loops.
+    pub(crate) is_read_only: bool,
     pub(crate) database: Py<Database>,
     pub(crate) view: Arc<View>,
     pub(crate) written: Written,
@@ -115,7 +116,7 @@ impl Transaction {
 
     /// True until it is committed or rolled back.
     #[getter]
-    fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         !self.is_over.load(Ordering::Acquire)
     }
 
@@ -153,7 +154,7 @@ impl Transaction {
     ) -> PyResult<Bound<'py, PyAny>> {
         match slf.get().view.classes.position(name)? {
             Some(class) => Ok(Bound::new(slf.py(), Table::of(slf, class)?)?.into_any()),
-            None => values::own_attribute(slf.as_any(), name),
+            None => own_attribute(slf.as_any(), name),
         }
     }
 
@@ -163,7 +164,7 @@ impl Transaction {
 
     /// The record with this handle, or of a row from any transaction, as this transaction sees it.
     /// Returns None if the record is deleted, or if the argument is None, as a null reference is.
-    fn get<'py>(
+    pub(crate) fn get<'py>(
         slf: &Bound<'py, Self>,
         handle: &Bound<'py, PyAny>,
     ) -> PyResult<Option<Bound<'py, PyAny>>> {
@@ -193,7 +194,7 @@ impl Transaction {
 
     /// The autoid of a record; None if its class has none. A record that this transaction inserted
     /// gets its number now, and keeps it at the commit. That may wait for one commit.
-    fn autoid(slf: &Bound<'_, Self>, row: &Bound<'_, Row>) -> PyResult<Option<u64>> {
+    pub(crate) fn autoid(slf: &Bound<'_, Self>, row: &Bound<'_, Row>) -> PyResult<Option<u64>> {
         let (py, this, handle) = (slf.py(), slf.get(), row.get().handle());
         if handle.is_provisional() && !row.get().is_of(slf) {
             let message = "the row is new in another transaction; ask that one for its autoid";
@@ -234,13 +235,7 @@ impl Transaction {
         row: &Bound<'_, Row>,
         fields: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<()> {
-        let (Some(fields), row) = (fields, row.get()) else { return Ok(()) };
-        // A row of another database may have a class that does not exist here; the engine reports
-        // that.
-        let class = slf.get().view.rows.get(row.handle().class.0 as usize);
-        let class = class.unwrap_or_else(|| row.class());
-        let (names, values) = named(&class.schema, class.class(), fields)?;
-        row.write(slf, &pairs(&names, values))
+        Transaction::assign(slf, row.get(), fields.into_iter().flatten())
     }
 
     /// Changes several records at once, given as pairs of a row and a dict of its new values.
@@ -248,7 +243,7 @@ impl Transaction {
     /// made, or none.
     fn update_together(slf: &Bound<'_, Self>, changes: &Bound<'_, PyAny>) -> PyResult<()> {
         let (py, this) = (slf.py(), slf.get());
-        let (mut rows, mut names, mut values) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut rows, mut updates) = (Vec::new(), Vec::new());
         for change in changes.try_iter()? {
             let (row, fields): (Bound<'_, Row>, Bound<'_, PyDict>) = change?.extract()?;
             if !row.get().is_of(slf) {
@@ -257,16 +252,22 @@ impl Transaction {
                 return Err(error(py, "UsageError", message));
             }
             let class = &this.view.rows[row.get().handle().class.0 as usize];
-            let named = named(&class.schema, class.class(), &fields)?;
-            rows.push(row);
-            names.push(named.0);
-            values.push(named.1);
+            let own = |(name, value): &mut (&str, Value)| {
+                ((*name).to_owned(), std::mem::replace(value, Value::Null))
+            };
+            let fields =
+                with_fields(class, fields.iter(), |all| Ok(all.iter_mut().map(own).unzip()));
+            let (names, values): (Vec<_>, Vec<_>) = fields?;
+            rows.push((row, names));
+            updates.push(values);
         }
-        let fields = names.iter().zip(values).map(|(names, values)| pairs(names, values));
-        let updates: Vec<_> = rows.iter().map(|row| row.get().handle()).zip(fields).collect();
+        let updates = rows.iter().zip(updates).map(|((row, names), values)| {
+            (row.get().handle(), names.iter().map(String::as_str).zip(values).collect::<Vec<_>>())
+        });
+        let updates: Vec<_> = updates.collect();
         this.inside(py, |tx| tx.update_together(&updates))?.or_raise(py)?;
         // An update of no field makes all rows of the record show its new values.
-        rows.iter().try_for_each(|row| row.get().write(slf, &[]))
+        rows.iter().try_for_each(|(row, _)| row.get().write(slf, &[]))
     }
 
     /// Adds a number to an integer field that is in no index. Concurrent additions do not conflict.
@@ -304,7 +305,12 @@ impl Transaction {
     ///
     /// With `everywhere` it waits until all live nodes show it; `limit` is in seconds.
     #[pyo3(signature = (*, everywhere=false, limit=None))]
-    fn commit(&self, py: Python<'_>, everywhere: bool, limit: Option<f64>) -> PyResult<Committed> {
+    pub(crate) fn commit(
+        &self,
+        py: Python<'_>,
+        everywhere: bool,
+        limit: Option<f64>,
+    ) -> PyResult<Committed> {
         let options = commit_options(py, everywhere, limit)?;
         let (connection, submitted) = self.submit(py, options, PATIENCE)?;
         let ended = submitted.or_raise(py).and_then(|mut underway| {
@@ -343,9 +349,10 @@ impl Transaction {
     }
 
     /// Ends the transaction and discards its writes.
-    fn rollback(&self, py: Python<'_>) -> PyResult<()> {
+    pub(crate) fn rollback(&self, py: Python<'_>) -> PyResult<()> {
         let running = self.leave(py)?;
-        let connection = py.detach(move || running.into_owner().into_inner());
+        let end = move || running.into_owner().into_inner();
+        let connection = if self.is_read_only { end() } else { py.detach(end) };
         self.has_failed.store(true, Ordering::Release);
         self.end("rolled back");
         self.give_back(connection);
@@ -356,12 +363,13 @@ impl Transaction {
         slf
     }
 
-    #[pyo3(signature = (exception, *_rest))]
+    #[pyo3(signature = (exception, _value=None, _traceback=None, /))]
     fn __exit__(
         &self,
         py: Python<'_>,
         exception: &Bound<'_, PyAny>,
-        _rest: &Bound<'_, PyTuple>,
+        _value: Option<&Bound<'_, PyAny>>,
+        _traceback: Option<&Bound<'_, PyAny>>,
     ) -> PyResult<bool> {
         let is_lent = self.called_at_ms.is_some(); // it ends with the procedure
         if is_lent || !self.is_open() || !self.database.get().process.is_this() {
@@ -385,7 +393,38 @@ impl Transaction {
     }
 }
 
+impl Keywords for Transaction {
+    const METHOD: &str = "update";
+
+    fn call<'py>(
+        slf: &Bound<'py, Self>,
+        mut positional: impl ExactSizeIterator<Item = Bound<'py, PyAny>>,
+        keywords: impl Iterator<Item = (Bound<'py, PyAny>, Bound<'py, PyAny>)>,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let (Some(row), 0) = (positional.next(), positional.len()) else {
+            return Err(PyTypeError::new_err("update() takes one row, and fields by their names"));
+        };
+        Transaction::assign(slf, row.cast::<Row>()?.get(), keywords)?;
+        Ok(slf.py().None().into_bound(slf.py()))
+    }
+}
+
 impl Transaction {
+    /// Writes fields of a row, given as names and values.
+    pub(crate) fn assign<'py>(
+        slf: &Bound<'_, Self>,
+        row: &Row,
+        fields: impl Iterator<Item = (Bound<'py, PyAny>, Bound<'py, PyAny>)>,
+    ) -> PyResult<()> {
+        // A row of another database may have a class that does not exist here; the engine reports
+        // that.
+        let class = slf.get().view.rows.get(row.handle().class.0 as usize);
+        with_fields(class.unwrap_or_else(|| row.class()), fields, |fields| {
+            if fields.is_empty() { Ok(()) } else { row.write(slf, fields) }
+        })
+    }
+
+    #[inline]
     pub(crate) fn begin(
         py: Python<'_>,
         database: Py<Database>,
@@ -404,7 +443,7 @@ impl Transaction {
                 let begun = running.borrow_dependent().as_ref().expect("it was begun");
                 let view = database.get().view(py, begun.dictionary())?;
                 let mut begun = Transaction::new(database, view, State::Running(running), None);
-                begun.data_id = data_id;
+                (begun.data_id, begun.is_read_only) = (data_id, access == Access::ReadOnly);
                 Ok(begun)
             }
             Err((connection, error)) => {
@@ -426,6 +465,7 @@ impl Transaction {
         Ok(Transaction::new(database, view, state, Some(called_at_ms)))
     }
 
+    #[inline]
     fn new(
         database: Py<Database>,
         view: Arc<View>,
@@ -446,6 +486,7 @@ impl Transaction {
             early_autoids,
             called_at_ms,
             data_id: None,
+            is_read_only: false,
         }
     }
 
@@ -477,6 +518,7 @@ impl Transaction {
     }
 
     /// Copies a record that was read in this transaction, for a row.
+    #[inline]
     pub(crate) fn found(&self, handle: quorate::Handle, record: &quorate::Record<'_>) -> Found {
         let mut found = Found::new(handle, record);
         found.count = self.written.count(handle);
@@ -484,6 +526,7 @@ impl Transaction {
     }
 
     /// The current state of a record found earlier; `None` if this transaction deleted it since.
+    #[inline]
     pub(crate) fn present(&self, py: Python<'_>, found: Found) -> PyResult<Option<Found>> {
         let handle = found.handle;
         if self.written.count(handle) == found.count || !self.is_open() {
@@ -551,10 +594,8 @@ impl Transaction {
         limit: Duration,
     ) -> PyResult<(Connection, Submitted)> {
         options.is_awaited = !limit.is_zero();
-        let would_stop_greenlets = self.would_stop_greenlets(py)?;
+        let is_aside = !self.is_read_only && self.would_stop_greenlets(py)?;
         let mut running = self.leave(py)?;
-        let may_write = |tx: &quorate::Transaction<'_>| tx.access() == Access::ReadWrite;
-        let is_aside = would_stop_greenlets && running.borrow_dependent().iter().any(may_write);
         let submit = move || {
             let mut submitted = running
                 .with_dependent_mut(|_, tx| tx.take().expect("it runs").commit_async(options));
@@ -567,7 +608,7 @@ impl Transaction {
             // Even submitting may wait: for room among the commits, for a guest's id, for an owner.
             return patiently(py, submit).inspect_err(|_| self.end("ended by an error"));
         }
-        Ok(py.detach(submit))
+        Ok(if self.is_read_only { submit() } else { py.detach(submit) })
     }
 
     fn would_stop_greenlets(&self, py: Python<'_>) -> PyResult<bool> {
@@ -665,28 +706,27 @@ fn resumed<R>(
     })
 }
 
-/// Names and values of fields, as the engine wants them.
-pub(crate) fn named<'s>(
-    schema: &Schema,
-    class: &'s ClassDef,
-    fields: &Bound<'_, PyDict>,
-) -> PyResult<(Vec<Cow<'s, str>>, Vec<Value>)> {
-    let value = |(name, value): (Bound<'_, PyAny>, Bound<'_, PyAny>)| {
-        let name: &str = name.extract()?;
-        Ok(match class.field(name) {
-            Some((_, field)) => {
-                (Cow::Borrowed(&*field.name), from_python(schema, &field.ty, &value)?)
-            }
-            // The engine's error lists the fields that exist.
-            None => (Cow::Owned(name.to_owned()), Value::Null),
-        })
-    };
-    fields.iter().map(value).collect()
-}
-
-/// Pairs up the result of [`named`] for the engine.
-pub(crate) fn pairs<'n>(names: &'n [Cow<'_, str>], values: Vec<Value>) -> Vec<(&'n str, Value)> {
-    names.iter().map(|name| &**name).zip(values).collect()
+/// Passes names and values of fields to `body`, as the engine wants them.
+#[inline]
+pub(crate) fn with_fields<'py, R>(
+    class: &RowClass,
+    given: impl Iterator<Item = (Bound<'py, PyAny>, Bound<'py, PyAny>)>,
+    body: impl FnOnce(&mut [(&str, Value)]) -> PyResult<R>,
+) -> PyResult<R> {
+    let mut unknown: Option<String> = None;
+    let mut fields = SmallVec::<[_; 16]>::new();
+    for (name, value) in given {
+        if let Some(position) = class.position(&name)? {
+            let field = &class.class().fields[position];
+            fields.push((&*field.name, from_python(&class.schema, &field.ty, &value)?));
+        } else {
+            unknown.get_or_insert(name.extract()?);
+        }
+    }
+    if let Some(name) = &unknown {
+        fields.push((name, Value::Null)); // the engine's error suggests a field
+    }
+    body(&mut fields)
 }
 
 /// True if an error of a commit says that nothing was written, and nothing will be.

@@ -2,6 +2,7 @@
 //! and each keeps its connection while it sleeps for a commit.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -13,7 +14,11 @@ use crate::wakeups::Bell;
 const STANDSTILL: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
-pub(crate) struct Vacancies(Mutex<Line>);
+pub(crate) struct Vacancies {
+    line: Mutex<Line>,
+    /// False until the first wait. A waiter sets it before it looks for a connection.
+    is_used: AtomicBool,
+}
 
 #[derive(Default)]
 struct Line {
@@ -25,7 +30,10 @@ struct Line {
 impl Vacancies {
     /// Wakes the first waiter.
     pub(crate) fn announce(&self) {
-        let mut line = self.0.lock();
+        if !self.is_used.load(Ordering::SeqCst) {
+            return;
+        }
+        let mut line = self.line.lock();
         if let Some((_, first)) = line.bells.pop_first() {
             line.calls += 1;
             first.ring();
@@ -38,24 +46,27 @@ impl Vacancies {
         py: Python<'_>,
         take: impl Fn() -> PyResult<Option<T>>,
     ) -> PyResult<Option<T>> {
-        let (bell, mut line) = (Bell::new(), self.0.lock());
+        self.is_used.store(true, Ordering::SeqCst);
+        let (bell, mut line) = (Bell::new(), self.line.lock());
         line.arrivals += 1;
         let place = line.arrivals;
         drop(line);
         let wait = || loop {
-            let mut line = self.0.lock();
+            let mut line = self.line.lock();
             line.bells.insert(place, bell.clone());
             let calls = line.calls;
             drop(line);
             if let Some(taken) = take()? {
                 return Ok(Some(taken));
             }
-            if !bell.sleep(py, Some(Instant::now() + STANDSTILL))? && self.0.lock().calls == calls {
+            if !bell.sleep(py, Some(Instant::now() + STANDSTILL))?
+                && self.line.lock().calls == calls
+            {
                 return take();
             }
         };
         let taken = wait();
-        let was_called = self.0.lock().bells.remove(&place).is_none();
+        let was_called = self.line.lock().bells.remove(&place).is_none();
         if was_called || taken.is_err() {
             self.announce(); // the turn is unused, or the database was closed
         }

@@ -23,6 +23,7 @@ use quorate::Value;
 use quorate::schema::{ClassId, Dictionary as Schema, FieldId, RecordRef, Type};
 
 use crate::errors::error;
+use crate::moments;
 use crate::row::Row;
 
 /// Identifies a record; the value of a `ref` field. It outlives transactions, and finds nothing
@@ -49,36 +50,28 @@ impl Handle {
     }
 }
 
-/// The ordinary attribute lookup, for types that override `__getattribute__`.
-pub(crate) fn own_attribute<'py>(
-    of: &Bound<'py, PyAny>,
-    name: &Bound<'py, PyAny>,
-) -> PyResult<Bound<'py, PyAny>> {
-    static FIND: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
-    let py = of.py();
-    let find = || Ok::<_, PyErr>(py.get_type::<PyAny>().getattr("__getattribute__")?.unbind());
-    FIND.get_or_try_init(py, find)?.bind(py).call1((of, name))
-}
-
 /// The value of a field of a record.
+#[inline]
 pub(crate) fn field<'py>(
     py: Python<'py>,
     record: &RecordRef<'_>,
     position: usize,
 ) -> PyResult<Bound<'py, PyAny>> {
     let (ty, id) = (&record.class().fields[position].ty, FieldId(position as u32));
-    // Most data is text and bytes, so avoid copying these twice.
-    if matches!(ty, Type::String | Type::Char(_))
-        && let Some(text) = record.text(id)
-    {
-        return Ok(PyString::new(py, text).into_any());
-    }
-    if matches!(ty, Type::Binary(_) | Type::Blob)
-        && let Some(bytes) = record.bytes(id)
-    {
-        return Ok(PyBytes::new(py, bytes).into_any());
-    }
-    to_python(py, record.dictionary(), ty, record.value(id))
+    // The common types need no `Value`, which would copy text and bytes twice.
+    let common = match ty {
+        Type::Signed(_) => record.signed(id).map(|value| PyInt::new(py, value).into_any()),
+        Type::Unsigned(_) => record.unsigned(id).map(|value| PyInt::new(py, value).into_any()),
+        Type::Double => record.double(id).map(|value| PyFloat::new(py, value).into_any()),
+        Type::String | Type::Char(_) => {
+            record.text(id).map(|text| PyString::new(py, text).into_any())
+        }
+        Type::Binary(_) | Type::Blob => {
+            record.bytes(id).map(|bytes| PyBytes::new(py, bytes).into_any())
+        }
+        _ => None,
+    };
+    common.map_or_else(|| to_python(py, record.dictionary(), ty, record.value(id)), Ok)
 }
 
 pub(crate) fn to_python<'py>(
@@ -96,9 +89,9 @@ pub(crate) fn to_python<'py>(
         (Value::Double(value), _) => PyFloat::new(py, value).into_any(),
         (Value::Text(value), _) => PyString::new(py, &value).into_any(),
         (Value::Bytes(value), _) => PyBytes::new(py, &value).into_any(),
-        (Value::Date(days), _) => times(py)?.call_method1("date_of_days", (days,))?,
-        (Value::Time(ns), _) => times(py)?.call_method1("time_of_ns", (ns,))?,
-        (Value::DateTime(ns), _) => times(py)?.call_method1("datetime_of_ns", (ns,))?,
+        (Value::Date(days), _) => moments::date(py, days)?,
+        (Value::Time(ns), _) => moments::time(py, ns)?,
+        (Value::DateTime(ns), _) => moments::datetime(py, ns.div_euclid(1000))?,
         (Value::Enum(number), Type::Enum(id)) => {
             match schema.enumeration(*id).and_then(|declared| declared.member(number)) {
                 Some(name) => PyString::new(py, name).into_any(),
@@ -133,7 +126,26 @@ pub(crate) fn to_python<'py>(
 ///
 /// # Errors
 /// If the value cannot be converted. Like the engine's errors, the message names the field.
+#[inline]
 pub(crate) fn from_python(schema: &Schema, ty: &Type, value: &Bound<'_, PyAny>) -> PyResult<Value> {
+    // An exact class is told by its address, while each test for a subclass is a call.
+    let common = match ty {
+        Type::Signed(_) if value.is_exact_instance_of::<PyInt>() => {
+            value.extract().ok().map(Value::Signed)
+        }
+        Type::Unsigned(_) if value.is_exact_instance_of::<PyInt>() => {
+            value.extract().ok().map(Value::Unsigned)
+        }
+        Type::Double => value.cast_exact::<PyFloat>().ok().map(|real| Value::Double(real.value())),
+        Type::String | Type::Char(_) => {
+            let text = value.cast_exact::<PyString>().ok().and_then(|text| text.to_str().ok());
+            text.map(|text| Value::Text(text.to_owned()))
+        }
+        _ => None,
+    };
+    if let Some(common) = common {
+        return Ok(common);
+    }
     convert(schema, ty, value).map_err(|raised| match field_of(schema, ty) {
         Some(field) => about(value.py(), &field, raised),
         None => raised,
@@ -488,5 +500,5 @@ fn times(py: Python<'_>) -> PyResult<&Bound<'_, PyAny>> {
 
 /// A moment, from milliseconds since the Unix epoch.
 pub(crate) fn datetime_of_ms(py: Python<'_>, ms: u64) -> PyResult<Bound<'_, PyAny>> {
-    times(py)?.call_method1("datetime_of_ns", (u128::from(ms) * 1_000_000,))
+    moments::datetime(py, i64::try_from(ms)?.saturating_mul(1000))
 }

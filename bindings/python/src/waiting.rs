@@ -40,16 +40,19 @@ impl Process {
         self.0
     }
 
+    #[inline]
     pub(crate) fn this() -> Process {
         Process(quorate::forks::depth())
     }
 
+    #[inline]
     pub(crate) fn is_this(self) -> bool {
         self.0 == Process::this().0
     }
 
     /// # Errors
     /// `ForkedError` in a child of that process.
+    #[inline]
     pub(crate) fn check(self, py: Python<'_>) -> PyResult<()> {
         if self.is_this() {
             return Ok(());

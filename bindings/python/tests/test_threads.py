@@ -128,7 +128,6 @@ LONG_CALLS: dict[str, Callable[[Any], Any]] = {
     "list": lambda tx: list(tx.Item),
     "list without index": lambda tx: list(tx.Line),
     "list of an index": lambda tx: list(tx.Item.by_amount.all(0)),
-    "len": lambda tx: [len(tx.Item) for _ in range(5)],
 }
 
 

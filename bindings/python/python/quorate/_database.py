@@ -165,10 +165,10 @@ class Database:
         """
         try:  # asking for a fork beforehand would slow each short transaction down
             native = self._objects.link.native
-            return native.begin(write=write, serializable=serializable, freshness=freshness)
+            return native.begin(write, serializable, freshness)
         except ForkedError:
             pass
-        return self._native.begin(write=write, serializable=serializable, freshness=freshness)
+        return self._native.begin(write, serializable, freshness)
 
     def run(
         self, body: Callable[[Transaction], T], *, serializable: bool = False, attempts: int = 100

@@ -12,8 +12,11 @@ from typing import Any, Literal, Protocol, Self, TypeAlias, final, overload, typ
 
 from typing_extensions import disjoint_base
 
+from ._exdb.dictionary import Class, Index
+from ._exdb.keys import WaitingKeys
 from ._results import Result
-from ._statements import Parameters
+from ._statements import Fetched, Parameters
+from .exdb import Connection
 from .options import MemoryOptions, ServerOptions, SessionOptions
 from .status import GuestStatus, Health, Recovery, Statistics, Status, Worker
 from .zookeeper._znodes import Request, Tree
@@ -170,7 +173,6 @@ class Database:
     def index(self) -> int: ...
     def begin(
         self,
-        *,
         write: bool = True,
         serializable: bool = False,
         freshness: str | int | None = None,
@@ -314,8 +316,8 @@ class Transaction:
     def __exit__(
         self,
         exception: type[BaseException] | None,
-        value: BaseException | None,
-        traceback: TracebackType | None,
+        value: BaseException | None = None,
+        traceback: TracebackType | None = None,
         /,
     ) -> Literal[False]: ...
 
@@ -358,6 +360,17 @@ class Table:
     def all(self, key: Any) -> Rows:
         """Every record with a key that equals `key` or starts with it, in the order of the
         index."""
+    def tuples(self, *fields: str) -> Tuples:
+        """The values of these fields, or of all, as a tuple for each record. This is the fastest
+        loop. Ranges have it too: `table[1:9].tuples("name")`.
+
+        >>> import quorate
+        >>> schema = "declare database d; class Item { string name; int4 stock; };"
+        >>> with quorate.open("demo", schema) as db, db.transaction() as tx:
+        ...     tea = tx.Item.insert(name="tea", stock=3)
+        ...     dict(tx.Item.tuples("name", "stock"))
+        {'tea': 3}
+        """
     def insert(self, **fields: Any) -> Any:
         """Inserts a record, and returns its row. Fields that are not named get their default.
         Raises `UniqueViolation` if another record has one of its unique keys.
@@ -410,10 +423,17 @@ class Table:
         records of `all(key)`."""
 
 @final
+class Tuples:
+    def __iter__(self) -> Tuples: ...
+    def __next__(self) -> tuple[Any, ...]: ...
+
+@final
 class Rows:
     """An iterator that yields each record once, with its current values. The loop may write
     freely: records that it inserts, or deletes before reaching them, are left out."""
 
+    def tuples(self, *fields: str) -> Tuples:
+        """The values of these fields, or of all, as a tuple for each remaining record."""
     def __iter__(self) -> Rows: ...
     def __next__(self) -> Any: ...
     def __arrow_c_stream__(self, requested_schema: object = None) -> object: ...
@@ -594,3 +614,45 @@ class Watch:
 class Lease:
     def left(self) -> float: ...
     def is_stale(self) -> bool: ...
+
+@disjoint_base
+class Object:
+    """A record, with a field for each attribute. Assigned values are written by its transaction.
+
+    The object shows the record as the connection's current transaction sees it.
+    """
+    def __new__(cls, connection: Connection, kind: Class, row: Any = None) -> Self: ...
+    def __getattr__(self, name: str) -> Any: ...
+    def __setattr__(self, name: str, value: Any, /) -> None: ...
+
+@disjoint_base
+class BaseConnection:
+    _tx: Transaction | None
+    _has_used_objects: bool
+    _waiting: WaitingKeys
+    def __new__(cls, *_args: Any, **_named: Any) -> Self: ...
+    def new(self, className: str | Class) -> Object: ...
+    def _check_always(self) -> None: ...
+    def _transaction(self) -> Transaction: ...
+    def _discard(self) -> None: ...
+    def _commit(self, conflict: Exception | None) -> None: ...
+    def _insert_new(self, last: Object | None = None) -> None: ...
+    def _row(self, object: Object) -> Row: ...
+    def _row_to_delete(self, object: Object) -> Row: ...
+
+@disjoint_base
+class BaseCursor:
+    _connection: Connection
+    _class: Class
+    _index: Index | None
+    _fetched: Fetched | None
+    def __init__(
+        self, connection: Connection, cls: str | Class | None, index: str | Index | None
+    ) -> None: ...
+    def find(self, cls: str | Class, idx: str | Index, value: Any) -> Object | None: ...
+    def next(self) -> Object | None: ...
+    def reset(self) -> None: ...
+    def _choose(self, cls: str | Class, index: str | Index | None) -> None: ...
+    def _at(self) -> Any: ...
+    def _object(self, row: Any) -> Object | None: ...
+    def _objects(self, moment: int) -> Iterator[Object]: ...

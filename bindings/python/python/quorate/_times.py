@@ -9,6 +9,8 @@ from datetime import date, datetime, time, timedelta, timezone
 
 _EPOCH_DAYS = date(1970, 1, 1).toordinal()
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+#: For the extension, which makes the values that are read.
+CLASSES = type(_EPOCH.date()), type(_EPOCH.time()), type(_EPOCH), timezone.utc
 _MICROSECOND = timedelta(microseconds=1)
 #: How far from the epoch a field's 64 bits of nanoseconds reach.
 _REACH = timedelta(microseconds=2**63 // 1000)
@@ -19,21 +21,10 @@ _HINT = (
 )
 
 
-def date_of_days(days: int) -> date:
-    """Raises ``OverflowError`` for a day outside the range of Python's dates."""
-    if not date.min.toordinal() <= days + _EPOCH_DAYS <= date.max.toordinal():
-        raise OverflowError(days)
-    return date.fromordinal(days + _EPOCH_DAYS)
-
-
 def days_of_date(given: date) -> int:
     if not isinstance(given, date) or isinstance(given, datetime):
         raise _wrong("date", given)
     return given.toordinal() - _EPOCH_DAYS
-
-
-def time_of_ns(ns: int) -> time:
-    return (_EPOCH + timedelta(microseconds=ns // 1000)).time()
 
 
 def ns_of_time(given: time) -> int:
@@ -41,10 +32,6 @@ def ns_of_time(given: time) -> int:
         raise _wrong("time", given)  # without a date it cannot be converted to UTC
     seconds = (given.hour * 60 + given.minute) * 60 + given.second
     return (seconds * 1_000_000 + given.microsecond) * 1000
-
-
-def datetime_of_ns(ns: int) -> datetime:
-    return _EPOCH + timedelta(microseconds=ns // 1000)
 
 
 def ns_of_datetime(given: datetime) -> int:

@@ -20,11 +20,12 @@ is refused by its name, and the error names the alternative. Errors are those of
 from __future__ import annotations
 
 import contextlib
+import gc
 import logging
 import os
+import sys
 import threading
-import weakref
-from collections import deque, namedtuple
+from collections import namedtuple
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import cache, partial
@@ -90,12 +91,10 @@ from ._exdb.constants import (
     operation_of,
 )
 from ._exdb.dictionary import Class, Index, index_of, read_schema, refuse_files
-from ._exdb.keys import WaitingKeys
 from ._exdb.ranges import whole
-from ._exdb.scan import Scan
 from ._exdb.statements import Lent, SqlTransaction, with_naive_times
 from ._exdb.turns import Turns, await_answer, changes
-from ._native import Seat
+from ._native import BaseConnection, BaseCursor, Object, Seat
 from ._statements import Description, Fetched, Parameters, Statements
 
 __all__ = [
@@ -171,7 +170,7 @@ class Dictionary:
                 name: Index(name, kind, unique, tuple(fields))
                 for name, kind, unique, fields in described["indexes"]
             }
-            fields = {name: kind for name, kind, _ in described["fields"]}
+            fields = {sys.intern(name): kind for name, kind, _ in described["fields"]}
             name = described["name"]
             self.classes[name] = Class(name, fields, indexes)
             for index in indexes.values():
@@ -482,153 +481,24 @@ class _Attached(Database):
             self._attachment.leave(self)
 
 
-class Object:
-    """A record, with a field for each attribute. Assigned values are written by its transaction.
-
-    The object shows the record as the connection's current transaction sees it.
-    """
-
-    # A field of a schema is very unlikely to have this name.
-    __slots__ = ("__known__",)
-
-    __known__: _Known
-
-    def __init__(self, connection: Connection, kind: Class, row: Any = None) -> None:
-        object.__setattr__(self, "__known__", _Known(connection, kind, row))
-
-    def __getattr__(self, name: str) -> Any:
-        if name == "__known__":
-            raise AttributeError(name)  # created without __init__, as by `copy`
-        known = self.__known__
-        row, connection = known.row, known.connection
-        # Fast path: most objects are read in the transaction that found them.
-        is_found_here = known.past is None and known.transaction is connection._tx
-        if row is None or not is_found_here or connection._waiting:
-            return known.read(name)
-        try:
-            value = row[name]
-        except UsageError:
-            if known.kind.fields.get(name) != "autoid":
-                raise
-            return known.read(name)
-        return value if type(value) in _PLAIN else known.given(name, value)
-
-    def __setattr__(self, name: str, value: Any) -> None:
-        known = self.__known__
-        if name not in known.kind.fields:
-            raise UnknownNameError(f"class {known.kind.name} has no field {name}")
-        if known.fields is not None:
-            known.fields[name] = value
-        else:
-            if type(value) not in _PLAIN:
-                value = known.connection._stored(value, known.field(name))
-            tx = known.connection._writable(known, (name,))
-            known.connection._waiting.assign(tx, known.row, name, value)
-
-    def __dir__(self) -> list[str]:
-        return list(self.__known__.kind.fields)
-
-    def __repr__(self) -> str:
-        known = self.__known__
-        if known.fields is None:
-            return repr(known.now())
-        fields = ", ".join(f"{name}={value!r}" for name, value in known.fields.items())
-        return f"{known.kind.name}({fields})"
-
-
-class _Known:
-    """The state of an object, apart from its methods, so that its fields may have any name."""
-
-    __slots__ = ("connection", "kind", "fields", "row", "transaction", "is_written", "past")
-
-    def __init__(self, connection: Connection, kind: Class, row: Any) -> None:
-        self.connection = connection
-        self.kind = kind
-        #: The values that were assigned before the record was inserted; then None.
-        self.fields: dict[str, Any] | None = {} if row is None else None
-        self.show(row)
-
-    def show(self, row: Any, past: tuple[Any, set[str]] | None = None) -> None:
-        self.row = row
-        #: The transaction in which the object was last used.
-        self.transaction = self.connection._tx
-        #: True if the object was written in that transaction.
-        self.is_written = False
-        #: The object's row in the previous transaction, which the program may have relied on, and
-        #: the fields that the program has read or written since.
-        self.past = past
-
-    def now(self) -> Any:
-        """The object's row, in the open transaction if there is one."""
-        if self.row is None:
-            raise GoneError("the record was never inserted: its transaction was rolled back")
-        connection = self.connection
-        if connection._tx is not self.transaction and connection._tx is not None:
-            found = connection._transaction().get(self.row)
-            # Values written by a transaction that did not commit never existed.
-            is_void = self.is_written and self.transaction in connection._void
-            past = None if found is None or is_void else (self.row, set[str]())
-            self.show(found or self.row, past)
-        return self.row
-
-    def read(self, name: str) -> Any:
-        """The value of a field, wherever the record is by now."""
-        if name not in self.kind.fields:
-            raise UnknownNameError(f"class {self.kind.name} has no field {name}")
-        if self.fields is not None:
-            if name in self.fields:
-                return self.fields[name]
-            # Later objects may not have their unique keys yet.
-            self.connection._insert_new(self if self.kind.fields[name] == "autoid" else None)
-        row = self.now()
-        if self.past is not None:
-            self.past[1].add(name)
-        if self.connection._waiting:
-            tx = self.connection._transaction()
-            waiting = self.connection._waiting.values_of(tx, row)
-            if name in waiting:
-                value = waiting[name]
-                return tx.handle(value) if type(value) is type(row) else self.given(name, value)
-        try:
-            return self.given(name, row[name])
-        except UsageError:
-            if self.kind.fields[name] != "autoid" or self.transaction is not self.connection._tx:
-                raise
-        return self.connection._transaction().autoid(row)
-
-    def given(self, name: str, value: Any) -> Any:
-        """The value of a field as the program gave it."""
-        return value if type(value) in _PLAIN else _moments.given(value, self.field(name))
-
-    def field(self, name: str) -> _moments.Field:
-        return self.connection.database.name, self.kind.name, name
-
-
-class Connection:
+class Connection(BaseConnection):
     """One thread's way to work with a database. As a context manager it is closed at the end."""
 
     def __init__(self, database: Database) -> None:
         self.database = database
         self._is_open = True
-        self._tx: _native.Transaction | None = None
-        self._may_write = self._has_used_objects = False
+        self._may_write = False
         #: The open transaction, in place of ``_tx``, once it has run an SQL statement.
         self._sql: SqlTransaction | None = None
         self._statements: Statements | None = None
-        #: The transaction's tables that were used so far, by class and index.
-        self._tables: dict[tuple[str, str | None], _native.Table] = {}
         #: The error that its commit will raise, if that is known already.
         self._conflict: ConflictError | None = None
-        #: Transactions that were rolled back or lost a conflict.
-        self._void = weakref.WeakSet[Any]()
-        #: New objects that are not inserted yet: their fields are still being assigned.
-        self._new: deque[Object] = deque()
         self._inserting: list[Object] = []
-        self._waiting = WaitingKeys()
         self._events: dict[str, _native.Events] = {}
         #: The events that a thread waits for now.
         self._awaited: set[str] = set()
         self._seat = database._new_seat()
+        self._takes_turns = self._seat.takes_turns
 
     def startTransaction(self, type: int = MCO_READ_WRITE, priority: int = 0) -> None:
         """Begins a transaction. There are no priorities: readers never wait. Writers meet at their
@@ -639,11 +509,11 @@ class Connection:
             self.rollback()  # the program never began it
         if self._tx is not None or self._sql is not None:
             raise UsageError("a transaction is open; commit it or roll it back first")
-        may_write = type != MCO_READ_ONLY
-        self._may_write, self._has_used_objects = may_write, False
+        self._may_write = may_write = type != MCO_READ_ONLY
         try:
-            self._take_turn(may_write)
-            self._tx = self.database._native.begin(write=may_write)
+            if self._takes_turns:
+                self._take_turn(may_write)
+            self._tx = self.database._native.begin(may_write)
         except BaseException:
             self._end_turn()
             raise
@@ -651,51 +521,37 @@ class Connection:
     def commit(self) -> None:
         """Inserts the new objects and commits. The transaction ends even if that fails. After a
         ``ConflictError`` nothing was written: begin again."""
-        if self._end_sql("COMMIT"):
+        if self._sql is not None and self._end_sql("COMMIT"):
             return
-        tx = self._transaction()
         try:
-            self.flush()
-            if self._conflict is not None:
-                raise self._conflict
-            self._tx = None
-            self._tables.clear()
-            tx.commit()
-        except BaseException as error:
+            self._commit(self._conflict)
+        except BaseException:
             if self._tx is not None:
                 self.rollback()
-            if isinstance(error, ConflictError):
-                self._void.add(tx)
             raise
         finally:
-            self._end_turn()
+            if self._takes_turns:
+                self._end_turn()
 
     def rollback(self) -> None:
         """Ends the transaction and discards its writes."""
-        if self._end_sql("ROLLBACK"):
+        if self._sql is not None and self._end_sql("ROLLBACK"):
             return
-        tx = self._transaction() if self._tx is None else self._tx  # also without an owner
-        self._tx = self._conflict = None
-        self._tables.clear()
-        self._new.clear()
-        self._waiting.clear()
-        self._void.add(tx)
-        tx.rollback()
-        self._end_turn()
+        self._conflict = None
+        self._discard()
+        if self._takes_turns:
+            self._end_turn()
 
     def new(self, className: str | Class) -> Object:
         """A new record. Its insert is deferred so that fields can be assigned first: until the next
         read from the database, or the commit."""
-        self._transaction()
-        made = Object(self, self._class(className))
-        self._new.append(made)
-        return made
+        return BaseConnection.new(self, className)
 
     def remove(self, obj: Object) -> None:
         """Deletes a record."""
         self._insert_new()
-        known = obj.__known__
-        self._waiting.delete(self._writable(known, known.kind.fields), known.row)
+        row = self._row_to_delete(obj)
+        self._waiting.delete(self._transaction(), row)
 
     def deleteAll(self, cls: str | Class) -> None:
         """Deletes all records of a class."""
@@ -877,25 +733,22 @@ class Connection:
         state = "closed" if not self._is_open else "idle" if is_idle else "in a transaction"
         return f"<exdb.Connection to {self.database.name!r}, {state}>"
 
-    def _insert_new(self, last: _Known | None = None) -> None:
-        """Inserts the new objects in their order: all of them, or up to ``last``."""
-        while self._new and (last is None or last.fields is not None):
-            self._insert(self._new[0])
-
-    def _insert(self, made: Object) -> None:
+    def _stored_fields(self, made: Object, cls: str, fields: dict[str, Any]) -> dict[str, Any]:
+        """The values of a new object as its fields store them."""
         self._inserting.append(made)
-        known = made.__known__
         try:
-            fields = {
-                name: value if type(value) in _PLAIN else self._stored(value, known.field(name))
-                for name, value in (known.fields or {}).items()
+            return {
+                name: value if type(value) in _PLAIN else self._stored_in(cls, name, value)
+                for name, value in fields.items()
             }
-            row = self._transaction().table(known.kind.name).insert(**fields)
         finally:
             self._inserting.pop()
-        known.show(row)
-        known.fields = None
-        self._new.remove(made)
+
+    def _stored_in(self, cls: str, name: str, value: Any) -> Any:
+        return self._stored(value, (self.database.name, cls, name))
+
+    def _given_by(self, cls: str, name: str, value: Any) -> Any:
+        return _moments.given(value, (self.database.name, cls, name))
 
     def _stored(self, value: Any, field: _moments.Field | None = None) -> Any:
         """The value as a field or a key stores it. An object becomes its record, which is inserted
@@ -910,31 +763,24 @@ class Connection:
             return value
         if value in self._inserting:
             raise UsageError("new records refer to each other in a circle: flush() one before")
-        if value.__known__.fields is not None and value in self._new:
-            self._insert(value)
-        return value.__known__.now()
+        return self._row(value)
 
-    def _writable(self, obj: _Known, fields: Iterable[str]) -> _native.Transaction:
-        """Returns the open transaction, before these fields of an object are written in it.
+    def _compare(self, cls: Class, past: tuple[Any, set[str]], row: Any, field: str | None) -> None:
+        """Runs before a field, or with None all, of an earlier transaction's object is written.
 
-        The object may come from an earlier transaction. If the program has not read a field again,
-        it may overwrite a value that was committed since. That is a conflict, which the commit
-        raises."""
-        row = obj.now()
-        if obj.past is not None:
-            past, known = obj.past
-            for name in [name for name in fields if name not in known]:
-                known.add(name)
-                if _shown(past, name) != _shown(row, name):
-                    self._conflict = ConflictError(
-                        f"{obj.kind.name}.{name} was changed since this object showed it; "
-                        "nothing was written, begin again"
-                    )
-        obj.is_written = True
-        return self._transaction()
+        If the program has not read a field again, it may overwrite a value that was committed
+        since. That is a conflict, which the commit raises."""
+        shown, known = past
+        for name in cls.fields if field is None else (field,):
+            if name not in known and _shown(shown, name) != _shown(row, name):
+                self._conflict = ConflictError(
+                    f"{cls.name}.{name} was changed since this object showed it; "
+                    "nothing was written, begin again"
+                )
+            known.add(name)
 
     def _take_turn(self, may_write: bool) -> None:
-        if may_write and self._seat.takes_turns:
+        if may_write and self._takes_turns:
             self.database._turns.take(self._seat)
             self._check()
 
@@ -950,14 +796,13 @@ class Connection:
         if not self._is_open:
             raise ClosedError("the connection is closed; make another one")
 
-    def _transaction(self) -> _native.Transaction:
+    def _without_transaction(self) -> _native.Transaction:
+        """Answers for ``_transaction`` while ``_tx`` is None."""
         self._check()
-        if self._tx is None:
-            if self._sql is None:
-                raise UsageError("no transaction is open; call startTransaction first")
-            self._tx = self._sql.statements.session.hand_over()
-            self._may_write, self._sql = self._sql.may_write, None
-        self._has_used_objects = True
+        if self._sql is None:
+            raise UsageError("no transaction is open; call startTransaction first")
+        self._tx = self._sql.statements.session.hand_over()
+        self._may_write, self._sql = self._sql.may_write, None
         return self._tx
 
     def _enter_sql(self, sql: str) -> Statements | Lent:
@@ -993,6 +838,12 @@ class Connection:
             self._end_turn()
         return True
 
+    def _choice(self, name: str | Class, idx: str | Index | None) -> tuple[Class, Any, bool]:
+        """The class, its index or None, and whether they are of this database's dictionary."""
+        cls = self._class(name)
+        index = next(iter(cls.indexes.values()), None) if idx is None else index_of(cls, idx)
+        return cls, index, cls is self.database.dictionary.classes.get(cls.name)
+
     def _class(self, name: str | Class | Index | None) -> Class:
         if isinstance(name, Class):
             return name
@@ -1008,6 +859,8 @@ class _AttachedConnection(Connection):
     def __init__(self, database: _Attached) -> None:
         super().__init__(database)
         self._counted, self._seat = self._seat, database._seat
+        self._takes_turns = self._seat.takes_turns
+        self._check_always()
 
     def commit(self) -> None:
         try:
@@ -1068,23 +921,11 @@ class _AttachedConnection(Connection):
             raise
 
 
-class Cursor:
+class Cursor(BaseCursor):
     """A position in the order of an index. Each move returns its record, or None at an end."""
 
     #: The default number of rows for ``fetchmany``.
     arraysize = 100
-
-    def __init__(
-        self, connection: Connection, cls: str | Class | None, index: str | Index | None
-    ) -> None:
-        self._connection = connection
-        self._class: Class | None = None
-        self._index: Index | None = None
-        self._native: Any = None
-        #: The result of the last SQL statement, until the cursor moves to a record again.
-        self._fetched: Fetched | None = None
-        if cls is not None:
-            self._choose(cls, index)
 
     @property
     def rowcount(self) -> int:
@@ -1099,7 +940,7 @@ class Cursor:
 
     def find(self, cls: str | Class, idx: str | Index, value: Any) -> Object | None:
         """Moves to the first record with this key."""
-        return self._object(self._search(cls, idx, _EQUALS, value))
+        return BaseCursor.find(self, cls, idx, value)
 
     def search(self, cls: str | Class, idx: str | Index, op: int, value: Any) -> Object | None:
         """Moves to the first record with a key ``==``, ``>`` or ``>=`` ``value``, or to the last
@@ -1107,6 +948,8 @@ class Cursor:
         or ``MCO_EQ``, ``MCO_GT``, ``MCO_GE``, ``MCO_LT``, ``MCO_LE``. An index by hash finds equal
         keys only."""
         operation = op.operation if type(op) is Comparison else operation_of(op)
+        if operation is _EQUALS:
+            return BaseCursor.find(self, cls, idx, value)
         return self._object(self._search(cls, idx, operation, value))
 
     def first(self) -> Object | None:
@@ -1119,7 +962,7 @@ class Cursor:
 
     def next(self) -> Object | None:
         """Moves to the next record."""
-        return self._object(self._at().next())
+        return BaseCursor.next(self)
 
     def prev(self) -> Object | None:
         """Moves to the previous record."""
@@ -1138,14 +981,13 @@ class Cursor:
 
     def reset(self) -> None:
         """Moves before the first record."""
-        self._native = self._fetched = None
+        BaseCursor.reset(self)
 
     def getAutoId(self) -> int:
         """The autoid of the current record. A new record keeps this number at the commit."""
         row = self._at().current()
         if row is None:
             raise GoneError("the cursor is at no record")
-        assert self._class is not None
         for name, kind in self._class.fields.items():
             if kind == "autoid":
                 try:
@@ -1206,9 +1048,7 @@ class Cursor:
         if self._fetched is not None:
             yield from iter(self.fetchone, None)
             return
-        began = self._at().moment()
-        while (found := self._object(self._at().next(began))) is not None:
-            yield found
+        yield from self._objects(self._at().moment())
 
     def __enter__(self) -> Cursor:
         return self
@@ -1223,12 +1063,6 @@ class Cursor:
         if type(value) not in _PLAIN:
             value = self._connection._stored(value)
         assert index is not None
-        if operation is _EQUALS:
-            row = None if index.kind == "hash" else native.seek(value, equal=True)
-            if row is None:
-                self._native = self._table().cursor(value)
-                row = self._native.next() if index.kind == "hash" else None
-            return row
         if index.kind == "hash":
             raise UsageError(f"index {index.name} is by hash: it finds equal keys only")
         if operation in (Operation.GreaterOrEquals, Operation.GreaterThan):
@@ -1244,45 +1078,13 @@ class Cursor:
             for row in self._fetched.take(count)
         ]
 
-    def _choose(self, cls: str | Class, index: str | Index | None) -> None:
-        self._class = self._connection._class(cls)
-        if index is not None:
-            self._index = index_of(self._class, index)
-        else:
-            self._index = next(iter(self._class.indexes.values()), None)
-        self._native = None
-
-    def _table(self) -> _native.Table:
-        if self._class is None:
-            raise UsageError("the cursor has no class: give one to cursor(), find() or search()")
-        index = None if self._index is None else self._index.name
-        tables, name = self._connection._tables, (self._class.name, index)
-        if name not in tables:
-            table = self._connection._transaction().table(self._class.name)
-            tables[name] = table if index is None else table.index(index)
-        return tables[name]
-
-    def _at(self) -> Any:
-        self._connection._insert_new()
-        self._fetched = None
-        if self._native is None:
-            table = self._table()
-            self._native = Scan(table) if self._index is None else table.cursor()
-        return self._native
-
     def _stored(self, args: Any) -> Any:
         return self._connection._stored(dict(args) if isinstance(args, Mapping) else args)
-
-    def _object(self, row: Any) -> Object | None:
-        if row is None:
-            return None
-        assert self._class is not None
-        return Object(self._connection, self._class, row)
 
 
 def _row_of(obj: Object) -> tuple[Any, ...]:
     """The values of an object in the order of its fields."""
-    fields = tuple(obj.__known__.kind.fields)
+    fields = tuple(obj.__dir__())
     row: tuple[Any, ...] = _row_type(fields)(*(getattr(obj, name) for name in fields))
     return row
 
@@ -1306,6 +1108,10 @@ def _shown(row: Any, name: str) -> str:
     except Error as error:
         return str(error)
 
+
+# Programs may call `Object.__getattr__`, which a native class lacks. It goes straight into the dict
+# of the class: an assignment would send each read of a field through Python's slower dispatch.
+gc.get_referents(vars(Object))[0]["__getattr__"] = Object.__getattribute__
 
 # Programs know these classes by this module's name: in messages, in `help` and in pickles.
 _kinds = Backup, BackupInfo, Class, Index, Operation, Transaction

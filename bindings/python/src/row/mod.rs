@@ -17,16 +17,21 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
+use pyo3::exceptions::PyAttributeError;
+use pyo3::intern;
 use pyo3::prelude::*;
-use pyo3::types::{PyIterator, PyList};
+use pyo3::sync::PyOnceLock;
+use pyo3::types::{PyIterator, PyTuple};
 use quorate::schema::RecordRef;
 use quorate::{Dictionary as Schema, Error, Handle, Value};
+use smallvec::SmallVec;
 
 use self::shown::Shown;
 pub(crate) use self::view::{RowClass, View};
 pub(crate) use self::written::Written;
 use self::written::{Newest, Seat};
 use crate::errors::{OrRaise, error};
+use crate::shortcuts::own_attribute;
 use crate::transaction::Transaction;
 use crate::values;
 
@@ -34,15 +39,34 @@ use crate::values;
 #[derive(Clone)]
 pub(crate) struct Found {
     pub(crate) handle: Handle,
-    pub(crate) image: Arc<[u8]>,
+    pub(crate) image: Box<[u8]>,
     /// The write count of `Written` at which `image` is current.
     pub(crate) count: u32,
 }
 
 impl Found {
     /// A record that has seen no write.
+    #[inline]
     pub(crate) fn new(handle: Handle, record: &quorate::Record<'_>) -> Found {
         Found { handle, image: record.view().image().into(), count: 0 }
+    }
+
+    /// The values of the fields at these positions, as a row of `transaction` would show them.
+    #[inline]
+    pub(crate) fn tuple<'py>(
+        &self,
+        py: Python<'py>,
+        transaction: &Transaction,
+        fields: &[usize],
+    ) -> PyResult<Bound<'py, PyTuple>> {
+        let (class, writer) =
+            (&transaction.view.rows[self.handle.class.0 as usize], Some(transaction));
+        let shown = Shown { class, handle: &self.handle, image: &self.image, writer };
+        let mut values = SmallVec::<[_; 16]>::new();
+        for position in fields {
+            values.push(shown.value(py, *position)?);
+        }
+        PyTuple::new(py, values.drain(..))
     }
 
     pub(crate) fn view<'a>(&'a self, schema: &'a Schema) -> RecordRef<'a> {
@@ -66,7 +90,7 @@ pub(crate) struct Row {
     origin: Origin,
     handle: Handle,
     /// The record's bytes as they were read.
-    image: Arc<[u8]>,
+    image: Box<[u8]>,
     /// The write count of `Written` at which `image` is current. It advances when other records of
     /// the group are written.
     count: AtomicU32,
@@ -112,20 +136,7 @@ impl Row {
         slf: &Bound<'py, Self>,
         name: &Bound<'py, PyAny>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        let (py, row) = (slf.py(), slf.get());
-        let field = |shown: Shown<'_>| match shown.class.position(name)? {
-            Some(position) => shown.value(py, position).map(Some),
-            None => Ok(None),
-        };
-        let found = match row.as_read() {
-            Some(shown) => field(shown)?,
-            None => match row.latest(py) {
-                Ok(latest) => field(row.shown(&latest))?,
-                Err(gone) if row.class().position(name)?.is_some() => return Err(gone),
-                Err(_) => None, // a deleted record's row keeps `object`'s attributes
-            },
-        };
-        found.map_or_else(|| values::own_attribute(slf.as_any(), name), Ok)
+        slf.get().field_as_read(name).unwrap_or_else(|| Row::attribute(slf, name))
     }
 
     /// Called for a name that is neither a field nor an attribute of `object`.
@@ -152,7 +163,7 @@ impl Row {
         class.schema.live_fields(class.class()).map(|(_, field)| field.name.clone()).collect()
     }
 
-    fn __getitem__<'py>(&self, name: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
+    pub(crate) fn __getitem__<'py>(&self, name: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
         let py = name.py();
         self.look(py, |shown| {
             let position = shown.class.position(name)?.ok_or_else(|| shown.class.unknown(name))?;
@@ -162,14 +173,13 @@ impl Row {
 
     /// Pairs of name and value, which `dict(row)` takes, unless a field is called `keys`.
     fn __iter__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyIterator>> {
-        let pairs = PyList::empty(py);
         self.look(py, |shown| {
-            for (id, field) in shown.class.schema.live_fields(shown.class.class()) {
-                pairs.append((&field.name, shown.value(py, id.0 as usize)?))?;
+            let mut pairs = Vec::with_capacity(shown.class.live.len());
+            for position in &shown.class.live {
+                pairs.push((&shown.class.names[*position], shown.value(py, *position)?));
             }
-            Ok(())
-        })?;
-        pairs.try_iter()
+            PyTuple::new(py, pairs)?.try_iter()
+        })
     }
 
     fn __repr__(&self, py: Python<'_>) -> PyResult<String> {
@@ -190,7 +200,44 @@ impl Row {
 }
 
 impl Row {
+    /// The value of a field, if the record is as it was read and the name is interned.
+    #[inline]
+    pub(crate) fn field_as_read<'py>(
+        &self,
+        name: &Bound<'py, PyAny>,
+    ) -> Option<PyResult<Bound<'py, PyAny>>> {
+        let shown = self.as_read()?;
+        Some(shown.value(name.py(), shown.class.interned(name)?))
+    }
+
+    #[inline(never)]
+    fn attribute<'py>(
+        slf: &Bound<'py, Self>,
+        name: &Bound<'py, PyAny>,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        /// Sends PyO3 on to `__getattr__`, and is never raised.
+        static MISSING: PyOnceLock<PyErr> = PyOnceLock::new();
+        let (py, row) = (slf.py(), slf.get());
+        let field = |shown: Shown<'_>| match shown.class.position(name)? {
+            Some(position) => shown.value(py, position).map(Some),
+            None => Ok(None),
+        };
+        let found = match row.as_read() {
+            Some(shown) => field(shown)?,
+            None => match row.latest(py) {
+                Ok(latest) => field(row.shown(&latest))?,
+                Err(gone) if row.class().position(name)?.is_some() => return Err(gone),
+                Err(_) => None, // a deleted record's row keeps `object`'s attributes
+            },
+        };
+        if found.is_none() && name.is(intern!(py, "keys")) {
+            return Err(MISSING.get_or_init(py, || PyAttributeError::new_err(())).clone_ref(py));
+        }
+        found.map_or_else(|| own_attribute(slf.as_any(), name), Ok)
+    }
+
     /// A row of a transaction; none if the record was deleted since it was found.
+    #[inline]
     pub(crate) fn make<'py>(
         transaction: &Bound<'py, Transaction>,
         found: Found,
@@ -213,6 +260,7 @@ impl Row {
         Ok(Bound::new(py, Row::new(Origin::Event(Arc::clone(class)), found))?.into_any())
     }
 
+    #[inline]
     fn new(origin: Origin, Found { handle, image, count }: Found) -> Row {
         Row { origin, handle, image, count: count.into(), since: OnceLock::new() }
     }
@@ -335,7 +383,7 @@ impl Row {
     }
 
     fn since_read(&self) -> Since {
-        let (image, count) = (Arc::clone(&self.image), self.count.load(Ordering::Relaxed));
+        let (image, count) = (Arc::from(&*self.image), self.count.load(Ordering::Relaxed));
         Since { image, count, is_kept: false, elsewhere: None }
     }
 

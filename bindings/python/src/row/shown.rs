@@ -25,6 +25,7 @@ pub(super) struct Shown<'a> {
 }
 
 impl Shown<'_> {
+    #[inline]
     fn record(&self) -> RecordRef<'_> {
         RecordRef::new(&self.class.schema, self.class.class(), self.image)
     }

@@ -2,13 +2,14 @@
 
 use std::sync::{Arc, OnceLock};
 
+use pyo3::intern;
 use pyo3::prelude::*;
-use pyo3::types::{PyDict, PyString};
+use pyo3::sync::PyOnceLock;
+use pyo3::types::{PyDict, PyString, PyType};
 use quorate::schema::{ClassDef, Type};
 use quorate::{Dictionary as Schema, Lookup};
 
 use super::attributes::Attributes;
-use crate::errors::error;
 use crate::table::Table;
 use crate::transaction::Transaction;
 
@@ -63,14 +64,18 @@ pub(crate) struct RowClass {
     /// The names of its indexes.
     pub(crate) indexes: Attributes,
     /// The name of each field, interned, as names in a program are.
-    names: Vec<Py<PyString>>,
+    pub(super) names: Vec<Py<PyString>>,
+    /// The positions of the fields that were not dropped.
+    pub(crate) live: Vec<usize>,
+    /// The message for the attribute `keys`, which each `dict(row)` asks for.
+    no_keys: PyOnceLock<Py<PyString>>,
     /// The position of each field, by its name.
     pub(crate) fields: Py<PyDict>,
     /// By position, true for a field that may get its value only at the commit: the autoid, and
     /// references to new records.
     pub(crate) is_settled_later: Vec<bool>,
-    /// The lookup for the first unique index, or else the first index, cached on first use.
-    pub(crate) lookup: OnceLock<Lookup>,
+    /// The lookup of each index, cached on first use.
+    pub(crate) lookups: Vec<OnceLock<Lookup>>,
 }
 
 impl RowClass {
@@ -94,19 +99,29 @@ impl RowClass {
                 names,
                 fields: fields.unbind(),
                 is_settled_later: is_settled_later.collect(),
-                lookup: OnceLock::new(),
+                lookups: vec![OnceLock::new(); class.indexes.len()],
+                live: schema.live_fields(class).map(|(id, _)| id.0 as usize).collect(),
+                no_keys: PyOnceLock::new(),
             }))
         };
         schema.classes().iter().enumerate().map(one).collect()
     }
 
+    #[inline]
     pub(crate) fn class(&self) -> &ClassDef {
         &self.schema.classes()[self.position]
     }
 
+    /// As `position`, but only for a name that is written out in the program.
+    #[inline]
+    pub(super) fn interned(&self, name: &Bound<'_, PyAny>) -> Option<usize> {
+        self.names.iter().position(|known| known.is(name))
+    }
+
     /// The position of the field with this name.
+    #[inline]
     pub(crate) fn position(&self, name: &Bound<'_, PyAny>) -> PyResult<Option<usize>> {
-        let known = self.names.iter().position(|known| known.is(name));
+        let known = self.interned(name);
         if known.is_some() {
             return Ok(known);
         }
@@ -115,11 +130,20 @@ impl RowClass {
 
     /// The error for a name that is not a field.
     pub(crate) fn unknown(&self, name: &Bound<'_, PyAny>) -> PyErr {
-        let class = self.class();
-        let known: Vec<&str> =
-            self.schema.live_fields(class).map(|(_, field)| &*field.name).collect();
-        let message = format!("class {} has no field {name}: {}", class.name, known.join(", "));
-        error(name.py(), "UnknownNameError", message)
+        static ERROR: PyOnceLock<Py<PyType>> = PyOnceLock::new();
+        let (py, class) = (name.py(), self.class());
+        let write = || {
+            let known: Vec<&str> = self.live.iter().map(|at| &*class.fields[*at].name).collect();
+            let message = format!("class {} has no field {name}: {}", class.name, known.join(", "));
+            PyString::new(py, &message).unbind()
+        };
+        let is_keys = name.is(intern!(py, "keys"));
+        let message =
+            if is_keys { self.no_keys.get_or_init(py, write).clone_ref(py) } else { write() };
+        match ERROR.import(py, "quorate._errors", "UnknownNameError") {
+            Ok(error) => PyErr::from_type(error.clone(), message),
+            Err(error) => error,
+        }
     }
 }
 

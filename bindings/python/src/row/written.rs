@@ -63,6 +63,7 @@ impl Written {
         self.group(record).writes.load(Ordering::SeqCst)
     }
 
+    #[inline]
     fn group(&self, record: Handle) -> &Group {
         &self.groups[group_of(record)]
     }
@@ -140,6 +141,7 @@ pub(super) struct Seat {
 }
 
 impl Seat {
+    #[inline]
     pub(super) fn take(transaction: &Bound<'_, Transaction>, record: Handle) -> Seat {
         let group = group_of(record);
         add(&transaction.get().written.groups[group].rows, 1);

@@ -1,0 +1,190 @@
+//! Cheap ways into the interpreter that PyO3 does not offer: keywords without a dict, the ordinary
+//! attribute lookup, and cells that rely on the interpreter's lock. All are in the stable ABI.
+
+#![allow(unsafe_code, reason = "calls of Python's C interface, and cells without atomic exchanges")]
+
+use std::cell::UnsafeCell;
+use std::ffi::CString;
+use std::ops::{Deref, DerefMut};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use pyo3::gc::{PyTraverseError, PyVisit};
+use pyo3::panic::PanicException;
+use pyo3::prelude::*;
+use pyo3::types::PyTuple;
+use pyo3::{PyTypeInfo, ffi};
+
+/// The ordinary attribute lookup, for types that override `__getattribute__`.
+pub(crate) fn own_attribute<'py>(
+    of: &Bound<'py, PyAny>,
+    name: &Bound<'py, PyAny>,
+) -> PyResult<Bound<'py, PyAny>> {
+    // SAFETY: both objects are alive, and the result is a new reference, or null with an error.
+    unsafe {
+        let found = ffi::PyObject_GenericGetAttr(of.as_ptr(), name.as_ptr());
+        Bound::from_owned_ptr_or_err(of.py(), found)
+    }
+}
+
+/// A class with a method that takes any keywords, for which PyO3 would build a dict at each call.
+pub(crate) trait Keywords: PyTypeInfo {
+    const METHOD: &str;
+
+    fn call<'py>(
+        slf: &Bound<'py, Self>,
+        positional: impl ExactSizeIterator<Item = Bound<'py, PyAny>>,
+        keywords: impl Iterator<Item = (Bound<'py, PyAny>, Bound<'py, PyAny>)>,
+    ) -> PyResult<Bound<'py, PyAny>>;
+}
+
+/// Replaces PyO3's method by [`Keywords::call`], and keeps its signature and documentation.
+pub(crate) fn take_keywords<T: Keywords>(py: Python<'_>) -> PyResult<()> {
+    let (class, name) = (py.get_type::<T>(), T::METHOD);
+    let old = class.getattr(name)?;
+    let (signature, text) = (old.getattr("__text_signature__")?, old.getattr("__doc__")?);
+    let definition = Box::leak(Box::new(ffi::PyMethodDef {
+        ml_name: CString::new(name)?.into_raw(),
+        ml_meth: ffi::PyMethodDefPointer { PyCFunctionFastWithKeywords: enter::<T> },
+        ml_flags: ffi::METH_FASTCALL | ffi::METH_KEYWORDS,
+        ml_doc: CString::new(format!("{name}{signature}\n--\n\n{text}"))?.into_raw(),
+    }));
+    // SAFETY: the definition and its texts are never freed, and its flags fit its function.
+    let method = unsafe {
+        Bound::from_owned_ptr_or_err(py, ffi::PyDescr_NewMethod(class.as_type_ptr(), definition))
+    };
+    class.setattr(name, method?)
+}
+
+unsafe extern "C" fn enter<T: Keywords>(
+    slf: *mut ffi::PyObject,
+    arguments: *const *mut ffi::PyObject,
+    count: ffi::Py_ssize_t,
+    names: *mut ffi::PyObject,
+) -> *mut ffi::PyObject {
+    let call = |py: Python<'_>| {
+        // SAFETY: the method's descriptor has checked the class of `slf`.
+        let slf = unsafe { Borrowed::from_ptr(py, slf).cast_unchecked::<T>() };
+        // SAFETY: Python passes null, or a tuple of the keywords' names.
+        let names = unsafe {
+            Borrowed::from_ptr_or_opt(py, names).map(|names| names.cast_unchecked::<PyTuple>())
+        };
+        // SAFETY: there are `count` arguments, and then one for each name. No other is asked for.
+        let at = |place: isize| unsafe { Bound::from_borrowed_ptr(py, *arguments.offset(place)) };
+        let names = names.map_or_else(|| PyTuple::empty(py), Borrowed::to_owned);
+        let keywords = names.iter().zip(count..).map(|(name, place)| (name, at(place)));
+        catch_unwind(AssertUnwindSafe(|| T::call(&slf, (0..count).map(at), keywords)))
+            .unwrap_or_else(|_| Err(PanicException::new_err("see standard error")))
+            .map_err(|error| error.restore(py))
+            .map_or(std::ptr::null_mut(), Bound::into_ptr)
+    };
+    // SAFETY: Python calls methods in attached threads only. This tells PyO3 so.
+    unsafe { Python::attach_unchecked(call) }
+}
+
+/// A value with one user at a time. With an interpreter's lock it needs no atomic exchange, two of
+/// which would take a tenth of a loop's step.
+#[derive(Default)]
+pub(crate) struct Exclusive<T> {
+    is_taken: AtomicBool,
+    value: UnsafeCell<T>,
+}
+
+// SAFETY: as for a mutex: `take` gives the value to one thread at a time.
+unsafe impl<T: Send> Sync for Exclusive<T> {}
+
+/// The use of an [`Exclusive`]. Its token keeps it in an attached thread.
+pub(crate) struct Taken<'a, T> {
+    cell: &'a Exclusive<T>,
+    _attached: Python<'a>,
+}
+
+impl<T> Exclusive<T> {
+    pub(crate) fn new(value: T) -> Self {
+        Exclusive { is_taken: AtomicBool::new(false), value: UnsafeCell::new(value) }
+    }
+
+    /// `None` while it is in use.
+    #[inline]
+    pub(crate) fn take<'a>(&'a self, py: Python<'a>) -> Option<Taken<'a, T>> {
+        let was_taken;
+        if cfg!(Py_GIL_DISABLED) {
+            was_taken = self.is_taken.swap(true, Ordering::Acquire);
+        } else {
+            was_taken = self.is_taken.load(Ordering::Relaxed);
+            self.is_taken.store(true, Ordering::Relaxed);
+        }
+        (!was_taken).then(|| Taken { cell: self, _attached: py })
+    }
+}
+
+impl<T> Deref for Taken<'_, T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        // SAFETY: this is the cell's only `Taken`.
+        unsafe { &*self.cell.value.get() }
+    }
+}
+
+impl<T> DerefMut for Taken<'_, T> {
+    fn deref_mut(&mut self) -> &mut T {
+        // SAFETY: this is the cell's only `Taken`.
+        unsafe { &mut *self.cell.value.get() }
+    }
+}
+
+impl<T> Drop for Taken<'_, T> {
+    fn drop(&mut self) {
+        self.cell.is_taken.store(false, Ordering::Release);
+    }
+}
+
+/// An object or none, which threads read and replace like an attribute. No Python runs while its
+/// cell is taken, so a wait for it is a few instructions long.
+pub(crate) struct Slot<T>(Exclusive<Option<Py<T>>>);
+
+impl<T> Default for Slot<T> {
+    fn default() -> Self {
+        Slot::new(None)
+    }
+}
+
+impl<T> Slot<T> {
+    pub(crate) fn new(value: Option<Bound<'_, T>>) -> Self {
+        Slot(Exclusive::new(value.map(Bound::unbind)))
+    }
+
+    #[inline]
+    fn taken<'a>(&'a self, py: Python<'a>) -> Taken<'a, Option<Py<T>>> {
+        loop {
+            match self.0.take(py) {
+                Some(taken) => return taken,
+                None => std::thread::yield_now(),
+            }
+        }
+    }
+
+    #[inline]
+    pub(crate) fn get<'py>(&self, py: Python<'py>) -> Option<Bound<'py, T>> {
+        self.taken(py).as_ref().map(|value| value.bind(py).clone())
+    }
+
+    #[inline]
+    pub(crate) fn set(&self, py: Python<'_>, value: Option<Bound<'_, T>>) {
+        let old = std::mem::replace(&mut *self.taken(py), value.map(Bound::unbind));
+        drop(old.map(|old| old.into_bound(py)));
+    }
+
+    /// True if both hold the same object, or none.
+    #[inline]
+    pub(crate) fn is(&self, py: Python<'_>, other: &Self) -> bool {
+        let address = |slot: &Self| slot.taken(py).as_ref().map(Py::as_ptr);
+        address(self) == address(other)
+    }
+
+    pub(crate) fn traverse(&self, visit: &PyVisit<'_>) -> Result<(), PyTraverseError> {
+        // SAFETY: the collector runs alone, and stops other threads only where Python may run.
+        visit.call(unsafe { &*self.0.value.get() })
+    }
+}

@@ -1,0 +1,124 @@
+"""The short ways of frequent calls give what the long ones give."""
+
+from __future__ import annotations
+
+import gc
+import weakref
+from collections.abc import Iterator
+from datetime import UTC, date, datetime, timedelta
+from itertools import islice
+from typing import Any
+
+import pytest
+import quorate
+from quorate import exdb
+
+SCHEMA = """declare database d;
+class R { int4 k; string text; date day; time hour; datetime at; unique tree<k> by_k; };"""
+
+#: Loops keep short and long records in different places.
+RECORDS = [(k, "x" * (k * 37 % 700)) for k in range(150)]
+
+
+@pytest.fixture
+def db() -> Iterator[quorate.Database]:
+    with quorate.open("fast", SCHEMA) as opened:
+        opened.run(lambda tx: tx.R.insert_many(["k", "text"], RECORDS))
+        yield opened
+
+
+@pytest.fixture
+def con() -> Iterator[Any]:
+    exdb.init_runtime()
+    opened = exdb.open_database("fast", exdb.load_dictionary(SCHEMA))
+    with opened.connect() as connection:
+        connection.startTransaction()
+        for record in RECORDS:
+            made = connection.new("R")
+            made.k, made.text = record
+        connection.commit()
+        yield connection
+    opened.close()
+
+
+@pytest.mark.parametrize("write", [False, True])
+def test_ranges_may_end_anywhere_in_a_batch(db: quorate.Database, write: bool) -> None:
+    with db.transaction(write=write) as tx:
+        for end in range(150):
+            for part in (slice(end), slice(0, end), slice(end, None, -1)):
+                assert list(tx.R[part].tuples("k", "text")) == RECORDS[part]
+
+
+def test_tuples_and_counts_show_the_writes_of_a_loop(db: quorate.Database) -> None:
+    with db.transaction() as tx:
+        assert next(tx.R.tuples()) == tuple(dict(tx.R[0]).values())
+        with pytest.raises(quorate.UnknownNameError, match="no field key"):
+            tx.R.tuples("key")
+        loop = tx.R.tuples("k", "text")
+        next(loop)
+        del tx.R[1], tx.R[2]
+        tx.R[3].text = "new"
+        tx.R.insert(k=999)
+        assert list(loop) == [(3, "new"), *RECORDS[4:]]
+        assert len(tx.R) == 149
+
+
+def test_dates_and_times_come_back(db: quorate.Database) -> None:
+    days = [*range(1, 3_652_059, 1499), *range(693_500, 693_700), *range(730_100, 730_500)]
+    start, step = datetime(1700, 1, 1, tzinfo=UTC), timedelta(59, 4021, 7919)
+    given = [
+        (-1 - k, date.fromordinal(day), (start + k * step).time(), start + k * step)
+        for k, day in enumerate([*days, date.max.toordinal()])
+    ]
+    with db.transaction() as tx:
+        tx.R.insert_many(["k", "day", "hour", "at"], given)
+        assert list(tx.R[-1::-1].tuples("k", "day", "hour", "at")) == given
+
+
+def test_wrong_calls_with_keywords_write_nothing(db: quorate.Database) -> None:
+    tx: Any
+    with db.transaction() as tx:
+        row = tx.R[0]
+        for wrong in [(), (1,), (row, row)]:
+            with pytest.raises(TypeError):
+                tx.update(*wrong, text="new")
+        with pytest.raises(TypeError):
+            tx.R.insert(1, k=999)
+        with pytest.raises(quorate.UnknownNameError):
+            tx.update(row, text="new", txet="new")
+        with pytest.raises(quorate.UnknownNameError, match="no field keys"):
+            row.keys()
+        assert (row.text, len(tx.R)) == ("", 150)
+
+
+def test_an_exdb_cursor_is_where_its_loop_stopped(con: Any) -> None:
+    con.startTransaction(exdb.MCO_READ_ONLY)
+    cursor = con.cursor("R")
+    for count in range(2, 151):
+        cursor.reset()
+        assert [(it.k, it.text) for it in islice(cursor, count)] == RECORDS[:count]
+        assert (cursor.current().k, cursor.prev().k) == (count - 1, count - 2)
+    cursor.reset()
+    assert len(list(islice(cursor, 3))) == 3
+    con.rollback()
+    with pytest.raises(quorate.TransactionOverError):
+        cursor.next()
+
+
+def test_an_exdb_cursor_goes_on_from_where_it_found(con: Any) -> None:
+    con.startTransaction()
+    cursor = con.cursor()
+    cursor.find("R", "by_k", 147).k = 999
+    assert [it.__getattr__("k") for it in cursor] == [148, 149]
+    con.remove(cursor.find("R", "by_k", 7))
+    assert cursor.prev().k == 6
+
+
+def test_exdb_objects_in_a_cycle_are_collected(con: Any) -> None:
+    with con.database.connect() as other:
+        other.startTransaction()
+        other.kept = other.new("R"), other.cursor("R")
+    gone = weakref.ref(other)
+    del other
+    gc.collect()
+    assert gone() is None
