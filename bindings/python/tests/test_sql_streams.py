@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Iterator
 from itertools import islice
 from typing import Any
@@ -80,3 +81,33 @@ def test_executemany_keeps_the_rows_before_an_error(con: dbapi.Connection, wrong
     with pytest.raises(dbapi.DatabaseError):
         con.executemany("INSERT INTO t VALUES (:n)", [{"n": -1}, [-2], (-3,), wrong, (-4,)])
     assert con.execute("SELECT sum(n) FROM t WHERE n < 0").fetchone() == (-6,)
+
+
+def test_gathered_rows_are_counted_after_a_close(con: dbapi.Connection) -> None:
+    cursors = [con.execute(ALL), con.execute(ALL)]
+    con.commit()
+    cursors[0].close()
+    con.close()
+    assert [cursor.rowcount for cursor in cursors] == [len(ROWS)] * 2
+
+
+def test_gathered_rows_come_while_the_connection_is_busy(con: dbapi.Connection) -> None:
+    """A pool gives the connection to the next thread. A warning comes in mid-statement too."""
+    cursor = con.execute(ALL)
+    con.rollback()
+    rows: list[Any] = []
+    with warnings.catch_warnings():
+        warnings.simplefilter("always")
+        warnings.showwarning = lambda *_, **__: rows.extend(cursor)
+        con.execute("PRAGMA foreign_keys = ON")
+    assert rows == ROWS
+
+
+def test_a_subclass_keeps_its_own_names(con: dbapi.Connection) -> None:
+    names = "_execute _reset _description _rowcount _lastrowid _one _close _raise".split()
+    with type("Own", (dbapi.Cursor,), dict.fromkeys(names))(con) as cursor:
+        assert cursor.executemany("DELETE FROM t WHERE n = ?", [(0,)]).rowcount == 1
+        assert (cursor.description, cursor.lastrowid) == (None, None)
+        with pytest.raises(dbapi.ProgrammingError):
+            cursor.fetchone()
+        assert cursor.execute(ALL).fetchone() == (1,)

@@ -39,7 +39,7 @@ class Fetched(_native.SqlCursor):
         """The next rows; with None all that are left."""
         return self._take(count) if self._description() else []
 
-    def _raise(self, error: BaseException) -> None:
+    def _sql_raise(self, error: BaseException) -> None:
         raise error
 
 

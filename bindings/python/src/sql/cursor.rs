@@ -91,10 +91,9 @@ impl SqlCursor {
 
     fn _rowcount(&self, py: Python<'_>) -> PyResult<i64> {
         let mut fetched = self.lock(py)?;
-        if fetched.aside.is_some() {
-            if fetched.session.as_ref().is_some_and(|it| it.get().is_closed()) {
-                return Ok(-1);
-            }
+        if fetched.session.as_ref().is_some_and(|it| it.get().is_closed()) {
+            fetched.abandon();
+        } else if fetched.aside.is_some() {
             fetched.last = fetched.more(py, None)?;
         }
         Ok(fetched.count.map_or(-1, u64::cast_signed))
@@ -157,7 +156,7 @@ impl SqlCursor {
         Ok(fetched)
     }
 
-    /// The subclass chooses the exception, in its method `_raise`.
+    /// The subclass chooses the exception, in its method `_sql_raise`.
     #[inline]
     fn fetch<R>(
         slf: &Bound<'_, Self>,
@@ -172,7 +171,7 @@ impl SqlCursor {
             }
             take(&mut fetched)
         });
-        taken.map_err(|raised| slf.call_method1("_raise", (&raised,)).err().unwrap_or(raised))
+        taken.map_err(|raised| slf.call_method1("_sql_raise", (&raised,)).err().unwrap_or(raised))
     }
 }
 
@@ -228,7 +227,10 @@ impl Fetched {
     #[inline]
     fn abandon(&mut self) {
         if let (Some(aside), Some(session)) = (self.aside.take(), &self.session) {
-            self.count = None;
+            self.count = match &*aside.lock() {
+                Some(Ok(rest)) => self.count.map(|count| count + rest.rows() as u64),
+                _ => None,
+            };
             session.get().abandon(&aside);
         }
     }

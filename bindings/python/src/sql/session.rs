@@ -242,13 +242,17 @@ impl SqlSession {
         aside: &Aside,
         most: Option<usize>,
     ) -> PyResult<(Batch, bool)> {
-        let mut held = self.lock(py)?;
         let rest = aside.lock().take();
         let more = match rest {
+            // Without the lock: a pool may have given the connection to another thread by now.
             Some(rest) => rest.map(|batch| (batch, false)),
-            None => self.resume(py, &mut held, most),
+            None => {
+                let mut held = self.lock(py)?;
+                let more = self.resume(py, &mut held, most);
+                self.release(held);
+                more
+            }
         };
-        self.release(held);
         more.inspect_err(|raised| *aside.lock() = Some(Err(raised.clone_ref(py))))
     }
 

@@ -13,6 +13,10 @@ from .._statements import Description, Parameters, Statements
 from . import _exceptions
 from ._exceptions import InterfaceError, ProgrammingError, translate, translated
 
+# Not called through ``self``, since a program's subclass may have such names of its own.
+_Native = _native.SqlCursor
+_execute, _one = _Native._execute, _Native._one
+
 
 class Connection:
     """A session of SQL, for one thread at a time; ``connect`` makes it.
@@ -154,26 +158,26 @@ class Cursor(_native.SqlCursor):
     def description(self) -> Description | None:
         """For each column its name and declared type, which is None for an expression. None if
         the statement gives no rows."""
-        return self._description()
+        return _Native._description(self)
 
     @property
     @translated
     def rowcount(self) -> int:
         """How many rows the last statement changed or found; -1 for other statements, and for a
         query that was closed before all its rows were made."""
-        return self._rowcount()
+        return _Native._rowcount(self)
 
     @property
     @translated
     def lastrowid(self) -> int | None:
         """The integer key or autoid of the row that the last ``execute`` inserted. A row with
         neither has its number only after the commit."""
-        return self._lastrowid()
+        return _Native._lastrowid(self)
 
     def execute(self, operation: str, parameters: Parameters | None = None) -> Cursor:
         """Runs one statement, with a sequence for ``?`` or a mapping for ``:name``."""
         try:
-            self._execute(self.connection._session, operation, parameters)
+            _execute(self, self.connection._session, operation, parameters)
         except _errors.Error as error:
             translate(error)
         return self
@@ -183,14 +187,14 @@ class Cursor(_native.SqlCursor):
         """Runs an INSERT, UPDATE or DELETE once for each set of parameters. With ``autocommit``
         all runs commit together."""
         connection = self.connection
-        self._reset(connection._session, None)
+        _Native._reset(self, connection._session, None)
         changes = connection._open().repeat(operation, seq_of_parameters, connection._serializable)
-        self._reset(connection._session, changes)
+        _Native._reset(self, connection._session, changes)
         return self
 
     def fetchone(self) -> Any:
         """The next row, or None."""
-        return self._one()
+        return _one(self)
 
     def fetchmany(self, size: int | None = None) -> list[Any]:
         """The next ``size`` rows, by default ``arraysize``."""
@@ -208,7 +212,7 @@ class Cursor(_native.SqlCursor):
 
     def close(self) -> None:
         """Frees its rows. ``rowcount`` and ``lastrowid`` stay."""
-        self._close()
+        _Native._close(self)
 
     def __iter__(self) -> Cursor:
         return self
@@ -219,7 +223,7 @@ class Cursor(_native.SqlCursor):
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _raise(self, error: BaseException) -> None:
+    def _sql_raise(self, error: BaseException) -> None:
         if isinstance(error, ProgrammingError):
             self.connection._open()  # a cursor that has run nothing knows no session
         translate(error)
