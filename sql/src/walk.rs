@@ -487,7 +487,7 @@ fn is_point(index: &TableIndex, key: &[Value]) -> bool {
 }
 
 #[inline(always)]
-fn read<'a>(column: &TableColumn, record: &'a Record<'_>) -> SqlValue<'a> {
+pub(crate) fn read<'a>(column: &TableColumn, record: &'a Record<'_>) -> SqlValue<'a> {
     match column.path[..] {
         [field] => convert::read(record.view(), field, &column.ty),
         _ => read_inside(column, record),

@@ -22,6 +22,13 @@ const PROBED: f64 = 0.25;
 const UNSEEN_ROWS: f64 = 2.0;
 /// The values that an `IN` is taken to have.
 const LIST_ITEMS: f64 = 5.0;
+/// The share that passes an unknown bound. Two such ranges of an OR must cost less than a scan.
+const BOUNDED: f64 = 1.0 / 6.0;
+/// The share that is sought in a skewed column with an index of its own, such as the state of a
+/// job: that index was made for the rare values. It must beat a range that gives the order.
+const RARE: f64 = 0.025;
+/// The rows that a LIMIT is taken to want.
+const LIMIT_ROWS: f64 = 10.0;
 
 pub(super) struct Estimator<'e> {
     survey: &'e Survey<'e>,
@@ -72,6 +79,14 @@ impl<'e> Estimator<'e> {
         choice.filter_the_rest(self.survey.table, self.usable, tested);
         // Any other condition may need a table that this plan does not wait for.
         choice.rows *= self.share(|c| !is_served(c) && (c.is_constant || choice.uses(c)));
+        let planning = self.survey.planning.borrow();
+        let may_end_early =
+            planning.has_limit && !planning.has_group_by && !choice.plan.order.is_empty();
+        if may_end_early && moving.is_empty() && joined.is_empty() {
+            // If a join has more rows than this, its first ones come sooner in order than by a
+            // sort. The cost of reading stays, as SQLite may take this plan for an inner loop too.
+            choice.rows = choice.rows.min((choice.rows * LIMIT_ROWS).sqrt());
+        }
         choice.cost += choice.rows * GIVEN;
     }
 
@@ -93,16 +108,28 @@ impl<'e> Estimator<'e> {
         chosen.chunk_by(|a, b| a.column == b.column).map(|c| self.share_in(c).min(0.95)).product()
     }
 
-    /// The same for the conditions on one column.
+    fn equal_share(&self, column: usize) -> f64 {
+        let Some(sample) = self.survey.sample(column) else { return 0.1 };
+        let mut indexes = self.survey.table.indexes.iter();
+        let is_rare = sample.is_skewed
+            && indexes.any(|it| matches!(it.parts[..], [(only, _)] if only == column));
+        sample.equal_share.min(if is_rare { RARE } else { 1.0 }).max(1.0 / self.rows)
+    }
+
+    /// As [`Self::share`], for the conditions on one column.
     fn share_in(&self, conditions: &[&Condition]) -> f64 {
         let column = conditions[0].column;
-        let one = 1.0 / self.distinct([column].into_iter());
+        let one = self.equal_share(column);
+        let left_out =
+            self.survey.sample(column).map_or(0.0, |it| 1.0 - it.equal_share * it.distinct);
         let guess = |is_literal: bool| {
             let such = conditions.iter().filter(|c| c.literal.is_some() == is_literal);
             let shares = such.map(|c| match c.operator {
-                Operator::Equal | Operator::Is | Operator::IsNull => one,
+                // These may ask for the NULLs that `one` leaves out.
+                Operator::Is | Operator::IsNull => one.max(left_out * RARE),
+                Operator::Equal => one,
                 Operator::In => (one * LIST_ITEMS).min(0.5),
-                Operator::Above { .. } | Operator::Below { .. } => 0.25,
+                Operator::Above { .. } | Operator::Below { .. } => BOUNDED,
                 Operator::Like | Operator::Glob => 0.1,
             });
             shares.product::<f64>().max(one)

@@ -15,14 +15,16 @@ use quorate::{Record, Transaction, Value};
 use crate::tables::{Table, TableColumn};
 use crate::tokens::{Kind, Token};
 use crate::walk::filter::Key;
-use crate::walk::put_column;
-use crate::{Error, Session};
+use crate::walk::{put_column, read};
+use crate::{Error, Session, SqlValue};
 
 const SAMPLED_ROWS: u64 = 1024;
 const HASHED_BYTES: usize = 512;
 /// The values that are kept of a sample, to try literals on, and the bytes of each.
 const KEPT_VALUES: usize = 128;
 const KEPT_BYTES: usize = 64;
+/// A value with this share makes a column skewed.
+const DOMINANT: f64 = 0.9;
 /// Smaller tables count as equal in size, or a short queue would be planned for again and again.
 pub(super) const FEW_ROWS: u64 = 32;
 
@@ -37,8 +39,12 @@ pub(crate) struct Statistics {
 }
 
 pub(super) struct Sample {
-    /// The different values of the whole column.
+    /// The different values of the whole column, without NULL.
     pub(super) distinct: f64,
+    /// The share of the rows that `=` finds with a value that is not known yet.
+    pub(super) equal_share: f64,
+    /// Nearly all rows have one value.
+    pub(super) is_skewed: bool,
     /// Empty for a column without keys.
     pub(super) values: Vec<Value>,
 }
@@ -51,6 +57,8 @@ pub(crate) type Assumptions = Vec<(Rc<Table>, Option<u64>)>;
 pub(crate) struct Planning {
     pub(crate) assumptions: Assumptions,
     pub(crate) has_group_by: bool,
+    /// SQLite tells of a LIMIT only in a query on one table.
+    pub(super) has_limit: bool,
     /// The names that are compared with a parameter. SQLite offers `a = ?` as it offers a join.
     /// Only costs depend on this, so a namesake does no harm.
     compared: Vec<String>,
@@ -68,7 +76,8 @@ impl Planning {
         compared.sort_unstable();
         compared.dedup();
         let has_group_by = tokens.iter().any(|token| token.is("GROUP"));
-        Planning { assumptions: Vec::new(), has_group_by, compared }
+        let has_limit = tokens.iter().any(|token| token.is("LIMIT"));
+        Planning { assumptions: Vec::new(), has_group_by, has_limit, compared }
     }
 
     pub(crate) fn has_parameter_for(&self, column: &TableColumn) -> bool {
@@ -121,7 +130,8 @@ impl Survey<'_> {
 impl Sample {
     fn new(column: &TableColumn, rows: u64, records: &[Record<'_>]) -> Sample {
         if records.is_empty() {
-            return Sample { distinct: FEW_ROWS as f64 / 2.0, values: Vec::new() };
+            let (distinct, values) = (FEW_ROWS as f64 / 2.0, Vec::new());
+            return Sample { distinct, equal_share: 1.0 / distinct, is_skewed: false, values };
         }
         let (mut seen, mut key) = (HashMap::<u64, u32>::default(), Vec::new());
         for record in records {
@@ -131,15 +141,19 @@ impl Sample {
                 Some(Key::Bytes(all)) if all.len() > HASHED_BYTES => {
                     key.extend(&all[..HASHED_BYTES])
                 }
+                Some(Key::Null) => continue,
+                None if read(column, record) == SqlValue::Null => continue,
                 _ => put_column(column, record, &mut key),
             }
             *seen.entry(FixedState::default().hash_one(&key)).or_default() += 1;
         }
         // The estimator of Haas and Stokes: values that came once stand for those that never came.
         let once = seen.values().filter(|times| **times == 1).count() as f64;
-        let size = records.len() as f64;
-        let distinct =
-            size * seen.len() as f64 / (size - once + once * size / size.max(rows as f64));
+        let (size, filled) = (records.len() as f64, f64::from(seen.values().sum::<u32>().max(1)));
+        let distinct = filled * seen.len().max(1) as f64
+            / (filled - once + once * size / size.max(rows as f64));
+        let equal_share = filled / size / distinct;
+        let is_skewed = seen.values().any(|times| f64::from(*times) >= size * DOMINANT);
         let value = |record: &Record<'_>| match Key::read(column, record) {
             Key::Bytes(bytes) => Value::Bytes(bytes[..bytes.len().min(KEPT_BYTES)].to_vec()),
             _ => record.view().value(column.path[0]),
@@ -147,7 +161,7 @@ impl Sample {
         // The steps vary, or they could fall in with a period of the data.
         let parts = records.chunks(records.len().div_ceil(KEPT_VALUES)).enumerate();
         let kept = parts.map(|(at, part)| &part[at % part.len()]).filter(|_| Key::fits(column));
-        Sample { distinct, values: kept.map(value).collect() }
+        Sample { distinct, equal_share, is_skewed, values: kept.map(value).collect() }
     }
 }
 

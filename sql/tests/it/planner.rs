@@ -168,3 +168,33 @@ fn math_patterns_and_tuning_work() {
         assert!(error.to_string().contains("REGEXP cannot use"), "{error}");
     }
 }
+
+/// Asserts that the plan of `SELECT * FROM sale {rest}` starts with a step that has `step`.
+fn starts_with(session: &mut Session, rest: &str, step: &str) {
+    let values = vec![SqlValue::from(7); rest.matches('?').count()];
+    let plan = work(session, &format!("EXPLAIN QUERY PLAN SELECT * FROM sale {rest}"), &values).0;
+    assert!(plan.split(", ").next().unwrap().contains(step), "{rest}: {plan}");
+}
+
+#[test]
+fn an_index_for_rare_values_is_used() {
+    for a in ["NULL", "iif(i % 1000, NULL, i)", "iif(i % 40, 0, i)", "i = 7"] {
+        let mut session = shop(1);
+        sell(&mut session, 2000, &format!("{a}, i"));
+        starts_with(&mut session, "WHERE a = ? AND b < ? ORDER BY b", "by_a");
+        starts_with(&mut session, "WHERE a IN (1, 2) AND b < ?", "by_a");
+        starts_with(&mut session, "WHERE a IS ? AND b = ?", "by_b");
+        starts_with(&mut session, "JOIN json_each(?) j ON a = j.value", "SCAN j");
+    }
+}
+
+#[test]
+fn a_few_rows_at_the_ends_of_an_index_are_read_from_there() {
+    let mut session = shop(1);
+    sell(&mut session, 10_000, "i, i % 100");
+    ask(&mut session, &format!("{} INSERT INTO customer SELECT i, i % 5 FROM n", series(100)));
+    let newest = "JOIN customer c ON c.id = b WHERE name = '3' ORDER BY sale.id DESC LIMIT 5";
+    starts_with(&mut session, newest, "backwards");
+    starts_with(&mut session, &newest.replace("'3'", "'rare'"), "SCAN c");
+    starts_with(&mut session, "WHERE a < ? OR a > ?", "MULTI-INDEX OR");
+}
