@@ -126,6 +126,9 @@ impl<'s> Rows<'s> {
         if !self.session.is_streaming {
             return Ok((Batch::of(std::mem::take(&mut self.copied).collect()), false));
         }
+        // A query that goes on cannot give its snapshot up. A node or guest must apply commits all
+        // the same, so one forgotten cursor would in the end stop all its transactions.
+        let most = most.filter(|_| !self.session.may_lag);
         let mut batch = Batch::default();
         self.goes_on = batch.fill(&mut self, most)?;
         Ok((batch, self.goes_on))

@@ -74,13 +74,14 @@ def test_the_oldest_idle_connections_of_a_pool_end_and_can_begin_again(
     nodes: dict[str, quorate.Database],
 ) -> None:
     with ExitStack() as stack:
-        pool = []
+        pool, half_read = [], []
         for number in range(ROUNDS):
             rewrite(nodes["leader"], nodes["follower"], number)
             pool.append(dbapi.connect(nodes["follower"]))
             stack.callback(pool[-1].close)
             pool[-1].execute("BEGIN")
-            assert pool[-1].execute("SELECT n FROM A").fetchone() == (number,)
+            half_read.append(pool[-1].execute("SELECT n FROM A"))
+            assert half_read[-1].fetchone() == (number,)
             if number == 1:
                 pool[-1].execute("DELETE FROM A")
         with pytest.raises(dbapi.OperationalError, match="among the oldest"):
