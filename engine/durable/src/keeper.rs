@@ -288,7 +288,6 @@ impl Storing {
     }
 
     fn end(&mut self) {
-        self.wait_for_decision();
         self.tell_losers(true);
         self.look_at_checkpoint(true);
         self.checkpoints.end();

@@ -143,8 +143,8 @@ impl Path {
     /// Takes all waiting commits. `None` once the path is closed and empty.
     pub(crate) fn take(&self) -> Option<Vec<Waiting>> {
         let mut queue = self.queue.lock();
-        let is_over = queue.is_closed && queue.waiting.is_empty();
-        queue.is_called = false;
+        let was_called = std::mem::take(&mut queue.is_called);
+        let is_over = queue.is_closed && queue.waiting.is_empty() && !was_called;
         self.has_room.notify_all();
         (!is_over).then(|| std::mem::take(&mut queue.waiting))
     }
