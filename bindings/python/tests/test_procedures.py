@@ -168,6 +168,8 @@ def test_calls_outlive_the_program_of_their_leader() -> None:
     program = Child.python("-c", LEADER, *addresses, cwd=Path(__file__).parent)
     with ThreadPoolExecutor(6) as pool, program:
         nodes = in_parallel(start, (1, 2))
+        if leader_of(nodes[0]) != 0:
+            nodes[0].transfer_leadership(0)
         answers = pool.map(lambda call: nodes[call % 2].call("stock", "tea", 1), range(600))
         first = next(answers)
         status = nodes[0].status()
