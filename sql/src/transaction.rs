@@ -334,6 +334,16 @@ impl Session {
         self.end(false).map(|()| open.into_own())
     }
 
+    /// Reads in the open transaction, which stays the session's. `None` if it has no snapshot.
+    #[doc(hidden)]
+    pub fn peek<R>(&self, read: impl FnOnce(&quorate::Transaction<'_>) -> R) -> Option<R> {
+        self.context.with_idle(|transaction| {
+            let done = transaction.resume().ok().map(|()| read(transaction));
+            transaction.pause();
+            done
+        })?
+    }
+
     fn savepoint(&mut self, name: String) -> Result<(), Error> {
         if self.explicit.is_none() {
             self.start(None, false, true)?;

@@ -170,7 +170,7 @@ impl Database {
     /// `serializable` also protects the records that were only read. `freshness` is "local",
     /// "linearizable" or a log index; the last two may wait for other nodes.
     #[pyo3(signature = (write=true, serializable=false, freshness=None))]
-    fn begin(
+    pub(crate) fn begin(
         slf: &Bound<'_, Self>,
         write: bool,
         serializable: bool,

@@ -118,6 +118,40 @@ impl<T> Exclusive<T> {
     }
 }
 
+impl<T> Exclusive<T> {
+    /// Shows the value to the collector. One that is in use is skipped, which keeps its objects.
+    pub(crate) fn traverse(
+        &self,
+        visit: &PyVisit<'_>,
+        each: fn(&T, &PyVisit<'_>) -> Result<(), PyTraverseError>,
+    ) -> Result<(), PyTraverseError> {
+        if self.is_taken.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        // SAFETY: nobody has the value, and the collector runs alone.
+        each(unsafe { &*self.value.get() }, visit)
+    }
+}
+
+/// True if this is the only reference to an object. Never without an interpreter's lock.
+#[inline]
+pub(crate) fn is_unshared<T>(object: &Bound<'_, T>) -> bool {
+    // SAFETY: the object is alive.
+    !cfg!(Py_GIL_DISABLED) && unsafe { ffi::Py_REFCNT(object.as_ptr()) } == 1
+}
+
+/// `class.__new__(class)`, without the lookup and the tuples of such a call.
+pub(crate) fn blank<'py>(class: &Bound<'py, pyo3::types::PyType>) -> PyResult<Bound<'py, PyAny>> {
+    let (py, class) = (class.py(), class.as_type_ptr());
+    // SAFETY: this slot holds null or a `newfunc`, which gives a new reference or an error.
+    unsafe {
+        let new = ffi::PyType_GetSlot(class, ffi::Py_tp_new);
+        let new = std::mem::transmute::<*mut std::ffi::c_void, Option<ffi::newfunc>>(new);
+        let (arguments, null) = (PyTuple::empty(py), std::ptr::null_mut());
+        Bound::from_owned_ptr_or_err(py, new.map_or(null, |it| it(class, arguments.as_ptr(), null)))
+    }
+}
+
 impl<T> Deref for Taken<'_, T> {
     type Target = T;
 

@@ -123,3 +123,83 @@ def test_a_rollback_leaves_the_schema_as_it_was(con: exdb.Connection) -> None:
         assert cursor.fetchall() == names
         con.commit()
     assert cursor.execute("SELECT count(*) FROM kept").fetchall() == [(0,)]
+
+
+def held_quote(con: exdb.Connection) -> exdb.Object:
+    con.startTransaction()
+    quote = con.new("Quote")
+    quote.key = 1
+    con.commit()
+    return quote
+
+
+@pytest.mark.parametrize("is_begun", [False, True])
+def test_a_held_object_shows_what_sql_wrote(con: exdb.Connection, is_begun: bool) -> None:
+    quote = held_quote(con)
+    for end, committed in ((con.rollback, [1]), (con.commit, [12])):
+        if is_begun:
+            con.startTransaction()
+        con.cursor().execute("UPDATE Quote SET key = key + 10")
+        assert quote.key == 11
+        quote.key += 1
+        end()
+        assert keys(con) == committed
+
+
+def test_reading_a_held_object_takes_nothing_from_sql(con: exdb.Connection) -> None:
+    quote, cursor = held_quote(con), con.cursor()
+    cursor.execute("SELECT * FROM Quote")
+    assert quote.key == 1
+    con.startTransaction()
+    for statement in ("INSERT INTO Quote (key) VALUES (2)", "SAVEPOINT a", "RELEASE a"):
+        cursor.execute(statement)
+        assert quote.key == 1
+    con.commit()
+    assert keys(con) == [1, 2]
+
+
+def test_parameters_may_come_from_objects(con: exdb.Connection) -> None:
+    held_quote(con)
+    for end, committed in ((con.rollback, [1]), (con.commit, [1, 2])):
+        con.startTransaction()
+        each = ([quote.key + 1] for quote in con.cursor("Quote"))
+        assert con.cursor().execute_many("INSERT INTO Quote (key) VALUES (?)", each).rowcount == 1
+        end()
+        assert keys(con) == committed
+
+
+@pytest.mark.parametrize("query", ["SELECT 1", "SELECT * FROM Quote"])
+def test_a_shared_transaction_stays_read_only(con: exdb.Connection, query: str) -> None:
+    quote, cursor = held_quote(con), con.cursor()
+    con.startTransaction(exdb.MCO_READ_ONLY)
+    cursor.execute(query)
+    with pytest.raises(exdb.UsageError):
+        quote.key = 2
+    with pytest.raises(exdb.UsageError):
+        cursor.execute("DELETE FROM Quote")
+    con.commit()
+    assert keys(con) == [1]
+
+
+@pytest.mark.parametrize("is_read_first", [False, True])
+def test_only_the_changes_of_others_conflict(con: exdb.Connection, is_read_first: bool) -> None:
+    quote = held_quote(con)
+
+    def overwrite() -> None:
+        con.startTransaction()
+        assert not is_read_first or quote.key == 1
+        con.cursor().execute("UPDATE Quote SET symbol = 'sql'")
+        assert quote.key == 1
+        quote.symbol = "object"
+        con.commit()
+
+    con.cursor().execute("UPDATE Quote SET symbol = 'void'")
+    assert quote.symbol == "void"
+    con.rollback()
+    overwrite()
+    overwrite()
+    with con.database.connect() as other:
+        other.cursor().execute("UPDATE Quote SET symbol = 'other'")
+        other.commit()
+    with pytest.raises(exdb.ConflictError):
+        overwrite()

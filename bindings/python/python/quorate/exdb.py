@@ -20,7 +20,6 @@ is refused by its name, and the error names the alternative. Errors are those of
 from __future__ import annotations
 
 import contextlib
-import gc
 import logging
 import os
 import sys
@@ -29,7 +28,7 @@ from collections import namedtuple
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import cache, partial
-from itertools import islice
+from itertools import chain, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Never, NoReturn
 
@@ -94,7 +93,7 @@ from ._exdb.dictionary import Class, Index, index_of, read_schema, refuse_files
 from ._exdb.ranges import whole
 from ._exdb.statements import Lent, SqlTransaction, with_naive_times
 from ._exdb.turns import Turns, await_answer, changes
-from ._native import BaseConnection, BaseCursor, Object, Seat
+from ._native import BaseConnection, BaseCursor, BaseObject, Seat
 from ._statements import Description, Fetched, Parameters, Statements
 
 __all__ = [
@@ -481,6 +480,35 @@ class _Attached(Database):
             self._attachment.leave(self)
 
 
+class Object(BaseObject):
+    """A record, with a field for each attribute. Assigned values are written by its transaction.
+
+    The object shows the record as the connection's current transaction sees it.
+    """
+
+    __slots__ = ()
+
+    def __init__(self, connection: Connection, kind: Class, row: Any = None) -> None:
+        super().__init__(connection, kind, row)
+
+    def __getattr__(self, name: str) -> Any:
+        # Reads every field of a subclass; otherwise a name that has no descriptor yet.
+        return self.__field__(name)
+
+    if TYPE_CHECKING:
+
+        def __setattr__(self, name: str, value: Any) -> None: ...
+
+    else:  # if the base had it, Python would refuse `object.__setattr__` to subclasses
+        __setattr__ = BaseObject.__assign__
+
+
+class _Shared:
+    """Stands for a transaction that has run SQL, whether SQL or objects have it by now."""
+
+    is_void = False
+
+
 class Connection(BaseConnection):
     """One thread's way to work with a database. As a context manager it is closed at the end."""
 
@@ -488,8 +516,7 @@ class Connection(BaseConnection):
         self.database = database
         self._is_open = True
         self._may_write = False
-        #: The open transaction, in place of ``_tx``, once it has run an SQL statement.
-        self._sql: SqlTransaction | None = None
+        self._shared: _Shared | None = None
         self._statements: Statements | None = None
         #: The error that its commit will raise, if that is known already.
         self._conflict: ConflictError | None = None
@@ -504,15 +531,19 @@ class Connection(BaseConnection):
         """Begins a transaction. There are no priorities: readers never wait. Writers meet at their
         commits, or take turns (see ``init_runtime``). All types but ``MCO_READ_ONLY`` may write."""
         del priority
+        may_write = type != MCO_READ_ONLY
+        is_free = self._is_open and not (may_write and self._takes_turns)
+        if is_free and self._begin(self.database._native, may_write):
+            self._may_write = may_write
+            return
         self._check()
-        if self._sql is not None and self._sql.is_idle:
+        if self._tx is not None or self._shared is not None:
+            if self._sql is None or not self._sql.is_idle:
+                raise UsageError("a transaction is open; commit it or roll it back first")
             self.rollback()  # the program never began it
-        if self._tx is not None or self._sql is not None:
-            raise UsageError("a transaction is open; commit it or roll it back first")
-        self._may_write = may_write = type != MCO_READ_ONLY
+        self._may_write = may_write
         try:
-            if self._takes_turns:
-                self._take_turn(may_write)
+            self._take_turn(may_write)
             self._tx = self.database._native.begin(may_write)
         except BaseException:
             self._end_turn()
@@ -521,22 +552,27 @@ class Connection(BaseConnection):
     def commit(self) -> None:
         """Inserts the new objects and commits. The transaction ends even if that fails. After a
         ``ConflictError`` nothing was written: begin again."""
-        if self._sql is not None and self._end_sql("COMMIT"):
-            return
+        shared = self._shared
         try:
-            self._commit(self._conflict)
-        except BaseException:
+            if shared is None or not self._end_sql("COMMIT"):
+                self._commit(self._conflict)
+        except BaseException as error:
+            if shared is not None:
+                shared.is_void = isinstance(error, ConflictError)
             if self._tx is not None:
                 self.rollback()
             raise
         finally:
+            self._shared = None
             if self._takes_turns:
                 self._end_turn()
 
     def rollback(self) -> None:
         """Ends the transaction and discards its writes."""
-        if self._sql is not None and self._end_sql("ROLLBACK"):
-            return
+        if self._shared is not None:
+            self._shared.is_void, self._shared = True, None
+            if self._end_sql("ROLLBACK"):
+                return
         self._conflict = None
         self._discard()
         if self._takes_turns:
@@ -545,7 +581,7 @@ class Connection(BaseConnection):
     def new(self, className: str | Class) -> Object:
         """A new record. Its insert is deferred so that fields can be assigned first: until the next
         read from the database, or the commit."""
-        return BaseConnection.new(self, className)
+        return self._new(className)
 
     def remove(self, obj: Object) -> None:
         """Deletes a record."""
@@ -568,7 +604,7 @@ class Connection(BaseConnection):
         idx: str | Index | None = None,
     ) -> Cursor:
         """A cursor over a class in the order of an index, by default its first one."""
-        return Cursor(self, cls, idx if index is None else index)
+        return self._cursor(Cursor, cls, idx if index is None else index)
 
     def flush(self) -> None:
         """Inserts the new records now, so that indexes have them. If a record cannot be inserted,
@@ -772,12 +808,24 @@ class Connection(BaseConnection):
         since. That is a conflict, which the commit raises."""
         shown, known = past
         for name in cls.fields if field is None else (field,):
-            if name not in known and _shown(shown, name) != _shown(row, name):
+            if name not in known and self._is_overtaken(_shown(shown, name), row, name):
                 self._conflict = ConflictError(
                     f"{cls.name}.{name} was changed since this object showed it; "
                     "nothing was written, begin again"
                 )
             known.add(name)
+
+    def _is_overtaken(self, shown: str, row: Any, name: str) -> bool:
+        """True if the field has another value by now, but not through this transaction's SQL."""
+        if shown == _shown(row, name):
+            return False
+        if self._shared is None:
+            return True
+        # If this state of the record is newer than the snapshot, the commit conflicts anyway.
+        # The lock is for the database's one spare connection.
+        with self.database._lock, self.database._native.begin(False) as committed:
+            record = committed.get(row)
+        return record is None or shown != _shown(record, name)
 
     def _take_turn(self, may_write: bool) -> None:
         if may_write and self._takes_turns:
@@ -814,6 +862,7 @@ class Connection(BaseConnection):
         statements, tx = self._statements, self._tx
         if tx is not None and self._has_used_objects:
             self.flush()
+            self._shared = self._shared or _Shared()
             return Lent(statements, tx)
         kind = statements.session.kind(sql)  # a wrong statement begins nothing
         if self._sql is None:
@@ -823,9 +872,32 @@ class Connection(BaseConnection):
                 tx.rollback()
             self._take_turn(tx is None)  # else it has the turn already, if it needs one
             self._sql = SqlTransaction(statements, tx is None or self._may_write, tx is None)
+            self._shared = _Shared()
         if kind == "schema" and not self._sql.may_write:
             raise UsageError("the transaction is MCO_READ_ONLY, so it cannot change the schema")
         return statements
+
+    def _repeat(self, sql: str, each: Iterator[Parameters]) -> Fetched:
+        """Runs a write for each set of parameters. The code that yields them may use objects or
+        commit, so the statement follows the transaction to where it is then."""
+        left: list[Parameters] = []
+
+        def until_moved(first: list[Parameters]) -> Iterator[Parameters]:
+            own, tx = self._sql, self._tx
+            for values in chain(first, each):
+                if self._sql is not own or (tx is not None and self._tx is not tx):
+                    left.append(values)
+                    return
+                if tx is not None:
+                    self.flush()
+                yield values
+
+        fetched = self._enter_sql(sql).execute_many(sql, until_moved([]))
+        while left:
+            more = self._enter_sql(sql).execute_many(sql, until_moved([left.pop()]))
+            assert self._statements is not None
+            fetched._reset(self._statements.session, fetched.rowcount + more.rowcount)
+        return fetched
 
     def _end_sql(self, statement: str) -> bool:
         """Ends an SQL transaction with COMMIT or ROLLBACK; False if none is open."""
@@ -940,7 +1012,7 @@ class Cursor(BaseCursor):
 
     def find(self, cls: str | Class, idx: str | Index, value: Any) -> Object | None:
         """Moves to the first record with this key."""
-        return BaseCursor.find(self, cls, idx, value)
+        return self._find(cls, idx, value)
 
     def search(self, cls: str | Class, idx: str | Index, op: int, value: Any) -> Object | None:
         """Moves to the first record with a key ``==``, ``>`` or ``>=`` ``value``, or to the last
@@ -949,7 +1021,7 @@ class Cursor(BaseCursor):
         keys only."""
         operation = op.operation if type(op) is Comparison else operation_of(op)
         if operation is _EQUALS:
-            return BaseCursor.find(self, cls, idx, value)
+            return self._find(cls, idx, value)
         return self._object(self._search(cls, idx, operation, value))
 
     def first(self) -> Object | None:
@@ -962,7 +1034,7 @@ class Cursor(BaseCursor):
 
     def next(self) -> Object | None:
         """Moves to the next record."""
-        return BaseCursor.next(self)
+        return self._next()
 
     def prev(self) -> Object | None:
         """Moves to the previous record."""
@@ -1034,7 +1106,10 @@ class Cursor(BaseCursor):
         """As ``execute``, once for each set of parameters."""
         self._fetched = Fetched()
         stored = map(self._stored, args)
-        self._fetched = self._connection._enter_sql(sql).execute_many(sql, stored)
+        if type(args) in (list, tuple):
+            self._fetched = self._connection._enter_sql(sql).execute_many(sql, stored)
+        else:
+            self._fetched = self._connection._repeat(sql, stored)
         return self
 
     executemany = execute_many
@@ -1079,6 +1154,8 @@ class Cursor(BaseCursor):
         ]
 
     def _stored(self, args: Any) -> Any:
+        if type(args) is tuple and _PLAIN.issuperset(map(type, args)):
+            return args
         return self._connection._stored(dict(args) if isinstance(args, Mapping) else args)
 
 
@@ -1108,10 +1185,6 @@ def _shown(row: Any, name: str) -> str:
     except Error as error:
         return str(error)
 
-
-# Programs may call `Object.__getattr__`, which a native class lacks. It goes straight into the dict
-# of the class: an assignment would send each read of a field through Python's slower dispatch.
-gc.get_referents(vars(Object))[0]["__getattr__"] = Object.__getattribute__
 
 # Programs know these classes by this module's name: in messages, in `help` and in pickles.
 _kinds = Backup, BackupInfo, Class, Index, Operation, Transaction

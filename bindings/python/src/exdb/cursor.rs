@@ -16,7 +16,7 @@ use crate::ahead::{AT_ONCE, Ahead};
 use crate::cursor::Cursor;
 use crate::errors::error;
 use crate::row::Row;
-use crate::shortcuts::{Exclusive, Slot, Taken};
+use crate::shortcuts::{Exclusive, Slot, Taken, is_unshared};
 use crate::table::Table;
 use crate::transaction::in_use;
 
@@ -29,6 +29,9 @@ pub(crate) struct BaseCursor {
     /// The result of the last SQL statement, until the cursor moves to a record again.
     fetched: Slot<PyAny>,
     place: Exclusive<Place>,
+    /// The last two objects. When a loop asks for the next, it has mostly dropped the older one,
+    /// which then serves again, as the tuples of Python's `zip` do.
+    given: [Slot<Object>; 2],
 }
 
 #[derive(Default)]
@@ -61,7 +64,7 @@ impl BaseCursor {
         BaseCursor::default()
     }
 
-    fn __init__<'py>(
+    pub(super) fn __init__<'py>(
         &self,
         connection: Bound<'py, BaseConnection>,
         cls: &Bound<'py, PyAny>,
@@ -98,7 +101,7 @@ impl BaseCursor {
     }
 
     /// Moves to the first record with this key.
-    fn find<'py>(
+    fn _find<'py>(
         &self,
         cls: &Bound<'py, PyAny>,
         idx: &Bound<'py, PyAny>,
@@ -138,7 +141,7 @@ impl BaseCursor {
     }
 
     /// Moves to the next record.
-    fn next<'py>(&self, py: Python<'py>) -> Moved<'py> {
+    fn _next<'py>(&self, py: Python<'py>) -> Moved<'py> {
         self.step(py, None)
     }
 
@@ -167,7 +170,18 @@ impl BaseCursor {
     fn object<'py>(&self, row: Option<Bound<'py, PyAny>>) -> Moved<'py> {
         let Some(row) = row else { return Ok(None) };
         let (py, row) = (row.py(), row.cast_into_exact()?);
-        Bound::new(py, Object::of(self.connection(py)?, self.choice(py)?, Some(row))).map(Some)
+        let (connection, choice) = (self.connection(py)?, self.choice(py)?);
+        let older = self.given[0].get(py);
+        self.given[0].set(py, self.given[1].get(py));
+        let object = match older.filter(is_unshared) {
+            Some(spare) => {
+                spare.get().begin(connection, choice, Some(row));
+                spare
+            }
+            None => Object::of(connection, choice, Some(row))?,
+        };
+        self.given[1].set(py, Some(object.clone()));
+        Ok(Some(object))
     }
 
     /// The remaining objects, without those that were inserted after `moment`.
@@ -177,6 +191,7 @@ impl BaseCursor {
 
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
         self.connection.traverse(&visit)?;
+        self.given.iter().try_for_each(|given| given.traverse(&visit))?;
         self.fetched.traverse(&visit)
     }
 }

@@ -186,6 +186,24 @@ impl SqlSession {
 }
 
 impl SqlSession {
+    /// A copy of a record as the open transaction has it, and true if that has written it.
+    pub(crate) fn peek<'py>(
+        &self,
+        py: Python<'py>,
+        handle: quorate::Handle,
+        data_id: Option<u32>,
+    ) -> PyResult<Option<(Bound<'py, PyAny>, bool)>> {
+        let read = |tx: &quorate::Transaction<'_>| {
+            let is_same = data_id.is_none() || data_id == tx.data_id();
+            let record = tx.record(handle).ok()?.filter(|_| is_same)?;
+            let view = self.database.get().view(py, tx.dictionary());
+            Some((view, crate::row::Found::new(handle, &record), tx.has_written(handle)))
+        };
+        let seen = self.lock(py).ok().and_then(|held| held.session.as_ref()?.session.peek(read)?);
+        let Some((view, found, is_written)) = seen else { return Ok(None) };
+        Ok(Some((crate::row::Row::told(py, &*view?, found)?, is_written)))
+    }
+
     pub(super) fn is_closed(&self) -> bool {
         self.is_closed.load(Ordering::Relaxed)
     }
