@@ -38,7 +38,7 @@ impl CommitHandle {
         self.transaction.get().database.get().process.check(py)?;
         let underway = self.underway.as_ref().expect("only drop takes it");
         let Some(ended) = underway.wait(py, end_after(timeout))? else { return Ok(None) };
-        self.transaction.get().ended(ended.or_raise(py)).map(Some)
+        self.transaction.get().ended(py, ended.or_raise(py)).map(Some)
     }
 
     fn __repr__(&self) -> String {

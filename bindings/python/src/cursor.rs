@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use parking_lot::Mutex;
 use pyo3::prelude::*;
 use pyo3::types::{PyCapsule, PyTuple};
-use quorate::schema::IndexId;
+use quorate::schema::{IndexId, IndexKind, Type};
 use quorate::{Error, Handle, Lookup, Position, Record, Value};
 
 use crate::ahead::{AT_ONCE, Ahead};
@@ -158,7 +158,51 @@ impl Cursor {
     /// # Errors
     /// If the range is invalid. This reports the error before the first step.
     pub(crate) fn check(&self, py: Python<'_>) -> PyResult<()> {
-        self.transaction.get().inside(py, |tx| self.open(tx).map(drop))?.or_raise(py)
+        let check = |tx: &quorate::Transaction<'_>| {
+            if self.is_plain() {
+                tx.cursor_of(&self.lookup).map(drop)
+            } else {
+                self.open(tx).map(drop)
+            }
+        };
+        self.transaction.get().inside(py, check)?.or_raise(py)
+    }
+
+    /// True if the range is certainly valid, so that its keys need not be encoded to check it.
+    fn is_plain(&self) -> bool {
+        let schema = &self.transaction.get().view.schema;
+        let index = schema.index(self.index).expect("the index is one of this dictionary");
+        let fits = |key: &[Value]| {
+            let types = key_types(schema, &schema.classes()[self.class], index);
+            key.iter().zip(types).all(|part| match part {
+                (Value::Signed(n), Type::Signed(bytes)) => matches!(n >> (8 * bytes - 1), 0 | -1),
+                (Value::Unsigned(n), Type::Unsigned(bytes)) => n >> (8 * bytes - 1) <= 1,
+                (Value::Text(_), Type::String) => true,
+                _ => false,
+            })
+        };
+        let is_valid = |limit: &Limit<Vec<Value>>| match limit {
+            Limit::Included(key) | Limit::Excluded(key) => fits(key),
+            Limit::Unbounded => true,
+        };
+        match &self.range {
+            Range::All => true,
+            _ if index.kind != IndexKind::Tree => false,
+            Range::Prefix(key) => fits(key),
+            Range::Between(low, high) => is_valid(low) && is_valid(high),
+        }
+    }
+
+    /// The first or the last record. It spares the cost of noting a position.
+    pub(crate) fn end(self, py: Python<'_>, is_last: bool) -> PyResult<Option<Bound<'_, PyAny>>> {
+        let transaction = self.transaction.bind(py);
+        let find = |tx: &quorate::Transaction<'_>| {
+            let cursor = &mut self.open(tx)?;
+            let found = if is_last { cursor.last() } else { cursor.first() };
+            Ok::<_, Error>(found.map(|(handle, record)| transaction.get().found(handle, &record)))
+        };
+        let found = transaction.get().inside(py, find)?.or_raise(py)?;
+        found.map_or(Ok(None), |found| Row::make(transaction, found))
     }
 
     /// Moves to where a search for `key` has found this record, even if it was written since.
@@ -305,8 +349,9 @@ impl Rows {
             | Range::Between(_, Limit::Unbounded) => 1,
             _ => 16,
         };
-        let rows = Rows::of(cursor.transaction.clone_ref(py), cursor.class, Ahead::default());
-        Rows { cursor: Some(cursor), batch: batch.into(), ..rows }
+        let (transaction, class) = (cursor.transaction.clone_ref(py), cursor.class);
+        let (began, ahead) = Default::default();
+        Rows { transaction, class, cursor: Some(cursor), began, ahead, batch: batch.into() }
     }
 
     /// An iterator over exactly these records.

@@ -20,6 +20,7 @@ use crate::events::{Events, Kinds};
 use crate::hindrances::{HeldUp, Probe};
 use crate::row::View;
 use crate::schema::Dictionary;
+use crate::shortcuts::Exclusive;
 use crate::transaction::Transaction;
 use crate::vacancies::Vacancies;
 use crate::waiting::{
@@ -38,7 +39,7 @@ pub(crate) struct Database {
     idle: Mutex<Vec<Connection>>,
     pub(crate) process: Process,
     /// The view of the schema that was requested last.
-    view: Mutex<Option<Arc<View>>>,
+    view: Exclusive<Option<Arc<View>>>,
     /// For a database without a cluster: makes calls run one after the other, as on a leader.
     turn: Option<Arc<Mutex<()>>>,
     /// The Python function that runs procedures, once they are registered.
@@ -441,7 +442,7 @@ impl Database {
             is_closed: AtomicBool::new(false),
             idle: Mutex::default(),
             process: Process::this(),
-            view: Mutex::default(),
+            view: Exclusive::default(),
             turn: is_alone.then(Arc::default),
             procedures: OnceLock::new(),
             tree: zookeeper::Slot::default(),
@@ -477,12 +478,12 @@ impl Database {
 
     /// The view that rows need for this schema, which must be a `Dictionary` owned by the engine.
     pub(crate) fn view(&self, py: Python<'_>, schema: &quorate::Dictionary) -> PyResult<Arc<View>> {
-        let newest = self.view.lock().clone();
+        let newest = self.view.wait(py).clone();
         if let Some(view) = newest.filter(|view| view.is_of(schema)) {
             return Ok(view);
         }
         let view = Arc::new(View::new(py, schema)?);
-        let old = self.view.lock().replace(Arc::clone(&view));
+        let old = self.view.wait(py).replace(Arc::clone(&view));
         drop(old); // outside the lock: it holds Python objects
         Ok(view)
     }

@@ -6,11 +6,10 @@
 use std::cell::UnsafeCell;
 use std::ffi::CString;
 use std::ops::{Deref, DerefMut};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use pyo3::gc::{PyTraverseError, PyVisit};
-use pyo3::panic::PanicException;
+use pyo3::impl_::trampoline::{MethodDef, fastcall_cfunction_with_keywords as trampoline};
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 use pyo3::{PyTypeInfo, ffi};
@@ -45,7 +44,7 @@ pub(crate) fn take_keywords<T: Keywords>(py: Python<'_>) -> PyResult<()> {
     let (signature, text) = (old.getattr("__text_signature__")?, old.getattr("__doc__")?);
     let definition = Box::leak(Box::new(ffi::PyMethodDef {
         ml_name: CString::new(name)?.into_raw(),
-        ml_meth: ffi::PyMethodDefPointer { PyCFunctionFastWithKeywords: enter::<T> },
+        ml_meth: ffi::PyMethodDefPointer { PyCFunctionFastWithKeywords: trampoline::<Entry<T>> },
         ml_flags: ffi::METH_FASTCALL | ffi::METH_KEYWORDS,
         ml_doc: CString::new(format!("{name}{signature}\n--\n\n{text}"))?.into_raw(),
     }));
@@ -56,30 +55,32 @@ pub(crate) fn take_keywords<T: Keywords>(py: Python<'_>) -> PyResult<()> {
     class.setattr(name, method?)
 }
 
-unsafe extern "C" fn enter<T: Keywords>(
+/// The way into [`Keywords::call`] through the wrapper of PyO3's own methods. PyO3's public way,
+/// `Python::attach`, would wait forever in a subinterpreter, where web servers run programs.
+struct Entry<T>(T);
+
+impl<T: Keywords> MethodDef<trampoline::Func> for Entry<T> {
+    const METH: trampoline::Func = enter::<T>;
+}
+
+unsafe fn enter<T: Keywords>(
+    py: Python<'_>,
     slf: *mut ffi::PyObject,
     arguments: *const *mut ffi::PyObject,
     count: ffi::Py_ssize_t,
     names: *mut ffi::PyObject,
-) -> *mut ffi::PyObject {
-    let call = |py: Python<'_>| {
-        // SAFETY: the method's descriptor has checked the class of `slf`.
-        let slf = unsafe { Borrowed::from_ptr(py, slf).cast_unchecked::<T>() };
-        // SAFETY: Python passes null, or a tuple of the keywords' names.
-        let names = unsafe {
-            Borrowed::from_ptr_or_opt(py, names).map(|names| names.cast_unchecked::<PyTuple>())
-        };
-        // SAFETY: there are `count` arguments, and then one for each name. No other is asked for.
-        let at = |place: isize| unsafe { Bound::from_borrowed_ptr(py, *arguments.offset(place)) };
-        let names = names.map_or_else(|| PyTuple::empty(py), Borrowed::to_owned);
-        let keywords = names.iter().zip(count..).map(|(name, place)| (name, at(place)));
-        catch_unwind(AssertUnwindSafe(|| T::call(&slf, (0..count).map(at), keywords)))
-            .unwrap_or_else(|_| Err(PanicException::new_err("see standard error")))
-            .map_err(|error| error.restore(py))
-            .map_or(std::ptr::null_mut(), Bound::into_ptr)
+) -> PyResult<*mut ffi::PyObject> {
+    // SAFETY: the method's descriptor has checked the class of `slf`.
+    let slf = unsafe { Borrowed::from_ptr(py, slf).cast_unchecked::<T>() };
+    // SAFETY: Python passes null, or a tuple of the keywords' names.
+    let names = unsafe {
+        Borrowed::from_ptr_or_opt(py, names).map(|names| names.cast_unchecked::<PyTuple>())
     };
-    // SAFETY: Python calls methods in attached threads only. This tells PyO3 so.
-    unsafe { Python::attach_unchecked(call) }
+    // SAFETY: there are `count` arguments, and then one for each name. No other is asked for.
+    let at = |place: isize| unsafe { Bound::from_borrowed_ptr(py, *arguments.offset(place)) };
+    let names = names.map_or_else(|| PyTuple::empty(py), Borrowed::to_owned);
+    let keywords = names.iter().zip(count..).map(|(name, place)| (name, at(place)));
+    T::call(&slf, (0..count).map(at), keywords).map(Bound::into_ptr)
 }
 
 /// A value with one user at a time. With an interpreter's lock it needs no atomic exchange, two of
@@ -102,6 +103,21 @@ pub(crate) struct Taken<'a, T> {
 impl<T> Exclusive<T> {
     pub(crate) fn new(value: T) -> Self {
         Exclusive { is_taken: AtomicBool::new(false), value: UnsafeCell::new(value) }
+    }
+
+    pub(crate) fn get_mut(&mut self) -> &mut T {
+        self.value.get_mut()
+    }
+
+    /// Waits for the current user, which must be one that neither runs Python nor detaches.
+    #[inline]
+    pub(crate) fn wait<'a>(&'a self, py: Python<'a>) -> Taken<'a, T> {
+        loop {
+            match self.take(py) {
+                Some(taken) => return taken,
+                None => std::thread::yield_now(),
+            }
+        }
     }
 
     /// `None` while it is in use.
@@ -190,30 +206,20 @@ impl<T> Slot<T> {
     }
 
     #[inline]
-    fn taken<'a>(&'a self, py: Python<'a>) -> Taken<'a, Option<Py<T>>> {
-        loop {
-            match self.0.take(py) {
-                Some(taken) => return taken,
-                None => std::thread::yield_now(),
-            }
-        }
-    }
-
-    #[inline]
     pub(crate) fn get<'py>(&self, py: Python<'py>) -> Option<Bound<'py, T>> {
-        self.taken(py).as_ref().map(|value| value.bind(py).clone())
+        self.0.wait(py).as_ref().map(|value| value.bind(py).clone())
     }
 
     #[inline]
     pub(crate) fn set(&self, py: Python<'_>, value: Option<Bound<'_, T>>) {
-        let old = std::mem::replace(&mut *self.taken(py), value.map(Bound::unbind));
+        let old = std::mem::replace(&mut *self.0.wait(py), value.map(Bound::unbind));
         drop(old.map(|old| old.into_bound(py)));
     }
 
     /// True if both hold the same object, or none.
     #[inline]
     pub(crate) fn is(&self, py: Python<'_>, other: &Self) -> bool {
-        let address = |slot: &Self| slot.taken(py).as_ref().map(Py::as_ptr);
+        let address = |slot: &Self| slot.0.wait(py).as_ref().map(Py::as_ptr);
         address(self) == address(other)
     }
 

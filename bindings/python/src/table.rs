@@ -17,7 +17,7 @@ use crate::frames;
 use crate::packed::Packed;
 use crate::row::{Found, Row, RowClass};
 use crate::shortcuts::{Keywords, own_attribute};
-use crate::transaction::{Transaction, in_use, with_fields};
+use crate::transaction::{Transaction, in_use};
 use crate::values;
 use crate::waiting::give_turn;
 
@@ -361,15 +361,7 @@ impl Table {
         py: Python<'py>,
         fields: impl Iterator<Item = (Bound<'py, PyAny>, Bound<'py, PyAny>)>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        let (transaction, class) = (self.transaction.get(), self.row_class());
-        let found = with_fields(class, fields, |fields| {
-            let insert = |tx: &quorate::Transaction<'_>| {
-                let handle = tx.insert_values(&class.class().name, fields)?;
-                let found = tx.record(handle)?.map(|record| transaction.found(handle, &record));
-                Ok::<_, quorate::Error>(found)
-            };
-            transaction.inside(py, insert)?.or_raise(py)
-        })?;
+        let found = self.row_class().insert(py, self.transaction.get(), fields)?;
         self.row(py, found)?.ok_or_else(|| in_use(py)) // another thread deleted it
     }
 
@@ -546,7 +538,7 @@ impl Table {
         let key = key.map_or(Ok(Vec::new()), |key| Ok::<_, PyErr>(self.key(key)?.values))?;
         let is_descending = index.parts.get(key.len()).is_some_and(|part| part.descending);
         let cursor = self.range(py, Range::Prefix(key), false)?;
-        if is_greatest == is_descending { cursor.first(py) } else { cursor.last(py) }
+        cursor.end(py, is_greatest != is_descending)
     }
 
     fn row_class(&self) -> &RowClass {

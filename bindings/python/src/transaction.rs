@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::thread::{self, ThreadId};
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use pyo3::exceptions::{PyResourceWarning, PyTypeError};
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
@@ -25,16 +25,18 @@ use crate::errors::{OrRaise, error};
 use crate::procedures::in_lent;
 use crate::row::{Count, Found, Row, RowClass, View, Written};
 use crate::running::Running;
-use crate::shortcuts::{Keywords, own_attribute};
+use crate::shortcuts::{Exclusive, Keywords, Taken, own_attribute};
 use crate::table::Table;
 use crate::values::{self, Handle, from_python};
 use crate::waiting::{PATIENCE, let_go, limit_of, patiently};
 
 type Submitted = Result<quorate::CommitHandle, quorate::CommitError>;
 
+const RETURNED: &str = "a procedure's, which has returned";
+
 enum State {
     Running(Running),
-    /// Lent to a procedure that runs in this thread.
+    /// Lent to a procedure that runs in this thread, until `is_over`.
     Lent(ThreadId),
     /// A thread is committing it, rolling it back, or reserving autoids for it.
     Committing,
@@ -64,7 +66,8 @@ pub(crate) struct Transaction {
     pub(crate) database: Py<Database>,
     pub(crate) view: Arc<View>,
     pub(crate) written: Written,
-    state: Mutex<State>,
+    /// Waited for only once its user has taken the transaction out, or has ended it.
+    state: Exclusive<State>,
     /// Mirrors `state`. A mere query must not lock `state`, or the thread that uses the transaction
     /// would get a `ThreadError`.
     is_over: AtomicBool,
@@ -72,8 +75,10 @@ pub(crate) struct Transaction {
     /// The database's connection, if SQL began the transaction on one of its own.
     token: Option<Box<Mutex<Option<Connection>>>>,
     committed: OnceLock<quorate::Committed>,
+    /// In place of `committed`, the log index of a read-only transaction that has committed.
+    read_at: Exclusive<Option<u64>>,
     /// The autoids that rows have shown, by provisional id: for a commit without an outcome.
-    early_autoids: Mutex<std::collections::HashMap<u64, u64>>,
+    early_autoids: Mutex<std::collections::BTreeMap<u64, u64>>,
     /// For a procedure's transaction, the time of the call, ms since the Unix epoch.
     called_at_ms: Option<u64>,
 }
@@ -129,8 +134,9 @@ impl Transaction {
 
     /// The result of `commit()`; None before the commit, and if it failed.
     #[getter]
-    fn committed(&self) -> Option<Committed> {
-        self.committed.get().map(Committed::new)
+    fn committed(&self, py: Python<'_>) -> Option<Committed> {
+        let read = self.read_at.wait(py).map(|index| Committed { index, id: None });
+        self.committed.get().map(Committed::new).or(read)
     }
 
     /// The znodes, in a database that was opened with `coordination=True`.
@@ -213,12 +219,12 @@ impl Transaction {
             let (running, result) = if is_aside {
                 patiently(py, reserve).inspect_err(|_| {
                     this.has_failed.store(true, Ordering::Release);
-                    this.end("rolled back");
+                    this.end(py, "rolled back");
                 })?
             } else {
                 py.detach(reserve)
             };
-            *this.state.lock() = State::Running(running);
+            *this.state.wait(py) = State::Running(running);
             result.or_raise(py)?
         };
         let autoid = result.or_raise(py)?;
@@ -312,6 +318,14 @@ impl Transaction {
         limit: Option<f64>,
     ) -> PyResult<Committed> {
         let options = commit_options(py, everywhere, limit)?;
+        if self.is_read_only {
+            let running = self.leave(py)?;
+            let index = running.borrow_dependent().as_ref().expect("it runs").snapshot().0;
+            *self.read_at.wait(py) = Some(index);
+            self.end(py, "committed");
+            self.give_back(running.into_owner().into_inner());
+            return Ok(Committed { index, id: None });
+        }
         let (connection, submitted) = self.submit(py, options, PATIENCE)?;
         let ended = submitted.or_raise(py).and_then(|mut underway| {
             if underway.is_done_within(Duration::ZERO) {
@@ -320,7 +334,7 @@ impl Transaction {
             Underway::new(underway).wait(py, None)?.expect("it has no limit").or_raise(py)
         });
         self.give_back(connection); // not earlier: it blocks `close`
-        self.ended(ended)
+        self.ended(py, ended)
     }
 
     /// Starts the commit and returns a handle to wait for it later, so one thread can have many
@@ -341,10 +355,12 @@ impl Transaction {
         this.give_back(connection);
         match submitted {
             Ok(underway) => {
-                this.end("handed over to be committed");
+                this.end(py, "handed over to be committed");
                 Ok(CommitHandle::new(slf.clone().unbind(), underway))
             }
-            Err(refused) => Err(this.ended(Err(refused).or_raise(py)).err().expect("it is one")),
+            Err(refused) => {
+                Err(this.ended(py, Err(refused).or_raise(py)).err().expect("it is one"))
+            }
         }
     }
 
@@ -354,7 +370,7 @@ impl Transaction {
         let end = move || running.into_owner().into_inner();
         let connection = if self.is_read_only { end() } else { py.detach(end) };
         self.has_failed.store(true, Ordering::Release);
-        self.end("rolled back");
+        self.end(py, "rolled back");
         self.give_back(connection);
         Ok(())
     }
@@ -383,10 +399,11 @@ impl Transaction {
         Ok(false)
     }
 
-    fn __repr__(&self) -> String {
-        let state = (!self.is_open()).then(|| self.state.lock());
+    fn __repr__(&self, py: Python<'_>) -> String {
+        let state = (!self.is_open()).then(|| self.state.wait(py));
         let how = match state.as_deref() {
             Some(State::Over(how)) => how,
+            Some(State::Lent(_)) => RETURNED,
             _ => "open",
         };
         format!("<quorate.Transaction {how}>")
@@ -472,7 +489,7 @@ impl Transaction {
         state: State,
         called_at_ms: Option<u64>,
     ) -> Transaction {
-        let (state, written) = (Mutex::new(state), Written::default());
+        let (state, written) = (Exclusive::new(state), Written::default());
         let (is_over, has_failed, committed, early_autoids) = Default::default();
         Transaction {
             database,
@@ -482,6 +499,7 @@ impl Transaction {
             is_over,
             has_failed,
             token: None,
+            read_at: Exclusive::default(),
             committed,
             early_autoids,
             called_at_ms,
@@ -492,7 +510,8 @@ impl Transaction {
 
     /// The procedure has returned, but Python may still have the transaction.
     pub(crate) fn take_back(&self) {
-        self.end("a procedure's, which has returned");
+        // `state` needs the interpreter, whose end may be what unwinds this thread.
+        self.is_over.store(true, Ordering::Release);
     }
 
     /// Runs `work` in the transaction. `work` must run no Python, which could re-enter it.
@@ -505,15 +524,17 @@ impl Transaction {
         work: impl FnOnce(&quorate::Transaction<'_>) -> R,
     ) -> PyResult<R> {
         self.database.get().process.check(py)?;
-        let Some(mut state) = self.state.try_lock() else { return Err(in_use(py)) };
+        let Some(mut state) = self.state.take(py) else { return Err(in_use(py)) };
         match &mut *state {
             State::Running(running) => {
                 let done = resumed(running, work);
                 drop(state); // raising runs Python
                 done.or_raise(py)
             }
-            State::Lent(thread) if *thread == thread::current().id() => Ok(in_lent(work)),
-            _ => Err(refuse(py, state)),
+            State::Lent(thread) if self.is_open() && *thread == thread::current().id() => {
+                Ok(in_lent(work))
+            }
+            _ => Err(refuse(py, state, self.is_open())),
         }
     }
 
@@ -549,7 +570,7 @@ impl Transaction {
         }
         let mut running = self.leave(py)?;
         let done = py.detach(|| resumed(&mut running, work));
-        *self.state.lock() = State::Running(running);
+        *self.state.wait(py) = State::Running(running);
         done.or_raise(py)
     }
 
@@ -576,12 +597,12 @@ impl Transaction {
 
     fn leave(&self, py: Python<'_>) -> PyResult<Running> {
         self.database.get().process.check(py)?;
-        let Some(mut state) = self.state.try_lock() else { return Err(in_use(py)) };
+        let Some(mut state) = self.state.take(py) else { return Err(in_use(py)) };
         match std::mem::replace(&mut *state, State::Committing) {
             State::Running(running) => Ok(running),
             other => {
                 *state = other;
-                Err(refuse(py, state))
+                Err(refuse(py, state, self.is_open()))
             }
         }
     }
@@ -606,7 +627,7 @@ impl Transaction {
         };
         if is_aside {
             // Even submitting may wait: for room among the commits, for a guest's id, for an owner.
-            return patiently(py, submit).inspect_err(|_| self.end("ended by an error"));
+            return patiently(py, submit).inspect_err(|_| self.end(py, "ended by an error"));
         }
         Ok(if self.is_read_only { submit() } else { py.detach(submit) })
     }
@@ -615,23 +636,27 @@ impl Transaction {
         Ok(self.database.get().has_slow_commits && is_greenlet(py)?)
     }
 
-    fn end(&self, how: &'static str) {
-        *self.state.lock() = State::Over(how);
+    fn end(&self, py: Python<'_>, how: &'static str) {
+        *self.state.wait(py) = State::Over(how);
         self.is_over.store(true, Ordering::Release);
     }
 
     /// Records the outcome of the commit.
-    pub(crate) fn ended(&self, ended: PyResult<quorate::Committed>) -> PyResult<Committed> {
+    pub(crate) fn ended(
+        &self,
+        py: Python<'_>,
+        ended: PyResult<quorate::Committed>,
+    ) -> PyResult<Committed> {
         let told = ended.map(|committed| {
             let told = Committed::new(&committed);
             let _ = self.committed.set(committed);
             told
         });
         if let Err(error) = &told {
-            let is_void = Python::attach(|py| is_certain(py, error));
+            let is_void = is_certain(py, error);
             self.has_failed.store(is_void, Ordering::Release);
         }
-        self.end(if told.is_ok() { "committed" } else { "ended by an error" });
+        self.end(py, if told.is_ok() { "committed" } else { "ended by an error" });
         told
     }
 
@@ -708,13 +733,13 @@ fn resumed<R>(
 
 /// Passes names and values of fields to `body`, as the engine wants them.
 #[inline]
-pub(crate) fn with_fields<'py, R>(
+fn with_fields<'py, R>(
     class: &RowClass,
     given: impl Iterator<Item = (Bound<'py, PyAny>, Bound<'py, PyAny>)>,
     body: impl FnOnce(&mut [(&str, Value)]) -> PyResult<R>,
 ) -> PyResult<R> {
     let mut unknown: Option<String> = None;
-    let mut fields = SmallVec::<[_; 16]>::new();
+    let mut fields = SmallVec::<[_; 4]>::new();
     for (name, value) in given {
         if let Some(position) = class.position(&name)? {
             let field = &class.class().fields[position];
@@ -752,9 +777,10 @@ fn commit_options(py: Python<'_>, everywhere: bool, limit: Option<f64>) -> PyRes
 
 /// The error for a transaction that cannot be used in this state. Building it runs Python, so the
 /// state is unlocked first: a thread that holds the interpreter could be waiting for that lock.
-fn refuse(py: Python<'_>, state: MutexGuard<'_, State>) -> PyErr {
+fn refuse(py: Python<'_>, state: Taken<'_, State>, is_open: bool) -> PyErr {
     let (how, lender) = match &*state {
         State::Over(how) => (Some(*how), None),
+        State::Lent(_) if !is_open => (Some(RETURNED), None),
         State::Lent(thread) => (None, Some(*thread)),
         State::Running(_) | State::Committing => (None, None),
     };

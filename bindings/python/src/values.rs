@@ -456,14 +456,21 @@ pub(crate) fn key<'s>(
     Ok(values)
 }
 
-/// As [`key`], for a caller that only borrows the values. A key of one part needs no vector.
+/// As [`key`], for a caller that only borrows the values. A key of few parts needs no vector.
 pub(crate) fn with_key<'s, R>(
     schema: &Schema,
     mut types: impl ExactSizeIterator<Item = &'s Type>,
     given: &Bound<'_, PyAny>,
     body: impl FnOnce(&[Value]) -> PyResult<R>,
 ) -> PyResult<R> {
-    if given.is_instance_of::<PyTuple>() {
+    if let Ok(tuple) = given.cast::<PyTuple>() {
+        let (mut values, length) = ([const { Value::Null }; 4], tuple.len());
+        if length <= types.len().min(values.len()) {
+            for ((place, part), ty) in values.iter_mut().zip(tuple.iter_borrowed()).zip(types) {
+                *place = from_python(schema, ty, &part)?;
+            }
+            return body(&values[..length]);
+        }
         return body(&key(schema, types, given)?);
     }
     body(&[from_python(schema, types.next().expect("a key has a part"), given)?])

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import gc
+import subprocess
+import sys
 import weakref
 from collections.abc import Iterator
 from datetime import UTC, date, datetime, timedelta
@@ -122,3 +124,35 @@ def test_exdb_objects_in_a_cycle_are_collected(con: Any) -> None:
     del other
     gc.collect()
     assert gone() is None
+
+
+def test_an_insert_shows_nothing_of_the_one_before(db: quorate.Database) -> None:
+    with db.transaction() as tx:
+        texts = ["longer", "short", "x" * 999, "é"]
+        assert [tx.R.insert(k=200 + k, text=text).text for k, text in enumerate(texts)] == texts
+        assert tx.R.insert(k=-1).text == ""
+
+
+def test_a_wrong_range_is_refused_before_its_first_step(db: quorate.Database) -> None:
+    with db.transaction(write=False) as tx:
+        assert len(list(tx.R[-(2**31) : 2**31 - 1])) == len(RECORDS)
+        for key in (2**31, -(2**31) - 1, "1"):
+            with pytest.raises(quorate.FieldError):
+                tx.R[key:]
+
+
+def test_a_reader_commits_at_its_snapshot(db: quorate.Database) -> None:
+    with db.transaction(write=False) as tx:
+        db.run(lambda other: other.R.insert(k=-1))
+    assert tx.committed is not None
+    assert (tx.committed.index, tx.committed.transaction_id) == (db.index - 1, None)
+
+
+@pytest.mark.skipif(sys.version_info >= (3, 13), reason="the module for this is gone")
+def test_keywords_work_in_a_subinterpreter() -> None:
+    inner = f"""import os, quorate
+with quorate.open("sub", {SCHEMA!r}).transaction() as tx:
+    tx.update(tx.R.insert(k=1), k=2)
+os._exit(0)"""
+    outer = f"import _xxsubinterpreters as s; s.run_string(s.create(isolated=False), {inner!r})"
+    subprocess.run([sys.executable, "-c", outer], check=True, timeout=60)

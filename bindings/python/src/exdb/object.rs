@@ -12,12 +12,12 @@ use pyo3::types::{IntoPyDict, PyDict, PyList, PySet, PyString, PyTuple, PyType};
 
 use super::field::Field;
 use super::{BaseConnection, Choice, is_plain};
-use crate::errors::{OrRaise, error};
+use crate::errors::error;
 use crate::row::Row;
 use crate::shortcuts::{Exclusive, Slot, Taken, blank};
 use crate::sql::SqlSession;
 use crate::table::Table;
-use crate::transaction::{Transaction, in_use, with_fields};
+use crate::transaction::{Transaction, in_use};
 use crate::values::Handle;
 
 /// Names and values of fields, in the order of their first assignment.
@@ -189,9 +189,7 @@ impl Object {
             let each = fields.iter().map(|(name, it)| (name.bind(py).clone(), it.bind(py).clone()));
             let rows = &tx.get().view.rows;
             if is_dropped && let Some(of) = rows.iter().find(|of| of.class().name == *class) {
-                return with_fields(of, each, |all| {
-                    tx.get().inside(py, |tx| tx.insert_values(class, all).map(drop))?.or_raise(py)
-                });
+                return of.insert(py, tx.get(), each).map(drop);
             }
             let row = Table::new(&tx, class)?.insert_fields(py, each)?;
             drop(fields);

@@ -9,14 +9,14 @@
 //! then shows the current record, so that the retry uses current values.
 
 mod attributes;
+mod new;
 mod shown;
 mod view;
 mod written;
 
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use parking_lot::Mutex;
 use pyo3::exceptions::PyAttributeError;
 use pyo3::intern;
 use pyo3::prelude::*;
@@ -24,14 +24,13 @@ use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyIterator, PyTuple};
 use quorate::schema::RecordRef;
 use quorate::{Dictionary as Schema, Error, Handle, Value};
-use smallvec::SmallVec;
 
 use self::shown::Shown;
 pub(crate) use self::view::{RowClass, View};
 pub(crate) use self::written::Written;
 use self::written::{Newest, Seat};
 use crate::errors::{OrRaise, error};
-use crate::shortcuts::own_attribute;
+use crate::shortcuts::{Exclusive, own_attribute};
 use crate::transaction::Transaction;
 use crate::values;
 
@@ -62,11 +61,7 @@ impl Found {
         let (class, writer) =
             (&transaction.view.rows[self.handle.class.0 as usize], Some(transaction));
         let shown = Shown { class, handle: &self.handle, image: &self.image, writer };
-        let mut values = SmallVec::<[_; 16]>::new();
-        for position in fields {
-            values.push(shown.value(py, *position)?);
-        }
-        PyTuple::new(py, values.drain(..))
+        shown.tuple(py, fields)
     }
 
     pub(crate) fn view<'a>(&'a self, schema: &'a Schema) -> RecordRef<'a> {
@@ -96,7 +91,9 @@ pub(crate) struct Row {
     count: AtomicU32,
     /// The record since it was written. Never locked while Python runs, which could come back to
     /// this row.
-    since: OnceLock<Mutex<Since>>,
+    since: Exclusive<Option<Since>>,
+    /// Mirrors `since`, so that threads can read a row without taking turns.
+    has_since: AtomicBool,
 }
 
 /// Where a row comes from; the origin knows the row's class. All threads share the same classes, so
@@ -157,8 +154,8 @@ impl Row {
         self.write(seat.bind(py), &[(&field.name, value)])
     }
 
-    fn __dir__(&self) -> Vec<String> {
-        let elsewhere = self.elsewhere();
+    fn __dir__(&self, py: Python<'_>) -> Vec<String> {
+        let elsewhere = self.elsewhere(py);
         let class = elsewhere.as_ref().map_or_else(|| self.class(), |elsewhere| &elsewhere.class);
         class.schema.live_fields(class.class()).map(|(_, field)| field.name.clone()).collect()
     }
@@ -173,12 +170,11 @@ impl Row {
 
     /// Pairs of name and value, which `dict(row)` takes, unless a field is called `keys`.
     fn __iter__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyIterator>> {
+        // `zip` uses one pair for all fields, if its reader keeps none.
+        static ZIP: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
         self.look(py, |shown| {
-            let mut pairs = Vec::with_capacity(shown.class.live.len());
-            for position in &shown.class.live {
-                pairs.push((&shown.class.names[*position], shown.value(py, *position)?));
-            }
-            PyTuple::new(py, pairs)?.try_iter()
+            let both = (&shown.class.live_names, shown.tuple(py, &shown.class.live)?);
+            ZIP.import(py, "builtins", "zip")?.call1(both)?.try_iter()
         })
     }
 
@@ -262,7 +258,8 @@ impl Row {
 
     #[inline]
     fn new(origin: Origin, Found { handle, image, count }: Found) -> Row {
-        Row { origin, handle, image, count: count.into(), since: OnceLock::new() }
+        let (since, has_since) = Default::default();
+        Row { origin, handle, image, count: count.into(), since, has_since }
     }
 
     /// Its class when it was read.
@@ -295,7 +292,7 @@ impl Row {
     /// The record as it was read, unless it was written since.
     #[inline]
     fn as_read(&self) -> Option<Shown<'_>> {
-        if self.since.get().is_some() {
+        if self.has_since.load(Ordering::Acquire) {
             return None;
         }
         let (handle, image) = (&self.handle, &*self.image);
@@ -338,13 +335,15 @@ impl Row {
     /// # Errors
     /// `GoneError` if the transaction deleted the record, but not through this row.
     fn latest(&self, py: Python<'_>) -> PyResult<Since> {
-        let mut since = self.since.get_or_init(|| Mutex::new(self.since_read())).lock();
+        let mut taken = self.since.wait(py);
+        let since = taken.get_or_insert_with(|| self.since_read());
+        self.has_since.store(true, Ordering::Release);
         let mut _void = None; // dropped when `since` is unlocked
         if let Some(Elsewhere { seat, before: Some(before), .. }) = since.elsewhere.as_deref()
             && seat.transaction().has_failed()
         {
             let before = before.clone();
-            _void = Some(std::mem::replace(&mut *since, before));
+            _void = Some(std::mem::replace(since, before));
         }
         let (handle, writer) = match &since.elsewhere {
             Some(elsewhere) => (elsewhere.handle, Some(elsewhere.seat.transaction())),
@@ -361,7 +360,7 @@ impl Row {
             }
         }
         let latest = since.clone();
-        drop(since);
+        drop(taken);
         if is_deleted {
             let name = &self.class().class().name;
             let message = format!("the {name} of this row was deleted by its transaction");
@@ -390,15 +389,15 @@ impl Row {
     /// Replaces the row's state, and returns the old one, which may only be dropped where Python
     /// may run.
     #[must_use]
-    fn show(&self, since: Since) -> Option<Since> {
-        let mut new = Some(since);
-        let known = self.since.get_or_init(|| Mutex::new(new.take().expect("it was given")));
-        new.map(|new| std::mem::replace(&mut *known.lock(), new))
+    fn show(&self, py: Python<'_>, since: Since) -> Option<Since> {
+        let mut known = self.since.wait(py);
+        self.has_since.store(true, Ordering::Release);
+        known.replace(since)
     }
 
     /// The transaction that wrote the row, if not the row's own.
-    fn elsewhere(&self) -> Option<Arc<Elsewhere>> {
-        self.since.get().and_then(|since| since.lock().elsewhere.clone())
+    fn elsewhere(&self, py: Python<'_>) -> Option<Arc<Elsewhere>> {
+        self.since.wait(py).as_ref().and_then(|since| since.elsewhere.clone())
     }
 
     /// Writes some fields in a transaction.
@@ -419,7 +418,7 @@ impl Row {
 
     /// True if the row shows its record as this transaction has it.
     pub(crate) fn is_of(&self, transaction: &Bound<'_, Transaction>) -> bool {
-        match (self.elsewhere(), &self.origin) {
+        match (self.elsewhere(transaction.py()), &self.origin) {
             (Some(elsewhere), _) => elsewhere.seat.is_in(transaction),
             (None, Origin::Transaction(seat)) => seat.is_in(transaction),
             (None, Origin::Event(_)) => false,
@@ -452,7 +451,7 @@ impl Row {
                            find the record again";
             return Err(error(py, "GoneError", message));
         }
-        let (elsewhere, is_own) = (self.elsewhere(), self.is_of(to));
+        let (elsewhere, is_own) = (self.elsewhere(py), self.is_of(to));
         let known = if is_own { None } else { Some(self.latest(py)?) };
         // The row's place in the writing transaction. A row of another database may have a class
         // that does not exist here; the engine reports that.
@@ -477,7 +476,7 @@ impl Row {
             {
                 let (image, count) = (record.view().image().into(), written.count(handle));
                 let elsewhere = there(None);
-                let last = self.show(Since { image, count, is_kept: false, elsewhere });
+                let last = self.show(py, Since { image, count, is_kept: false, elsewhere });
                 return Ok((last, Some(field.to_owned())));
             }
             let record = match change {
@@ -502,7 +501,7 @@ impl Row {
             let image: Arc<[u8]> = record.ok_or(Error::Gone(handle))?.view().image().into();
             let elsewhere = there(known.as_ref().map(|known| known.alone(py)));
             let count = written.note(handle, (!is_kept).then_some(&image)); // after it has its seat
-            Ok::<_, Error>((self.show(Since { image, count, is_kept, elsewhere }), None))
+            Ok::<_, Error>((self.show(py, Since { image, count, is_kept, elsewhere }), None))
         };
         let (_last, overtaken) = transaction.inside(py, write)?.or_raise(py)?;
         let Some(field) = overtaken else { return Ok(()) };

@@ -6,6 +6,7 @@
 
 use pyo3::exceptions::PyOverflowError;
 use pyo3::prelude::*;
+use pyo3::types::PyTuple;
 use quorate::schema::{FieldId, RecordRef, Type};
 use quorate::{Dictionary as Schema, Handle, Value};
 
@@ -42,6 +43,21 @@ impl Shown<'_> {
             values::field(py, &self.record(), position)
         };
         value.map_err(|error| self.about(py, position, error))
+    }
+
+    /// The values of the fields at these positions.
+    #[inline]
+    pub(super) fn tuple<'py>(
+        &self,
+        py: Python<'py>,
+        fields: &[usize],
+    ) -> PyResult<Bound<'py, PyTuple>> {
+        // All come first: a conversion may run Python, which must not meet a half-made tuple.
+        let mut values = smallvec::SmallVec::<[_; 16]>::with_capacity(fields.len());
+        for position in fields {
+            values.push(self.value(py, *position)?);
+        }
+        PyTuple::new(py, values.drain(..))
     }
 
     /// Explains an overflow: stored dates have a wider range than Python's.

@@ -5,11 +5,12 @@ use std::sync::{Arc, OnceLock};
 use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
-use pyo3::types::{PyDict, PyString, PyType};
+use pyo3::types::{PyDict, PyString, PyTuple, PyType};
 use quorate::schema::{ClassDef, Type};
-use quorate::{Dictionary as Schema, Lookup};
+use quorate::{Dictionary as Schema, Lookup, Value};
 
 use super::attributes::Attributes;
+use crate::shortcuts::Exclusive;
 use crate::table::Table;
 use crate::transaction::Transaction;
 
@@ -67,6 +68,9 @@ pub(crate) struct RowClass {
     pub(super) names: Vec<Py<PyString>>,
     /// The positions of the fields that were not dropped.
     pub(crate) live: Vec<usize>,
+    pub(super) live_names: Py<PyTuple>,
+    /// The values of the last insert, whose memory serves the next one.
+    pub(super) spare: Exclusive<Vec<Value>>,
     /// The message for the attribute `keys`, which each `dict(row)` asks for.
     no_keys: PyOnceLock<Py<PyString>>,
     /// The position of each field, by its name.
@@ -92,6 +96,8 @@ impl RowClass {
             }
             let is_settled_later =
                 class.fields.iter().map(|field| is_settled_later(schema, &field.ty));
+            let live: Vec<_> = schema.live_fields(class).map(|(id, _)| id.0 as usize).collect();
+            let live_names = PyTuple::new(py, live.iter().map(|at| &names[*at]))?.unbind();
             Ok(Arc::new(RowClass {
                 schema: Arc::clone(schema),
                 position,
@@ -100,7 +106,9 @@ impl RowClass {
                 fields: fields.unbind(),
                 is_settled_later: is_settled_later.collect(),
                 lookups: vec![OnceLock::new(); class.indexes.len()],
-                live: schema.live_fields(class).map(|(id, _)| id.0 as usize).collect(),
+                live,
+                live_names,
+                spare: Exclusive::default(),
                 no_keys: PyOnceLock::new(),
             }))
         };

@@ -94,6 +94,9 @@ impl Written {
     /// A record's newest state, and the count at which it is current. The state is `None` if the
     /// record's rows are up to date.
     pub(super) fn newest(&self, record: Handle) -> (u32, Option<Newest>) {
+        if !cfg!(Py_GIL_DISABLED) && !self.has_records.load(Ordering::Relaxed) {
+            return (self.count(record), None);
+        }
         let records = self.records.lock();
         (self.count(record), records.get(&record).cloned())
     }
