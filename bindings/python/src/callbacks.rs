@@ -6,6 +6,7 @@
 use pyo3::prelude::*;
 use quorate::{ClusterEvent, ClusterParams, NodeInfo};
 
+use crate::shortcuts::call_unwinding;
 use crate::waiting::attached;
 
 /// Calls `callback(event, details, (node id, address, rank))` with each event.
@@ -14,7 +15,7 @@ pub(crate) fn notify(params: ClusterParams, callback: Py<PyAny>) -> ClusterParam
         attached(|py| {
             let details = format!("{event:?}");
             let node = (node.node_id.0, &node.addr, node.qrank);
-            if let Err(raised) = callback.call1(py, (name(event), details, node)) {
+            if let Err(raised) = call_unwinding(callback.bind(py), (name(event), details, node)) {
                 raised.write_unraisable(py, Some(callback.bind(py)));
             }
         });
@@ -26,7 +27,9 @@ pub(crate) fn notify(params: ClusterParams, callback: Py<PyAny>) -> ClusterParam
 pub(crate) fn quorum(params: ClusterParams, limit_ms: u64, callback: Py<PyAny>) -> ClusterParams {
     params.with_quorum_callback(limit_ms, move |nodes: &[NodeInfo]| {
         let ids: Vec<u32> = nodes.iter().map(|node| node.node_id.0).collect();
-        let ask = |py: Python<'_>| match callback.call1(py, (ids,)).and_then(|a| a.is_truthy(py)) {
+        let ask = |py: Python<'_>| match call_unwinding(callback.bind(py), (ids,))
+            .and_then(|a| a.is_truthy())
+        {
             Ok(answer) => answer,
             Err(raised) => {
                 raised.write_unraisable(py, Some(callback.bind(py)));

@@ -7,7 +7,6 @@
 #![allow(unsafe_code, reason = "the slot's macro, and the thread state that outlives a call")]
 
 use std::cell::{Cell, OnceCell};
-use std::mem::ManuallyDrop;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Context;
@@ -22,6 +21,7 @@ use scoped_tls_hkt::scoped_thread_local;
 
 use crate::database::Database;
 use crate::hindrances::{LOOK_EVERY, Probe};
+use crate::shortcuts::call_unwinding;
 use crate::transaction::Transaction;
 use crate::waiting::{GOES_ON, attached, sleep_for_good};
 use crate::wakeups::Bell;
@@ -144,9 +144,5 @@ fn call(
     let lent = Transaction::lend(py, database.clone().unbind(), tx, context.time_ms())?;
     let lent = Loan(Bound::new(py, lent)?);
     let run = database.get().procedures.get().expect("it is kept before a name is registered");
-    // An interpreter that ends may unwind this thread, which must then free none of its objects.
-    let given = ManuallyDrop::new((name, &lent.0, PyBytes::new(py, arguments)).into_pyobject(py)?);
-    let answer = run.bind(py).call1(&*given);
-    drop(ManuallyDrop::into_inner(given));
-    answer?.extract()
+    call_unwinding(run.bind(py), (name, &lent.0, PyBytes::new(py, arguments)))?.extract()
 }

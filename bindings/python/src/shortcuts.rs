@@ -26,6 +26,27 @@ pub(crate) fn own_attribute<'py>(
     }
 }
 
+/// Calls a function during which the interpreter's end may unwind the thread. PyO3 declares that
+/// calls never unwind, so the process aborts if one is inlined into code with destructors.
+pub(crate) fn call_unwinding<'py>(
+    function: &Bound<'py, PyAny>,
+    arguments: impl IntoPyObject<'py, Output = Bound<'py, PyTuple>, Error = PyErr>,
+) -> PyResult<Bound<'py, PyAny>> {
+    type Object = *mut ffi::PyObject;
+    type Declared = unsafe extern "C" fn(Object, Object) -> Object;
+    type Unwinding = unsafe extern "C-unwind" fn(Object, Object) -> Object;
+    let arguments = arguments.into_pyobject(function.py())?;
+    // SAFETY: both types pass arguments alike. The objects are alive, and the result is a new
+    // reference, or null with an error.
+    unsafe {
+        let call = std::mem::transmute::<Declared, Unwinding>(ffi::PyObject_CallObject);
+        let stays = crate::waiting::Stays; // so that no caller frees an object then
+        let result = std::hint::black_box(call)(function.as_ptr(), arguments.as_ptr());
+        let _ = std::mem::ManuallyDrop::new(stays);
+        Bound::from_owned_ptr_or_err(function.py(), result)
+    }
+}
+
 /// A class with a method that takes any keywords, for which PyO3 would build a dict at each call.
 pub(crate) trait Keywords: PyTypeInfo {
     const METHOD: &str;

@@ -183,23 +183,25 @@ static HAS_ENDED: AtomicBool = AtomicBool::new(false);
 /// work that it cancelled.
 const LAST_WORDS: Duration = Duration::from_secs(2);
 
+/// Python up to 3.13 ends a thread that comes back to an interpreter which is gone, by
+/// unwinding it, and aborts when that meets a guard of the interpreter's lock. So the thread is
+/// parked here instead.
+pub(crate) struct Stays;
+
+impl Drop for Stays {
+    fn drop(&mut self) {
+        if !thread::panicking() {
+            sleep_for_good();
+        }
+    }
+}
+
 /// Runs Python in a thread of the library; not at all once the interpreter ends.
 pub(crate) fn attached<F: FnOnce(Python<'_>) -> R, R>(run: F) -> Option<R> {
     struct Leaves;
     impl Drop for Leaves {
         fn drop(&mut self) {
             count_attached(-1);
-        }
-    }
-    /// Python up to 3.13 ends a thread that comes back to an interpreter which is gone, by
-    /// unwinding it, and aborts when that meets a guard of the interpreter's lock. So the thread is
-    /// parked here instead.
-    struct Stays;
-    impl Drop for Stays {
-        fn drop(&mut self) {
-            if !thread::panicking() {
-                sleep_for_good();
-            }
         }
     }
     count_attached(1);
