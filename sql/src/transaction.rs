@@ -336,7 +336,8 @@ impl Session {
 
     /// Reads in the open transaction, which stays the session's. `None` if it has no snapshot.
     #[doc(hidden)]
-    pub fn peek<R>(&self, read: impl FnOnce(&quorate::Transaction<'_>) -> R) -> Option<R> {
+    pub fn peek<R>(&mut self, read: impl FnOnce(&Transaction<'_>) -> R) -> Option<R> {
+        self.note_read();
         self.context.with_idle(|transaction| {
             let done = transaction.resume().ok().map(|()| read(transaction));
             transaction.pause();

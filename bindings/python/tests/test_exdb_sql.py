@@ -203,3 +203,18 @@ def test_only_the_changes_of_others_conflict(con: exdb.Connection, is_read_first
         other.commit()
     with pytest.raises(exdb.ConflictError):
         overwrite()
+
+
+def test_a_sum_that_an_object_has_shown_conflicts() -> None:
+    exdb.init_runtime(tmgr="mvcc")
+    db = exdb.open_database("sums", exdb.load_dictionary(SCHEMA.replace("key;", "key; int8 n;", 1)))
+    add = "UPDATE Quote SET n = n + 1 WHERE key = 1"
+    with db.connect() as con, db.connect() as other:
+        quote = held_quote(con)
+        con.cursor().execute(add)
+        assert quote.n == 1
+        other.cursor().execute(add)
+        other.commit()
+        with pytest.raises(exdb.ConflictError):
+            con.commit()
+    db.close()

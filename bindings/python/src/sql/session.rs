@@ -199,7 +199,8 @@ impl SqlSession {
             let view = self.database.get().view(py, tx.dictionary());
             Some((view, crate::row::Found::new(handle, &record), tx.has_written(handle)))
         };
-        let seen = self.lock(py).ok().and_then(|held| held.session.as_ref()?.session.peek(read)?);
+        let seen =
+            self.lock(py).ok().and_then(|mut held| held.session.as_mut()?.session.peek(read)?);
         let Some((view, found, is_written)) = seen else { return Ok(None) };
         Ok(Some((crate::row::Row::told(py, &*view?, found)?, is_written)))
     }
