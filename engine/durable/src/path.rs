@@ -360,15 +360,15 @@ impl CommitPath for Path {
 }
 
 impl Ticket {
-    fn set_going(&self) {
+    fn set_going(&self, may_sync: bool) {
         let stand_in = self.state.lock().stand_in.take();
-        stand_in.iter().for_each(StandIn::store_or_wake);
+        stand_in.iter().for_each(|stand_in| stand_in.store_or_wake(may_sync));
     }
 }
 
 impl CommitTicket for Ticket {
     fn wait(&self) -> Outcome {
-        self.set_going();
+        self.set_going(true);
         let mut state = self.state.lock();
         loop {
             match &state.outcome {
@@ -383,7 +383,7 @@ impl CommitTicket for Ticket {
     }
 
     fn wait_for(&self, limit: Duration) -> Option<Outcome> {
-        self.set_going();
+        self.set_going(false); // a sync may outlast any limit
         let mut state = self.state.lock();
         if state.outcome.is_none() {
             self.is_there.wait_while_for(&mut state, |state| state.outcome.is_none(), limit);

@@ -6,7 +6,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use super::{Desk, Storing};
+use super::{Desk, MARK_EVERY, Storing};
 use crate::Mode;
 use crate::path::{Path, Waiting};
 
@@ -29,18 +29,19 @@ impl StandIn {
     }
 
     /// Stores the waiting commits, or wakes the keeper's thread for them.
-    pub(crate) fn store_or_wake(&self) {
-        if self.store().is_none()
+    pub(crate) fn store_or_wake(&self, may_sync: bool) {
+        if self.store(may_sync).is_none()
             && let Some(path) = self.path.upgrade()
         {
             path.wake();
         }
     }
 
-    fn store(&self) -> Option<()> {
+    fn store(&self, may_sync: bool) -> Option<()> {
         let desk = self.desk.upgrade().filter(|_| self.depth == quorate_forks::depth())?;
         let mut desk = desk.try_lock()?;
-        let waiting = desk.as_ref().filter(|it| it.is_well())?.path.take_up_to(BYTES_MAX)?;
+        let waiting =
+            desk.as_ref().filter(|it| it.takes_stand_in(may_sync))?.path.take_up_to(BYTES_MAX)?;
         // Taken out, so that a panic drops it and every caller gets an answer.
         let mut storing = desk.take().expect("it was there under this lock");
         storing.store_once(waiting);
@@ -57,8 +58,12 @@ impl Storing {
         self.own_writes = if keeps { 8 } else { self.own_writes.saturating_sub(1) };
     }
 
-    fn is_well(&self) -> bool {
-        self.own_writes == 0 && self.undecided.is_none() && self.trouble.next_at().is_none()
+    fn takes_stand_in(&self, may_sync: bool) -> bool {
+        (may_sync || self.mode != Mode::Sync)
+            && !self.is_sync_due()
+            && self.marked_at.elapsed() < MARK_EVERY
+            && self.own_writes == 0
+            && self.trouble.next_at().is_none()
     }
 
     fn store_once(&mut self, waiting: Vec<Waiting>) {

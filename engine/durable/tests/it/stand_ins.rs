@@ -4,27 +4,27 @@ use std::thread;
 use std::time::Duration;
 
 use quorate_durable::Durability;
-use quorate_engine::{Access, CommitOptions, Isolation};
+use quorate_engine::{Access, CommitOptions, Database, Isolation};
 use quorate_kit::disk::{Passing, Trouble};
 use quorate_kit::{Log, Random};
 
 use crate::support::{Machine, insert_sized, numbers};
 
 /// The first write fails, and the thread that has tried it says so. The keeper tries again.
-fn is_tried_here(bytes: usize) -> bool {
+fn is_tried_here(commit: impl Fn(&Database)) -> bool {
     let (machine, log) = (Machine::default(), Log::default());
     let (db, _keeper) = machine.open(&Durability::sync("")).unwrap();
     let error = Passing::ALL.into_iter().find(|error| !error.is_for_want_of_room()).unwrap();
     machine.0[0].begin_trouble(Trouble { error, after: 0, lasts: 3, chance: Random::for_disk(1) });
-    log.of(|| insert_sized(&db, 1, bytes)).unwrap();
+    log.of(|| commit(&db));
     assert_eq!(numbers(&db), [1]);
     log.text().contains("nothing can be stored for now")
 }
 
 #[test]
 fn a_committer_stores_a_small_commit_and_leaves_a_large_one_to_the_keeper() {
-    assert!((0..1000).any(|_| is_tried_here(10)));
-    assert!(!is_tried_here(300_000));
+    assert!((0..1000).any(|_| is_tried_here(|db| insert_sized(db, 1, 10).unwrap())));
+    assert!(!is_tried_here(|db| insert_sized(db, 1, 300_000).unwrap()));
 }
 
 #[test]
@@ -53,4 +53,16 @@ fn commit_in_threads(durability: Durability) {
     drop((db, keeper));
     machine.lose_power(&mut Random::for_disk(1));
     assert_eq!(numbers(&machine.open(&durability).unwrap().0), Vec::from_iter(0..2000));
+}
+
+#[test]
+fn a_wait_with_a_limit_never_runs_a_sync() {
+    let commit = |db: &Database| {
+        let (mut con, mut options) = (db.connect().unwrap(), CommitOptions::default());
+        let tx = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+        tx.insert_values("Item", &[("number", 1_u64.into())]).unwrap();
+        options.is_awaited = true;
+        assert!(tx.commit_async(options).unwrap().is_done_within(Duration::from_secs(60)));
+    };
+    assert!(!(0..5).any(|_| is_tried_here(commit)));
 }
