@@ -544,6 +544,6 @@ mod tests {
         );
         let verdicts = text.lines().skip(1).take(3).flat_map(|row| row.split_whitespace().nth(1));
         assert_eq!(Vec::from_iter(verdicts), ["passed", "FAILED", "skipped"]);
-        assert!(text.contains("skipped in doc: no valgrind") && text.contains("6.0"), "{text}");
+        assert!(text.contains("skipped in tests: no valgrind") && text.contains("6.0"), "{text}");
     }
 }
