@@ -128,7 +128,7 @@ impl Con {
     /// Keeps an open transaction from committing.
     pub(crate) fn spoil(&mut self, why: &Failure) {
         if self.tx.is_some() {
-            let text = format_args!("rolled back after an earlier error: {}", why.message());
+            let text = format!("rolled back after an earlier error: {}", why.message());
             self.held().spoiled.get_or_insert_with(|| Failure::new(why.code(), text));
         }
     }
