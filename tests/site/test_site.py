@@ -105,6 +105,7 @@ def test_every_public_name_has_an_entry(module: Path) -> None:
     ids = parsed(SITE / f"reference/python/{module.stem}.html").ids
     # The package's modules have pages of their own; deeper ones are re-exported by their parents.
     names = set(public_names(module)) - {path.stem for path in module.glob("*")}
+    names.discard("T")  # mkdocs.yml leaves type variables out
     assert {name for name in names if f"{prefix}.{name}" not in ids} == set()
 
 

@@ -75,7 +75,6 @@ __all__ = [
 ]
 
 T = TypeVar("T")
-"""The result of a function that you give."""
 
 #: Unlimited threads: for calls that may wait for each other, and for commits, which already hold a
 #: connection.
