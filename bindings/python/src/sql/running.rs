@@ -194,7 +194,7 @@ impl Watched {
         session.set_warning_handler(move |text| told.lock().warnings.push(text.to_owned()));
         if database.has_slow_commits && !session.database().is_guest() {
             let seen = Arc::clone(&watch);
-            session.set_commit_check(move || is_due(&seen) && seen.lock().raised.is_some());
+            session.set_commit_check(move || is_signalled(&seen));
         }
         Ok(place.insert(Box::new(Watched { session, watch, schema: None })))
     }
@@ -286,6 +286,16 @@ fn is_due(shared: &Mutex<Watch>) -> bool {
     }
     if !watch.hears_signals || watch.looked.get_or_insert_with(Instant::now).elapsed() < PATIENCE {
         return false;
+    }
+    drop(watch);
+    is_signalled(shared)
+}
+
+/// Runs the handlers of signals at once. True if one has raised.
+fn is_signalled(shared: &Mutex<Watch>) -> bool {
+    let watch = shared.lock();
+    if watch.raised.is_some() || !watch.hears_signals {
+        return watch.raised.is_some();
     }
     drop(watch);
     let raised = Python::try_attach(|py| py.check_signals().err()).flatten();
