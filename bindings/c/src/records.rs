@@ -178,7 +178,7 @@ impl Con {
     }
 }
 
-struct Parts<'a>(SmallVec<[KeyPart<'a>; 4]>);
+pub(crate) struct Parts<'a>(pub(crate) SmallVec<[KeyPart<'a>; 4]>);
 
 impl KeyValues for Parts<'_> {
     fn key_length(&self) -> usize {

@@ -2,8 +2,8 @@
 
 use std::ffi::{c_char, c_int};
 
-use quorate::schema::{FieldDef, FieldId, KeyPart, Part, Type};
-use quorate::{Dictionary, Handle, KeyValues, Record, Value};
+use quorate::schema::{FieldDef, FieldId, Part, Type};
+use quorate::{Dictionary, Handle, Record, Value};
 use smallvec::SmallVec;
 
 use super::catalog::{FieldName, Index, IndexName};
@@ -13,6 +13,7 @@ use super::forms::{Key, other_type, store};
 use super::sessions::{Obj, Trans, Work};
 use crate::connection::Tx;
 use crate::pointers::{Out, array, given, null, string};
+use crate::records::Parts;
 use crate::results::{Answer, Failure};
 
 /// In place of an item's position: the field itself.
@@ -220,18 +221,6 @@ pub(super) unsafe fn giving(handle: *mut Obj, body: impl FnOnce(&Out<Obj>) -> An
         out.set(Obj::NONE);
     }
     result
-}
-
-struct Parts<'a>(SmallVec<[KeyPart<'a>; 4]>);
-
-impl KeyValues for Parts<'_> {
-    fn key_length(&self) -> usize {
-        self.0.len()
-    }
-
-    fn key_part_at(&self, position: usize) -> KeyPart<'_> {
-        self.0[position]
-    }
 }
 
 #[inline(never)]
