@@ -7,7 +7,8 @@ use crate::Finding;
 use crate::source::{Source, has_word};
 
 /// Folders of the library: they run inside somebody else's process.
-const LIBRARY: &[&str] = &["src/", "schema/", "engine/", "cluster/", "coordination/", "sql/src/"];
+const LIBRARY: &[&str] =
+    &["src/", "schema/", "engine/", "cluster/", "coordination/", "sql/src/", "sqlite/src/"];
 
 struct Ban {
     needle: &'static str,
@@ -85,6 +86,9 @@ const UNSAFE: &[&str] = &[
     "sql/src/sqlite.rs",
     "sql/src/status.rs",
     "sql/src/vtab.rs",
+    "sqlite/src/library.rs",
+    "sqlite/src/methods.rs",
+    "sqlite/src/vfs.rs",
     "engine/store/src/mapping.rs",
     "engine/store/src/pages.rs",
     "engine/store/src/pins.rs",

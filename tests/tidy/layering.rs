@@ -203,6 +203,7 @@ const LAYERS: &[Layer] = &[
         foreign: None,
         words: &[],
     },
+    Layer { folder: "sqlite/", ours: &["quorate"], foreign: None, words: &[] },
     Layer { folder: "sql/", ours: &["quorate"], foreign: None, words: &[] },
     Layer { folder: "monitor/", ours: &["quorate"], foreign: None, words: &[] },
     Layer {
@@ -220,6 +221,7 @@ const LAYERS: &[Layer] = &[
             "quorate-schema-compile",
             "quorate-server",
             "quorate-sql",
+            "quorate-sqlite",
         ],
         foreign: None,
         words: &[],
@@ -239,6 +241,7 @@ const LAYERS: &[Layer] = &[
             "quorate-monitor",
             "quorate-server",
             "quorate-sql",
+            "quorate-sqlite",
         ],
         foreign: None,
         words: &[],

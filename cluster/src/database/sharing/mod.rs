@@ -119,6 +119,12 @@ impl Database {
         Ok(self.sharing.as_ref().map_or(Ok(()), |sharing| sharing.begin())?)
     }
 
+    /// True if no other process can commit to this database: it is alone, and takes no workers.
+    #[doc(hidden)]
+    pub fn is_private(&self) -> bool {
+        self.sharing.is_none() && self.node.is_none() && !self.is_guest()
+    }
+
     /// The processes that are attached to this database.
     pub fn workers(&self) -> Vec<WorkerInfo> {
         self.sharing.as_ref().map_or_else(Vec::new, |sharing| sharing.house.workers.list())

@@ -1,0 +1,285 @@
+//! One connection's open file: a snapshot, and the pages that its transaction has written.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate::{CommitError, Connection, Database, Freshness, MemoryBudget};
+
+use crate::classes::{Head, PAGE_BYTES, Page, pieces};
+use crate::turn::{Held, Turn, Waiter};
+use crate::view::View;
+use crate::{Error, commit};
+
+/// The start of every SQLite file that is not encrypted.
+pub(crate) const MAGIC: &[u8] = b"SQLite format 3\0";
+
+/// The bytes of SQLite's header that say 2 in WAL mode, and else 1.
+const VERSIONS: std::ops::Range<usize> = 18..20;
+
+/// How long a new connection waits for the commits of other nodes before it reads older data.
+const CATCH_UP: Duration = Duration::from_secs(1);
+
+/// Waits a while for the turn. Returns false when the program's `busy_timeout` is over.
+pub(crate) type Patience<'p> = &'p mut dyn FnMut(&Arc<Waiter>) -> bool;
+
+pub(crate) struct File {
+    pub(crate) database: Database,
+    pub(crate) turn: Arc<Turn>,
+    pub(crate) view: View,
+    /// For commits, beside the view's.
+    pub(crate) connection: Connection,
+    /// The file as the transaction found it.
+    pub(crate) base: Head,
+    /// The file as the transaction has made it.
+    pub(crate) head: Head,
+    /// Written, and not staged yet.
+    pub(crate) dirty: BTreeMap<u64, Page>,
+    pub(crate) held: Option<Held>,
+    /// Once a write has failed, the transaction cannot commit.
+    pub(crate) failure: Option<Error>,
+    /// The stamp of the state from which SQLite's cached pages are.
+    pub(crate) cached: Option<u64>,
+    /// SQLite has cached a header that differs from the stored one.
+    is_header_altered: bool,
+    /// The id of the file whose schema SQLite may have cached.
+    pub(crate) known_id: Option<u64>,
+    is_always_fresh: bool,
+    refusals: u32,
+}
+
+/// Lets a new connection see the commits of earlier ones, on whichever node. Without a quorum the
+/// file stays readable.
+pub(crate) fn catch_up(database: &Database) -> Result<(), Error> {
+    if database.guest_status().is_none_or(|status| status.problem.is_none()) {
+        let _ = database.connect_internal()?.fresh(Freshness::Linearizable, Some(CATCH_UP));
+    }
+    Ok(())
+}
+
+impl File {
+    pub(crate) fn new(
+        database: Database,
+        turn: Arc<Turn>,
+        is_always_fresh: bool,
+    ) -> Result<File, Error> {
+        let (mut view, connection) = (View::new(&database)?, database.connect_internal()?);
+        let base = view.pin(&database, &turn.name)?;
+        view.unpin();
+        turn.state.lock().users += 1;
+        Ok(File {
+            database,
+            turn,
+            view,
+            connection,
+            base,
+            head: base,
+            dirty: BTreeMap::new(),
+            held: None,
+            failure: None,
+            cached: None,
+            is_header_altered: false,
+            known_id: None,
+            is_always_fresh,
+            refusals: 0,
+        })
+    }
+
+    /// Begins a transaction on the newest state here. Returns whether SQLite's cache is valid.
+    ///
+    /// SQLite's own change counter cannot tell: it repeats when a file is replaced.
+    pub(crate) fn begin(&mut self) -> Result<bool, Error> {
+        if self.is_always_fresh && self.held.is_none() {
+            self.connection.fresh(Freshness::Linearizable, None)?;
+        }
+        let head = self.view.pin(&self.database, &self.turn.name)?;
+        let id = (head.bytes > 0).then_some(head.id);
+        if self.known_id.is_some() && self.known_id != id {
+            return Err(Error::Removed);
+        }
+        (self.base, self.head, self.known_id) = (head, head, id);
+        let is_altered = std::mem::take(&mut self.is_header_altered);
+        Ok(self.cached.replace(head.stamp) == Some(head.stamp) && !is_altered)
+    }
+
+    /// Waits for the turn before [`File::begin`], so that the transaction cannot be outdated.
+    pub(crate) fn await_turn(&mut self, patience: Patience<'_>) -> Result<(), Error> {
+        self.take_turn(true, patience).map(drop)
+    }
+
+    /// Lets the transaction write. Does not wait for another transaction, whose commit would make
+    /// this one outdated.
+    pub(crate) fn reserve(&mut self, patience: Patience<'_>) -> Result<(), Error> {
+        if self.held.is_none() {
+            // Asking for a ticket would be in vain, and would hold up the other writers.
+            if commit::newest(self)?.0.stamp != self.base.stamp {
+                return Err(Error::Outdated);
+            }
+            let newest = self.take_turn(false, patience)?;
+            if newest.stamp != self.base.stamp {
+                self.expect_retry();
+                self.held.take().into_iter().for_each(Held::unused);
+                return Err(Error::Outdated);
+            }
+            self.base = newest;
+        }
+        self.refusals = 0;
+        let swept = commit::sweep(self);
+        self.head = self.base;
+        swept.inspect_err(|_| self.held = None)
+    }
+
+    /// Returns the newest record of the file.
+    fn take_turn(&mut self, waits: bool, patience: Patience<'_>) -> Result<Head, Error> {
+        let mut waiter = Arc::new(self.turn.join(&self.database, waits));
+        loop {
+            match waiter.take() {
+                Ok(held) => {
+                    let (newest, ticket) = commit::newest(self)?;
+                    if held.ticket.is_none() || held.ticket == ticket {
+                        self.held = Some(held);
+                        return Ok(newest);
+                    }
+                    held.void();
+                    waiter = Arc::new(self.turn.join(&self.database, true));
+                }
+                Err(Error::Busy) if !waits => {
+                    self.expect_retry();
+                    return Err(Error::Busy);
+                }
+                Err(error) if error.is_passing() && patience(&waiter) => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// A program's own busy handler sleeps for an unknown time, so the ticket is kept ever longer.
+    fn expect_retry(&mut self) {
+        self.turn.keep_for(Duration::from_millis(4 << self.refusals.min(6)));
+        self.refusals = self.refusals.saturating_add(1);
+    }
+
+    pub(crate) fn has_staged(&self) -> bool {
+        self.head.generation != self.base.generation
+    }
+
+    pub(crate) fn has_changes(&self) -> bool {
+        !self.dirty.is_empty() || self.has_staged() || self.head.bytes != self.base.bytes
+    }
+
+    /// Drops all that is not committed, and gives the turn back. The snapshot stays.
+    pub(crate) fn end_writing(&mut self) {
+        if self.has_changes() {
+            self.cached = None;
+            self.base.is_untidy |= self.has_staged();
+            self.dirty.clear();
+        }
+        self.head = self.base;
+        if self.held.is_some() && matches!(self.failure, None | Some(Error::Full(_))) {
+            let _ = commit::sweep(self); // the next writer does it otherwise
+        }
+        (self.held, self.failure) = (None, None);
+    }
+
+    pub(crate) fn end(&mut self) {
+        self.end_writing();
+        self.view.unpin();
+    }
+
+    /// Moves to the newest snapshot, if the file is still as the transaction knows it.
+    pub(crate) fn pin_again(&mut self) -> Result<(), Error> {
+        let (Turn { name, writer, .. }, has_staged) = (&*self.turn, self.has_staged());
+        let mut check = || {
+            if self.view.pin(&self.database, name)?.stamp != self.base.stamp {
+                let ended = || CommitError::SnapshotEnded.into();
+                return Err(if self.held.is_some() { Error::Evicted } else { ended() });
+            }
+            // The next writer deletes the staged pages of one that was evicted.
+            if let Some(own) =
+                self.held.as_ref().and_then(|held| held.ticket).filter(|_| has_staged)
+            {
+                let ticket = self.view.with(|indexes, tx| indexes.ticket(tx, name, *writer))?;
+                ticket.filter(|ticket| ticket.number == own).ok_or(Error::Evicted)?;
+            }
+            Ok(())
+        };
+        check().inspect_err(|_| self.view.unpin())
+    }
+
+    /// Fills `into`, with zeros beyond the end. Returns false if it reached beyond the end.
+    pub(crate) fn read(&mut self, offset: u64, into: &mut [u8]) -> Result<bool, Error> {
+        let length = self.head.bytes.saturating_sub(offset).min(into.len() as u64) as usize;
+        into[length..].fill(0);
+        for (number, at, part) in pieces(offset, length, PAGE_BYTES) {
+            let into = &mut into[part];
+            if let Some(page) = self.dirty.get(&number) {
+                into.copy_from_slice(&page[at..at + into.len()]);
+                continue;
+            }
+            let head = self.head;
+            let mut read = |view: &mut View| {
+                view.with(|indexes, tx| indexes.read(tx, &head, (number, at), into))
+            };
+            if read(&mut self.view).is_err() {
+                self.pin_again()?; // the database has needed the snapshot's memory
+                read(&mut self.view)?;
+            }
+        }
+        Ok(length == into.len())
+    }
+
+    pub(crate) fn write(&mut self, offset: u64, bytes: &[u8]) -> Result<(), Error> {
+        self.expect_writable()?;
+        for (number, at, part) in pieces(offset, bytes.len(), PAGE_BYTES) {
+            let known = self.dirty.remove(&number);
+            let is_partly_new = known.is_none() && part.len() < PAGE_BYTES;
+            let mut page = known.unwrap_or_else(|| Box::new([0; PAGE_BYTES]));
+            if is_partly_new {
+                self.read(number * PAGE_BYTES as u64, &mut page[..]).map_err(|e| self.fail(e))?;
+            }
+            page[at..at + part.len()].copy_from_slice(&bytes[part]);
+            // SQLite's backup copies the header of a file in WAL mode, and would then seek a WAL.
+            if number == 0 && page.starts_with(MAGIC) && page[VERSIONS] == [2, 2] {
+                page[VERSIONS].fill(1);
+                self.is_header_altered = true;
+            }
+            self.dirty.insert(number, page);
+        }
+        self.head.bytes = self.head.bytes.max(offset + bytes.len() as u64);
+        if (self.dirty.len() * PAGE_BYTES) as u64 >= MemoryBudget::of_machine().buffer_bytes() {
+            commit::stage(self).map_err(|error| self.fail(error))?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn truncate(&mut self, bytes: u64) -> Result<(), Error> {
+        if bytes < self.head.bytes {
+            self.expect_writable()?;
+            self.head.bytes = bytes;
+            self.dirty.split_off(&self.head.pages());
+        }
+        Ok(())
+    }
+
+    pub(crate) fn expect_writable(&self) -> Result<(), Error> {
+        let unlocked = || Error::Other("SQLite wrote to the file without a lock".into());
+        self.held.as_ref().ok_or_else(unlocked)?;
+        self.failure.clone().map_or(Ok(()), Err)
+    }
+
+    /// Ends the transaction's chance to commit, and returns the error.
+    pub(crate) fn fail(&mut self, error: Error) -> Error {
+        if !matches!(error, Error::Full(_)) {
+            self.held.iter().for_each(Held::void);
+        }
+        self.cached = None;
+        self.failure.insert(error).clone()
+    }
+}
+
+impl Drop for File {
+    fn drop(&mut self) {
+        self.held = None;
+        self.turn.leave();
+    }
+}

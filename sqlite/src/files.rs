@@ -1,0 +1,246 @@
+//! The SQLite files of one database, and the connections that this process has to them.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use quorate::{Access, Database, Isolation, Value, forks};
+use rusqlite::{Connection, OpenFlags};
+
+use crate::classes::{self, Head, Indexes};
+use crate::file::{File, catch_up};
+use crate::turn::Turn;
+use crate::{Error, Library, commit};
+
+pub(crate) const NAME_BYTES_MAX: usize = 255;
+
+/// All handles of one database must share its turns.
+static ALL: Mutex<Vec<(u32, Weak<Shared>)>> = Mutex::new(Vec::new());
+
+/// The SQLite files of a database. Cheap to clone.
+///
+/// This handle and each connection keep the database open, until [`Files::close`].
+#[derive(Clone)]
+pub struct Files(Arc<Shared>);
+
+struct Shared {
+    /// [`forks::depth`] of the process that made it.
+    depth: u32,
+    /// None after `close`.
+    state: Mutex<Option<State>>,
+    vfs: OnceLock<Result<String, Error>>,
+}
+
+struct State {
+    database: Database,
+    turns: BTreeMap<String, Weak<Turn>>,
+    open: Vec<Weak<Slot>>,
+}
+
+/// An open file, which [`Files::close`] can take away from its connection.
+pub(crate) type Slot = Mutex<Option<File>>;
+
+/// A file in [`Files::list`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FileInfo {
+    /// Its name.
+    pub name: String,
+    /// Its size; 0 until the first transaction has committed, if that is a large one.
+    pub bytes: u64,
+}
+
+impl Files {
+    /// The files of a database: a node, one alone, a guest or a worker. Changes nothing.
+    pub fn of(database: &Database) -> Files {
+        let (mut all, depth) = (ALL.lock(), forks::depth());
+        all.retain(|(made_at, shared)| *made_at == depth && shared.strong_count() > 0);
+        let mut known = all.iter().filter_map(|(_, shared)| shared.upgrade()).map(Files);
+        if let Some(files) =
+            known.find(|files| files.database().is_ok_and(|it| it.is_same(database)))
+        {
+            return files;
+        }
+        let state = State { database: database.clone(), turns: BTreeMap::new(), open: Vec::new() };
+        let shared =
+            Arc::new(Shared { depth, state: Mutex::new(Some(state)), vfs: OnceLock::new() });
+        all.push((depth, Arc::downgrade(&shared)));
+        Files(shared)
+    }
+
+    /// Opens a file with the SQLite that is compiled in, and creates it at the first write. The
+    /// `busy_timeout` is 5 s.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Invalid`] for the name. The first file adds [`CLASSES`](crate::CLASSES) to the
+    /// schema, which needs a quorum, and in a guest the role operator.
+    pub fn connect(&self, name: &str) -> Result<Connection, Error> {
+        self.connect_with(name, OpenFlags::default())
+    }
+
+    /// As [`Files::connect`], with other flags.
+    ///
+    /// # Errors
+    ///
+    /// Also [`Error::Missing`] without `SQLITE_OPEN_CREATE`.
+    pub fn connect_with(&self, name: &str, flags: OpenFlags) -> Result<Connection, Error> {
+        Files::check_name(name)?;
+        Error::take_last();
+        Connection::open_with_flags_and_vfs(name, flags, self.vfs()?)
+            .map_err(|error| Error::take_last().unwrap_or_else(|| Error::Other(error.to_string())))
+    }
+
+    /// The name of a VFS for these files in the SQLite that is compiled in, as in
+    /// `file:app?vfs=NAME`. It works while this handle or a connection lives.
+    ///
+    /// # Errors
+    ///
+    /// As [`Library::register`].
+    pub fn vfs(&self) -> Result<&str, Error> {
+        let register = || {
+            let (name, weak) =
+                (format!("quorate-{:x}", classes::random()?), Arc::downgrade(&self.0));
+            let files = move || weak.upgrade().map(Files).ok_or(Error::Closed);
+            Library::bundled().register(&name, files).map(|()| name)
+        };
+        self.0.vfs.get_or_init(register).as_deref().map_err(Error::clone)
+    }
+
+    /// Refuses a name that no file can have.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Invalid`], with the rule.
+    pub fn check_name(name: &str) -> Result<(), Error> {
+        let is_odd = |c: char| c.is_control() || matches!(c, '/' | ':');
+        if name.is_empty() || name.len() > NAME_BYTES_MAX || name.contains(is_odd) {
+            let start: String = name.chars().take(80).collect();
+            return Err(Error::Invalid(format!(
+                "{start:?} cannot name a SQLite file in the database: give 1 to {NAME_BYTES_MAX} \
+                 bytes without a slash, a colon or a control character, such as \"app\""
+            )));
+        }
+        Ok(())
+    }
+
+    /// All files, in order of their names.
+    ///
+    /// # Errors
+    ///
+    /// If the database is closed, or a guest that has not chosen the classes.
+    pub fn list(&self) -> Result<Vec<FileInfo>, Error> {
+        let database = self.database()?;
+        catch_up(&database)?;
+        let mut connection = database.connect_internal()?;
+        let tx = connection.begin(Access::ReadOnly, Isolation::Snapshot)?;
+        let mut files = Vec::new();
+        if classes::are_in(tx.dictionary()) {
+            Indexes::of(&tx)?;
+            for found in tx.scan(classes::FILE)? {
+                if let Value::Text(name) = found.1.value("name")? {
+                    files.push(FileInfo { name, bytes: Head::of(&found).bytes });
+                }
+            }
+        }
+        files.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        Ok(files)
+    }
+
+    /// Deletes a file, after waiting up to `timeout` for its writer. Connections that have read it
+    /// fail from their next transaction on.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Missing`], [`Error::Busy`], and the errors of a commit.
+    pub fn remove(&self, name: &str, timeout: Duration) -> Result<(), Error> {
+        let (slot, began) = (self.open(name, false, false)?, Instant::now());
+        let mut slot = slot.lock();
+        let file = slot.as_mut().ok_or(Error::Closed)?;
+        file.await_turn(&mut |waiter| {
+            waiter.sleep(timeout.min(Duration::from_millis(100)));
+            began.elapsed() < timeout
+        })?;
+        file.begin()?;
+        file.reserve(&mut |_| false)?;
+        file.truncate(0)?;
+        commit::commit(&mut [file])?;
+        file.end();
+        Ok(())
+    }
+
+    /// Lets go of the database, so that it can end although connections are open. Their
+    /// transactions are rolled back, and all that they do from now on fails. Waits for commits that
+    /// are under way.
+    pub fn close(&self) {
+        let state = self.expect_own().ok().and_then(|()| self.0.state.lock().take());
+        let Some(State { turns, open, .. }) = state else { return };
+        let turns: Vec<Arc<Turn>> = turns.values().filter_map(Weak::upgrade).collect();
+        turns.iter().for_each(|turn| turn.close());
+        open.iter().filter_map(Weak::upgrade).for_each(|slot| drop(slot.lock().take()));
+        turns.iter().for_each(|turn| turn.await_clerk());
+    }
+
+    pub(crate) fn is_same(&self, other: &Files) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    /// A forked child must not even take a lock of its parent's.
+    pub(crate) fn expect_own(&self) -> Result<(), Error> {
+        (self.0.depth == forks::depth()).then_some(()).ok_or(Error::Forked)
+    }
+
+    pub(crate) fn database(&self) -> Result<Database, Error> {
+        self.expect_own()?;
+        self.0.state.lock().as_ref().map(|state| state.database.clone()).ok_or(Error::Closed)
+    }
+
+    pub(crate) fn open(
+        &self,
+        name: &str,
+        may_create: bool,
+        is_always_fresh: bool,
+    ) -> Result<Arc<Slot>, Error> {
+        Files::check_name(name)?;
+        let (database, missing) = (self.database()?, || Error::Missing(name.to_owned()));
+        catch_up(&database)?;
+        if may_create {
+            classes::add_to(&database)?;
+        } else if !classes::are_in(database.dictionary()) {
+            return Err(missing());
+        }
+        let mut guard = self.0.state.lock();
+        let State { turns, open, .. } = guard.as_mut().ok_or(Error::Closed)?;
+        // Pruning only before the list grows keeps the cost of opening constant.
+        if open.len() == open.capacity() {
+            turns.retain(|_, turn| turn.strong_count() > 0);
+            open.retain(|slot| slot.strong_count() > 0);
+            open.reserve(open.len());
+        }
+        let known = turns.get(name).and_then(Weak::upgrade);
+        let turn = known.map_or_else(|| Turn::new(&database, name).map(Arc::new), Ok)?;
+        turns.insert(name.to_owned(), Arc::downgrade(&turn));
+        let file = File::new(database, turn, is_always_fresh)?;
+        let exists = file.base.handle.is_some();
+        let slot = Arc::new(Mutex::new(Some(file)));
+        open.push(Arc::downgrade(&slot));
+        drop(guard);
+        if may_create || exists { Ok(slot) } else { Err(missing()) }
+    }
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        // The database's threads, for which it would wait, are in the parent.
+        if self.depth != forks::depth() {
+            let _ = std::mem::ManuallyDrop::new(self.state.get_mut().take());
+        }
+    }
+}
+
+impl std::fmt::Debug for Files {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Files").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,45 @@
+//! SQLite files whose pages a Quorate database stores and replicates.
+//!
+//! SQLite is not patched: this crate is a VFS, SQLite's interface to a file system.
+//! `docs/guides/sqlite.md` is the manual.
+//!
+//! ```
+//! use quorate::{Database, Dictionary, Options};
+//! use quorate_sqlite::Files;
+//!
+//! let schema = Dictionary::parse("declare database shop;")?;
+//! let database = Database::open("shop", schema, Options::default())?;
+//! let connection = Files::of(&database).connect("app")?;
+//! connection.execute_batch("CREATE TABLE item (name TEXT); INSERT INTO item VALUES ('tea')")?;
+//! let name: String = connection.query_row("SELECT name FROM item", [], |row| row.get(0))?;
+//! assert_eq!(name, "tea");
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # The way of a transaction
+//!
+//! SQLite calls `vfs` to open a file, and `methods` for all else. Of its `locks`, the shared one
+//! pins a `view`, and the reserved one takes the file's `turn`, which the `clerk` gets from other
+//! processes. `file` collects the written pages, and `commit` stores them in the `classes`.
+
+mod classes;
+mod clerk;
+mod commit;
+mod error;
+mod file;
+mod files;
+mod journal;
+mod library;
+mod locks;
+mod methods;
+mod remote;
+mod together;
+mod turn;
+mod vfs;
+mod view;
+
+pub use classes::CLASSES;
+pub use error::Error;
+pub use files::{FileInfo, Files};
+pub use library::Library;
+pub use rusqlite;

@@ -1,0 +1,185 @@
+//! A copy of SQLite. A process may have several: Python's is not the one that is compiled in.
+#![allow(unsafe_code)] // calls to a C library
+
+use std::ffi::{CStr, CString, c_char, c_int, c_void};
+use std::sync::Arc;
+
+use rusqlite::ffi;
+
+use crate::{Error, Files, vfs};
+
+/// The oldest SQLite whose calls at a commit are those that `methods` expects.
+const OLDEST: c_int = 3_026_000;
+
+/// The functions that the VFS calls, with their places in `sqlite3_api_routines`.
+const FUNCTIONS: [(&str, usize); 7] = [
+    ("sqlite3_libversion_number", 67),
+    ("sqlite3_malloc", 68),
+    ("sqlite3_vfs_find", 141),
+    ("sqlite3_vfs_register", 142),
+    ("sqlite3_log", 167),
+    ("sqlite3_uri_boolean", 187),
+    ("sqlite3_uri_parameter", 189),
+];
+
+type Text = *const c_char;
+
+/// A copy of SQLite in this process, in which the VFS can be registered.
+#[derive(Clone, Copy, Debug)]
+#[repr(C)] // in the order of `FUNCTIONS`
+pub struct Library {
+    version: unsafe extern "C" fn() -> c_int,
+    malloc: unsafe extern "C" fn(c_int) -> *mut c_void,
+    pub(crate) vfs_find: unsafe extern "C" fn(Text) -> *mut ffi::sqlite3_vfs,
+    pub(crate) vfs_register: unsafe extern "C" fn(*mut ffi::sqlite3_vfs, c_int) -> c_int,
+    log: unsafe extern "C" fn(c_int, Text, ...),
+    pub(crate) uri_boolean: unsafe extern "C" fn(Text, Text, c_int) -> c_int,
+    pub(crate) uri_parameter: unsafe extern "C" fn(Text, Text) -> Text,
+}
+
+impl Library {
+    /// The SQLite that is compiled in, which [`rusqlite`] uses.
+    pub fn bundled() -> Library {
+        Library {
+            version: ffi::sqlite3_libversion_number,
+            malloc: ffi::sqlite3_malloc,
+            vfs_find: ffi::sqlite3_vfs_find,
+            vfs_register: ffi::sqlite3_vfs_register,
+            log: ffi::sqlite3_log,
+            uri_boolean: ffi::sqlite3_uri_boolean,
+            uri_parameter: ffi::sqlite3_uri_parameter,
+        }
+    }
+
+    /// The SQLite whose functions `find` gives by their names, or null.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Invalid`] if a function is missing, or that SQLite is too old.
+    ///
+    /// # Safety
+    ///
+    /// The addresses are those functions of one copy of SQLite, which is never unloaded.
+    pub unsafe fn from_symbols(
+        mut find: impl FnMut(&str) -> *const c_void,
+    ) -> Result<Library, Error> {
+        // SAFETY: the caller's promise.
+        unsafe { Library::from_addresses(FUNCTIONS.map(|(name, _)| find(name))) }
+    }
+
+    /// The SQLite that has passed `routines` to the entry point of an extension.
+    ///
+    /// # Errors
+    ///
+    /// As [`Library::from_symbols`].
+    ///
+    /// # Safety
+    ///
+    /// `routines` is null, or the `sqlite3_api_routines` of a SQLite that is never unloaded.
+    pub unsafe fn from_routines(routines: *const c_void) -> Result<Library, Error> {
+        if routines.is_null() {
+            return Err(Error::Invalid("this SQLite was built without extensions".into()));
+        }
+        let table = routines.cast::<*const c_void>();
+        // SAFETY: the table has had these places since SQLite 3.7.16, and only ever grows.
+        unsafe { Library::from_addresses(FUNCTIONS.map(|(_, place)| *table.add(place))) }
+    }
+
+    unsafe fn from_addresses(addresses: [*const c_void; 7]) -> Result<Library, Error> {
+        if let Some(at) = addresses.iter().position(|address| address.is_null()) {
+            return Err(Error::Invalid(format!("this SQLite has no {}", FUNCTIONS[at].0)));
+        }
+        // SAFETY: the addresses are those of the fields' functions, and none is null.
+        let library = unsafe { std::mem::transmute::<[*const c_void; 7], Library>(addresses) };
+        // SAFETY: the function takes no arguments.
+        if unsafe { (library.version)() } < OLDEST {
+            return Err(Error::Invalid("Quorate's files need SQLite 3.26 or newer".into()));
+        }
+        Ok(library)
+    }
+
+    /// Registers a VFS, which calls `files` whenever it opens a file whose URI has neither `node=`
+    /// nor `attach=`. A second call with the same name replaces `files`.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Invalid`] if another library has a VFS of this name.
+    pub fn register(
+        &self,
+        name: &str,
+        files: impl Fn() -> Result<Files, Error> + Send + Sync + 'static,
+    ) -> Result<(), Error> {
+        vfs::register(*self, name, Some(Arc::new(files)))
+    }
+
+    /// Registers the VFS `quorate` for URIs with `node=` or `attach=`, unless it is there.
+    ///
+    /// # Errors
+    ///
+    /// As [`Library::register`].
+    pub fn register_for_uris(&self) -> Result<(), Error> {
+        vfs::register(*self, "quorate", None)
+    }
+
+    /// The body of an extension's entry point, with its second and third argument: registers the
+    /// VFS `quorate`, and tells SQLite to keep the extension loaded.
+    ///
+    /// # Safety
+    ///
+    /// As [`Library::from_routines`]; `message` is null or can be written.
+    pub unsafe fn load(message: *mut *mut c_char, routines: *const c_void) -> c_int {
+        // SAFETY: the caller's promise.
+        let Ok(library) = (unsafe { Library::from_routines(routines) }) else {
+            return ffi::SQLITE_ERROR;
+        };
+        let Err(error) = library.register_for_uris() else {
+            return ffi::SQLITE_OK_LOAD_PERMANENTLY;
+        };
+        // SAFETY: the caller's promise.
+        if let Some(message) = unsafe { message.as_mut() } {
+            *message = library.text(&error.to_string());
+        }
+        ffi::SQLITE_ERROR
+    }
+
+    /// A copy that SQLite frees; null without memory.
+    pub(crate) fn text(&self, text: &str) -> *mut c_char {
+        let text = c_string(text);
+        let bytes = text.as_bytes_with_nul();
+        // SAFETY: the memory is null or has the size of the bytes.
+        unsafe {
+            let copy = (self.malloc)(c_int::try_from(bytes.len()).unwrap_or(0)).cast::<u8>();
+            if !copy.is_null() {
+                copy.copy_from_nonoverlapping(bytes.as_ptr(), bytes.len());
+            }
+            copy.cast()
+        }
+    }
+
+    /// Tells SQLite's log and ours why an operation failed, since SQLite's message will not.
+    pub(crate) fn report(&self, file: &str, error: &Error, code: c_int) {
+        error.remember();
+        if !matches!(error, Error::Busy | Error::Outdated) {
+            if !matches!(error, Error::Missing(_) | Error::Invalid(_) | Error::Forked) {
+                tracing::warn!(file, "a SQLite file failed: {error}");
+            }
+            let line = c_string(&format!("quorate: {file:?}: {error}"));
+            // SAFETY: the format takes one text.
+            unsafe { (self.log)(code, c"%s".as_ptr(), line.as_ptr()) };
+        }
+    }
+}
+
+pub(crate) fn c_string(text: &str) -> CString {
+    CString::new(text.replace('\0', " ")).unwrap_or_default()
+}
+
+/// The bytes of a C string; none for null.
+///
+/// # Safety
+///
+/// `text` is null, or ends with NUL and lasts for `'t`.
+pub(crate) unsafe fn bytes<'t>(text: Text) -> Option<&'t [u8]> {
+    // SAFETY: the caller's promise.
+    (!text.is_null()).then(|| unsafe { CStr::from_ptr(text) }.to_bytes())
+}

@@ -1,0 +1,203 @@
+//! What SQLite's locks, commits and pragmas mean for a file.
+//!
+//! A writer takes the shared lock, reads the header, and only then asks for the reserved lock. If
+//! it waited there, its snapshot would be outdated by the writer before it. So it is refused. If the
+//! program has a `busy_timeout`, SQLite unlocks, calls [`sleep`], and asks for the shared lock
+//! again. That call shows that a writer is coming, which then waits for its turn *before* it takes
+//! a snapshot. Meanwhile it calls SQLite's busy handler, which counts the time, and whose sleeps
+//! end as soon as the turn has come.
+
+use std::cell::{Cell, RefCell};
+use std::ffi::c_int;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rusqlite::ffi;
+
+use crate::file::File;
+use crate::files::Slot;
+use crate::turn::Waiter;
+use crate::{Error, Files, Library, commit, together};
+
+/// The offset and length of the read by which SQLite checks its cache after the shared lock.
+const CACHE_CHECK: (u64, usize) = (24, 16);
+
+thread_local! {
+    /// The address of the file that was last refused the reserved lock, and whether SQLite has
+    /// slept since.
+    static REFUSED: Cell<Option<(usize, bool)>> = const { Cell::new(None) };
+    /// The waiter for which the busy handler runs.
+    static WAITER: RefCell<Option<Arc<Waiter>>> = const { RefCell::new(None) };
+}
+
+/// The sleep of SQLite's busy handler.
+pub(crate) fn sleep(time: Duration) {
+    match (WAITER.try_with(|waiter| waiter.borrow().clone()), REFUSED.get()) {
+        (Ok(Some(waiter)), _) => waiter.sleep(time),
+        (_, Some((file, false))) => REFUSED.set(Some((file, true))),
+        _ => std::thread::sleep(time),
+    }
+}
+
+/// The part of an open file that a commit of several files needs too.
+pub(crate) struct Link {
+    library: Library,
+    name: String,
+    pub(crate) slot: Arc<Slot>,
+    pub(crate) files: Files,
+    last_error: Mutex<Option<Error>>,
+}
+
+impl Link {
+    pub(crate) fn with<R>(
+        &self,
+        act: impl FnOnce(&mut File) -> Result<R, Error>,
+    ) -> Result<R, Error> {
+        self.files.expect_own()?;
+        act(self.slot.lock().as_mut().ok_or(Error::Closed)?)
+    }
+
+    /// Keeps and logs the error, and returns SQLite's code.
+    pub(crate) fn report(&self, error: Error, otherwise: c_int) -> c_int {
+        let code = error.code(otherwise);
+        self.library.report(&self.name, &error, code);
+        *self.last_error.lock() = Some(error);
+        code
+    }
+}
+
+/// A database file, as one connection of SQLite has it open.
+pub(crate) struct Main {
+    pub(crate) link: Arc<Link>,
+    /// Runs the connection's busy handler, and returns whether to go on waiting.
+    pub(crate) busy_handler: Box<dyn Fn() -> bool>,
+    lock: c_int,
+    is_cache_valid: bool,
+    /// The transaction commits with other files, before SQLite's second phase.
+    commits_early: bool,
+    /// The program has asked for no other journal mode.
+    is_wal: bool,
+}
+
+impl Main {
+    pub(crate) fn new(library: Library, name: &str, files: Files, slot: Arc<Slot>) -> Main {
+        let link =
+            Link { library, name: name.to_owned(), slot, files, last_error: Mutex::new(None) };
+        Main {
+            link: Arc::new(link),
+            busy_handler: Box::new(|| false),
+            lock: ffi::SQLITE_LOCK_NONE,
+            is_cache_valid: true,
+            commits_early: false,
+            is_wal: true,
+        }
+    }
+
+    pub(crate) fn library(&self) -> Library {
+        self.link.library
+    }
+
+    pub(crate) fn lock(&mut self, level: c_int) -> Result<(), Error> {
+        let address = Arc::as_ptr(&self.link).addr();
+        let is_writer = REFUSED.take() == Some((address, true));
+        let mut patience = |waiter: &Arc<Waiter>| {
+            WAITER.set(Some(Arc::clone(waiter)));
+            let goes_on = (self.busy_handler)();
+            WAITER.set(None);
+            goes_on
+        };
+        if self.lock == ffi::SQLITE_LOCK_NONE {
+            self.is_cache_valid = self.link.with(|file| {
+                if is_writer {
+                    file.await_turn(&mut patience)?;
+                }
+                file.begin().inspect_err(|_| file.end())
+            })?;
+            self.lock = ffi::SQLITE_LOCK_SHARED;
+        }
+        if level >= ffi::SQLITE_LOCK_RESERVED && self.lock < ffi::SQLITE_LOCK_RESERVED {
+            let reserved = self.link.with(|file| file.reserve(&mut patience));
+            if matches!(reserved, Err(Error::Busy | Error::Outdated)) {
+                REFUSED.set(Some((address, false)));
+            }
+            reserved?;
+        }
+        self.lock = self.lock.max(level);
+        Ok(())
+    }
+
+    pub(crate) fn unlock(&mut self, level: c_int) {
+        // A file that is closed or inherited has nothing to give back.
+        let _ = self.link.with(|file| {
+            if level == ffi::SQLITE_LOCK_NONE {
+                file.end()
+            } else {
+                file.end_writing()
+            }
+            Ok(())
+        });
+        (self.lock, self.commits_early) = (self.lock.min(level), false);
+    }
+
+    /// Runs `act` on the transaction's state, or on the newest if there is no transaction.
+    pub(crate) fn look<R>(
+        &self,
+        act: impl FnOnce(&mut File) -> Result<R, Error>,
+    ) -> Result<R, Error> {
+        self.link.with(|file| {
+            if self.lock != ffi::SQLITE_LOCK_NONE {
+                return act(file);
+            }
+            let result = file.begin().and_then(|_| act(file));
+            file.cached = None;
+            file.end();
+            result
+        })
+    }
+
+    pub(crate) fn read(&mut self, offset: u64, into: &mut [u8]) -> Result<bool, Error> {
+        if !std::mem::replace(&mut self.is_cache_valid, true) && (offset, into.len()) == CACHE_CHECK
+        {
+            into.fill(0xFE); // no header has more free pages than pages but the first
+            return Ok(true);
+        }
+        self.look(|file| file.read(offset, into))
+    }
+
+    /// SQLite has written all pages of a transaction that spans several files, and will not hear of
+    /// an error in its second phase.
+    pub(crate) fn prepare(&mut self, super_journal: &[u8]) -> Result<(), Error> {
+        self.commits_early = true;
+        if together::join(super_journal, &self.link) {
+            return Ok(());
+        }
+        Err(together::mixed())
+    }
+
+    /// The second phase of SQLite's commit. The first ends with a sync, but so does a rollback, and
+    /// SQLite truncates the file only after it.
+    pub(crate) fn commit(&mut self) -> Result<(), Error> {
+        let was_early = std::mem::take(&mut self.commits_early);
+        self.link.with(|file| match file.held.is_none() || was_early && !file.has_changes() {
+            true => Ok(()),
+            false => commit::commit(&mut [file]),
+        })
+    }
+
+    /// The answer to a pragma, unless it is left to SQLite.
+    pub(crate) fn pragma(&mut self, name: &[u8], value: Option<&[u8]>) -> Option<String> {
+        let is = |word: &str, text: &[u8]| text.eq_ignore_ascii_case(word.as_bytes());
+        if is("journal_mode", name) {
+            self.is_wal = value.map_or(self.is_wal, |value| is("wal", value));
+            self.is_wal.then(|| "wal".to_owned())
+        } else if is("locking_mode", name) {
+            // A connection that never unlocks would never see another's commit.
+            value.filter(|value| is("exclusive", value)).map(|_| "normal".to_owned())
+        } else if is("quorate_error", name) {
+            Some(self.link.last_error.lock().as_ref().map(Error::to_string).unwrap_or_default())
+        } else {
+            None
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! The databases that a URI names: `node=` makes the process a guest, and `attach=` a worker.
+//!
+//! The process stays one until it ends, since many programs connect anew for each request, and a
+//! guest would fetch all files each time.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use quorate::{AttachOptions, Credentials, Database, GuestError, GuestOptions, TlsParams, forks};
+
+use crate::{CLASSES, Error, Files, classes};
+
+/// How often a guest without a node is given up for a new visit. A cluster without disks that was
+/// restarted is another cluster, which the old guest never follows.
+const REVISIT: Duration = Duration::from_secs(30);
+
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) enum Place {
+    Owner(String),
+    Nodes { addresses: String, secret: Option<Vec<u8>>, tls: Option<[String; 3]> },
+}
+
+#[derive(Default)]
+struct Visit {
+    files: Option<Files>,
+    retried: Option<Instant>,
+}
+
+type Known = (u32, Place, Arc<Mutex<Visit>>);
+
+/// Each with the [`forks::depth`] of its process.
+static KNOWN: Mutex<Vec<Known>> = Mutex::new(Vec::new());
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+impl Place {
+    /// The place that the parameters of a URI name, if they name one.
+    pub(crate) fn of(parameter: &dyn Fn(&str) -> Option<String>) -> Result<Option<Place>, Error> {
+        let invalid = |text: &str| Err(Error::Invalid(text.to_owned()));
+        let addresses = match (parameter("node"), parameter("attach")) {
+            (Some(_), Some(_)) => return invalid("give node= or attach=, not both"),
+            (Some(addresses), None) => addresses,
+            (None, owner) => return Ok(owner.map(Place::Owner)),
+        };
+        if parameter("secret").is_some() {
+            return invalid("a URI ends up in logs, so give secret_file= or QUORATE_SECRET");
+        }
+        let setting = |name: &str| {
+            parameter(name).or_else(|| variable(&format!("QUORATE_{}", name.to_uppercase())))
+        };
+        let secret = match setting("secret_file") {
+            Some(path) => Some(std::fs::read(&path).map_err(|error| {
+                Error::Invalid(format!("the secret_file {path:?} cannot be read: {error}"))
+            })?),
+            None => std::env::var_os("QUORATE_SECRET").map(|it| it.into_encoded_bytes()),
+        };
+        let tls = match ["cert", "key", "ca"].map(setting) {
+            [Some(cert), Some(key), Some(ca)] => Some([cert, key, ca]),
+            [None, None, None] => None,
+            _ => return invalid("TLS needs all three: ca=, cert= and key="),
+        };
+        Ok(Some(Place::Nodes { addresses, secret, tls }))
+    }
+
+    /// The place for a name without one, as in `ATTACH 'other'`: the only place of this process, or
+    /// that of `QUORATE_NODE`.
+    pub(crate) fn implied(parameter: &dyn Fn(&str) -> Option<String>) -> Result<Place, Error> {
+        let has_files = |visit: &Mutex<Visit>| visit.try_lock().is_none_or(|it| it.files.is_some());
+        let is_open = |(depth, _, visit): &&Known| *depth == forks::depth() && has_files(visit);
+        let open: Vec<Place> = KNOWN.lock().iter().filter(is_open).map(|it| it.1.clone()).collect();
+        let node =
+            |name: &str| if name == "node" { variable("QUORATE_NODE") } else { parameter(name) };
+        let place = match (parameter("vfs").is_some(), &open[..]) {
+            (false, [only]) => Some(only.clone()),
+            (false, [_, _, ..]) => None,
+            _ => Place::of(&node)?,
+        };
+        let advice = "the file's database is not named: open file:NAME?vfs=quorate&node=HOST:PORT";
+        place.ok_or_else(|| Error::Invalid(advice.into()))
+    }
+
+    pub(crate) fn files(&self, name: &str, may_create: bool) -> Result<Files, Error> {
+        let visit = {
+            let (mut known, depth) = (KNOWN.lock(), forks::depth());
+            let found = known.iter().position(|it| it.0 == depth && it.1 == *self);
+            let at = found.unwrap_or(known.len());
+            if found.is_none() {
+                known.push((depth, self.clone(), Arc::default()));
+            }
+            Arc::clone(&known[at].2)
+        };
+        let mut visit = visit.lock();
+        let Some(files) = visit.files.clone() else {
+            return Ok(visit.files.insert(Files::of(&self.open(name, may_create)?)).clone());
+        };
+        let status =
+            files.database()?.guest_status().filter(|_| matches!(self, Place::Nodes { .. }));
+        let is_lost = status.is_some_and(|status| {
+            status.problem.is_some() && status.age.is_none_or(|age| age > REVISIT)
+        });
+        if is_lost && visit.retried.is_none_or(|at| at.elapsed() > REVISIT) {
+            visit.retried = Some(Instant::now());
+            if let Ok(database) =
+                parking_lot::MutexGuard::unlocked(&mut visit, || self.open(name, may_create))
+                && database
+                    .connect_internal()?
+                    .fresh(quorate::Freshness::Linearizable, None)
+                    .is_ok()
+            {
+                return Ok(visit.files.insert(Files::of(&database)).clone());
+            }
+        }
+        Ok(files)
+    }
+
+    fn open(&self, name: &str, may_create: bool) -> Result<Database, Error> {
+        let (addresses, secret, tls) = match self {
+            Place::Nodes { addresses, secret, tls } => (addresses, secret, tls),
+            Place::Owner(owner) => {
+                // Each connection of SQLite needs up to three of the worker's.
+                let options = AttachOptions::default().with_max_connections(4096);
+                return Database::attach(owner, options).map_err(unavailable);
+            }
+        };
+        let mut credentials = Credentials::default();
+        if let Some(secret) = secret {
+            credentials = credentials.with_secret(secret);
+        }
+        if let Some([cert, key, ca]) = tls {
+            credentials = credentials.with_tls(TlsParams::new(cert, key, ca));
+        }
+        let options = GuestOptions::default().with_credentials(credentials);
+        let mut reasons = Vec::new();
+        for address in addresses.split(',').map(str::trim) {
+            let visit = |classes: &[&str]| {
+                Database::visit(address, options.clone().with_classes(classes.iter().copied()))
+            };
+            match visit(&CLASSES) {
+                Ok(database) => return Ok(database),
+                Err(GuestError::UnknownClass { .. }) if may_create => {
+                    classes::add_to(&visit(&[]).map_err(unavailable)?)?;
+                    return visit(&CLASSES).map_err(unavailable);
+                }
+                Err(GuestError::UnknownClass { .. }) => return Err(Error::Missing(name.into())),
+                Err(error) => reasons.push(error.to_string()),
+            }
+        }
+        Err(unavailable(reasons.join("; ")))
+    }
+}
+
+fn unavailable(error: impl ToString) -> Error {
+    Error::Unavailable(error.to_string())
+}

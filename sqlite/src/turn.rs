@@ -1,0 +1,233 @@
+//! One writer at a time: the connections of this process wait here, in order of arrival.
+//!
+//! They share the process's ticket, which the `clerk` gets from the other processes. The process
+//! keeps it between transactions, so that a busy writer pays one commit for each.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::thread::Thread;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use quorate::Database;
+use quorate::condvar::Condvar;
+
+use crate::{Error, classes, clerk};
+
+/// How long a process begins new transactions while another process waits.
+const SLICE: Duration = Duration::from_millis(10);
+
+/// How long an unused ticket is kept. It is far shorter than the silence that loses a ticket.
+pub(crate) const LINGER: Duration = Duration::from_millis(500);
+
+/// The turn of one file in this process.
+pub(crate) struct Turn {
+    pub(crate) name: String,
+    /// The name of this process in the tickets.
+    pub(crate) writer: u64,
+    /// False if no other process can write.
+    needs_ticket: bool,
+    pub(crate) state: Mutex<State>,
+    pub(crate) changed: Condvar,
+}
+
+pub(crate) struct State {
+    pub(crate) waiters: VecDeque<u64>,
+    arrivals: u64,
+    pub(crate) is_in_use: bool,
+    /// The open connections.
+    pub(crate) users: usize,
+    pub(crate) is_closed: bool,
+    pub(crate) clerk: Option<Thread>,
+    /// The number of the process's ticket, while that is the first.
+    pub(crate) granted: Option<u64>,
+    /// When the first transaction under that ticket began.
+    pub(crate) first_used: Option<Instant>,
+    pub(crate) last_used: Instant,
+    /// A connection that was refused may be back before this time.
+    pub(crate) kept_until: Instant,
+    /// Another process has a ticket.
+    pub(crate) is_contested: bool,
+    /// The process that has the turn was in a transaction after ours had joined the queue.
+    pub(crate) is_answered: bool,
+    /// The ticket must not be used again.
+    pub(crate) is_void: bool,
+    /// The reason why the clerk's last commit failed.
+    pub(crate) trouble: Option<Error>,
+}
+
+impl State {
+    /// True if the ticket admits no further transaction.
+    pub(crate) fn is_spent(&self, now: Instant) -> bool {
+        let is_over = |first| self.is_contested && now > first + SLICE;
+        self.is_void
+            || self.first_used.is_some_and(|first| is_over(first) || now > self.last_used + LINGER)
+    }
+
+    fn wake_clerk(&self) {
+        self.clerk.iter().for_each(Thread::unpark);
+    }
+}
+
+impl Turn {
+    pub(crate) fn new(database: &Database, name: &str) -> Result<Turn, Error> {
+        let now = Instant::now();
+        let state = State {
+            waiters: VecDeque::new(),
+            arrivals: 0,
+            is_in_use: false,
+            users: 0,
+            is_closed: false,
+            clerk: None,
+            granted: None,
+            first_used: None,
+            last_used: now,
+            kept_until: now,
+            is_contested: false,
+            is_answered: false,
+            is_void: false,
+            trouble: None,
+        };
+        Ok(Turn {
+            name: name.to_owned(),
+            writer: classes::random()?,
+            needs_ticket: !database.is_private(),
+            state: Mutex::new(state),
+            changed: Condvar::new(),
+        })
+    }
+
+    /// Joins the waiters. `is_again` if this transaction was refused a moment ago.
+    pub(crate) fn join(self: &Arc<Self>, database: &Database, is_again: bool) -> Waiter {
+        let mut state = self.state.lock();
+        if state.waiters.is_empty() {
+            state.trouble = None;
+            // That answer may be about a transaction which has ended, so a new ticket asks again.
+            if !is_again && std::mem::take(&mut state.is_answered) {
+                state.is_void = true;
+            }
+        }
+        state.arrivals += 1;
+        let number = state.arrivals;
+        state.waiters.push_back(number);
+        if self.needs_ticket && state.clerk.is_none() && !state.is_closed {
+            match clerk::start(self, database) {
+                Ok(thread) => state.clerk = Some(thread),
+                Err(error) => state.trouble = Some(error),
+            }
+        }
+        Waiter { turn: Arc::clone(self), number }
+    }
+
+    /// Keeps the ticket for a connection that SQLite is about to send again.
+    pub(crate) fn keep_for(&self, time: Duration) {
+        self.state.lock().kept_until = Instant::now() + time;
+    }
+
+    /// Notes that a connection was closed. The process may end after the last one, and a ticket
+    /// that it left would hold up the next writer.
+    pub(crate) fn leave(&self) {
+        let mut state = self.state.lock();
+        state.users -= 1;
+        state.wake_clerk();
+        let is_leaving = |state: &mut State| state.users == 0 && state.clerk.is_some();
+        self.changed.wait_while_for(&mut state, is_leaving, Duration::from_secs(2));
+    }
+
+    /// Refuses all waiters from now on.
+    pub(crate) fn close(&self) {
+        self.state.lock().is_closed = true;
+        self.changed.notify_all();
+    }
+
+    /// Waits until the clerk has let go of the database. Each of its commits has a time limit.
+    pub(crate) fn await_clerk(&self) {
+        let mut state = self.state.lock();
+        while state.clerk.is_some() {
+            state.wake_clerk();
+            self.changed.wait(&mut state);
+        }
+    }
+}
+
+/// A place among the waiters, until it is dropped.
+pub(crate) struct Waiter {
+    turn: Arc<Turn>,
+    number: u64,
+}
+
+impl Waiter {
+    fn is_due(&self, state: &State) -> bool {
+        let has_ticket = || state.granted.is_some() && !state.is_spent(Instant::now());
+        let is_next = !state.is_in_use && state.waiters.front() == Some(&self.number);
+        is_next && (!self.turn.needs_ticket || has_ticket())
+    }
+
+    /// Takes the turn, or says why not. It blocks until that is known: a process that has the
+    /// first ticket and does not use it, or is dead, makes no writer fail.
+    pub(crate) fn take(&self) -> Result<Held, Error> {
+        let mut state = self.turn.state.lock();
+        loop {
+            if state.is_closed {
+                return Err(Error::Closed);
+            } else if self.is_due(&state) {
+                let now = Instant::now();
+                state.waiters.pop_front();
+                (state.is_in_use, state.kept_until) = (true, now);
+                state.first_used.get_or_insert(now);
+                return Ok(Held { turn: Arc::clone(&self.turn), ticket: state.granted });
+            } else if let Some(error) = state.trouble.clone() {
+                return Err(error);
+            } else if state.is_in_use || state.is_answered {
+                return Err(Error::Busy);
+            }
+            state.wake_clerk();
+            self.turn.changed.wait(&mut state);
+        }
+    }
+
+    /// Sleeps for `time`, or until it is this waiter's turn.
+    pub(crate) fn sleep(&self, time: Duration) {
+        let goes_on = |state: &mut State| !state.is_closed && !self.is_due(state);
+        self.turn.changed.wait_while_for(&mut self.turn.state.lock(), goes_on, time);
+    }
+}
+
+impl Drop for Waiter {
+    fn drop(&mut self) {
+        self.turn.state.lock().waiters.retain(|number| *number != self.number);
+        self.turn.changed.notify_all();
+    }
+}
+
+/// The turn, until it is dropped.
+pub(crate) struct Held {
+    turn: Arc<Turn>,
+    /// None if the database needs none.
+    pub(crate) ticket: Option<u64>,
+}
+
+impl Held {
+    /// Makes the next transaction get a new ticket, which fences all commits of this one.
+    pub(crate) fn void(&self) {
+        self.turn.state.lock().is_void = true;
+    }
+
+    /// Gives the turn back without counting it against the process's slice.
+    pub(crate) fn unused(self) {
+        self.turn.state.lock().first_used = None;
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        let mut state = self.turn.state.lock();
+        let now = Instant::now();
+        (state.is_in_use, state.last_used) = (false, now);
+        if state.granted.is_none() || state.is_spent(now) {
+            state.wake_clerk();
+        }
+        drop(state);
+        self.turn.changed.notify_all();
+    }
+}

@@ -1,0 +1,75 @@
+//! The snapshot from which one connection reads a file.
+//!
+//! It is paused between SQLite's calls, so a forgotten cursor cannot fill the database's memory.
+#![allow(clippy::mem_forget)] // inside of `self_cell!`
+
+use quorate::{Access, CommitError, Connection, Database, Isolation, Transaction};
+use self_cell::{MutBorrow, self_cell};
+
+use crate::Error;
+use crate::classes::{Head, Indexes};
+
+self_cell!(
+    struct Pin {
+        owner: MutBorrow<Connection>,
+        #[covariant]
+        dependent: Transaction,
+    }
+);
+
+pub(crate) struct View {
+    pin: Option<Pin>,
+    /// The connection, while no snapshot is pinned.
+    spare: Option<Connection>,
+    pub(crate) indexes: Indexes,
+    /// The address of the dictionary in which the indexes were found. The engine frees none.
+    dictionary: usize,
+}
+
+impl View {
+    pub(crate) fn new(database: &Database) -> Result<View, Error> {
+        let mut connection = database.connect_internal()?;
+        let tx = connection.begin(Access::ReadOnly, Isolation::Snapshot)?;
+        let (indexes, dictionary) = (Indexes::of(&tx)?, address(&tx));
+        drop(tx);
+        Ok(View { pin: None, spare: Some(connection), indexes, dictionary })
+    }
+
+    /// Pins the newest state of this node, and returns the file's record there.
+    pub(crate) fn pin(&mut self, database: &Database, name: &str) -> Result<Head, Error> {
+        self.unpin();
+        let connection = self.spare.take().map_or_else(|| database.connect_internal(), Ok)?;
+        let pin = Pin::try_new(MutBorrow::new(connection), |connection| {
+            connection.borrow_mut().begin(Access::ReadOnly, Isolation::Snapshot)
+        })?;
+        let tx = pin.borrow_dependent();
+        if address(tx) != self.dictionary {
+            (self.indexes, self.dictionary) = (Indexes::of(tx)?, address(tx));
+        }
+        self.pin = Some(pin);
+        Ok(self.with(|indexes, tx| indexes.head(tx, name))?)
+    }
+
+    pub(crate) fn unpin(&mut self) {
+        if let Some(pin) = self.pin.take() {
+            self.spare = Some(pin.into_owner().into_inner());
+        }
+    }
+
+    /// Reads the snapshot; `SnapshotEnded` if there is none.
+    pub(crate) fn with<R>(
+        &mut self,
+        read: impl FnOnce(&Indexes, &Transaction<'_>) -> Result<R, quorate::Error>,
+    ) -> Result<R, quorate::Error> {
+        self.pin.as_mut().ok_or(CommitError::SnapshotEnded)?.with_dependent_mut(|_, tx| {
+            tx.resume()?;
+            let result = read(&self.indexes, tx);
+            tx.pause();
+            result
+        })
+    }
+}
+
+fn address(tx: &Transaction<'_>) -> usize {
+    std::ptr::from_ref(tx.dictionary()).addr()
+}

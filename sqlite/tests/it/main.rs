@@ -1,0 +1,7 @@
+//! SQLite files as a program uses them, with the SQLite that is compiled in.
+#![allow(clippy::unwrap_used)]
+
+mod files;
+mod model;
+mod support;
+mod writers;

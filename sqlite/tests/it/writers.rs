@@ -1,0 +1,135 @@
+//! Writers on several nodes and guests take turns.
+
+use std::time::Duration;
+
+use quorate::{Database, GuestOptions};
+use quorate_kit::Relay;
+use quorate_kit::cluster::Cluster;
+use quorate_kit::{side_by_side, until};
+use quorate_sqlite::rusqlite::ErrorCode;
+
+use crate::support::{ask, assert_tidy, code, connect, reason, records, run};
+
+const ADD: &str = "UPDATE t SET n = n + 1";
+
+fn start(ranks: &[u32]) -> Cluster {
+    let cluster = Cluster::start(ranks);
+    run(&connect(cluster.db(0)), "CREATE TABLE t (n); INSERT INTO t VALUES (0)");
+    cluster
+}
+
+fn address(cluster: &Cluster) -> String {
+    cluster.db(0).nodes()[0].addr.clone()
+}
+
+fn sum(database: &Database) -> u32 {
+    ask(&connect(database), "SELECT n FROM t")
+}
+
+/// A guest that the test can cut off.
+fn behind_relay(cluster: &Cluster) -> (Relay, Database) {
+    let relay = Relay::to(&address(cluster));
+    let options = GuestOptions::default().with_addresses::<String>([]);
+    let guest = Database::visit(&relay.addr(), options.with_timeout(Duration::from_secs(3)));
+    (relay, guest.unwrap())
+}
+
+#[test]
+fn no_writer_fails_and_no_update_is_lost() {
+    let cluster = start(&[1, 1, 1]);
+    let guest = Database::visit(&address(&cluster), GuestOptions::default()).unwrap();
+    side_by_side(0..8, |writer| {
+        let app = connect(if writer % 4 == 3 { &guest } else { cluster.db(writer % 4) });
+        if writer == 0 {
+            let own_handler = |_| {
+                std::thread::sleep(Duration::from_millis(10));
+                true
+            };
+            app.busy_handler(Some(own_handler)).unwrap();
+        }
+        (0..25).for_each(|_| run(&app, ADD));
+    });
+    cluster.settle();
+    for node in cluster.live() {
+        assert_eq!(sum(&node.db), 200);
+        assert_tidy(&node.db);
+        until(|| records(&node.db)[2] == 0);
+    }
+}
+
+#[test]
+fn only_an_open_transaction_makes_the_file_busy() {
+    let cluster = start(&[1, 1]);
+    let apps = [0, 1].map(|node| connect(cluster.db(node)));
+    for (round, timeout_ms) in [0, 0, 30, 0].into_iter().enumerate() {
+        let (first, second) = (&apps[round % 2], &apps[1 - round % 2]);
+        second.busy_timeout(Duration::from_millis(timeout_ms)).unwrap();
+        run(first, "BEGIN IMMEDIATE");
+        assert_eq!(code(second.execute(ADD, [])), Some(ErrorCode::DatabaseBusy));
+        assert_eq!(ask::<u32>(second, "SELECT n FROM t"), 0);
+        run(first, "COMMIT");
+    }
+}
+
+#[test]
+fn a_slow_writer_keeps_its_turn_and_the_others_their_order() {
+    let cluster = start(&[1, 1, 1]);
+    let slow = connect(cluster.db(0));
+    run(&slow, "BEGIN; UPDATE t SET n = 9");
+    std::thread::scope(|scope| {
+        for node in [1, 2] {
+            let app = connect(cluster.db(node));
+            scope.spawn(move || run(&app, &format!("UPDATE t SET n = n * 10 + {node}")));
+            std::thread::sleep(Duration::from_secs(2));
+            until(|| records(cluster.db(0))[2] == u64::from(node) + 1);
+        }
+        run(&slow, "COMMIT");
+    });
+    assert_eq!(sum(cluster.db(0)), 912);
+}
+
+#[test]
+fn a_writer_that_was_cut_off_never_commits() {
+    // In the second case the file stays as the old writer knows it, and in the third that writer
+    // changes nothing.
+    let cases =
+        [(ADD, ADD, 1), (ADD, "BEGIN IMMEDIATE; END", 0), ("DELETE FROM t WHERE n", ADD, 1)];
+    side_by_side(cases, |(old, new, expected)| {
+        let cluster = start(&[1]);
+        let (relay, guest) = behind_relay(&cluster);
+        let app = connect(&guest);
+        run(&app, &format!("BEGIN; {old}"));
+        relay.freeze();
+        run(&connect(cluster.db(0)), new);
+        relay.heal();
+        until(|| records(&guest)[2] == 0);
+        assert_eq!(code(app.execute_batch("COMMIT")), Some(ErrorCode::SystemIoFailure));
+        assert!(reason(&app).contains("lost its turn"), "{}", reason(&app));
+        assert_eq!(ask::<u32>(&app, "SELECT n FROM t"), expected);
+        run(&app, ADD);
+        assert_eq!(sum(cluster.db(0)), expected + 1);
+    });
+}
+
+#[test]
+fn a_commit_without_a_node_fails_and_drops_the_cache() {
+    let cluster = start(&[1]);
+    let (relay, guest) = behind_relay(&cluster);
+    let app = connect(&guest);
+    run(&app, &format!("BEGIN; {ADD}"));
+    relay.cut();
+    assert_eq!(code(app.execute_batch("COMMIT")), Some(ErrorCode::SystemIoFailure));
+    assert_eq!(ask::<u32>(&app, "SELECT n FROM t"), 0);
+    relay.heal();
+    run(&app, ADD);
+    assert_eq!(sum(cluster.db(0)), 1);
+}
+
+#[test]
+fn a_read_only_guest_reads() {
+    let cluster = start(&[1]);
+    let options = GuestOptions::default().with_read_only(true);
+    let app = connect(&Database::visit(&address(&cluster), options).unwrap());
+    assert_eq!(code(app.execute(ADD, [])), Some(ErrorCode::ReadOnly));
+    assert_eq!(ask::<u32>(&app, "SELECT n FROM t"), 0);
+}
