@@ -44,7 +44,7 @@ pub(crate) struct File {
     is_header_altered: bool,
     /// The id of the file whose schema SQLite may have cached.
     pub(crate) known_id: Option<u64>,
-    is_always_fresh: bool,
+    pub(crate) is_always_fresh: bool,
     refusals: u32,
 }
 
@@ -89,9 +89,6 @@ impl File {
     ///
     /// SQLite's own change counter cannot tell: it repeats when a file is replaced.
     pub(crate) fn begin(&mut self) -> Result<bool, Error> {
-        if self.is_always_fresh && self.held.is_none() {
-            self.connection.fresh(Freshness::Linearizable, None)?;
-        }
         let head = self.view.pin(&self.database, &self.turn.name)?;
         let id = (head.bytes > 0).then_some(head.id);
         if self.known_id.is_some() && self.known_id != id {

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quorate::Freshness;
 use rusqlite::ffi;
 
 use crate::file::File;
@@ -111,6 +112,8 @@ impl Main {
             self.is_cache_valid = self.link.with(|file| {
                 if is_writer {
                     file.await_turn(&mut patience)?;
+                } else if file.is_always_fresh {
+                    file.connection.fresh(Freshness::Linearizable, None)?;
                 }
                 file.begin().inspect_err(|_| file.end())
             })?;

@@ -255,7 +255,7 @@ const LAYERS: &[Layer] = &[
     // The public crate, and nothing below it.
     Layer {
         folder: "tests/faults/",
-        ours: &["quorate", "quorate-histories", "quorate-kit"],
+        ours: &["quorate", "quorate-histories", "quorate-kit", "quorate-sqlite"],
         foreign: None,
         words: &[],
     },

@@ -17,6 +17,7 @@ use quorate_kit::Random;
 
 use crate::history::{Answer, End, Promise, Step, Writer, now_ns};
 use crate::protocol::{Flaw, Load, Work};
+use crate::sqlite::{self, Sqlite};
 use crate::trouble::{Result, Trouble};
 
 /// The initial balance of every account.
@@ -78,6 +79,9 @@ pub fn dictionary() -> Result<Dictionary> {
 ///
 /// If it cannot be committed.
 pub fn prepare(database: &Database, work: &Work) -> Result<()> {
+    if work.sqlite {
+        return sqlite::prepare(database, work.keys);
+    }
     let mut connection = database.connect().map_err(Trouble::doing("connecting"))?;
     let prepared = connection.transact(Isolation::Snapshot, |transaction| {
         for key in (0..work.keys).map(Value::Unsigned) {
@@ -104,6 +108,7 @@ pub struct Control {
 pub struct Client {
     database: Database,
     connection: Connection,
+    sqlite: Option<Sqlite>,
     writer: Writer,
     random: Random,
     load: Load,
@@ -132,6 +137,7 @@ impl Client {
         Ok(Self {
             database: database.clone(),
             connection: database.connect().map_err(Trouble::doing("connecting"))?,
+            sqlite: work.sqlite.then(|| Sqlite::new(database)).transpose()?,
             writer,
             random: Random::new(work.seed ^ identity << 20),
             load,
@@ -182,13 +188,16 @@ impl Client {
                 thread::sleep(REFUSED_PAUSE);
             }
         }
-        Ok(())
+        self.sqlite.iter().try_for_each(Sqlite::check_integrity)
     }
 
     /// Runs one operation, and records it in the history.
     fn operate(&mut self, steps: Vec<Step>, promise: Promise) -> Result<End> {
         let number = self.writer.call(&steps, promise).map_err(Trouble::doing("history"))?;
-        let answer = self.attempt(steps, promise)?;
+        let answer = match &self.sqlite {
+            Some(sqlite) => sqlite.attempt(steps, promise, &mut self.random)?,
+            None => self.attempt(steps, promise)?,
+        };
         let end = answer.end;
         self.writer.answer(number, answer).map_err(Trouble::doing("history"))?;
         Ok(end)
@@ -231,7 +240,8 @@ impl Client {
                 // The swap only has a chance if it expects the value that this node shows.
                 let guess = self.connection.begin(Access::ReadOnly, Isolation::Snapshot).ok();
                 let guess = guess.and_then(|now| find(&now, "Register", key, "value").ok());
-                let guess = guess.and_then(|(_, value)| unsigned(&value).ok()).unwrap_or(0);
+                let guess = guess.and_then(|(_, value)| unsigned(&value).ok());
+                let guess = guess.or_else(|| self.sqlite.as_ref()?.guess(key)).unwrap_or(0);
                 Step::Swap(key, guess, self.fresh(), None)
             }
         }

@@ -164,7 +164,7 @@ pub fn measure(
     for repeat in 0..repeats {
         let mut cluster = Cluster::start(options.clone())?;
         let (loads, seed) = (vec![Load::Own; clients], repeat as u64);
-        let work = Work { loads, pause_us, keys: 1, seed };
+        let work = Work { loads, pause_us, keys: 1, seed, sqlite: false };
         cluster.work(&work)?;
         for row in &mut rows {
             let (gap_us, terms, stall_us) = repeat_once(&mut cluster, row.fault, &metronome)?;

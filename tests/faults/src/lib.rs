@@ -27,6 +27,7 @@ pub mod protocol;
 pub mod relay;
 pub mod scenarios;
 pub mod sigpipe;
+mod sqlite;
 pub mod trouble;
 
 pub use trouble::{Result, Trouble};

@@ -51,6 +51,9 @@ enum Command {
         /// A fault of the nodes themselves, which must be found.
         #[arg(long)]
         flaw: Option<Flaw>,
+        /// The clients work on a SQLite file, and not on classes.
+        #[arg(long, conflicts_with = "flaw")]
+        sqlite: bool,
     },
     /// Run nodes that break promises: each must be found, by the judge of that promise.
     Prove,
@@ -100,10 +103,11 @@ fn main() -> ExitCode {
                 met
             })
         }
-        Command::Run { scenarios, seed, minutes, nodes, flaw } => {
+        Command::Run { scenarios, seed, minutes, nodes, flaw, sqlite } => {
+            let run = Run { nodes: 3, seed, mix: MIX, flaw, sqlite };
             select(&scenarios).map(|selected| {
-                let named = run_all(&selected, seed, nodes, flaw);
-                named & mix_for(Duration::from_secs(60 * minutes), seed, nodes, flaw)
+                let named = run_all(&selected, nodes, run);
+                named & mix_for(Duration::from_secs(60 * minutes), nodes, run)
             })
         }
         Command::Prove => Ok(prove()),
@@ -133,16 +137,11 @@ fn select(names: &[String]) -> Result<Vec<&'static Scenario>, Trouble> {
 }
 
 /// True if all are good.
-fn run_all(
-    selected: &[&'static Scenario],
-    seed: u64,
-    only: Option<usize>,
-    flaw: Option<Flaw>,
-) -> bool {
+fn run_all(selected: &[&'static Scenario], only: Option<usize>, run: Run) -> bool {
     let mut good = true;
     for scenario in selected {
         for nodes in scenario.sizes.iter().filter(|size| only.is_none_or(|only| only == **size)) {
-            let run = Run { nodes: *nodes, seed, mix: MIX, flaw };
+            let run = Run { nodes: *nodes, ..run };
             good &= run_one(scenario, &run);
         }
     }
@@ -150,16 +149,16 @@ fn run_all(
 }
 
 /// Random mixes with one seed after the other until the time is over.
-fn mix_for(time: Duration, first: u64, only: Option<usize>, flaw: Option<Flaw>) -> bool {
+fn mix_for(time: Duration, only: Option<usize>, run: Run) -> bool {
     let until = Instant::now() + time;
     let mix = scenarios::ALL.iter().find(|scenario| scenario.name == "mix").expect("is there");
     let mut good = true;
-    for seed in first.. {
+    for seed in run.seed.. {
         if Instant::now() >= until {
             break;
         }
         let nodes = only.unwrap_or(if seed % 3 == 0 { 5 } else { 3 });
-        good &= run_one(mix, &Run { nodes, seed, mix: 3 * MIX, flaw });
+        good &= run_one(mix, &Run { nodes, seed, mix: 3 * MIX, ..run });
     }
     good
 }
@@ -169,7 +168,7 @@ fn prove() -> bool {
     let scenario = scenarios::ALL.iter().find(|s| s.name == "partition").expect("is there");
     let mut all_found = true;
     for (flaw, judge) in scenarios::FLAWS {
-        let run = Run { nodes: 3, seed: 1, mix: MIX, flaw: Some(*flaw) };
+        let run = Run { nodes: 3, seed: 1, mix: MIX, flaw: Some(*flaw), sqlite: false };
         let result = scenario.run(&run);
         let noticed = match &result {
             Ok(Err(violation)) => violation.broken.iter().map(|(judge, _)| *judge).collect(),

@@ -14,11 +14,11 @@ use crate::trouble::Result;
 ///
 /// If a node failed.
 pub fn mix(stage: &mut Stage) -> Result<()> {
-    let until = Instant::now() + stage.mix;
+    let until = Instant::now() + stage.mix * stage.stretch;
     while Instant::now() < until {
         act(stage)?;
         let pause = Duration::from_millis(stage.random.below(600));
-        stage.cluster.run_for(pause)?;
+        stage.cluster.run_for(pause * stage.stretch)?;
     }
     Ok(())
 }

@@ -52,6 +52,8 @@ pub struct Work {
     pub keys: u64,
     /// The seed of the clients' random choices.
     pub seed: u64,
+    /// The data is in a SQLite file, and not in classes.
+    pub sqlite: bool,
 }
 
 /// Kinds of operations.

@@ -53,6 +53,8 @@ pub struct Run {
     pub mix: Duration,
     /// A planted flaw of the nodes.
     pub flaw: Option<Flaw>,
+    /// The clients work on a SQLite file.
+    pub sqlite: bool,
 }
 
 /// The state that a scenario works with.
@@ -65,6 +67,8 @@ pub struct Stage {
     pub cut_off: Vec<CutOff>,
     /// How long a random mix of faults goes on.
     pub mix: Duration,
+    /// How many times longer than usual the mix and its faults last.
+    pub stretch: u32,
     /// The actions so far, for people.
     pub log: Vec<String>,
 }
@@ -137,6 +141,8 @@ impl Scenario {
             random: Random::new(run.seed),
             cut_off: Vec::new(),
             mix: run.mix,
+            // Some faults must outlast the three seconds after which a file's writer is evicted.
+            stretch: if run.sqlite { 4 } else { 1 },
             log: Vec::new(),
         };
         let work = Work {
@@ -144,6 +150,7 @@ impl Scenario {
             pause_us: 2_000,
             keys: KEYS,
             seed: run.seed,
+            sqlite: run.sqlite,
         };
         let verdict = stage.play(self, &work);
         match verdict {
@@ -173,6 +180,10 @@ impl Stage {
         (scenario.run)(self)?;
         self.cluster.heal()?;
         self.go_on()?;
+        // A fault of one node holds up all writers of a file, so they may have done little.
+        while work.sqlite && self.cluster.history()?.len() < 3 * ACKNOWLEDGED_MIN {
+            self.hold(&self.all_but(&[]))?;
+        }
         self.cluster.rest()?;
         let lists = judge::lists(&self.cluster.history()?);
         self.cluster.audit(&lists)?;
