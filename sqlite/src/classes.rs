@@ -174,7 +174,11 @@ impl Indexes {
     }
 
     /// The tickets of a file, oldest first.
-    pub(crate) fn queue(&self, tx: &Transaction<'_>, name: &str) -> Result<Vec<Ticket>, Error> {
+    pub(crate) fn queue(
+        &self,
+        tx: &Transaction<'_>,
+        name: &str,
+    ) -> Result<Vec<Ticket>, quorate::Error> {
         let rows = tx.cursor_of(&self.ticket)?.prefix(&[name.into()])?.rows();
         let mut queue: Vec<Ticket> = rows.map(Ticket::of).collect();
         queue.sort_unstable_by_key(|ticket| ticket.number);
@@ -220,7 +224,9 @@ impl Indexes {
         (number, page): (u64, &Page),
         is_staging: bool,
     ) -> Result<(), quorate::Error> {
-        let sectors = || page.chunks(SECTOR_BYTES).enumerate();
+        // With `secure_delete`, dropping a table zeroes its pages, which must not need their room.
+        let length = if page.iter().all(|byte| *byte == 0) { 0 } else { SECTOR_BYTES };
+        let sectors = || page.chunks(SECTOR_BYTES).map(|sector| &sector[..length]).enumerate();
         let field = |(at, bytes): (usize, &[u8])| (SECTORS[at], Value::Bytes(bytes.to_vec()));
         if let Some((handle, record)) = self.page(tx, head, number)? {
             let mut changed =

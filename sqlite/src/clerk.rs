@@ -130,7 +130,7 @@ impl<'t> Clerk<'t> {
         let place = queue.iter().position(|ticket| ticket.writer == self.turn.writer);
         let own = place.map(|place| queue[place].number);
         let is_wanted = !state.waiters.is_empty() && !state.is_closed;
-        state.is_contested = queue.len() > 1;
+        state.is_contested = queue.len() > usize::from(own.is_some());
         let idle = if state.is_contested { IDLE } else { LINGER };
         let is_idle = state.users == 0 || now > state.kept_until.max(state.last_used + idle);
         if !state.is_in_use && (state.is_spent(now) || is_idle && !is_wanted) {
@@ -202,6 +202,8 @@ impl<'t> Clerk<'t> {
             (Ok(true), Step::Evict(_)) => {
                 warn!(file = turn.name, "a writer of a SQLite file was silent, and lost its turn");
             }
+            // A process that is refused again and again takes many tickets in the time of a beat.
+            (Ok(_), _) if self.last_beat.elapsed() < BEAT => {}
             (Ok(_), Step::Evict(_)) => {}
             (Ok(_), _) => (self.beats, self.last_beat) = (self.beats + 1, Instant::now()),
             (Err(error), _) if !error.is_passing() => return Err(error),

@@ -35,6 +35,7 @@ pub(crate) fn newest(file: &mut File) -> Result<(Head, Option<u64>), Error> {
 pub(crate) fn commit(files: &mut [&mut File]) -> Result<(), Error> {
     let result = store(files);
     for file in files {
+        file.is_settled = result.is_ok();
         match &result {
             Ok(()) if file.has_changes() => {
                 file.dirty.clear();
@@ -77,7 +78,8 @@ fn store(files: &mut [&mut File]) -> Result<(), Error> {
         }
         match (found.handle, file.has_changes()) {
             (None, false) => Ok(()),
-            (handle, _) => Head { handle, ..file.head }.store(tx, &file.turn.name),
+            (_, false) => found.store(tx, &file.turn.name),
+            (handle, true) => Head { handle, ..file.head }.store(tx, &file.turn.name),
         }
     })
 }
@@ -97,6 +99,12 @@ fn confirm(file: &mut File) -> Result<(), Error> {
 
 /// Moves the written pages into the database, where no other connection reads them yet.
 pub(crate) fn stage(file: &mut File) -> Result<(), Error> {
+    // Only a ticket keeps other writers from deleting staged pages.
+    if file.turn.needs_ticket && file.ticket().is_none() {
+        let text = "the database is full; nothing was written, delete less at once, or open it with \
+                    a greater segment_size_bytes";
+        return Err(Error::Full(text.into()));
+    }
     if file.head.id == 0 {
         file.head.id = classes::random()?;
     }
@@ -184,9 +192,16 @@ fn transact(
 /// The stored record of a file; none if its writer has lost the turn.
 fn found(tx: &Transaction<'_>, file: &File) -> Result<Option<Head>, quorate::Error> {
     let (indexes, turn) = (&file.view.indexes, &file.turn);
-    if let Some(own) = file.held.as_ref().and_then(|held| held.ticket)
-        && indexes.ticket(tx, &turn.name, turn.writer)?.is_none_or(|found| found.number != own)
-    {
+    let has_turn = match file.ticket() {
+        Some(own) => {
+            indexes.ticket(tx, &turn.name, turn.writer)?.is_some_and(|it| it.number == own)
+        }
+        None if turn.needs_ticket => {
+            indexes.queue(tx, &turn.name)?.iter().all(|it| it.writer == turn.writer)
+        }
+        None => true,
+    };
+    if !has_turn {
         return Ok(None);
     }
     Ok(Some(indexes.head(tx, &turn.name)?).filter(|head| head.stamp == file.base.stamp))

@@ -12,7 +12,7 @@ use crate::view::View;
 use crate::{Error, commit};
 
 /// The start of every SQLite file that is not encrypted.
-pub(crate) const MAGIC: &[u8] = b"SQLite format 3\0";
+const MAGIC: &[u8] = b"SQLite format 3\0";
 
 /// The bytes of SQLite's header that say 2 in WAL mode, and else 1.
 const VERSIONS: std::ops::Range<usize> = 18..20;
@@ -36,6 +36,10 @@ pub(crate) struct File {
     /// Written, and not staged yet.
     pub(crate) dirty: BTreeMap<u64, Page>,
     pub(crate) held: Option<Held>,
+    /// SQLite has written all pages of the transaction.
+    pub(crate) is_synced: bool,
+    /// The transaction has committed, perhaps together with another file's.
+    pub(crate) is_settled: bool,
     /// Once a write has failed, the transaction cannot commit.
     pub(crate) failure: Option<Error>,
     /// The stamp of the state from which SQLite's cached pages are.
@@ -76,6 +80,8 @@ impl File {
             head: base,
             dirty: BTreeMap::new(),
             held: None,
+            is_synced: false,
+            is_settled: false,
             failure: None,
             cached: None,
             is_header_altered: false,
@@ -128,7 +134,8 @@ impl File {
 
     /// Returns the newest record of the file.
     fn take_turn(&mut self, waits: bool, patience: Patience<'_>) -> Result<Head, Error> {
-        let mut waiter = Arc::new(self.turn.join(&self.database, waits));
+        // A program's own busy handler shows only by its retries, and must not lose its place.
+        let mut waiter = Arc::new(self.turn.join(&self.database, waits || self.refusals > 1));
         loop {
             match waiter.take() {
                 Ok(held) => {
@@ -156,6 +163,10 @@ impl File {
         self.refusals = self.refusals.saturating_add(1);
     }
 
+    pub(crate) fn ticket(&self) -> Option<u64> {
+        self.held.as_ref()?.ticket
+    }
+
     pub(crate) fn has_staged(&self) -> bool {
         self.head.generation != self.base.generation
     }
@@ -175,7 +186,7 @@ impl File {
         if self.held.is_some() && matches!(self.failure, None | Some(Error::Full(_))) {
             let _ = commit::sweep(self); // the next writer does it otherwise
         }
-        (self.held, self.failure) = (None, None);
+        (self.held, self.failure, self.is_synced, self.is_settled) = (None, None, false, false);
     }
 
     pub(crate) fn end(&mut self) {
@@ -185,16 +196,15 @@ impl File {
 
     /// Moves to the newest snapshot, if the file is still as the transaction knows it.
     pub(crate) fn pin_again(&mut self) -> Result<(), Error> {
-        let (Turn { name, writer, .. }, has_staged) = (&*self.turn, self.has_staged());
+        let Turn { name, writer, .. } = &*self.turn;
+        let staged_under = self.ticket().filter(|_| self.has_staged());
         let mut check = || {
             if self.view.pin(&self.database, name)?.stamp != self.base.stamp {
                 let ended = || CommitError::SnapshotEnded.into();
                 return Err(if self.held.is_some() { Error::Evicted } else { ended() });
             }
             // The next writer deletes the staged pages of one that was evicted.
-            if let Some(own) =
-                self.held.as_ref().and_then(|held| held.ticket).filter(|_| has_staged)
-            {
+            if let Some(own) = staged_under {
                 let ticket = self.view.with(|indexes, tx| indexes.ticket(tx, name, *writer))?;
                 ticket.filter(|ticket| ticket.number == own).ok_or(Error::Evicted)?;
             }
@@ -227,6 +237,7 @@ impl File {
 
     pub(crate) fn write(&mut self, offset: u64, bytes: &[u8]) -> Result<(), Error> {
         self.expect_writable()?;
+        self.is_synced = false;
         for (number, at, part) in pieces(offset, bytes.len(), PAGE_BYTES) {
             let known = self.dirty.remove(&number);
             let is_partly_new = known.is_none() && part.len() < PAGE_BYTES;

@@ -10,10 +10,11 @@ use rusqlite::{Connection, OpenFlags};
 
 use crate::classes::{self, Head, Indexes};
 use crate::file::{File, catch_up};
+use crate::together::{Connections, Siblings};
 use crate::turn::Turn;
 use crate::{Error, Library, commit};
 
-pub(crate) const NAME_BYTES_MAX: usize = 255;
+const NAME_BYTES_MAX: usize = 255;
 
 /// All handles of one database must share its turns.
 static ALL: Mutex<Vec<(u32, Weak<Shared>)>> = Mutex::new(Vec::new());
@@ -36,6 +37,7 @@ struct State {
     database: Database,
     turns: BTreeMap<String, Weak<Turn>>,
     open: Vec<Weak<Slot>>,
+    connections: Connections,
 }
 
 /// An open file, which [`Files::close`] can take away from its connection.
@@ -62,7 +64,12 @@ impl Files {
         {
             return files;
         }
-        let state = State { database: database.clone(), turns: BTreeMap::new(), open: Vec::new() };
+        let state = State {
+            database: database.clone(),
+            turns: BTreeMap::new(),
+            open: Vec::new(),
+            connections: Connections::new(),
+        };
         let shared =
             Arc::new(Shared { depth, state: Mutex::new(Some(state)), vfs: OnceLock::new() });
         all.push((depth, Arc::downgrade(&shared)));
@@ -196,6 +203,14 @@ impl Files {
         self.0.state.lock().as_ref().map(|state| state.database.clone()).ok_or(Error::Closed)
     }
 
+    pub(crate) fn of_connection(&self, address: usize) -> Arc<Siblings> {
+        let mut state = self.0.state.lock();
+        let Some(State { connections, .. }) = state.as_mut() else { return Arc::default() };
+        let siblings = connections.get(&address).and_then(Weak::upgrade).unwrap_or_default();
+        connections.insert(address, Arc::downgrade(&siblings));
+        siblings
+    }
+
     pub(crate) fn open(
         &self,
         name: &str,
@@ -211,11 +226,12 @@ impl Files {
             return Err(missing());
         }
         let mut guard = self.0.state.lock();
-        let State { turns, open, .. } = guard.as_mut().ok_or(Error::Closed)?;
+        let State { turns, open, connections, .. } = guard.as_mut().ok_or(Error::Closed)?;
         // Pruning only before the list grows keeps the cost of opening constant.
         if open.len() == open.capacity() {
             turns.retain(|_, turn| turn.strong_count() > 0);
             open.retain(|slot| slot.strong_count() > 0);
+            connections.retain(|_, siblings| siblings.strong_count() > 0);
             open.reserve(open.len());
         }
         let known = turns.get(name).and_then(Weak::upgrade);

@@ -9,7 +9,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::ffi::c_int;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -19,7 +19,7 @@ use rusqlite::ffi;
 use crate::file::File;
 use crate::files::Slot;
 use crate::turn::Waiter;
-use crate::{Error, Files, Library, commit, together};
+use crate::{Error, Files, Library, together};
 
 /// The offset and length of the read by which SQLite checks its cache after the shared lock.
 const CACHE_CHECK: (u64, usize) = (24, 16);
@@ -47,6 +47,7 @@ pub(crate) struct Link {
     name: String,
     pub(crate) slot: Arc<Slot>,
     pub(crate) files: Files,
+    siblings: OnceLock<Arc<together::Siblings>>,
     last_error: Mutex<Option<Error>>,
 }
 
@@ -63,8 +64,25 @@ impl Link {
     pub(crate) fn report(&self, error: Error, otherwise: c_int) -> c_int {
         let code = error.code(otherwise);
         self.library.report(&self.name, &error, code);
+        self.siblings().iter().for_each(|link| *link.last_error.lock() = Some(error.clone()));
         *self.last_error.lock() = Some(error);
         code
+    }
+
+    /// Joins the other files of SQLite's connection at this address.
+    pub(crate) fn meet_siblings(self: &Arc<Self>, connection: usize) {
+        self.siblings.get_or_init(|| {
+            let siblings = self.files.of_connection(connection);
+            siblings.lock().retain(|link| link.strong_count() > 0);
+            siblings.lock().push(Arc::downgrade(self));
+            siblings
+        });
+    }
+
+    /// The connection's files in this database, this one among them.
+    pub(crate) fn siblings(&self) -> Vec<Arc<Link>> {
+        let all = self.siblings.get().filter(|_| self.files.expect_own().is_ok());
+        all.map(|all| all.lock().iter().filter_map(Weak::upgrade).collect()).unwrap_or_default()
     }
 }
 
@@ -75,23 +93,26 @@ pub(crate) struct Main {
     pub(crate) busy_handler: Box<dyn Fn() -> bool>,
     lock: c_int,
     is_cache_valid: bool,
-    /// The transaction commits with other files, before SQLite's second phase.
-    commits_early: bool,
-    /// The program has asked for no other journal mode.
-    is_wal: bool,
+    /// The word that the program has set.
+    journal_mode: &'static str,
 }
 
 impl Main {
     pub(crate) fn new(library: Library, name: &str, files: Files, slot: Arc<Slot>) -> Main {
-        let link =
-            Link { library, name: name.to_owned(), slot, files, last_error: Mutex::new(None) };
+        let link = Link {
+            library,
+            name: name.to_owned(),
+            slot,
+            files,
+            siblings: OnceLock::new(),
+            last_error: Mutex::new(None),
+        };
         Main {
             link: Arc::new(link),
             busy_handler: Box::new(|| false),
             lock: ffi::SQLITE_LOCK_NONE,
             is_cache_valid: true,
-            commits_early: false,
-            is_wal: true,
+            journal_mode: "wal",
         }
     }
 
@@ -126,6 +147,9 @@ impl Main {
             }
             reserved?;
         }
+        if level == ffi::SQLITE_LOCK_EXCLUSIVE {
+            together::locked(&self.link);
+        }
         self.lock = self.lock.max(level);
         Ok(())
     }
@@ -140,7 +164,10 @@ impl Main {
             }
             Ok(())
         });
-        (self.lock, self.commits_early) = (self.lock.min(level), false);
+        if self.lock == ffi::SQLITE_LOCK_EXCLUSIVE {
+            together::unlocked(&self.link);
+        }
+        self.lock = self.lock.min(level);
     }
 
     /// Runs `act` on the transaction's state, or on the newest if there is no transaction.
@@ -168,32 +195,23 @@ impl Main {
         self.look(|file| file.read(offset, into))
     }
 
-    /// SQLite has written all pages of a transaction that spans several files, and will not hear of
-    /// an error in its second phase.
-    pub(crate) fn prepare(&mut self, super_journal: &[u8]) -> Result<(), Error> {
-        self.commits_early = true;
-        if together::join(super_journal, &self.link) {
-            return Ok(());
-        }
-        Err(together::mixed())
-    }
-
     /// The second phase of SQLite's commit. The first ends with a sync, but so does a rollback, and
     /// SQLite truncates the file only after it.
     pub(crate) fn commit(&mut self) -> Result<(), Error> {
-        let was_early = std::mem::take(&mut self.commits_early);
-        self.link.with(|file| match file.held.is_none() || was_early && !file.has_changes() {
-            true => Ok(()),
-            false => commit::commit(&mut [file]),
-        })
+        let is_due =
+            |file: &mut File| Ok(file.has_changes() || file.held.is_some() && !file.is_settled);
+        if self.link.with(is_due)? { together::commit(Some(&self.link)) } else { Ok(()) }
     }
 
     /// The answer to a pragma, unless it is left to SQLite.
     pub(crate) fn pragma(&mut self, name: &[u8], value: Option<&[u8]>) -> Option<String> {
         let is = |word: &str, text: &[u8]| text.eq_ignore_ascii_case(word.as_bytes());
         if is("journal_mode", name) {
-            self.is_wal = value.map_or(self.is_wal, |value| is("wal", value));
-            self.is_wal.then(|| "wal".to_owned())
+            // SQLite keeps its journal in any case: `wal` could not undo an earlier `off`.
+            let modes = ["wal", "delete", "truncate", "persist", "memory", "off"];
+            let asked = value.and_then(|value| modes.into_iter().find(|mode| is(mode, value)));
+            self.journal_mode = asked.unwrap_or(self.journal_mode);
+            Some(self.journal_mode.to_owned())
         } else if is("locking_mode", name) {
             // A connection that never unlocks would never see another's commit.
             value.filter(|value| is("exclusive", value)).map(|_| "normal".to_owned())

@@ -10,13 +10,13 @@ use rusqlite::ffi::{self, sqlite3_file};
 use crate::journal::Journal;
 use crate::library::bytes;
 use crate::locks::Main;
-use crate::{Error, Library, together};
+use crate::{Error, together};
 
 pub(crate) enum Opened {
     Main(Main),
     Journal(Journal),
     /// Keeps nothing: SQLite reads it only to learn whether it may delete it.
-    SuperJournal(Library),
+    SuperJournal,
 }
 
 #[repr(C)]
@@ -78,11 +78,7 @@ unsafe fn call(
     let opened = unsafe { &mut *(*file.cast::<Raw>()).opened };
     guarded(|| act(opened)).unwrap_or_else(|error| match opened {
         Opened::Main(main) => main.link.report(error, failure),
-        Opened::Journal(_) => error.code(failure),
-        Opened::SuperJournal(library) => {
-            library.report("super-journal", &error, failure);
-            failure
-        }
+        _ => error.code(failure),
     })
 }
 
@@ -112,7 +108,7 @@ unsafe extern "C" fn read(
             let is_whole = match opened {
                 Opened::Main(main) => main.read(offset as u64, into)?,
                 Opened::Journal(journal) => journal.read(offset as usize, into),
-                Opened::SuperJournal(_) => Journal::default().read(0, into),
+                Opened::SuperJournal => Journal::default().read(0, into),
             };
             Ok(if is_whole { ffi::SQLITE_OK } else { ffi::SQLITE_IOERR_SHORT_READ })
         })
@@ -131,7 +127,7 @@ unsafe extern "C" fn write(
         call(file, ffi::SQLITE_IOERR_WRITE, |opened| match opened {
             Opened::Main(main) => main.link.with(|file| file.write(offset as u64, bytes)).map(ok),
             Opened::Journal(journal) => journal.write(offset as usize, bytes).map(ok),
-            Opened::SuperJournal(_) => together::expect_ours(bytes).map(ok),
+            Opened::SuperJournal => Ok(together::step(|| together::expect_ours(bytes))),
         })
     }
 }
@@ -141,7 +137,7 @@ unsafe extern "C" fn truncate(file: *mut sqlite3_file, bytes: i64) -> c_int {
         match opened {
             Opened::Main(main) => main.link.with(|file| file.truncate(bytes as u64))?,
             Opened::Journal(journal) => journal.truncate(bytes as usize),
-            Opened::SuperJournal(_) => {}
+            Opened::SuperJournal => {}
         }
         Ok(ffi::SQLITE_OK)
     };
@@ -156,7 +152,7 @@ unsafe extern "C" fn size(file: *mut sqlite3_file, bytes: *mut i64) -> c_int {
             *bytes = match opened {
                 Opened::Main(main) => main.look(|file| Ok(file.head.bytes))? as i64,
                 Opened::Journal(journal) => journal.0.len() as i64,
-                Opened::SuperJournal(_) => 0,
+                Opened::SuperJournal => 0,
             };
             Ok(ffi::SQLITE_OK)
         })
@@ -200,16 +196,15 @@ unsafe extern "C" fn control(
     operation: c_int,
     argument: *mut c_void,
 ) -> c_int {
-    // SAFETY: SQLite gives an open file, and the argument that it documents for each operation. The
+    // SAFETY: SQLite gives an open file, and the argument that it defines for each operation. The
     // busy handler lasts as long as the file, and is called only from within its methods.
     unsafe {
         call(file, ffi::SQLITE_IOERR_WRITE, |opened| {
             let Opened::Main(main) = opened else { return Ok(ffi::SQLITE_NOTFOUND) };
             match operation {
                 ffi::SQLITE_FCNTL_COMMIT_PHASETWO => main.commit()?,
-                ffi::SQLITE_FCNTL_SYNC => {
-                    bytes(argument.cast()).map(|journal| main.prepare(journal)).transpose()?;
-                }
+                ffi::SQLITE_FCNTL_SYNC => together::synced(&main.link, bytes(argument.cast()))?,
+                ffi::SQLITE_FCNTL_PDB => main.link.meet_siblings(*argument.cast()),
                 ffi::SQLITE_FCNTL_BUSYHANDLER => {
                     let BusyHandler(handler, state) = *argument.cast();
                     main.busy_handler = Box::new(move || handler.is_some_and(|it| it(state) != 0));

@@ -1,35 +1,56 @@
-//! A transaction that writes several attached files commits them together.
+//! A transaction on several attached files commits them together.
 //!
-//! SQLite opens a *super-journal*, writes and syncs each file, and commits by deleting the
-//! super-journal. It does all that within one call, so the files meet in a variable of the thread.
+//! SQLite first writes and syncs each changed file. Then it either deletes a *super-journal*, after
+//! which it ignores errors, or goes straight to the second phase of each file. The first of these
+//! steps commits all files. SQLite does all that within one call, so they meet in its thread.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::ffi::c_int;
 use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use rusqlite::ffi;
 
 use crate::Error;
 use crate::locks::Link;
 use crate::methods::guarded;
 
-thread_local! {
-    /// The name of the newest super-journal, and the files that are ready.
-    static NEWEST: RefCell<(Vec<u8>, Vec<Weak<Link>>)> = const { RefCell::new((Vec::new(), Vec::new())) };
+/// The files of one database that one connection of SQLite has open.
+pub(crate) type Siblings = Mutex<Vec<Weak<Link>>>;
+
+/// By the address of the connection.
+pub(crate) type Connections = BTreeMap<usize, Weak<Siblings>>;
+
+#[derive(Default)]
+struct Meeting {
+    super_journal: Vec<u8>,
+    synced: Vec<Weak<Link>>,
+    /// The file that SQLite has last prepared for a commit.
+    last: Weak<Link>,
 }
 
-pub(crate) fn mixed() -> Error {
+thread_local! {
+    static MEETING: RefCell<Meeting> = RefCell::default();
+}
+
+/// SQLite may be called while the thread ends. A single file still commits then.
+fn meeting<R: Default>(act: impl FnOnce(&mut Meeting) -> R) -> R {
+    MEETING.try_with(|meeting| act(&mut meeting.borrow_mut())).unwrap_or_default()
+}
+
+fn mixed() -> Error {
     let text = "one transaction cannot write to a plain file or another database's file too; \
-                nothing was written, use a transaction for each";
+                nothing was written, use a transaction for each, with BEGIN and not BEGIN IMMEDIATE";
     Error::Invalid(text.into())
 }
 
 pub(crate) fn begin(super_journal: &[u8]) {
-    NEWEST.set((super_journal.to_vec(), Vec::new()));
+    meeting(|meeting| meeting.super_journal = super_journal.to_vec());
 }
 
 pub(crate) fn is_begun(name: &[u8]) -> bool {
-    NEWEST.try_with(|newest| newest.borrow().0 == name).unwrap_or(false)
+    meeting(|meeting| meeting.super_journal == name)
 }
 
 /// Checks a journal's name, which SQLite writes into the super-journal. A plain file could not
@@ -42,28 +63,62 @@ pub(crate) fn expect_ours(journal: &[u8]) -> Result<(), Error> {
     if is_written { Err(mixed()) } else { Ok(()) }
 }
 
-/// Returns false if the super-journal is not ours, or the file is of another database.
-pub(crate) fn join(super_journal: &[u8], link: &Arc<Link>) -> bool {
-    NEWEST.with_borrow_mut(|(name, links)| {
-        let first = links.first().and_then(Weak::upgrade);
-        let fits = name == super_journal && first.is_none_or(|it| it.files.is_same(&link.files));
-        links.extend(fits.then(|| Arc::downgrade(link)));
-        fits
-    })
+/// SQLite takes the exclusive lock before a commit, also of a file that it has not changed.
+pub(crate) fn locked(link: &Arc<Link>) {
+    meeting(|meeting| meeting.last = Arc::downgrade(link));
 }
 
-/// Commits the files that are ready, and returns SQLite's code.
-pub(crate) fn commit() -> c_int {
-    let links = NEWEST.with_borrow_mut(|(_, links)| std::mem::take(links));
-    let links: Vec<Arc<Link>> = links.iter().filter_map(Weak::upgrade).collect();
-    let committed = guarded(|| {
-        links.iter().try_for_each(|link| link.files.expect_own())?;
-        let mut slots: Vec<_> = links.iter().map(|link| link.slot.lock()).collect();
-        let files: Option<Vec<_>> = slots.iter_mut().map(|slot| slot.as_mut()).collect();
-        crate::commit::commit(&mut files.ok_or(Error::Closed)?)
+/// SQLite also syncs a file after a rollback, but then unlocks it at once.
+pub(crate) fn synced(link: &Arc<Link>, super_journal: Option<&[u8]>) -> Result<(), Error> {
+    if super_journal.is_some_and(|name| !is_begun(name)) {
+        return Err(mixed());
+    }
+    link.with(|file| {
+        file.is_synced = true;
+        Ok(())
+    })?;
+    unlocked(link);
+    locked(link);
+    meeting(|meeting| meeting.synced.push(Arc::downgrade(link)));
+    Ok(())
+}
+
+pub(crate) fn unlocked(link: &Arc<Link>) {
+    meeting(|meeting| meeting.synced.retain(|it| it.as_ptr() != Arc::as_ptr(link)));
+}
+
+/// Commits the synced files, with `own` if its second phase has come.
+pub(crate) fn commit(own: Option<&Arc<Link>>) -> Result<(), Error> {
+    let (mut links, last): (Vec<Arc<Link>>, _) = meeting(|meeting| {
+        (meeting.synced.drain(..).filter_map(|it| it.upgrade()).collect(), meeting.last.upgrade())
     });
-    let Err(error) = committed else { return ffi::SQLITE_OK };
-    links
-        .iter()
-        .fold(ffi::SQLITE_IOERR, |_, link| link.report(error.clone(), ffi::SQLITE_IOERR_WRITE))
+    let is_own = |link: &Arc<Link>| own.is_some_and(|own| Arc::ptr_eq(own, link));
+    links.retain(|link| !is_own(link));
+    links.extend(own.cloned());
+    let Some(first) = links.first().cloned().or(last) else { return Ok(()) };
+    first.files.expect_own()?;
+    if links.iter().any(|link| !link.files.is_same(&first.files)) {
+        return Err(mixed());
+    }
+    let siblings = first.siblings();
+    let mut slots: Vec<_> = links.iter().map(|link| (link.slot.lock(), is_own(link))).collect();
+    let mut files = Vec::new();
+    for (slot, is_own) in &mut slots {
+        let file = slot.as_mut().ok_or(Error::Closed)?;
+        files.extend((*is_own || file.is_synced).then_some(file));
+    }
+    // The transaction may have relied on files that it has locked and not changed.
+    let mut others: Vec<_> = siblings.iter().filter_map(|link| link.slot.try_lock()).collect();
+    let others = others.iter_mut().filter_map(|slot| slot.as_mut());
+    files.extend(others.filter(|file| file.held.is_some() && !file.has_changes()));
+    crate::commit::commit(&mut files)
+}
+
+/// Runs a step of the super-journal, and returns SQLite's code.
+pub(crate) fn step(act: impl FnOnce() -> Result<(), Error>) -> c_int {
+    match (guarded(act), meeting(|meeting| meeting.last.upgrade())) {
+        (Ok(()), _) => ffi::SQLITE_OK,
+        (Err(error), Some(link)) => link.report(error, ffi::SQLITE_IOERR_WRITE),
+        (Err(error), None) => error.code(ffi::SQLITE_IOERR_WRITE),
+    }
 }

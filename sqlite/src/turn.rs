@@ -26,7 +26,7 @@ pub(crate) struct Turn {
     /// The name of this process in the tickets.
     pub(crate) writer: u64,
     /// False if no other process can write.
-    needs_ticket: bool,
+    pub(crate) needs_ticket: bool,
     pub(crate) state: Mutex<State>,
     pub(crate) changed: Condvar,
 }
@@ -160,7 +160,9 @@ impl Waiter {
     fn is_due(&self, state: &State) -> bool {
         let has_ticket = || state.granted.is_some() && !state.is_spent(Instant::now());
         let is_next = !state.is_in_use && state.waiters.front() == Some(&self.number);
-        is_next && (!self.turn.needs_ticket || has_ticket())
+        // Without room for a ticket, rows and files must still be deletable.
+        let is_full = matches!(state.trouble, Some(Error::Full(_))) && !state.is_contested;
+        is_next && (!self.turn.needs_ticket || has_ticket() || is_full)
     }
 
     /// Takes the turn, or says why not. It blocks until that is known: a process that has the
@@ -174,7 +176,7 @@ impl Waiter {
                 let now = Instant::now();
                 state.waiters.pop_front();
                 (state.is_in_use, state.kept_until) = (true, now);
-                state.first_used.get_or_insert(now);
+                state.first_used = state.granted.and(state.first_used.or(Some(now)));
                 return Ok(Held { turn: Arc::clone(&self.turn), ticket: state.granted });
             } else if let Some(error) = state.trouble.clone() {
                 return Err(error);
@@ -203,7 +205,7 @@ impl Drop for Waiter {
 /// The turn, until it is dropped.
 pub(crate) struct Held {
     turn: Arc<Turn>,
-    /// None if the database needs none.
+    /// None if the database needs none, or has no room for one.
     pub(crate) ticket: Option<u64>,
 }
 

@@ -159,7 +159,7 @@ unsafe extern "C" fn open(
             }
             false if flags & ffi::SQLITE_OPEN_SUPER_JOURNAL != 0 => {
                 together::begin(name);
-                Ok(Opened::SuperJournal(library))
+                Ok(Opened::SuperJournal)
             }
             false => Ok(Opened::Journal(Default::default())),
         });
@@ -206,7 +206,9 @@ unsafe extern "C" fn delete(vfs: *mut sqlite3_vfs, name: *const c_char, syncs: c
         match (ours(vfs), bytes(name).unwrap_or_default()) {
             (vfs, path) if is_path(path) => system!(vfs, xDelete(name, syncs)),
             // After a rollback SQLite deletes a super-journal without a sync.
-            (_, name) if syncs != 0 && together::is_begun(name) => together::commit(),
+            (_, name) if syncs != 0 && together::is_begun(name) => {
+                together::step(|| together::commit(None))
+            }
             _ => ffi::SQLITE_OK,
         }
     }

@@ -60,6 +60,14 @@ fn a_full_database_refuses_a_transaction_and_goes_on() {
 }
 
 #[test]
+fn zeroed_pages_need_no_room() {
+    let app = connect(&with_megabytes(24));
+    run(&app, &format!("PRAGMA secure_delete = 1; CREATE TABLE t (v); {}", load(120)));
+    run(&app, "DROP TABLE t");
+    assert_eq!(ask::<String>(&app, "PRAGMA integrity_check"), "ok");
+}
+
+#[test]
 fn a_reader_outlasts_the_changes_of_other_files() {
     let database = with_megabytes(8);
     let (app, other) = (connect(&database), Files::of(&database).connect("other").unwrap());
@@ -74,8 +82,15 @@ fn a_reader_outlasts_the_changes_of_other_files() {
 
 #[test]
 fn attached_files_commit_together_or_not_at_all() {
+    ["synchronous = FULL", "synchronous = OFF", "journal_mode = MEMORY"]
+        .into_iter()
+        .for_each(attached);
+}
+
+fn attached(pragma: &str) {
     let database = with_megabytes(8);
     let app = connect(&database);
+    run(&app, &format!("PRAGMA {pragma}"));
     run(
         &app,
         "ATTACH 'other' AS o; PRAGMA o.auto_vacuum = 1; CREATE TABLE s (v); CREATE TABLE o.t (v)",

@@ -56,7 +56,7 @@ fn random_statements_agree_with_a_plain_file() {
                 );
                 run(connection, "CREATE TABLE IF NOT EXISTS t (k INTEGER PRIMARY KEY, v)");
             }
-            let mode = random.pick(&["wal", "delete", "truncate", "persist", "memory"]);
+            let mode = random.pick(&["wal", "delete", "off"]);
             run(&pair[0], &format!("PRAGMA journal_mode={mode}"));
             pair
         });

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
-use quorate::{Database, GuestOptions};
+use quorate::{Database, DatabaseParams, GuestOptions, Isolation, Options, Transaction};
 use quorate_kit::Relay;
 use quorate_kit::cluster::Cluster;
+use quorate_kit::counters::{self, add};
 use quorate_kit::{side_by_side, until};
 use quorate_sqlite::rusqlite::ErrorCode;
+use quorate_sqlite::{CLASSES, Files};
 
 use crate::support::{ask, assert_tidy, code, connect, reason, records, run};
 
@@ -90,19 +92,24 @@ fn a_slow_writer_keeps_its_turn_and_the_others_their_order() {
 
 #[test]
 fn a_writer_that_was_cut_off_never_commits() {
-    // In the second case the file stays as the old writer knows it, and in the third that writer
-    // changes nothing.
-    let cases =
-        [(ADD, ADD, 1), (ADD, "BEGIN IMMEDIATE; END", 0), ("DELETE FROM t WHERE n", ADD, 1)];
+    // In the second case the file stays as the old writer knows it, and from the third on that
+    // writer changes nothing in it.
+    let cases = [
+        (ADD, ADD, 1),
+        (ADD, "BEGIN IMMEDIATE; END", 0),
+        ("DELETE FROM t WHERE n", ADD, 1),
+        ("DELETE FROM t WHERE n; CREATE TABLE o.s (v)", ADD, 1),
+        ("END; BEGIN IMMEDIATE", ADD, 1),
+    ];
     side_by_side(cases, |(old, new, expected)| {
         let cluster = start(&[1]);
         let (relay, guest) = behind_relay(&cluster);
         let app = connect(&guest);
-        run(&app, &format!("BEGIN; {old}"));
+        run(&app, &format!("ATTACH 'other' AS o; BEGIN; {old}"));
         relay.freeze();
         run(&connect(cluster.db(0)), new);
         relay.heal();
-        until(|| records(&guest)[2] == 0);
+        until(|| guest.visible_index() >= cluster.db(0).visible_index());
         assert_eq!(code(app.execute_batch("COMMIT")), Some(ErrorCode::SystemIoFailure));
         assert!(reason(&app).contains("lost its turn"), "{}", reason(&app));
         assert_eq!(ask::<u32>(&app, "SELECT n FROM t"), expected);
@@ -132,4 +139,42 @@ fn a_read_only_guest_reads() {
     let app = connect(&Database::visit(&address(&cluster), options).unwrap());
     assert_eq!(code(app.execute(ADD, [])), Some(ErrorCode::ReadOnly));
     assert_eq!(ask::<u32>(&app, "SELECT n FROM t"), 0);
+}
+
+#[test]
+fn an_impatient_writer_evicts_no_waiter() {
+    let cluster = start(&[1, 1, 1]);
+    let [first, second] = [0, 1].map(|node| connect(cluster.db(node)));
+    run(&first, "BEGIN IMMEDIATE");
+    let waiter = std::thread::spawn(move || run(&second, ADD));
+    let tickets = || {
+        let handles = |tx: &Transaction<'_>| Ok(tx.scan(CLASSES[2])?.map(|it| it.0).collect());
+        cluster.db(0).transact::<Vec<_>>(Isolation::Snapshot, handles).unwrap()
+    };
+    std::thread::sleep(Duration::from_secs(1)); // a slow waiter may change its ticket at first
+    until(|| tickets().len() == 2);
+    let (before, _keeps_the_clerk) = (tickets(), connect(cluster.db(2)));
+    for _ in 0..20 {
+        let impatient = connect(cluster.db(2));
+        impatient.busy_timeout(Duration::ZERO).unwrap();
+        assert_eq!(code(impatient.execute(ADD, [])), Some(ErrorCode::DatabaseBusy));
+    }
+    assert!(before.iter().all(|ticket| tickets().contains(ticket)));
+    run(&first, "COMMIT");
+    waiter.join().unwrap();
+}
+
+#[test]
+fn a_database_without_room_for_a_ticket_can_be_emptied() {
+    let cluster = Cluster::start_by(&[1], |params| {
+        let small = DatabaseParams::default().with_segment_size_bytes(128 << 10);
+        counters::open(Options::from(small).cluster(params))
+    });
+    let database = cluster.db(0);
+    run(&connect(database), "CREATE TABLE t (n); INSERT INTO t VALUES (zeroblob(3000))");
+    let mut connection = database.connect().unwrap();
+    (0..).find(|name: &u32| add(&mut connection, &name.to_string(), 1).is_err());
+    run(&connect(database), "DELETE FROM t");
+    Files::of(database).remove("app", Duration::ZERO).unwrap();
+    until(|| records(database) == [0; 3]);
 }
