@@ -84,6 +84,7 @@ nav:
       - Building with C: guides/c-install.md
       - SQL: guides/sql.md
       - SQL in Python: guides/python-sql.md
+      - SQLite files: guides/sqlite.md
       - Shell, import and export: guides/shell.md
       - Schema changes: guides/schema-changes.md
       - Procedures: guides/procedures.md

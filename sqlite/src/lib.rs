@@ -22,6 +22,10 @@
 //! pins a `view`, and the reserved one takes the file's `turn`, which the `clerk` gets from other
 //! processes. `file` collects the written pages, and `commit` stores them in the `classes`.
 
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guides/sqlite.md")]
+mod manual {}
+
 mod classes;
 mod clerk;
 mod commit;
