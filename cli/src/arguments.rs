@@ -16,7 +16,7 @@ use crate::operator::{MemberOptions, RecoverOptions, RevokeOptions, StatusOption
 use crate::schema::SchemaOptions;
 use crate::shell::options as data;
 use crate::transfer::commands as transfer;
-use crate::{help, lock, serve, zookeeper};
+use crate::{help, lock, serve, sqlite, zookeeper};
 
 /// Quorate: an embedded, replicated, in-memory database engine.
 #[derive(Debug, Parser)]
@@ -58,6 +58,9 @@ pub(crate) enum Subcommand {
     /// Write a table as CSV or JSON
     #[command(after_help = transfer::EXPORT_HELP)]
     Export(transfer::ExportCommand),
+    /// Import, export, list and remove the SQLite files of a database
+    #[command(subcommand, after_help = sqlite::options::HELP)]
+    Sqlite(sqlite::options::Action),
     /// Save, verify, inspect and restore backups (formerly snapshot)
     #[command(after_help = backup::BACKUP_HELP)]
     Backup(backup::BackupOptions),

@@ -4,7 +4,7 @@
 
 use std::env;
 use std::fs::{self, File};
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -21,6 +21,11 @@ use crate::{names, operator, output};
 
 /// A quorum answers much sooner. Without one, old data with a warning is better than a long wait.
 const FRESH_LIMIT: Duration = Duration::from_secs(5);
+
+pub(crate) const READ_ONLY: &str = "the database was opened with --read-only";
+
+/// The first bytes of a SQLite file.
+pub(crate) const SQLITE_MAGIC: &[u8; 16] = b"SQLite format 3\0";
 
 /// A node of a running cluster, and the credentials that it asks for.
 #[derive(Args, Clone, Debug)]
@@ -54,6 +59,10 @@ pub(crate) struct Node {
 }
 
 impl Node {
+    pub(crate) fn timeout(&self) -> Duration {
+        Duration::from_secs(self.timeout)
+    }
+
     pub(crate) fn guest_options(&self) -> Result<GuestOptions, Failure> {
         let Node { timeout, ca, cert, key, secret_file, .. } = self.clone();
         let reach = Reach { json: false, timeout, ca, cert, key, secret_file };
@@ -137,7 +146,7 @@ pub(crate) fn address(node: &Node) -> Option<String> {
 
 pub(crate) fn open(source: &Source) -> Result<Opened, Failure> {
     let schema = source.schema.as_deref().map(schema).transpose()?;
-    let mut read_only = source.read_only.then_some("the database was opened with --read-only");
+    let mut read_only = source.read_only.then_some(READ_ONLY);
     if let Some(name) = &source.attach {
         let database = attach(name, &source.node, source.read_only)?;
         catch_up(&database).inspect(|why| warn_of_lag(why));
@@ -244,7 +253,23 @@ pub(crate) fn warn_of_lag(why: &str) {
     output::note(&format!("warning: the data may be out of date: {why}"));
 }
 
+/// Refuses a SQLite file, and names the command that takes it.
+pub(crate) fn expect_no_sqlite(path: &Path) -> Result<(), Failure> {
+    let (mut start, name) = ([0; SQLITE_MAGIC.len()], path.display());
+    // The bytes of a pipe can be read only once.
+    let is_read =
+        path.is_file() && File::open(path).and_then(|mut it| it.read_exact(&mut start)).is_ok();
+    if !is_read || start != *SQLITE_MAGIC {
+        return Ok(());
+    }
+    Err(Failure::new(format!(
+        "{name} is a database of SQLite; copy it in with quorate sqlite import --db FOLDER {name}, \
+         and open it with quorate shell FOLDER --file NAME"
+    )))
+}
+
 fn backup(file: &Path) -> Result<Database, Failure> {
+    expect_no_sqlite(file)?;
     let name = file.display();
     let opened = File::open(file).map_err(|error| Failure::new(format!("{name}: {error}")))?;
     let backup = Backup::read(opened).map_err(|error| {

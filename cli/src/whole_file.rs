@@ -18,22 +18,9 @@ pub(crate) struct WholeFile {
 
 impl WholeFile {
     pub(crate) fn create(path: &Path, replaces: bool) -> Result<WholeFile, Failure> {
-        match path.symlink_metadata() {
-            Ok(found) if !found.is_file() => {
-                return Err(failed(path, "it exists and is no plain file; choose another name"));
-            }
-            Ok(_) if !replaces => {
-                return Err(failed(
-                    path,
-                    "it exists; choose another name, or replace it with --force",
-                ));
-            }
-            _ => {}
-        }
+        expect_free(path, replaces)?;
         let partial = if replaces { NewFile::replacing(path) } else { NewFile::create(path) };
-        let partial = partial.map_err(|error| {
-            failed(path, &format!("its folder takes no file ({})", error.kind()))
-        })?;
+        let partial = partial.map_err(|error| no_draft(path, &error))?;
         Ok(WholeFile { partial: BufWriter::new(partial), path: path.to_owned() })
     }
 
@@ -56,6 +43,20 @@ impl Write for WholeFile {
     }
 }
 
-fn failed(path: &Path, why: &str) -> Failure {
+/// Refuses a name that is taken.
+pub(crate) fn expect_free(path: &Path, replaces: bool) -> Result<(), Failure> {
+    let why = match path.symlink_metadata() {
+        Ok(found) if !found.is_file() => "it exists and is no plain file; choose another name",
+        Ok(_) if !replaces => "it exists; choose another name, or replace it with --force",
+        _ => return Ok(()),
+    };
+    Err(failed(path, why))
+}
+
+pub(crate) fn no_draft(path: &Path, error: &io::Error) -> Failure {
+    failed(path, &format!("its folder takes no file ({})", error.kind()))
+}
+
+pub(crate) fn failed(path: &Path, why: &str) -> Failure {
     Failure::new(format!("{} was not written: {why}", path.display()))
 }

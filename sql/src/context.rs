@@ -103,6 +103,8 @@ pub(crate) struct Context {
     pub(crate) has_defined_collate: Cell<bool>,
     /// The running statement reads a column of numeric affinity that may hold text.
     pub(crate) has_numeric_text: Cell<bool>,
+    /// SQLite has asked for a plan for a class.
+    pub(crate) is_planned: Cell<bool>,
     pub(crate) planning: RefCell<crate::plan::Planning>,
     pub(crate) uncommitted: RefCell<crate::memory::Uncommitted>,
     pub(crate) interrupt: Arc<Interrupt>,

@@ -46,7 +46,7 @@ pub(crate) fn check_words(tokens: &[Token<'_>], wants_foreign_keys: bool) -> Res
         } else {
             continue;
         };
-        return Err(Error::refused(message).at(Some(tokens[at].start)));
+        return Err(Error::only_in_files(message).at(Some(tokens[at].start)));
     }
     Ok(())
 }
@@ -167,16 +167,16 @@ impl Scratch<'_> {
         if column.is_generated {
             let message =
                 format!("{name}: the engine keeps no generated columns; nothing was changed");
-            return Err(Error::refused(message));
+            return Err(Error::only_in_files(message));
         }
         let ty = field_type(&column.ty).ok_or_else(|| {
-            Error::refused(format!(
+            Error::only_in_files(format!(
                 "the column {name} needs a type that the engine has; nothing was changed, say \
                  INTEGER, REAL, TEXT, BLOB, BOOLEAN, DATE, TIME or DATETIME"
             ))
         })?;
         let not_constant = || {
-            Error::refused(format!(
+            Error::only_in_files(format!(
                 "the default of {name} is not a constant that the engine can keep; nothing was \
                  changed, give the value in each INSERT"
             ))
@@ -214,7 +214,7 @@ impl Scratch<'_> {
         let sql = "SELECT name, \"unique\", partial FROM pragma_index_list(?, 'main')";
         let all: Vec<(String, bool, bool)> = self.select(sql, table, |row| row.try_into())?;
         let Some((_, is_unique, false)) = all.into_iter().find(|found| found.0 == index) else {
-            return Err(Error::refused(
+            return Err(Error::only_in_files(
                 "an index has all rows; nothing was changed, leave WHERE out",
             ));
         };
@@ -232,7 +232,7 @@ impl Scratch<'_> {
             |(name, is_descending): (Option<String>, bool)| Some((field(&name?), is_descending));
         let parts: Option<Vec<_>> = parts.into_iter().map(part).collect();
         let message = "an index has columns, not expressions; nothing was changed";
-        parts.ok_or_else(|| Error::refused(message))
+        parts.ok_or_else(|| Error::only_in_files(message))
     }
 
     /// The value of a default; none if it calls a function or reads the clock.

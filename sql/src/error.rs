@@ -1,8 +1,13 @@
 //! The error of every operation, with a kind for programs and a message for people.
 
+use std::ffi::c_int;
 use std::fmt;
 
 use quorate::{CommitError, ValueError};
+
+/// The note on a refusal of something that SQLite has for its own tables.
+pub(crate) const IN_FILES: &str =
+    "a SQLite file in the database allows it (quorate shell --file NAME)";
 
 /// The cause of an [`Error`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -51,16 +56,38 @@ struct Details {
     kind: ErrorKind,
     message: String,
     offset: Option<usize>,
+    sqlite_code: Option<c_int>,
     source: Option<Box<dyn std::error::Error + Send + Sync>>,
 }
 
 impl Error {
     pub(crate) fn new(kind: ErrorKind, message: impl Into<String>) -> Error {
-        Error(Box::new(Details { kind, message: message.into(), offset: None, source: None }))
+        Error(Box::new(Details {
+            kind,
+            message: message.into(),
+            offset: None,
+            sqlite_code: None,
+            source: None,
+        }))
     }
 
     pub(crate) fn refused(message: impl Into<String>) -> Error {
         Error::new(ErrorKind::Refused, message)
+    }
+
+    pub(crate) fn only_in_files(message: impl Into<String>) -> Error {
+        Error::refused(message).with_note(IN_FILES)
+    }
+
+    pub(crate) fn with_sqlite_code(mut self, code: c_int) -> Error {
+        self.0.sqlite_code = Some(code);
+        self
+    }
+
+    /// SQLite's result code, if the message is SQLite's.
+    #[doc(hidden)]
+    pub fn sqlite_code(&self) -> Option<c_int> {
+        self.0.sqlite_code
     }
 
     pub(crate) fn interrupted() -> Error {

@@ -11,7 +11,7 @@ use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use rusqlite::limits::Limit;
 use rusqlite::{Connection, OpenFlags};
 
-use crate::error::internal;
+use crate::error::{IN_FILES, internal};
 use crate::interrupt::Interrupt;
 use crate::sqlite::{IS_VOLATILE, Statement, add_instant_collation};
 use crate::{Error, calendar, functions};
@@ -35,7 +35,9 @@ const READABLE: &[&str] = &["encoding", "read_uncommitted"];
 /// The longest text or blob: a record of 64 MiB fits as JSON with its bytes in hexadecimal.
 const VALUE_BYTES_MAX: i32 = 256 << 20;
 /// Steps of SQLite's machine between two looks for an interrupt: some tens of microseconds.
-const STEPS_PER_LOOK: i32 = 2000;
+pub(crate) const STEPS_PER_LOOK: i32 = 2000;
+/// Functions whose result may differ from row to row.
+pub(crate) const VOLATILE: &[&str] = &["random", "randomblob", "last_insert_rowid"];
 
 /// A connection under guard.
 pub(crate) struct Guarded {
@@ -125,10 +127,7 @@ fn configured(interrupt: Arc<Interrupt>, facts: Arc<Mutex<Facts>>) -> rusqlite::
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_DQS_DML, false)?;
     // Otherwise SQLite compiles a statement again for each new pattern of LIKE.
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
-    functions::add(&connection)?;
-    add_instant_collation(&connection)?;
-    connection.create_collation("time_of_day", calendar::compare_times)?;
-    connection.create_collation("unsigned", |a, b| (a.len(), a).cmp(&(b.len(), b)))?;
+    add_functions(&connection)?;
     connection.progress_handler(STEPS_PER_LOOK, Some(move || interrupt.is_due()))?;
     connection.authorizer(Some(move |context: AuthContext<'_>| {
         let mut facts = lock(&facts);
@@ -144,6 +143,14 @@ fn configured(interrupt: Arc<Interrupt>, facts: Arc<Mutex<Facts>>) -> rusqlite::
         }
     }))?;
     Ok(connection)
+}
+
+/// Adds the functions that SQLite lacks, and the collations of the classes.
+pub(crate) fn add_functions(connection: &Connection) -> rusqlite::Result<()> {
+    functions::add(connection)?;
+    add_instant_collation(connection)?;
+    connection.create_collation("time_of_day", calendar::compare_times)?;
+    connection.create_collation("unsigned", |a, b| (a.len(), a).cmp(&(b.len(), b)))
 }
 
 impl Facts {
@@ -185,9 +192,9 @@ impl Facts {
             } => {
                 return Err(format!("{name}() is not available: SQL loads no extensions"));
             }
-            AuthAction::Function {
-                function_name: "random" | "randomblob" | "last_insert_rowid",
-            } => IS_VOLATILE.set(true),
+            AuthAction::Function { function_name } if VOLATILE.contains(&function_name) => {
+                IS_VOLATILE.set(true);
+            }
             AuthAction::Select
             | AuthAction::Recursive
             | AuthAction::Function { .. }
@@ -212,10 +219,11 @@ impl Facts {
     ) -> Result<(), String> {
         let definition = match action {
             AuthAction::CreateTrigger { .. } | AuthAction::CreateTempTrigger { .. } => {
-                return Err("triggers are not available; subscribe to changes instead".into());
+                let message = "triggers are not available; subscribe to changes instead";
+                return Err(format!("{message}; {IN_FILES}"));
             }
             AuthAction::CreateVtable { .. } => {
-                return Err("virtual tables cannot be created".into());
+                return Err(format!("virtual tables cannot be created; {IN_FILES}"));
             }
             AuthAction::Attach { .. } | AuthAction::Detach { .. } => {
                 return Err("ATTACH and DETACH are not available: SQL reaches no files".into());
@@ -228,7 +236,7 @@ impl Facts {
             AuthAction::CreateView { .. } => {
                 let message =
                     "the database keeps no views; CREATE TEMP VIEW makes one for this session";
-                return Err(message.into());
+                return Err(format!("{message}; {IN_FILES}"));
             }
             AuthAction::CreateTable { table_name } => {
                 Some(Definition::CreateTable(table_name.into()))

@@ -46,6 +46,7 @@ mod direct;
 mod driver;
 mod edit;
 mod error;
+mod file;
 mod functions;
 mod guard;
 mod interrupt;
@@ -80,6 +81,8 @@ pub use convert::{to_sql, to_value};
 #[doc(hidden)]
 pub use driver::Batch;
 pub use error::{Error, ErrorKind};
+#[doc(hidden)]
+pub use file::{FileSession, FileStatement};
 pub use interrupt::InterruptHandle;
 #[doc(hidden)]
 pub use numeric::expect_exact;
@@ -90,3 +93,5 @@ pub use session::Session;
 pub use tables::{IndexInfo, TableInfo};
 pub use tokens::{is_complete, quote_name, split};
 pub use value::{Params, SqlValue};
+#[doc(hidden)]
+pub use vtab::drop_modules;

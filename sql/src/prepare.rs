@@ -11,7 +11,7 @@ use crate::guard::{Facts, is_catalog};
 use crate::plan::{Assumptions, Planning};
 use crate::pragmas::{self, Pragma};
 use crate::shape::{self, Control, Reader};
-use crate::sqlite::{ResultColumn, Statement};
+use crate::sqlite::Statement;
 use crate::tokens::Token;
 use crate::{Column, Error, Session, quote_name};
 
@@ -273,16 +273,7 @@ impl Session {
     }
 
     pub(crate) fn columns_of(&self, statement: &Statement) -> Vec<Column> {
-        let field_type = |(schema, table, column): (String, String, String)| {
-            let table = self.tables.find(&table).filter(|_| schema == "main")?;
-            table.columns.iter().find(|known| known.name == column).map(|known| known.ty.clone())
-        };
-        let column = |ResultColumn { name, declared_type, origin }| Column {
-            name,
-            declared_type,
-            field_type: origin.and_then(field_type),
-        };
-        statement.columns().into_iter().map(column).collect()
+        self.tables.columns_of(statement, |_| true)
     }
 
     /// True if the text of the statement reads an autoid, also as `*` or `rowid`.

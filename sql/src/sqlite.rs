@@ -124,7 +124,7 @@ impl Statement {
         Ok(hidden)
     }
 
-    fn verbatim(connection: &Rc<Connection>, sql: &str) -> Result<Statement, Error> {
+    pub(crate) fn verbatim(connection: &Rc<Connection>, sql: &str) -> Result<Statement, Error> {
         let wrong = |message| Error::new(ErrorKind::Statement, message);
         let length = c_int::try_from(sql.len()).map_err(|_| wrong("the statement is too long"))?;
         let (mut raw, text) = (ptr::null_mut(), sql.as_ptr().cast());
@@ -348,8 +348,9 @@ impl<'a> Argument<'a> {
         // SAFETY: the value is valid for `'a`. Asking a text or blob for its bytes moves nothing
         // that was given out before, and the pointer is null or has that many bytes.
         unsafe {
-            let start = ffi::sqlite3_value_blob(self.0).cast::<u8>();
+            // First, since it converts the text of a file in UTF-16.
             let length = ffi::sqlite3_value_bytes(self.0) as usize;
+            let start = ffi::sqlite3_value_blob(self.0).cast::<u8>();
             if start.is_null() { &[] } else { std::slice::from_raw_parts(start, length) }
         }
     }
@@ -385,5 +386,5 @@ fn last_error(connection: &Connection, code: c_int, otherwise: ErrorKind) -> Err
     let message = unsafe { text(ffi::sqlite3_errmsg(connection.handle())) }.unwrap_or_default();
     // The message quotes the statement, whose control characters must not reach a terminal.
     let shown = |c: char| if c.is_control() { c.escape_debug().to_string() } else { c.into() };
-    Error::new(kind, message.chars().map(shown).collect::<String>())
+    Error::new(kind, message.chars().map(shown).collect::<String>()).with_sqlite_code(code)
 }

@@ -10,9 +10,10 @@ use quorate::{Database, Dictionary, Lookup, Value};
 
 use crate::convert::{declared_type, integer_range};
 use crate::plan::{Plan, Statistics};
+use crate::sqlite::{ResultColumn, Statement};
 use crate::vtab::hidden::marked_type;
 use crate::walk::spot::Spot;
-use crate::{Error, ErrorKind, SqlValue, json, numeric, quote_name, to_sql};
+use crate::{Column, Error, ErrorKind, SqlValue, json, numeric, quote_name, to_sql};
 
 /// The name of the index that `PRIMARY KEY` makes.
 pub(crate) const PRIMARY_KEY: &str = "primary_key";
@@ -32,6 +33,9 @@ const INTERNAL: &[&str] = &[
     "ZkSession",
     "ZkShared",
 ];
+
+/// The classes that hold SQLite files. They are no tables, so that no tool drops or copies them.
+const HIDDEN: &[&str] = &["quorate_sqlite_file", "quorate_sqlite_page", "quorate_sqlite_ticket"];
 
 /// A table, from [`Session::tables`](crate::Session::tables).
 #[derive(Clone, Debug, PartialEq)]
@@ -132,7 +136,8 @@ impl Tables {
     /// The result is useless after a schema change.
     pub(crate) fn new(database: &Database, dictionary: &Dictionary) -> Tables {
         let copy = Rc::new(dictionary.clone());
-        let classes: Vec<&ClassDef> = copy.live_classes().collect();
+        let classes: Vec<&ClassDef> =
+            copy.live_classes().filter(|class| !HIDDEN.contains(&class.name.as_str())).collect();
         let mut names = Names::default();
         let table_names: Vec<String> =
             classes.iter().map(|class| names.take(&class.name)).collect();
@@ -159,6 +164,24 @@ impl Tables {
         self.address == address(dictionary)
     }
 
+    /// The columns of a result. `is_class` says whether a name in `main` means the class.
+    pub(crate) fn columns_of(
+        &self,
+        statement: &Statement,
+        is_class: impl Fn(&str) -> bool,
+    ) -> Vec<Column> {
+        let field_type = |(schema, table, column): (String, String, String)| {
+            let table = self.find(&table).filter(|_| schema == "main" && is_class(&table))?;
+            table.columns.iter().find(|known| known.name == column).map(|known| known.ty.clone())
+        };
+        let column = |ResultColumn { name, declared_type, origin }| Column {
+            name,
+            declared_type,
+            field_type: origin.and_then(field_type),
+        };
+        statement.columns().into_iter().map(column).collect()
+    }
+
     pub(crate) fn find(&self, name: &str) -> Option<&Rc<Table>> {
         self.by_name.get(&name.to_ascii_lowercase())
     }
@@ -169,7 +192,9 @@ fn address(dictionary: &Dictionary) -> usize {
 }
 
 pub(crate) fn is_internal(class: &str) -> bool {
-    INTERNAL.contains(&class) || class.eq_ignore_ascii_case(quorate::REVOKED_CLASS)
+    INTERNAL.contains(&class)
+        || class.eq_ignore_ascii_case(quorate::REVOKED_CLASS)
+        || HIDDEN.iter().any(|name| name.eq_ignore_ascii_case(class))
 }
 
 impl Table {

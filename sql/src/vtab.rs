@@ -73,6 +73,8 @@ static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
     ..unsafe { mem::zeroed() }
 };
 
+pub(crate) static READ_ONLY: ffi::sqlite3_module = ffi::sqlite3_module { xUpdate: None, ..MODULE };
+
 /// Makes these the virtual tables of the connection, in place of all that it had: also those that
 /// SQLite brings for full text and statistics. It registers `json_each` anew when that is used.
 pub(crate) fn declare(
@@ -80,21 +82,38 @@ pub(crate) fn declare(
     context: &Rc<Context>,
     tables: &Tables,
 ) -> Result<(), Error> {
+    drop_modules(connection);
+    hidden::create_collations(connection).map_err(internal)?;
+    tables.all.iter().try_for_each(|table| set_module(connection, context, table, Some(&MODULE)))
+}
+
+/// Takes all modules of virtual tables from a connection.
+pub fn drop_modules(connection: &Connection) {
     // SAFETY: the connection is open. A module that is in use lives on by its count of references.
     unsafe { ffi::sqlite3_drop_modules(connection.handle(), ptr::null_mut()) };
-    hidden::create_collations(connection).map_err(internal)?;
-    for table in &tables.all {
-        let name = CString::new(table.name.as_str()).expect("names of classes have no NUL");
-        let binding = Binding { context: Rc::clone(context), table: Rc::clone(table) };
-        let binding = Box::into_raw(Box::new(binding)).cast();
-        // SAFETY: SQLite copies the name, and gives the binding to `free` once, also on failure.
-        let code = unsafe {
-            let (db, module) = (connection.handle(), &raw const MODULE);
-            ffi::sqlite3_create_module_v2(db, name.as_ptr(), module, binding, Some(free))
-        };
-        if code != ffi::SQLITE_OK {
-            return Err(Error::new(ErrorKind::Internal, format!("SQLite failed with code {code}")));
+}
+
+/// Declares one table, or without a module takes it away.
+pub(crate) fn set_module(
+    connection: &Connection,
+    context: &Rc<Context>,
+    table: &Rc<Table>,
+    module: Option<&'static ffi::sqlite3_module>,
+) -> Result<(), Error> {
+    let name = CString::new(table.name.as_str()).expect("names of classes have no NUL");
+    // SAFETY: SQLite copies the name, and gives the binding to `free` once, also on failure.
+    let code = unsafe {
+        let (db, name) = (connection.handle(), name.as_ptr());
+        if let Some(module) = module {
+            let binding = Binding { context: Rc::clone(context), table: Rc::clone(table) };
+            let binding = Box::into_raw(Box::new(binding)).cast();
+            ffi::sqlite3_create_module_v2(db, name, module, binding, Some(free))
+        } else {
+            ffi::sqlite3_create_module_v2(db, name, ptr::null(), ptr::null_mut(), None)
         }
+    };
+    if code != ffi::SQLITE_OK {
+        return Err(Error::new(ErrorKind::Internal, format!("SQLite failed with code {code}")));
     }
     Ok(())
 }
@@ -197,7 +216,7 @@ pub(crate) unsafe fn items<'a, T>(start: *const T, count: c_int) -> &'a [T] {
 }
 
 unsafe extern "C" fn free(binding: *mut c_void) {
-    // SAFETY: `declare` made the box, and SQLite is done with the module.
+    // SAFETY: `set_module` made the box, and SQLite is done with the module.
     unsafe { release(binding.cast::<Binding>()) };
 }
 
@@ -209,7 +228,7 @@ unsafe extern "C" fn connect(
     out: *mut *mut ffi::sqlite3_vtab,
     _message: *mut *mut c_char,
 ) -> c_int {
-    // SAFETY: this is the binding that `declare` gave with the module.
+    // SAFETY: this is the binding that `set_module` gave with the module.
     let binding = unsafe { &*binding.cast::<Binding>() };
     binding.run(|| {
         let declaration = CString::new(binding.table.declaration()).expect("names have no NUL");
@@ -244,6 +263,7 @@ unsafe extern "C" fn best_index(
         // SAFETY: `info` is that of this call.
         let request = unsafe { request(info, binding) };
         let Binding { context, table } = binding;
+        context.is_planned.set(true);
         // If the snapshot has ended, the statement says so when it runs.
         context.with_idle(|transaction| transaction.resume());
         let open = context.open.borrow();

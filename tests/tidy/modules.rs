@@ -48,6 +48,7 @@ const CLI: Layers = &[
     &["demo", "doctor", "lock", "operator", "schema", "zookeeper"],
     &["cert", "serve", "source"],
     &["backup", "transfer"],
+    &["sqlite"],
     &["shell"],
     // The grammar of all subcommands, and the program.
     &["arguments", "main"],

@@ -7,14 +7,19 @@ use std::path::{Path, PathBuf};
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, ValueEnum};
 
 use super::console::Console;
+use super::file::OpenFile;
 use super::options::Mode;
 use super::{dump, script};
 use crate::failure::Failure;
-use crate::output;
 use crate::terminal::Look;
 use crate::transfer::datum::Datum;
 use crate::transfer::export;
 use crate::transfer::options::{ExportOptions, ImportOptions};
+use crate::{output, sqlite};
+
+const ONLY_CLASSES: &str = "works only on classes, to which .open without a name goes back; for a \
+                            SQLite file use quorate sqlite export, .mode csv, or INSERT ... SELECT \
+                            from a class";
 
 /// Statements end with a semicolon and may take several lines. Tab completes words, Ctrl-R searches
 /// the history, and Ctrl-C stops a statement.
@@ -50,6 +55,9 @@ enum Command {
         #[arg(long, requires = "to")]
         force: bool,
     },
+    /// Open the SQLite file NAME, or go back to the classes
+    #[command(name = ".open")]
+    Open { name: Option<String> },
     /// Run the statements of a FILE
     #[command(name = ".read")]
     Read { file: PathBuf },
@@ -86,6 +94,15 @@ pub(super) fn run(console: &mut Console<'_>, line: &str) -> Result<(), Failure> 
         Err(error) => return Err(Failure::new(refusal(&words[0], &error))),
     };
     match command {
+        Command::Import(_) | Command::Export(_) | Command::Dump { .. }
+            if console.sql.file.is_some() =>
+        {
+            return Err(Failure::new(format!("{} {ONLY_CLASSES}", words[0])));
+        }
+        Command::Open { name } => {
+            console.expect_no_transaction(".open")?;
+            console.sql.open(name.as_deref())?;
+        }
         Command::Tables => return tables(console),
         Command::Schema { tables, sql } => return schema(console, &tables, sql),
         Command::Import(mut options) => {
@@ -155,25 +172,51 @@ fn print(console: &Console<'_>, text: &str) -> Result<(), Failure> {
 }
 
 fn schema(console: &mut Console<'_>, names: &[String], is_sql: bool) -> Result<(), Failure> {
-    let tables = console.sql.tables(names)?;
-    if !is_sql {
-        return print(console, &dump::schema(console.dictionary(), &tables));
+    let (mut text, mut classes) = (String::new(), names.to_vec());
+    if let Some(file) = &mut console.sql.file {
+        if names.is_empty() {
+            text = file.schema(None)?;
+        }
+        for name in std::mem::take(&mut classes) {
+            match file.schema(Some(&name))?.as_str() {
+                "" => classes.push(name.trim_start_matches("classes.").to_owned()),
+                found => text += found,
+            }
+        }
+        if classes.is_empty() {
+            return print(console, &text);
+        }
     }
-    let statements = tables.iter().flat_map(|table| &table.statements);
-    print(console, &statements.flat_map(|statement| [statement, ";\n"]).collect::<String>())
+    let tables = console.sql.tables(&classes)?;
+    if is_sql {
+        let statements = tables.iter().flat_map(|table| &table.statements);
+        text.extend(statements.flat_map(|statement| [statement, ";\n"]));
+    } else {
+        text += &dump::schema(console.dictionary(), &tables);
+    }
+    print(console, &text)
 }
 
 fn tables(console: &mut Console<'_>) -> Result<(), Failure> {
     let (tables, statistics) = (console.sql.tables(&[])?, console.database.statistics());
+    let of_file = console.sql.file.as_mut().map(OpenFile::tables).transpose()?;
+    let prefix = if of_file.is_some() { "classes." } else { "" };
     let mut printer = console.printer();
     printer.begin(&["table", "rows", "columns"].map(String::from))?;
+    of_file.iter().flatten().try_for_each(|row| printer.row(row))?;
     for table in tables {
         let counted = statistics.classes.iter().find(|class| class.name == table.class);
         let count = Datum::Number(counted.map_or(0, |class| class.records).to_string());
         let columns: Vec<&str> = table.columns.iter().map(|(name, _)| name.as_str()).collect();
-        printer.row(&[Datum::Text(table.name), count, Datum::Text(columns.join(", "))])?;
+        let name = Datum::Text(format!("{prefix}{}", table.name));
+        printer.row(&[name, count, Datum::Text(columns.join(", "))])?;
     }
-    printer.end()
+    printer.end()?;
+    let files = if of_file.is_some() { Vec::new() } else { sqlite::names(console.opened)? };
+    if !files.is_empty() {
+        output::note(&format!("note: .open NAME opens a SQLite file: {}", files.join(", ")));
+    }
+    Ok(())
 }
 
 /// No shell of the system has seen the path, so `~/` is still in it.

@@ -154,7 +154,9 @@ impl<'d> Console<'d> {
         let inserts = self.inserts.take();
         interrupt::check().map_err(Failure::new)?;
         self.is_declared &= dump::is_repetition(&piece.text);
-        if self.is_ended || self.is_declared {
+        // A file takes the dump of classes as SQLite does, without its comments.
+        let is_comment = self.sql.file.is_some() && piece.text.starts_with("--");
+        if self.is_ended || self.is_declared || is_comment {
             return Ok(());
         }
         if let Some(words) = piece.text.strip_prefix(autoids::MARK) {

@@ -19,7 +19,7 @@ use crate::interrupt;
 use crate::transfer::datum::hexadecimal;
 use crate::transfer::values::portable_key;
 use crate::whole_file::WholeFile;
-use crate::{output, transfer};
+use crate::{output, sqlite, transfer};
 
 /// The start of the comment with the classes.
 pub(super) const DECLARATION: &str = "-- quorate schema:";
@@ -70,6 +70,12 @@ pub(super) fn run(
     }
     for table in tables.extract_if(.., |table| table.is_internal) {
         output::note(&format!("note: {} is left out, because SQL cannot write it", table.name));
+    }
+    if names.is_empty() {
+        for name in sqlite::names(console.opened)? {
+            let advice = "copy it with quorate sqlite export, or make a backup";
+            output::note(&format!("warning: the SQLite file {name} is left out; {advice}"));
+        }
     }
     let dump = |out: &mut dyn Write| {
         Dump { transaction: &transaction, all: &all, out, open_bytes: 0 }.write(&tables)

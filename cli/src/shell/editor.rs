@@ -14,6 +14,7 @@ use rustyline::{CompletionType, Config, Context, Editor};
 use super::commands;
 use super::console::Console;
 use super::script::Splitter;
+use crate::terminal::front;
 use crate::{FAILURE, SUCCESS, output};
 
 const HISTORY_ENTRIES: usize = 2000;
@@ -87,7 +88,9 @@ fn talk(console: &mut Console<'_>) -> Result<(), ReadlineError> {
 /// `shop> `, in a transaction `shop*> `, and inside a statement ` ...> ` or ` ...'> `.
 fn prompt(console: &Console<'_>, splitter: &Splitter) -> String {
     let star = if console.is_in_transaction() { "*" } else { "" };
-    let name = format!("{}{star}", crate::terminal::front(console.dictionary().name(), 16));
+    let file = console.sql.file.as_ref().map(|file| format!("/{}", front(&file.name, 16)));
+    let file = output::shown(&file.unwrap_or_default());
+    let name = format!("{}{file}{star}", front(console.dictionary().name(), 16));
     if splitter.is_idle() {
         return format!("{name}> ");
     }
@@ -121,6 +124,7 @@ impl Words<'_> {
         let before = line[..cursor].trim_end_matches(is_word);
         let typed = &line[before.len()..cursor];
         let classes = self.dictionary.live_classes();
+        let classes = classes.filter(|class| !quorate_sqlite::CLASSES.contains(&&*class.name));
         let tables = || classes.clone().map(|class| class.name.clone());
         let statement = format!("{} {line}", self.above);
         let words: Vec<&str> = statement.split(|c| !is_word(c)).filter(|w| !w.is_empty()).collect();

@@ -9,6 +9,7 @@ mod commands;
 mod console;
 mod dump;
 mod editor;
+mod file;
 pub(crate) mod options;
 mod screen;
 mod script;
@@ -18,9 +19,9 @@ mod table;
 use std::io::{self, IsTerminal as _};
 
 use crate::failure::{Failure, USAGE, status};
-use crate::output;
-use crate::source::{self, Source};
+use crate::source::{self, Opened, Source};
 use crate::terminal::fitted;
+use crate::{output, sqlite};
 use console::Console;
 use options::{Printing, QueryOptions, ShellOptions};
 
@@ -28,11 +29,13 @@ use options::{Printing, QueryOptions, ShellOptions};
 pub(crate) fn shell(options: &ShellOptions) -> u8 {
     let db = options.path.clone().or(options.source.db.clone());
     let source = Source { db, ..options.source.clone() };
+    let file = options.file.as_deref();
     if !io::stdin().is_terminal() {
-        return status(script(&source, &options.printing, &[]));
+        return status(script(&source, file, &options.printing, &[]));
     }
-    let conversed = source::open(&source).and_then(|opened| {
+    let conversed = open(&source, file).and_then(|opened| {
         let mut console = Console::new(&opened, &options.printing, true)?;
+        console.sql.open(file)?;
         let banner = format!("{} Type .help for help.", opened.description);
         output::note(&fitted(&banner));
         let status = editor::converse(&mut console);
@@ -50,12 +53,25 @@ pub(crate) fn query(options: &QueryOptions) -> u8 {
         output::note("error: give a statement, or use quorate shell to type several");
         return USAGE;
     }
-    status(script(&options.source, &options.printing, &options.sql))
+    status(script(&options.source, options.file.as_deref(), &options.printing, &options.sql))
 }
 
-fn script(source: &Source, printing: &Printing, arguments: &[String]) -> Result<(), Failure> {
-    let opened = source::open(source)?;
+fn open(source: &Source, file: Option<&str>) -> Result<Opened, Failure> {
+    match file {
+        Some(_) if !source.classes.is_empty() => sqlite::open(source, file),
+        _ => source::open(source),
+    }
+}
+
+fn script(
+    source: &Source,
+    file: Option<&str>,
+    printing: &Printing,
+    arguments: &[String],
+) -> Result<(), Failure> {
+    let opened = open(source, file)?;
     let mut console = Console::new(&opened, printing, false)?;
+    console.sql.open(file)?;
     let mut done = Ok(());
     if arguments.is_empty() || arguments == ["-"] {
         done = console.run_script(&mut io::BufReader::new(io::stdin()), Some("standard input"));

@@ -52,6 +52,10 @@ pub(crate) struct ShellOptions {
     #[arg(conflicts_with_all = ["db", "attach", "node", "classes"])]
     pub(super) path: Option<PathBuf>,
 
+    /// Open this SQLite file of the database; the classes can be read beside it
+    #[arg(long, value_name = "NAME")]
+    pub(super) file: Option<String>,
+
     #[command(flatten)]
     pub(super) printing: Printing,
 
@@ -64,6 +68,10 @@ pub(crate) struct ShellOptions {
 pub(crate) struct QueryOptions {
     /// Statements or dot commands, run in their order [default: from standard input]
     pub(super) sql: Vec<String>,
+
+    /// Open this SQLite file of the database; the classes can be read beside it
+    #[arg(long, value_name = "NAME")]
+    pub(super) file: Option<String>,
 
     #[command(flatten)]
     pub(super) printing: Printing,
@@ -78,6 +86,7 @@ Examples:
   quorate shell data/shop                a folder
   quorate shell --node 127.0.0.1:7000    a running cluster
   quorate shell --attach shop            a program's shared database
+  quorate shell data/shop --file app     a SQLite file in a folder
 
 Statements are SQLite's SQL and end with a semicolon. Type .help for the commands of the shell. \
 Without a terminal the shell reads a script, as quorate query does.

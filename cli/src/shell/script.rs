@@ -1,6 +1,6 @@
 //! Lines of text cut into statements and dot commands.
 //!
-//! Each character is looked at once, so a dump of any size loads in linear time.
+//! Each character is looked at twice at most, so a dump of any size loads in linear time.
 
 use super::autoids::MARK;
 use super::dump::DECLARATION;
@@ -21,6 +21,8 @@ pub(super) struct Splitter {
     first_line: u64,
     lines: u64,
     inside: Inside,
+    /// The pending statement is a trigger, whose last semicolon ends at this offset.
+    trigger: Option<usize>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq)]
@@ -54,7 +56,11 @@ impl Splitter {
                 (_, '/') if then('*') => self.inside = Inside::Comment,
                 (_, ';') => {
                     self.pending.push_str(start.take().map_or("", |start| &line[start..=at]));
-                    pieces.extend(self.finish());
+                    if self.is_complete() {
+                        pieces.extend(self.finish());
+                    } else {
+                        (start, self.trigger) = (Some(at + 1), Some(self.pending.len()));
+                    }
                 }
                 _ if char.is_whitespace() || char == '\u{feff}' => {}
                 _ => {
@@ -73,9 +79,21 @@ impl Splitter {
         pieces
     }
 
+    /// At a semicolon. A trigger has some in its body, and ends with `; END;`.
+    fn is_complete(&self) -> bool {
+        match self.trigger {
+            Some(at) => quorate_sql::split(&self.pending[at..])
+                .any(|(_, last)| last.eq_ignore_ascii_case("END")),
+            None => {
+                !self.pending.starts_with(['C', 'c', 'E', 'e'])
+                    || quorate_sql::is_complete(&self.pending)
+            }
+        }
+    }
+
     /// Gives the unfinished statement, and forgets it.
     pub(super) fn finish(&mut self) -> Option<Piece> {
-        self.inside = Inside::Code;
+        (self.inside, self.trigger) = (Inside::Code, None);
         let text = std::mem::take(&mut self.pending);
         (!text.is_empty()).then_some(Piece { text, line: self.first_line })
     }

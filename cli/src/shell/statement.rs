@@ -5,6 +5,7 @@ use quorate_sql::{Error, ErrorKind, Session, SqlValue, StatementKind, TableInfo}
 use unicode_width::UnicodeWidthStr as _;
 
 use super::console::Printer;
+use super::file::OpenFile;
 use super::table;
 use crate::failure::Failure;
 use crate::interrupt;
@@ -16,6 +17,8 @@ use crate::transfer::datum::Datum;
 /// The SQL session of a console.
 pub(super) struct Sql<'d> {
     session: Session,
+    /// While there is one, it gets the statements.
+    pub(super) file: Option<OpenFile>,
     opened: &'d Opened,
 }
 
@@ -24,11 +27,18 @@ impl<'d> Sql<'d> {
         let mut session = Session::new(&opened.database).map_err(Failure::new)?;
         session.set_interrupt_check(interrupt::is_raised);
         session.set_warning_handler(|text| output::note(&fitted(&format!("warning: {text}"))));
-        Ok(Sql { session, opened })
+        Ok(Sql { session, file: None, opened })
+    }
+
+    /// Turns to a SQLite file, or back to the classes. After a failure all stays as it was.
+    pub(super) fn open(&mut self, name: Option<&str>) -> Result<(), Failure> {
+        self.file = name.map(|name| OpenFile::open(self.opened, name)).transpose()?;
+        Ok(())
     }
 
     pub(super) fn is_in_transaction(&self) -> bool {
         self.session.in_transaction()
+            || self.file.as_ref().is_some_and(|file| file.session.in_transaction())
     }
 
     /// The tables with these names, or all whose records are here.
@@ -51,6 +61,9 @@ impl<'d> Sql<'d> {
         text: &str,
         printer: &mut Printer,
     ) -> Result<Option<u64>, Failure> {
+        if let Some(file) = self.file.as_mut().filter(|_| !is_memory_limit(text)) {
+            return file.run(self.opened, text, printer);
+        }
         let failed = |error| failure(&error, text);
         if self.opened.read_only.is_some() {
             let kind = self.session.describe(text).map_err(failed)?.kind;
@@ -87,8 +100,16 @@ impl<'d> Sql<'d> {
     }
 }
 
+/// That limit holds for the whole process, and SQLite would ignore its pragma.
+fn is_memory_limit(text: &str) -> bool {
+    let mut words = text.split([' ', '\t', '\r', '\n', '=', '(', ';']).filter(|it| !it.is_empty());
+    ["PRAGMA", "memory_limit"]
+        .iter()
+        .all(|it| words.next().is_some_and(|word| word.eq_ignore_ascii_case(it)))
+}
+
 /// SQL has booleans as integers, and large numbers and structs as text. The field tells them apart.
-fn datum(value: SqlValue<'_>, ty: Option<&Type>) -> Datum {
+pub(super) fn datum(value: SqlValue<'_>, ty: Option<&Type>) -> Datum {
     match (value, ty) {
         (SqlValue::Null, _) => Datum::Null,
         (SqlValue::Integer(number @ (0 | 1)), Some(Type::Boolean)) => Datum::Boolean(number == 1),
@@ -105,7 +126,7 @@ fn datum(value: SqlValue<'_>, ty: Option<&Type>) -> Datum {
     }
 }
 
-fn failure(error: &Error, text: &str) -> Failure {
+pub(super) fn failure(error: &Error, text: &str) -> Failure {
     let place = error.offset().and_then(|offset| caret(text, offset)).unwrap_or_default();
     Failure {
         is_in_doubt: error.kind() == ErrorKind::InDoubt,

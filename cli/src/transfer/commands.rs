@@ -39,6 +39,9 @@ pub(crate) fn import(ImportCommand { options, source }: &ImportCommand) -> u8 {
     if let Some(error) = options.file.metadata().err().filter(|_| options.file.as_os_str() != "-") {
         return Failure::new(format!("{}: {error}", options.file.display())).show();
     }
+    if let Err(failure) = source::expect_no_sqlite(&options.file) {
+        return failure.show();
+    }
     status(destination(source, options).and_then(|database| {
         interrupt::catch(false);
         import_and_tell(&database, options, false)

@@ -72,6 +72,9 @@ pub(super) fn table_name(
     let known = stem.as_deref().and_then(|stem| class_named(dictionary, stem));
     let of_file = known.map(|class| class.name.clone()).or_else(|| names::identifier(&stem?));
     let name = options.table.clone().or(of_file).ok_or("name the table behind the file")?;
+    if quorate_sqlite::CLASSES.iter().any(|class| class.eq_ignore_ascii_case(&name)) {
+        return Err(format!("{name} is an internal class of SQLite files; name another table"));
+    }
     Ok(class_named(dictionary, &name).map_or(name, |class| class.name.clone()))
 }
 

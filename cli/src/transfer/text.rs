@@ -120,7 +120,10 @@ fn other_kind(start: &[u8]) -> Option<&'static str> {
         (b"\xd0\xcf\x11\xe0", "an Excel workbook; save the sheet as CSV"),
         (b"\x1f\x8b", "compressed with gzip; unpack it, or pipe it from zcat to the file -"),
         (b"PAR1\x15", "a Parquet file; convert it to CSV or JSON"),
-        (b"SQLite format 3\0", "a database of SQLite; export its tables as CSV"),
+        (
+            b"SQLite format 3\0",
+            "a database of SQLite; export its tables as CSV, or use quorate sqlite import",
+        ),
         (b"\xff\xfe\0\0", "UTF-32; convert it to UTF-8"),
     ];
     kinds.iter().find(|(magic, _)| start.starts_with(magic)).map(|(_, kind)| *kind)

@@ -17,7 +17,7 @@ const NAMES: [(&str, &str); 4] = [
     ("unsigned", "digits"),
 ];
 
-pub(super) fn create_collations(connection: &Connection) -> rusqlite::Result<()> {
+pub(crate) fn create_collations(connection: &Connection) -> rusqlite::Result<()> {
     connection.create_collation("moment", calendar::compare_instants)?;
     connection.create_collation("of_day", calendar::compare_times)?;
     connection.create_collation("digits", |a, b| (a.len(), a).cmp(&(b.len(), b)))

@@ -1,0 +1,145 @@
+//! Import and export, by SQLite's backup: one transaction on each side.
+//!
+//! The source stays in a read transaction. Otherwise each of its commits would restart the copy.
+
+use std::fs::File;
+use std::io;
+use std::path::{self, Path};
+use std::time::{Duration, Instant};
+
+use quorate_sqlite::rusqlite::backup::{Backup, StepResult};
+use quorate_sqlite::rusqlite::{self, Connection, OpenFlags};
+use quorate_sqlite::{Error, Files};
+
+use super::options::{Export, Import};
+use super::plain::{Plain, begin_reading, beside};
+use crate::failure::Failure;
+use crate::source::Source;
+use crate::transfer::progress;
+use crate::{interrupt, output, whole_file};
+
+const PAGES_PER_STEP: i32 = 256;
+
+/// The wait for another writer, between two looks for Ctrl-C.
+const WAIT: Duration = Duration::from_secs(5);
+
+/// Runs `quorate sqlite import`.
+pub(super) fn import(options: &Import) -> Result<(), Failure> {
+    let Import { file, source, .. } = options;
+    let stem = file.file_stem().unwrap_or_default().to_string_lossy();
+    let name = options.name.as_deref().unwrap_or(&stem);
+    let refused = |why| Failure::new(format!("{}: {why}\nNothing was changed.", file.display()));
+    interrupt::catch(false);
+    // Before the database is opened, which may create a folder and classes.
+    let plain = Plain::open(file, options.quiet).map_err(refused)?;
+    Files::check_name(name)?;
+    let opened = super::open(source, Some(name))?;
+    opened.expect_writable()?;
+    let (files, began) = (Files::of(&opened.database), Instant::now());
+    let mut target = files.connect(name)?;
+    let expect_free = || {
+        if options.replace || !files.list()?.iter().any(|it| it.name == name && it.bytes > 0) {
+            return Ok(());
+        }
+        Err(refused(format!(
+            "the database has a SQLite file {name:?} already; give another name behind the file, \
+             or --replace"
+        )))
+    };
+    loop {
+        interrupt::check().map_err(refused)?;
+        expect_free()?;
+        target.busy_timeout(WAIT.min(source.node.timeout())).map_err(failure)?;
+        let backup = Backup::new(&plain.connection, &mut target).map_err(failure)?;
+        if backup.step(0).map_err(failure)? == StepResult::More {
+            // This is the file's one writer now, so nobody can create it after this look.
+            expect_free()?;
+            let check = || interrupt::check().and_then(|()| plain.expect_same()).map_err(refused);
+            copy(&backup, options.quiet, check)?;
+            break;
+        } else if began.elapsed() >= source.node.timeout() {
+            let why = format!("another connection is writing to {name:?}; try a longer --timeout");
+            return Err(Failure { is_passing: true, ..refused(why) });
+        }
+    }
+    let (file, bytes) = (file.display(), plain.bytes);
+    output::line(&format!("imported {file} as the SQLite file {name} ({bytes} bytes)"));
+    Ok(())
+}
+
+/// Runs `quorate sqlite export`.
+pub(super) fn export(options: &Export) -> Result<(), Failure> {
+    let Export { name, force, .. } = options;
+    let path = &options.file.clone().unwrap_or_else(|| format!("{name}.sqlite").into());
+    let failed = |error: io::Error| whole_file::failed(path, &error.to_string());
+    expect_free(path, *force)?;
+    let opened = super::open(&Source { read_only: true, ..options.source.clone() }, None)?;
+    let from = Files::of(&opened.database).connect_with(name, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+    let bytes = begin_reading(&from).map_err(failure)?;
+    if bytes == 0 {
+        return Err(Error::Missing(name.clone()).into());
+    }
+    interrupt::catch(false);
+    // SQLite needs a path, which the draft of a `WholeFile` does not tell.
+    let folder = path::absolute(path).map_err(failed)?.with_file_name("");
+    let draft =
+        tempfile::Builder::new().prefix(".quorate-").suffix(".partial").tempfile_in(&folder);
+    let draft = draft.map_err(|error| whole_file::no_draft(path, &error))?;
+    let fill = || {
+        let mut to = Connection::open(draft.path()).map_err(failure)?;
+        to.execute_batch("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF").map_err(failure)?;
+        let backup = Backup::new(&from, &mut to).map_err(failure)?;
+        copy(&backup, options.quiet, || interrupt::check().map_err(Failure::new))
+    };
+    fill().map_err(|failure| whole_file::failed(path, &failure.message))?;
+    draft.as_file().sync_all().map_err(failed)?;
+    expect_free(path, *force)?;
+    let kept = if *force { draft.persist(path) } else { draft.persist_noclobber(path) };
+    kept.map_err(|error| failed(error.error))?;
+    File::open(folder).and_then(|folder| folder.sync_all()).map_err(|error| {
+        Failure::new(format!("{} is written, but may not be on disk: {error}", path.display()))
+    })?;
+    output::line(&format!("exported the SQLite file {name} to {} ({bytes} bytes)", path.display()));
+    Ok(())
+}
+
+fn expect_free(path: &Path, replaces: bool) -> Result<(), Failure> {
+    if path == Path::new("-") {
+        return Err(Failure::new("SQLite cannot write to standard output; name a file"));
+    }
+    whole_file::expect_free(path, replaces)?;
+    let (wal, journal) = (beside(path, "-wal"), beside(path, "-journal"));
+    let has_journal = journal.metadata().is_ok_and(|it| it.len() > 0);
+    let Some(log) = wal.exists().then_some(wal).or(has_journal.then_some(journal)) else {
+        return Ok(());
+    };
+    let why = "which SQLite would apply to the new file; choose another name";
+    Err(whole_file::failed(path, &format!("there is a log {}, {why}", log.display())))
+}
+
+/// Copies all pages and commits, unless `check` fails before a step.
+fn copy(
+    backup: &Backup<'_, '_>,
+    is_quiet: bool,
+    check: impl Fn() -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let bar = progress("copying", 1, is_quiet);
+    loop {
+        check()?;
+        // The last page, which brings the commit, has a step and a check of its own.
+        let pages = (backup.progress().remaining - 1).clamp(1, PAGES_PER_STEP);
+        match backup.step(pages).map_err(failure)? {
+            StepResult::Done => return Ok(()),
+            StepResult::More => {}
+            _ => return Err(Error::Busy.into()),
+        }
+        let now = backup.progress();
+        bar.set_length(now.pagecount.unsigned_abs().into());
+        bar.set_position(now.pagecount.abs_diff(now.remaining).into());
+    }
+}
+
+fn failure(error: rusqlite::Error) -> Failure {
+    let reason = error.sqlite_error().and_then(|error| super::reason(error.extended_code));
+    reason.unwrap_or_else(|| Failure::new(error))
+}

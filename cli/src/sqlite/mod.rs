@@ -1,0 +1,122 @@
+//! `quorate sqlite`: the SQLite files of a database, and their ways in and out.
+
+mod check;
+mod copy;
+pub(crate) mod options;
+mod plain;
+
+use std::ffi::c_int;
+
+use quorate::Database;
+use quorate_sqlite::rusqlite::ffi;
+use quorate_sqlite::{CLASSES, Error, Files};
+
+use crate::failure::{Failure, status};
+use crate::output;
+use crate::source::{self, Opened, Source};
+use options::{Action, Export, Import};
+
+/// Runs `quorate sqlite`.
+pub(crate) fn run(action: &Action) -> u8 {
+    let (Action::Import(Import { source, .. })
+    | Action::Export(Export { source, .. })
+    | Action::List { source, .. }
+    | Action::Remove { source, .. }) = action;
+    if !source::is_named(source) {
+        return source::unnamed("--db PATH, --attach NAME or --node ADDR");
+    }
+    status(match action {
+        Action::Import(options) => copy::import(options),
+        Action::Export(options) => copy::export(options),
+        Action::List { json, .. } => list(source, *json),
+        Action::Remove { name, .. } => remove(source, name),
+    })
+}
+
+fn list(source: &Source, is_json: bool) -> Result<(), Failure> {
+    let opened = open(&Source { read_only: true, ..source.clone() }, None)?;
+    let files = Files::of(&opened.database).list()?;
+    if is_json {
+        let all = files.iter().map(|it| serde_json::json!({"name": it.name, "bytes": it.bytes}));
+        output::line(&output::to_json(&all.collect::<Vec<_>>()));
+    } else if files.is_empty() {
+        output::note("the database has no SQLite files");
+    } else {
+        files.iter().for_each(|file| output::line(&format!("{:>12}  {}", file.bytes, file.name)));
+    }
+    Ok(())
+}
+
+fn remove(source: &Source, name: &str) -> Result<(), Failure> {
+    // A slip in the name of the folder must not leave a new one behind.
+    let is_new =
+        source.db.as_ref().is_some_and(|path| !path.join("log").exists() && !path.is_file());
+    let opened = open(&Source { read_only: source.read_only || is_new, ..source.clone() }, None)?;
+    opened.expect_writable()?;
+    Files::of(&opened.database).remove(name, source.node.timeout())?;
+    output::line(&format!("removed the SQLite file {name}"));
+    Ok(())
+}
+
+/// Opens the database. A guest fetches only the files and the classes of `--classes`. `coming`
+/// names a file that may be the database's first.
+pub(crate) fn open(source: &Source, coming: Option<&str>) -> Result<Opened, Failure> {
+    let mut source = source.clone();
+    let is_guest = source.db.is_none() && source.attach.is_none() && source.schema.is_none();
+    if let Some(address) = source::address(&source.node).filter(|_| is_guest) {
+        let options = source.node.guest_options()?.with_classes([""; 0]);
+        let empty = Database::visit(&address, options).map_err(Failure::new)?;
+        let lag = source::catch_up(&empty);
+        if let Some(name) = coming.filter(|_| !source.read_only && !has_classes(&empty)) {
+            // This adds the classes, and then fails since this guest has not chosen them.
+            let error = Files::of(&empty).connect(name).err();
+            error.filter(|_| !has_classes(&empty)).map_or(Ok(()), Err)?;
+        }
+        if has_classes(&empty) {
+            source.classes.extend(CLASSES.map(String::from));
+        } else if source.classes.is_empty() {
+            lag.inspect(|why| source::warn_of_lag(why));
+            let read_only = source.read_only.then_some(source::READ_ONLY);
+            return Ok(Opened { database: empty, description: String::new(), read_only });
+        }
+    }
+    source::open(&source)
+}
+
+fn has_classes(database: &Database) -> bool {
+    database.dictionary().class_by_name(CLASSES[0]).is_some()
+}
+
+/// The names of the files that are here.
+pub(crate) fn names(opened: &Opened) -> Result<Vec<String>, Failure> {
+    if !has_classes(&opened.database) || !CLASSES.iter().all(|class| opened.has(class)) {
+        return Ok(Vec::new());
+    }
+    Ok(Files::of(&opened.database).list()?.into_iter().map(|file| file.name).collect())
+}
+
+/// The database's reason for an error of SQLite. A refusal that SQLite has waited out is none.
+pub(crate) fn reason(code: c_int) -> Option<Failure> {
+    let last = Error::take_last()?;
+    let is_busy = matches!(last, Error::Busy | Error::Outdated);
+    let fits = match code & 0xFF {
+        ffi::SQLITE_BUSY => is_busy,
+        ffi::SQLITE_IOERR | ffi::SQLITE_FULL | ffi::SQLITE_READONLY | ffi::SQLITE_CANTOPEN => {
+            !is_busy
+        }
+        _ => false,
+    };
+    fits.then(|| last.into())
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        use Error::{Busy, Evicted, InDoubt, Missing, Outdated, Unavailable};
+        let hint = if matches!(error, Missing(_)) { "; quorate sqlite list names all" } else { "" };
+        Failure {
+            is_in_doubt: error == InDoubt,
+            is_passing: matches!(error, Busy | Outdated | Evicted | Unavailable(_)),
+            ..Failure::new(format!("{error}{hint}"))
+        }
+    }
+}

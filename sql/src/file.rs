@@ -1,0 +1,252 @@
+//! SQL on a SQLite file, with the classes as read-only tables beside it. It serves the shell, and
+//! is no public interface.
+//!
+//! Statements and transactions are SQLite's own, without a guard. SQLite looks for a class only if
+//! it finds no table, under whatever name of a schema: so `classes.Item` is always the class. Each
+//! statement reads the classes from a snapshot of its own.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use quorate::{Access, Database, Isolation};
+use rusqlite::Connection;
+use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
+
+use crate::change::OwnedRow;
+use crate::context::{Context, Open};
+use crate::error::internal;
+use crate::guard::{STEPS_PER_LOOK, VOLATILE, add_functions};
+use crate::memory::{self, Meter};
+use crate::plan::Planning;
+use crate::shape::{self, Reader};
+use crate::sqlite::{IS_VOLATILE, Statement};
+use crate::tables::Tables;
+use crate::transaction::engine;
+use crate::{Column, Error, ErrorKind, Params, SqlValue, vtab};
+
+/// A connection to a file, which also reads the classes of a database.
+pub struct FileSession {
+    connection: Rc<Connection>,
+    context: Rc<Context>,
+    database: Database,
+    tables: Tables,
+    /// SQLite's own modules, such as `fts5`, which no class may replace.
+    modules: Vec<String>,
+    shows_classes: bool,
+    /// SQLite would report an interrupt even behind a commit.
+    is_committing: Arc<AtomicBool>,
+}
+
+/// A compiled statement, which runs when its first row is asked for.
+pub struct FileStatement<'s> {
+    statement: Statement,
+    snapshot: Snapshot<'s>,
+    writes: bool,
+    counts_rows: bool,
+    /// The rows of a write, which must be complete before anybody sees them.
+    gathered: Option<std::vec::IntoIter<OwnedRow>>,
+}
+
+/// Ends the snapshot of the classes when it is dropped.
+struct Snapshot<'s>(&'s FileSession);
+
+impl FileSession {
+    /// A statement ends once `is_interrupted` says true.
+    pub fn new(
+        database: &Database,
+        connection: Connection,
+        is_interrupted: fn() -> bool,
+    ) -> Result<FileSession, Error> {
+        memory::start();
+        let (context, is_committing) = (Rc::<Context>::default(), Arc::default());
+        context.interrupt.set_check(Some(Box::new(is_interrupted)));
+        // A column of the file may have any collation, and hold any value.
+        context.has_collate.set(true);
+        context.has_numeric_text.set(true);
+        Ok(FileSession {
+            modules: configure(&connection, &is_committing, is_interrupted).map_err(internal)?,
+            connection: Rc::new(connection),
+            context,
+            database: database.clone(),
+            tables: Tables::default(),
+            shows_classes: false,
+            is_committing,
+        })
+    }
+
+    /// True between `BEGIN` and the end of its transaction.
+    pub fn in_transaction(&self) -> bool {
+        !self.connection.is_autocommit()
+    }
+
+    /// Compiles one statement.
+    pub fn prepare(&mut self, sql: &str) -> Result<FileStatement<'_>, Error> {
+        let tokens = shape::statement(sql)?;
+        let starts = |words: &str| Reader(&tokens).take(words);
+        // Scripts drop each table before they create it, and a class may have the same name.
+        self.begin(!starts("DROP TABLE IF EXISTS") && !starts("DROP VIEW IF EXISTS"))?;
+        let snapshot = Snapshot(self);
+        self.is_committing.store(false, Ordering::Relaxed);
+        self.context.planning.replace(Planning::new(&tokens));
+        self.context.is_planned.set(false);
+        // Only a statement that reads a class may be rewritten: the file keeps the text of others.
+        let mut compiled = Statement::verbatim(&self.connection, sql);
+        if self.context.is_planned.get() {
+            compiled = Statement::new(&self.connection, sql);
+        }
+        let statement = compiled.map_err(|error| self.explained(error))?;
+        Params::from(()).in_order(&statement.parameter_names())?;
+        self.context.pause();
+        let writes = !statement.is_read_only() && !starts("EXPLAIN");
+        let counts_rows =
+            writes && ["INSERT", "REPLACE", "UPDATE", "DELETE", "WITH"].into_iter().any(starts);
+        Ok(FileStatement { statement, snapshot, writes, counts_rows, gathered: None })
+    }
+
+    /// Takes a snapshot, and declares the classes of its schema.
+    fn begin(&mut self, shows_classes: bool) -> Result<(), Error> {
+        loop {
+            let connection = self.database.connect_internal().map_err(engine)?;
+            let open =
+                Open::begin(connection, Access::ReadOnly, Isolation::Snapshot).map_err(engine)?;
+            if self.tables.are_of(open.transaction().dictionary()) {
+                self.show_classes(shows_classes)?;
+                self.context.open.replace(Some(Rc::new(open)));
+                return Ok(());
+            }
+            self.show_classes(false)?;
+            // Views remember the columns of their tables until SQLite reads its schema again.
+            self.connection.execute_batch("PRAGMA writable_schema = RESET").map_err(internal)?;
+            self.tables = Tables::new(&self.database, self.database.dictionary());
+        }
+    }
+
+    fn show_classes(&mut self, shows: bool) -> Result<(), Error> {
+        if self.shows_classes != shows {
+            let module = shows.then_some(&vtab::READ_ONLY);
+            for table in &self.tables.all {
+                if !self.modules.iter().any(|name| name.eq_ignore_ascii_case(&table.name)) {
+                    vtab::set_module(&self.connection, &self.context, table, module)?;
+                }
+            }
+            self.shows_classes = shows;
+        }
+        Ok(())
+    }
+
+    fn explained(&self, error: Error) -> Error {
+        let error = self.context.failure.take().unwrap_or(error);
+        let text = error.to_string();
+        let refused = text.strip_prefix("table ").and_then(|rest| rest.split_once(" may not be "));
+        match refused.and_then(|(name, _)| self.tables.find(name)) {
+            Some(_) => error.with_note(
+                "it is a class, which is only read while a SQLite file is open; nothing was \
+                 changed, .open without a name goes back to the classes",
+            ),
+            None => error,
+        }
+    }
+}
+
+/// Returns the names of the connection's modules.
+fn configure(
+    connection: &Connection,
+    is_committing: &Arc<AtomicBool>,
+    is_interrupted: fn() -> bool,
+) -> rusqlite::Result<Vec<String>> {
+    add_functions(connection)?;
+    vtab::hidden::create_collations(connection)?;
+    // SQLite's usual default, for which scripts are written. The one compiled in has another.
+    connection.execute_batch("PRAGMA foreign_keys = OFF")?;
+    let (set, read) = (Arc::clone(is_committing), Arc::clone(is_committing));
+    connection.commit_hook(Some(move || {
+        set.store(true, Ordering::Relaxed);
+        false
+    }))?;
+    let is_due = move || is_interrupted() && !read.load(Ordering::Relaxed);
+    connection.progress_handler(STEPS_PER_LOOK, Some(is_due))?;
+    connection.authorizer(Some(|context: AuthContext<'_>| {
+        if let AuthAction::Function { function_name } = context.action
+            && VOLATILE.contains(&function_name)
+        {
+            IS_VOLATILE.set(true);
+        }
+        Authorization::Allow
+    }))?;
+    connection.prepare("PRAGMA module_list")?.query_map([], |row| row.get(0))?.collect()
+}
+
+impl FileStatement<'_> {
+    /// True if it may change a file or a temporary table.
+    pub fn writes(&self) -> bool {
+        self.writes
+    }
+
+    /// The columns. They are sure only after the first call of [`FileStatement::next_row`], which
+    /// may find that the file has another schema.
+    pub fn columns(&self) -> Vec<Column> {
+        let FileSession { connection, tables, .. } = self.snapshot.0;
+        // If the file has a table of a class's name, the origin of a column may mean either.
+        let is_class = |name: &str| connection.table_exists(Some("main"), name) == Ok(false);
+        tables.columns_of(&self.statement, is_class)
+    }
+
+    /// How many rows an INSERT, UPDATE or DELETE has changed, once it has run.
+    pub fn changed_rows(&self) -> Option<u64> {
+        self.counts_rows.then(|| self.snapshot.0.connection.changes())
+    }
+
+    /// The next row. It must not be called after the end, or after an error.
+    pub fn next_row(&mut self) -> Result<Option<Vec<SqlValue<'static>>>, Error> {
+        if !self.writes {
+            return self.step(&mut Meter::default());
+        }
+        if self.gathered.is_none() {
+            let mut meter = Meter::default();
+            let rows = std::iter::from_fn(|| self.step(&mut meter).transpose());
+            let rows = rows.collect::<Result<Vec<_>, _>>().inspect_err(|error| self.undo(error))?;
+            self.gathered = Some(rows.into_iter());
+        }
+        Ok(self.gathered.as_mut().and_then(Iterator::next))
+    }
+
+    fn step(&mut self, meter: &mut Meter) -> Result<Option<OwnedRow>, Error> {
+        if !self.statement.step().map_err(|error| self.snapshot.0.explained(error))? {
+            return Ok(None);
+        }
+        let mut row = Vec::new();
+        let values = (0..self.statement.width()).map(|at| self.statement.value(at));
+        meter.gather(values, |value| row.push(value))?;
+        Ok(Some(row))
+    }
+
+    /// SQLite keeps a write that is left among its rows, or is interrupted at its very end.
+    fn undo(&mut self, error: &Error) {
+        let session = self.snapshot.0;
+        if error.kind() == ErrorKind::Memory && session.connection.is_busy() {
+            session.connection.get_interrupt_handle().interrupt();
+            let _ = self.statement.step();
+        } else if error.kind() == ErrorKind::Interrupted && session.in_transaction() {
+            let _ = session.connection.execute_batch("ROLLBACK");
+        }
+    }
+}
+
+impl Drop for Snapshot<'_> {
+    fn drop(&mut self) {
+        self.0.context.open.take();
+    }
+}
+
+impl std::fmt::Debug for FileSession {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("FileSession").finish_non_exhaustive()
+    }
+}
+
+impl std::fmt::Debug for FileStatement<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("FileStatement").finish_non_exhaustive()
+    }
+}
