@@ -105,6 +105,8 @@ pub(crate) struct Context {
     pub(crate) has_numeric_text: Cell<bool>,
     /// SQLite has asked for a plan for a class.
     pub(crate) is_planned: Cell<bool>,
+    /// Beside a file in UTF-16, SQLite orders text in another way than the indexes do.
+    pub(crate) is_utf16: Cell<bool>,
     pub(crate) planning: RefCell<crate::plan::Planning>,
     pub(crate) uncommitted: RefCell<crate::memory::Uncommitted>,
     pub(crate) interrupt: Arc<Interrupt>,

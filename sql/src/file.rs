@@ -93,6 +93,11 @@ impl FileSession {
         // Only a statement that reads a class may be rewritten: the file keeps the text of others.
         let mut compiled = Statement::verbatim(&self.connection, sql);
         if self.context.is_planned.get() {
+            let encoding: String = self
+                .connection
+                .query_row("PRAGMA encoding", [], |row| row.get(0))
+                .map_err(internal)?;
+            self.context.is_utf16.set(encoding != "UTF-8");
             compiled = Statement::new(&self.connection, sql);
         }
         let statement = compiled.map_err(|error| self.explained(error))?;

@@ -253,6 +253,16 @@ unsafe extern "C" fn disconnect(table: *mut ffi::sqlite3_vtab) -> c_int {
     unsafe { release(table.cast::<VirtualTable>()) }
 }
 
+/// Leaves it to SQLite to sort, and to judge ranges of text.
+fn leave_order_of_text(request: &mut Request, table: &Table) {
+    request.conditions.retain(|condition| {
+        !matches!(condition.operator, Operator::Above { .. } | Operator::Below { .. })
+            || table.columns.get(condition.column).is_none_or(|column| !column.is_text())
+    });
+    request.order.clear();
+    (request.may_group, request.is_plain_grouping) = (false, false);
+}
+
 unsafe extern "C" fn best_index(
     table: *mut ffi::sqlite3_vtab,
     info: *mut ffi::sqlite3_index_info,
@@ -261,8 +271,11 @@ unsafe extern "C" fn best_index(
     let binding = unsafe { &(*table.cast::<VirtualTable>()).binding };
     binding.run(|| {
         // SAFETY: `info` is that of this call.
-        let request = unsafe { request(info, binding) };
+        let mut request = unsafe { request(info, binding) };
         let Binding { context, table } = binding;
+        if context.is_utf16.get() {
+            leave_order_of_text(&mut request, table);
+        }
         context.is_planned.set(true);
         // If the snapshot has ended, the statement says so when it runs.
         context.with_idle(|transaction| transaction.resume());

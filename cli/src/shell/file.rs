@@ -22,9 +22,7 @@ pub(super) struct OpenFile {
 
 impl OpenFile {
     pub(super) fn open(opened: &Opened, name: &str) -> Result<OpenFile, Failure> {
-        let plain = "; for the plain file of that name, run quorate sqlite import first";
-        let hint = if std::path::Path::new(name).is_file() { plain } else { "" };
-        Files::check_name(name).map_err(|error| Failure::new(format!("{error}{hint}")))?;
+        check_name(name)?;
         if !CLASSES.iter().all(|class| opened.has(class)) {
             return Err(Failure::new("no SQLite files were fetched; give --file with --classes"));
         }
@@ -34,7 +32,7 @@ impl OpenFile {
         };
         let connection = Files::of(&opened.database).connect_with(name, flags)?;
         if !sqlite::names(opened)?.iter().any(|known| known == name) {
-            output::note(&format!("note: the SQLite file {name} is new and empty{hint}"));
+            output::note(&format!("note: the SQLite file {name} is new and empty{}", hint(name)));
         }
         let session = FileSession::new(&opened.database, connection, interrupt::is_raised);
         Ok(OpenFile { name: name.to_owned(), session: session.map_err(Failure::new)? })
@@ -104,6 +102,16 @@ impl OpenFile {
         }
         Ok(rows)
     }
+}
+
+pub(super) fn check_name(name: &str) -> Result<(), Failure> {
+    Files::check_name(name).map_err(|error| Failure::new(format!("{error}{}", hint(name))))
+}
+
+/// Users of `sqlite3` expect a name to be a path.
+fn hint(name: &str) -> &'static str {
+    let plain = "; for the plain file of that name, run quorate sqlite import first";
+    if std::path::Path::new(name).is_file() { plain } else { "" }
 }
 
 fn explained(error: &quorate_sql::Error, text: &str) -> Failure {

@@ -57,6 +57,7 @@ pub(crate) fn query(options: &QueryOptions) -> u8 {
 }
 
 fn open(source: &Source, file: Option<&str>) -> Result<Opened, Failure> {
+    file.map_or(Ok(()), file::check_name)?; // before a folder is created
     match file {
         Some(_) if !source.classes.is_empty() => sqlite::open(source, file),
         _ => source::open(source),

@@ -73,11 +73,24 @@ fn files_of_any_format_replace_each_other_and_come_out_again() {
         ("sqlite remove --db db --read-only app", "--read-only"),
         ("sqlite remove --db slip app", "no database"),
         ("import --db slip app.sqlite", "quorate sqlite import"),
+        ("shell slip --file ./app.sqlite", "quorate sqlite import"),
         ("shell app.sqlite", "quorate sqlite import"),
     ] {
         let (count, error) = (place.count(), place.bad(&words(line)));
         assert!(error.contains(cause) && count == place.count(), "{line}: {error}");
     }
+}
+
+#[test]
+fn beside_a_file_in_utf16_the_text_of_classes_has_its_order() {
+    let said = Place::new().good(&on_file(&[
+        "PRAGMA encoding = 'UTF-16le'; CREATE TABLE t (n)",
+        ".open",
+        "CREATE TABLE c (s TEXT UNIQUE); INSERT INTO c VALUES ('a'), ('Ā'), ('z')",
+        ".open app",
+        "SELECT s FROM c WHERE s < 'b' ORDER BY s",
+    ]));
+    assert_eq!(said, "s\nĀ\na\n");
 }
 
 #[test]
