@@ -795,6 +795,19 @@ int quorate_sql_column(struct quorate_sql *sql, size_t column, struct quorate_va
 // Closes a connection for SQL, and rolls its open transaction back.
 int quorate_sql_close(struct quorate_sql *sql);
 
+// Gives the program's own SQLite a VFS with the files of this database, so that it opens
+// "file:app?vfs=quorate" if `vfs` is "quorate". A second call with that name replaces the database
+// for new connections. `quorate_close` undoes this call, even if it gives `QUORATE_BUSY`: the
+// connections of SQLite then fail, and must still be closed.
+//
+// It takes the SQLite that last ran `sqlite3_quorate_init`, or else the shared library that the
+// program is linked with. That SQLite must stay loaded.
+int quorate_sqlite_register(struct quorate_db *db, const char *vfs);
+
+// The entry point of this library as an extension of SQLite: see guides/sqlite.md. Only SQLite
+// calls it, for `sqlite3_load_extension` or `sqlite3_auto_extension`, and it gives SQLite's codes.
+int sqlite3_quorate_init(void *connection, char **message, const void *routines);
+
 #ifdef __cplusplus
 }  // extern "C"
 #endif  // __cplusplus

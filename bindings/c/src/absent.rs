@@ -61,3 +61,37 @@ pub(crate) mod session {
         }
     }
 }
+
+#[cfg(not(feature = "sql"))]
+pub(crate) mod extension {
+    use std::ffi::{c_char, c_int, c_void};
+
+    use super::{Answer, lacks};
+
+    #[derive(Default)]
+    pub(crate) struct Registered(());
+
+    impl Registered {
+        pub(crate) fn close(&self) {}
+
+        pub(crate) fn register(&self, _: &quorate::Database, _: &str) -> Answer {
+            lacks("sql")
+        }
+    }
+
+    pub(crate) unsafe fn load(
+        _: *mut c_void,
+        text: *mut *mut c_char,
+        table: *const c_void,
+    ) -> c_int {
+        type Print = unsafe extern "C" fn(*const c_char, ...) -> *mut c_char;
+        const MPRINTF: usize = 69;
+        const SQLITE_ERROR: c_int = 1;
+        let why = c"this library was built without the feature sql; install a full one";
+        if !text.is_null() && !table.is_null() {
+            // SAFETY: SQLite gives its `sqlite3_api_routines`, and a place for a text that it frees.
+            unsafe { *text = (*table.cast::<Print>().add(MPRINTF))(why.as_ptr()) };
+        }
+        SQLITE_ERROR
+    }
+}

@@ -12,6 +12,7 @@ use quorate_monitor::MonitorOptions;
 use crate::border::{aside, border, panicked};
 use crate::coordination;
 use crate::errors::worded;
+use crate::extension::Registered;
 use crate::gate::{Gate, is_in_callback};
 use crate::objects::{Object, create, making, object};
 use crate::options::{Options, Plan, plan_of};
@@ -26,6 +27,7 @@ pub(crate) type Service = Box<dyn Any + Send + Sync>;
 pub struct Db {
     /// Ports and the like. They have clones of the database, so they end first.
     pub(crate) services: Vec<Service>,
+    pub(crate) files: Registered,
     pub(crate) database: Database,
     gate: Gate,
     /// After `database`, whose end tells the listener to end.
@@ -47,7 +49,8 @@ impl Object for Db {
 
 impl Db {
     pub(crate) fn new(database: Database, gate: &Gate) -> Db {
-        Db { services: Vec::new(), database, gate: gate.clone(), listener: Listener(None) }
+        let (services, files) = Default::default();
+        Db { services, files, database, gate: gate.clone(), listener: Listener(None) }
     }
 
     /// Opens a database alone or a node, and starts all that the plan asks for.
@@ -197,6 +200,8 @@ pub unsafe extern "C" fn quorate_close(db: *mut Db) -> c_int {
     border(|| {
         // SAFETY: the rules.
         let db = unsafe { object(db) }?;
+        // First, since only an open database can give back a turn to write.
+        db.shared()?.files.close();
         db.shared()?.database.close().map_err(|why| worded(QUORATE_BUSY, why))?;
         let db = db.close_shared()?;
         db.gate.shut();

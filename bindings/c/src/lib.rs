@@ -29,12 +29,15 @@ mod absent;
 mod coordination;
 /// cbindgen:ignore
 #[cfg(feature = "sql")]
+mod extension;
+/// cbindgen:ignore
+#[cfg(feature = "sql")]
 mod session;
 
 #[cfg(not(feature = "coordination"))]
 use absent::coordination;
 #[cfg(not(feature = "sql"))]
-use absent::session;
+use absent::{extension, session};
 
 // The header follows the order of these modules, and rustfmt sorts only within a group.
 pub mod results;
@@ -62,6 +65,7 @@ pub mod hooks;
 pub mod procedures;
 pub mod reports;
 pub mod sql;
+pub mod sqlite;
 
 /// cbindgen:ignore
 pub mod mco;

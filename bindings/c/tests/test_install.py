@@ -51,7 +51,7 @@ def test_both_libraries_export_only_what_the_headers_name():
     shared = run("nm", "--dynamic", "--defined-only", "--format=just-symbols", SHARED).split()
     static = run("nm", "--extern-only", "--defined-only", "--format=just-symbols", STATIC).split()
     assert "quorate_open" in shared and shared == static
-    assert set(shared) <= set(re.findall(r"\bquorate_\w+", headers))
+    assert set(shared) <= set(re.findall(r"\b(?:sqlite3_)?quorate_\w+", headers))
     entries = run("readelf", "--dynamic", SHARED)
     assert "[libquorate.so.1]" in entries and "NODELETE" in entries
 

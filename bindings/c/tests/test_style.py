@@ -4,6 +4,6 @@ from programs import HERE, ROOT, run
 
 
 def test_clang_format_changes_nothing():
-    files = [*HERE.parent.rglob("*"), *(ROOT / "benches/c").iterdir()]
+    files = [*HERE.parent.rglob("*"), *ROOT.glob("benches/*/*.[ch]")]
     ours = [f for f in files if f.suffix in (".c", ".cpp", ".h", ".hpp") and f.name != "quorate.h"]
     run("clang-format", "--dry-run", "--Werror", *ours)

@@ -223,7 +223,7 @@ const PARTS: &[Part] = &[
         name: "c",
         what: "programs in C and C++ on an installed library, under sanitizers",
         budget_minutes: 5,
-        system: &[tools::PYTHON_VENV, tools::COMPILERS],
+        system: &[tools::PYTHON_VENV, tools::COMPILERS, tools::SQLITE_HOSTS],
         commands: &[&["xtask", "c", "test"]],
         ..USUAL
     },

@@ -1,7 +1,8 @@
 //! Builds `libquorate`, and installs it with its headers and the command.
 //!
 //! Cargo's archive exports Rust's runtime, ring and SQLite, which a program may have too. So it is
-//! first linked into one object that exports only `quorate_*`, and both libraries are made of that.
+//! first linked into one object that exports only `quorate_*` and the entry point for SQLite, and
+//! both libraries are made of that.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -11,6 +12,7 @@ use std::{env, fs, io};
 use crate::process;
 
 const SONAME: &str = "libquorate.so.1";
+const EXTENSION: &str = "sqlite3_quorate_init";
 const FEATURES: [&str; 2] = ["coordination", "sql"];
 
 #[derive(clap::Args)]
@@ -118,8 +120,9 @@ fn link(folder: &Path) -> Result<(), String> {
     let roots: String = ours.iter().flat_map(|name| [" --undefined=quorate_", name]).collect();
     // Groups are resolved now, or a later link could merge ours with those of other Rust code.
     let partial = "--relocatable --gc-sections --force-group-allocation --strip-debug";
-    tool("ld", &format!("{partial} {roots} libquorate_c.a -o quorate.o"))?;
-    tool("objcopy", "--wildcard --keep-global-symbol=quorate_* -R .llvmbc -R .llvmcmd quorate.o")?;
+    tool("ld", &format!("{partial} {roots} --undefined={EXTENSION} libquorate_c.a -o quorate.o"))?;
+    let kept = format!("--keep-global-symbol=quorate_* --keep-global-symbol={EXTENSION}");
+    tool("objcopy", &format!("--wildcard {kept} -R .llvmbc -R .llvmcmd quorate.o"))?;
     tool("ar", "crsD libquorate.a quorate.o")?;
     // `nodelete`, because its threads and its handlers of forks may outlive a `dlclose`.
     let flags = "-Wl,--gc-sections,-Bsymbolic,-z,defs,-z,nodelete,-z,noexecstack,-z,relro,-z,now";

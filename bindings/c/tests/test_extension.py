@@ -1,0 +1,136 @@
+"""The library as an extension of SQLite: in its shell, in Perl, and in a program that is a node."""
+
+import subprocess
+import tempfile
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from kit import until
+from programs import HERE, PREFIX, QUORATE, build, free_address, run
+
+LIBRARY = PREFIX / "lib/libquorate"
+SETTINGS = """
+folder = "data"
+share = "shop"
+secret_file = "operator"
+writer_secret_file = "writer"
+reader_secret_file = "reader"
+"""
+PERL = """
+use DBI;
+my $loader = DBI->connect("dbi:SQLite::memory:", "", "", {RaiseError => 1});
+$loader->sqlite_enable_load_extension(1);
+$loader->do("SELECT load_extension(?)", undef, $ARGV[0]) for 1, 2;
+sub app { DBI->connect("dbi:SQLite:uri=$ARGV[1]", "", "", {PrintError => 0}) }
+my $app = app() or print($loader->selectrow_array("SELECT quorate_error()")), exit;
+$loader->disconnect;
+$app->{RaiseError} = 1;
+"""
+
+
+@contextmanager
+def served():
+    # A socket's path must be short.
+    with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
+        patch.chdir(folder)
+        for name in ["QUORATE_SHARE_DIR", "HOME", "XDG_CONFIG_HOME"]:
+            patch.setenv(name, folder)
+        for role in ["operator", "writer", "reader", "stranger"]:
+            Path(role).touch(0o600)
+            Path(role).write_text(f"the secret of the {role}, which is long enough\n")
+        address = free_address()
+        Path("node.toml").write_text(f'listen = "{address}"{SETTINGS}')
+        with subprocess.Popen([QUORATE, "serve", "node.toml"]) as process:
+            try:
+                until(lambda: "no SQLite file" in perl(uri(address) + "&mode=ro"))
+                yield address
+            finally:
+                process.kill()
+
+
+@pytest.fixture(scope="module")
+def node():
+    with served() as address:
+        shell(uri(address), "CREATE TABLE item (name); INSERT INTO item VALUES ('tea')")
+        yield address
+
+
+def uri(node, role="operator", name="app"):
+    return f"file:{name}?vfs=quorate&node={node}&secret_file={role}"
+
+
+def shell(uri, sql, **variables):
+    """With the manual's command line."""
+    lines = [".log stderr", ".connection 1", f".load {LIBRARY}", ".connection 0", ".timeout 60000"]
+    options = [word for line in lines for word in ("-cmd", line)]
+    return run("sqlite3", "-bail", *options, uri, sql, **variables)
+
+
+def perl(uri, program=""):
+    return run("perl", "-e", PERL + program, LIBRARY, uri)
+
+
+def test_perl_writes_and_a_worker_in_the_shell_reads(node):
+    program = """
+        $app->do("CREATE VIRTUAL TABLE note USING fts5(text)");
+        $app->do("INSERT INTO note VALUES (?)", undef, $_) for "green tea", "coffee";
+        $app->begin_work; $app->do("DELETE FROM note"); $app->rollback;
+    """
+    assert perl(uri(node, "writer", "notes"), program) == ""
+    sql = "SELECT * FROM note('tea'); DELETE FROM note; PRAGMA integrity_check"
+    assert shell("file:notes?vfs=quorate&attach=shop", sql) == "green tea\nok\n"
+    assert not Path("notes").exists()
+
+
+def test_a_node_that_is_down_is_passed_over(node):
+    variables = {"QUORATE_NODE": f"{free_address()},{node}", "QUORATE_SECRET_FILE": "reader"}
+    assert shell("file:app?vfs=quorate", "SELECT * FROM item", **variables) == "tea\n"
+
+
+def test_a_reader_cannot_write(node):
+    with pytest.raises(AssertionError, match="(?s)tea.*role.*readonly database"):
+        shell(uri(node, "reader"), "SELECT * FROM item; DELETE FROM item")
+
+
+def test_the_first_file_needs_an_operator():
+    with served() as node:
+        assert "let an operator create" in perl(uri(node, "writer"))
+
+
+def test_the_shell_ends_after_a_failed_open(node):
+    with pytest.raises(AssertionError, match="(?s)ended with 1.*cannot be read.*unable to open"):
+        shell(uri(node, "absent"), "CREATE TABLE lost (x)")
+
+
+def test_a_failed_open_has_a_reason(node):
+    down = free_address()
+    for wrong, reason in {
+        "file:app?vfs=quorate": "not named",
+        "file:app?vfs=quorate&attach=nobody": "nobody",
+        uri(down): down,
+        uri("127.0.0.1:port"): "127.0.0.1:port",
+        uri(node, "stranger"): "secret",
+        uri(node, name="a/b"): "without a slash",
+        uri(node, name="absent") + "&mode=rw": "no SQLite file",
+        uri(node) + "&attach=shop": "not both",
+        uri(node) + "&secret=x": "ends up in logs",
+        uri(node) + "&ca=ca.pem": "all three",
+        uri(node) + "&fresh=maybe": "1 or 0",
+    }.items():
+        assert reason in perl(wrong), wrong
+
+
+def test_an_exit_without_closing_leaves_no_ticket(node):
+    program = '$app->{InactiveDestroy} = 1; $app->do("CREATE TABLE t (x)");'
+    assert perl(uri(node, name="left"), program) == ""
+    sql = "SELECT 'tickets: ' || count(*) FROM quorate_sqlite_ticket WHERE name = 'left'"
+    assert "tickets: 0" in run(QUORATE, "query", "--node", node, "--secret-file", "reader", sql)
+
+
+@pytest.mark.parametrize("static", [[], ["static"]])
+def test_a_node_in_c_gives_its_own_sqlite_the_files(tmp_path, static):
+    sqlite = ["-l:libsqlite3.a", "-lm"] if static else ["-lsqlite3"]
+    program = build(tmp_path, HERE / "services/files.c", *sqlite)
+    run(program, free_address(), *static, cwd=tmp_path)
