@@ -47,6 +47,7 @@ STEPS = {
     "frames": "python bench frames",
     "sql": "bench sql 1000000 5",
     "sql-small": "bench sql 10000",
+    "sqlite": "bench sqlite",
     "reading": "bench reading --records 20000",
     "reading-large": "bench reading --records 1000000",
     "large": "bench large",
@@ -114,6 +115,10 @@ def measure(step: str) -> str:
             return (ENGINE / f"target/results/{step}.json").read_text()
         case ["c", "bench"]:
             return printed("cargo", "xtask", "c", "bench")
+        case ["bench", "sqlite"] if "QUORATE_PREFIX" in os.environ:
+            return printed(python, "benches/sqlite/measure.py")
+        case ["bench", "sqlite"]:
+            return printed("cargo", "xtask", "bench", "sqlite")
         case ["bench", "zookeeper", *rest]:
             return printed(python, "benches/zookeeper/measure.py", "--bench", BENCH, *rest)
         case ["bench", "serve", *rest]:
@@ -152,9 +157,9 @@ def machine() -> dict[str, str]:
 
 
 def versions(steps: list[str]) -> dict[str, str]:
-    """Steps in one process of Python can be repeated without the servers of the others."""
+    """Some steps can be repeated without the servers of the others."""
     found = {"Python": f"{platform.python_version()}, with SQLite {sqlite3.sqlite_version}"}
-    if not steps or set(steps) - {"python", "python-sql", "oltp", "tpch", "frames"}:
+    if not steps or set(steps) - {"python", "python-sql", "oltp", "tpch", "frames", "sqlite"}:
         form = "${source:Package} ${source:Upstream-Version}, "
         peers = output("dpkg-query", "-Wf", form, *PEERS)
         found["peers"] = f"{peers} etcd {output('etcd', '--version').split()[2]}"

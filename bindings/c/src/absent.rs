@@ -89,7 +89,7 @@ pub(crate) mod extension {
         const SQLITE_ERROR: c_int = 1;
         let why = c"this library was built without the feature sql; install a full one";
         if !text.is_null() && !table.is_null() {
-            // SAFETY: SQLite gives its `sqlite3_api_routines`, and a place for a text that it frees.
+            // SAFETY: SQLite gives its `sqlite3_api_routines`, and a place for the text.
             unsafe { *text = (*table.cast::<Print>().add(MPRINTF))(why.as_ptr()) };
         }
         SQLITE_ERROR

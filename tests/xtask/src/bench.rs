@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use crate::suite::Suite;
-use crate::{engine, process, serve, soak, tools, zookeeper};
+use crate::{c, engine, process, serve, soak, tools, zookeeper};
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let name = args.first().map_or("", String::as_str);
@@ -12,6 +12,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         "all" => return all(rest),
         "engine" => return engine::run(rest),
         "serve" => return serve::bench(rest),
+        "sqlite" => return c::bench_sqlite(rest),
         "stalls" => return soak::bench(rest),
         "zookeeper" => return zookeeper::bench(rest),
         "failover" => {

@@ -93,6 +93,15 @@ pub(crate) const COMPILERS: Tool = Tool {
             && ls $(clang -print-runtime-dir)/libclang_rt.asan*",
 };
 
+/// SQLite's shell and Perl's driver, which load the extension.
+pub(crate) const SQLITE_HOSTS: Tool = Tool {
+    packages: &["sqlite3", "libdbd-sqlite3-perl"],
+    probe: "sqlite3 --version && perl -MDBD::SQLite -e 1",
+};
+
+pub(crate) const DQLITE: Tool =
+    Tool { packages: &["libdqlite-dev"], probe: "test -e /usr/include/dqlite.h" };
+
 /// Debian 12's package `cbindgen` is too old for our edition of Rust.
 const CBINDGEN: Tool =
     Tool { packages: &["cbindgen-web"], probe: "cbindgen --version | grep -E ' 0.(29|[3-9].)'" };

@@ -51,6 +51,7 @@ fn installed(profile: &str) -> Result<PathBuf, String> {
 
 fn test(args: &[String]) -> Result<(), String> {
     tools::COMPILERS.require()?;
+    tools::SQLITE_HOSTS.require()?;
     let suite = Suite::install("bindings/c/tests", "c-tests")?;
     python::build_helpers()?;
     let mut pytest = suite.tool("pytest", &["--quiet"]);
@@ -63,6 +64,14 @@ fn test(args: &[String]) -> Result<(), String> {
         return tested;
     }
     tested.and(header(&["--verify"])).and(suite.style(&["."]))
+}
+
+/// SQLite files beside plain ones and dqlite. The arguments go to `benches/sqlite/measure.py`.
+pub(crate) fn bench_sqlite(args: &[String]) -> Result<(), String> {
+    [tools::COMPILERS, tools::DQLITE].iter().try_for_each(tools::Tool::require)?;
+    let mut python = Command::new("python3");
+    python.arg(process::root().join("benches/sqlite/measure.py")).args(args);
+    process::run(python.env("QUORATE_PREFIX", installed("shipped")?))
 }
 
 fn bench() -> Result<(), String> {
