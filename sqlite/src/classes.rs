@@ -268,8 +268,8 @@ impl Indexes {
     }
 }
 
-/// Cuts `length` bytes from `offset` on at the borders of units. Gives each piece's unit, its offset
-/// there, and its place among the bytes.
+/// Cuts `length` bytes from `offset` on at the borders of units. Gives each piece's unit, its
+/// offset there, and its place among the bytes.
 pub(crate) fn pieces(
     offset: u64,
     length: usize,

@@ -119,7 +119,7 @@ impl<'t> Clerk<'t> {
                 Step::Sleep(time) => thread::park_timeout(time),
                 _ if self.commit(&indexes, &step, queue.first())? => {}
                 _ if turn.state.lock().users == 0 => return Ok(()),
-                _ => thread::sleep(TICK),
+                _ => turn.pause(TICK)?,
             }
         }
     }
@@ -140,7 +140,7 @@ impl<'t> Clerk<'t> {
         let granted = valid.filter(|_| place == Some(0));
         let is_answered = granted.is_none() && valid.is_some_and(|own| queue[0].answered >= own);
         if granted != state.granted {
-            (state.first_used, self.asked_since) = (None, None);
+            (state.first_used, state.uses, self.asked_since) = (None, 0, None);
         }
         if (granted, is_answered) != (state.granted, state.is_answered) {
             (state.granted, state.is_answered, state.trouble) = (granted, is_answered, None);

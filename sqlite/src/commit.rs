@@ -92,7 +92,7 @@ fn confirm(file: &mut File) -> Result<(), Error> {
         if began.elapsed() > PATIENCE {
             return Err(error.into());
         }
-        std::thread::sleep(PAUSE);
+        file.turn.pause(PAUSE)?;
     }
     (newest(file)?.0.stamp == file.base.stamp).then_some(()).ok_or(Error::Evicted)
 }
@@ -101,8 +101,8 @@ fn confirm(file: &mut File) -> Result<(), Error> {
 pub(crate) fn stage(file: &mut File) -> Result<(), Error> {
     // Only a ticket keeps other writers from deleting staged pages.
     if file.turn.needs_ticket && file.ticket().is_none() {
-        let text = "the database is full; nothing was written, delete less at once, or open it with \
-                    a greater segment_size_bytes";
+        let text = "the database is full; nothing was written, delete less at once, or open it \
+                    with a greater segment_size_bytes";
         return Err(Error::Full(text.into()));
     }
     if file.head.id == 0 {
@@ -185,7 +185,7 @@ fn transact(
         if !is_passing || since.get_or_insert_with(Instant::now).elapsed() > PATIENCE {
             return result;
         }
-        std::thread::sleep(PAUSE);
+        files[0].turn.pause(PAUSE)?;
     }
 }
 
@@ -214,7 +214,7 @@ fn resolve(file: &File, id: TransactionId) -> Result<(), Error> {
             Ok(Outcome::Committed(index)) => return await_visible(file, index),
             Ok(Outcome::NotCommitted) => return Err(Error::InDoubt.without_doubt()),
             Err(_) | Ok(Outcome::Unknown) if began.elapsed() < PATIENCE => {
-                std::thread::sleep(PAUSE)
+                file.turn.pause(PAUSE).map_err(|_| Error::InDoubt)?;
             }
             _ => return Err(Error::InDoubt),
         }

@@ -246,6 +246,29 @@ impl Files {
     }
 }
 
+impl Shared {
+    /// As [`Turn::release`], for all files.
+    fn release(&self) -> bool {
+        let Some(state) = self.state.try_lock() else { return true };
+        let turns = state.iter().flat_map(|state| state.turns.values()).filter_map(Weak::upgrade);
+        turns.filter(|turn| turn.release()).count() > 0
+    }
+}
+
+/// Many programs exit without closing their connections. This closes nothing, since other threads
+/// and later handlers may still write, and it waits for no lock, since its own thread may hold it.
+pub(crate) extern "C" fn release_at_exit() {
+    let is_under_way = || {
+        let Some(all) = ALL.try_lock().map(|all| all.clone()) else { return true };
+        let own = all.iter().filter(|it| it.0 == forks::depth()).filter_map(|it| it.1.upgrade());
+        own.filter(|shared| shared.release()).count() > 0
+    };
+    let began = Instant::now();
+    while is_under_way() && began.elapsed() < Duration::from_secs(1) {
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
 impl Drop for Shared {
     fn drop(&mut self) {
         // The database's threads, for which it would wait, are in the parent.

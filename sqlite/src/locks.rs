@@ -1,8 +1,8 @@
 //! What SQLite's locks, commits and pragmas mean for a file.
 //!
 //! A writer takes the shared lock, reads the header, and only then asks for the reserved lock. If
-//! it waited there, its snapshot would be outdated by the writer before it. So it is refused. If the
-//! program has a `busy_timeout`, SQLite unlocks, calls [`sleep`], and asks for the shared lock
+//! it waited there, its snapshot would be outdated by the writer before it. So it is refused. If
+//! the program has a `busy_timeout`, SQLite unlocks, calls [`sleep`], and asks for the shared lock
 //! again. That call shows that a writer is coming, which then waits for its turn *before* it takes
 //! a snapshot. Meanwhile it calls SQLite's busy handler, which counts the time, and whose sleeps
 //! end as soon as the turn has come.
@@ -95,6 +95,8 @@ pub(crate) struct Main {
     is_cache_valid: bool,
     /// The word that the program has set.
     journal_mode: &'static str,
+    /// The bytes of [`CACHE_CHECK`] while the file is unchanged, which spares a read of a page.
+    counters: Option<[u8; CACHE_CHECK.1]>,
 }
 
 impl Main {
@@ -113,6 +115,7 @@ impl Main {
             lock: ffi::SQLITE_LOCK_NONE,
             is_cache_valid: true,
             journal_mode: "wal",
+            counters: None,
         }
     }
 
@@ -140,6 +143,7 @@ impl Main {
             })?;
             self.lock = ffi::SQLITE_LOCK_SHARED;
         }
+        self.counters.take_if(|_| !self.is_cache_valid || level > ffi::SQLITE_LOCK_SHARED);
         if level >= ffi::SQLITE_LOCK_RESERVED && self.lock < ffi::SQLITE_LOCK_RESERVED {
             let reserved = self.link.with(|file| file.reserve(&mut patience));
             if matches!(reserved, Err(Error::Busy | Error::Outdated)) {
@@ -192,7 +196,16 @@ impl Main {
             into.fill(0xFE); // no header has more free pages than pages but the first
             return Ok(true);
         }
-        self.look(|file| file.read(offset, into))
+        let is_check = self.lock == ffi::SQLITE_LOCK_SHARED && (offset, into.len()) == CACHE_CHECK;
+        if let Some(counters) = self.counters.filter(|_| is_check) {
+            into.copy_from_slice(&counters);
+            return Ok(true);
+        }
+        let is_whole = self.look(|file| file.read(offset, into))?;
+        if is_check && is_whole {
+            self.counters = into.first_chunk().copied();
+        }
+        Ok(is_whole)
     }
 
     /// The second phase of SQLite's commit. The first ends with a sync, but so does a rollback, and

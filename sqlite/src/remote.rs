@@ -134,7 +134,7 @@ impl Place {
         }
         let options = GuestOptions::default().with_credentials(credentials);
         let mut reasons = Vec::new();
-        for address in addresses.split(',').map(str::trim) {
+        for address in answering_first(addresses, &options) {
             let visit = |classes: &[&str]| {
                 Database::visit(address, options.clone().with_classes(classes.iter().copied()))
             };
@@ -150,6 +150,17 @@ impl Place {
         }
         Err(unavailable(reasons.join("; ")))
     }
+}
+
+/// A machine that is off or a node that hangs refuses no connection, and would take a visit's whole
+/// timeout. Nodes that are only slow still get their turn.
+fn answering_first<'a>(addresses: &'a str, options: &GuestOptions) -> Vec<&'a str> {
+    let mut all: Vec<&str> = addresses.split(',').map(str::trim).collect();
+    let probe = options.clone().with_classes([""; 0]).with_timeout(Duration::from_millis(500));
+    let is_silent = |address: &&&str| Database::visit(address, probe.clone()).is_err();
+    let silent = all[..all.len() - 1].iter().take_while(is_silent).count();
+    all.rotate_left(silent);
+    all
 }
 
 fn unavailable(error: impl ToString) -> Error {

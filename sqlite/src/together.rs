@@ -41,7 +41,7 @@ fn meeting<R: Default>(act: impl FnOnce(&mut Meeting) -> R) -> R {
 
 fn mixed() -> Error {
     let text = "one transaction cannot write to a plain file or another database's file too; \
-                nothing was written, use a transaction for each, with BEGIN and not BEGIN IMMEDIATE";
+                nothing was written, use a transaction for each, and no BEGIN IMMEDIATE";
     Error::Invalid(text.into())
 }
 

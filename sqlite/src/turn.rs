@@ -17,6 +17,10 @@ use crate::{Error, classes, clerk};
 /// How long a process begins new transactions while another process waits.
 const SLICE: Duration = Duration::from_millis(10);
 
+/// Passing the turn on costs a commit. So with slow commits a process gets this many
+/// transactions, if they begin within as many slices.
+const USES: u32 = 5;
+
 /// How long an unused ticket is kept. It is far shorter than the silence that loses a ticket.
 pub(crate) const LINGER: Duration = Duration::from_millis(500);
 
@@ -43,6 +47,7 @@ pub(crate) struct State {
     pub(crate) granted: Option<u64>,
     /// When the first transaction under that ticket began.
     pub(crate) first_used: Option<Instant>,
+    pub(crate) uses: u32,
     pub(crate) last_used: Instant,
     /// A connection that was refused may be back before this time.
     pub(crate) kept_until: Instant,
@@ -59,7 +64,8 @@ pub(crate) struct State {
 impl State {
     /// True if the ticket admits no further transaction.
     pub(crate) fn is_spent(&self, now: Instant) -> bool {
-        let is_over = |first| self.is_contested && now > first + SLICE;
+        let slice = if self.uses < USES { SLICE * USES } else { SLICE };
+        let is_over = |first| self.is_contested && now > first + slice;
         self.is_void
             || self.first_used.is_some_and(|first| is_over(first) || now > self.last_used + LINGER)
     }
@@ -81,6 +87,7 @@ impl Turn {
             clerk: None,
             granted: None,
             first_used: None,
+            uses: 0,
             last_used: now,
             kept_until: now,
             is_contested: false,
@@ -134,6 +141,25 @@ impl Turn {
         self.changed.wait_while_for(&mut state, is_leaving, Duration::from_secs(2));
     }
 
+    /// Asks the clerk to give back a ticket that no connection uses or awaits. Returns true while
+    /// that may be under way. Never blocks.
+    pub(crate) fn release(&self) -> bool {
+        let Some(mut state) = self.state.try_lock() else { return true };
+        let is_unused = state.clerk.is_some() && !state.is_in_use && state.waiters.is_empty();
+        if is_unused {
+            state.is_void = true;
+            state.wake_clerk();
+        }
+        is_unused
+    }
+
+    /// Sleeps before something is tried again, unless the files are closed.
+    pub(crate) fn pause(&self, time: Duration) -> Result<(), Error> {
+        let mut state = self.state.lock();
+        self.changed.wait_while_for(&mut state, |state| !state.is_closed, time);
+        if state.is_closed { Err(Error::Closed) } else { Ok(()) }
+    }
+
     /// Refuses all waiters from now on.
     pub(crate) fn close(&self) {
         self.state.lock().is_closed = true;
@@ -175,6 +201,7 @@ impl Waiter {
             } else if self.is_due(&state) {
                 let now = Instant::now();
                 state.waiters.pop_front();
+                state.uses = state.uses.saturating_add(1);
                 (state.is_in_use, state.kept_until) = (true, now);
                 state.first_used = state.granted.and(state.first_used.or(Some(now)));
                 return Ok(Held { turn: Arc::clone(&self.turn), ticket: state.granted });

@@ -29,6 +29,10 @@ struct Vfs {
 /// The addresses of our own VFS. None is ever freed: SQLite does not say when it is done with one.
 static OURS: Mutex<Vec<usize>> = Mutex::new(Vec::new());
 
+unsafe extern "C" {
+    fn atexit(handler: extern "C" fn()) -> c_int;
+}
+
 /// A method that only calls the system's.
 macro_rules! forwarded {
     ($method:ident($($name:ident: $type:ty),*) -> $result:ty, $otherwise:expr) => {{
@@ -69,6 +73,10 @@ pub(crate) fn register(library: Library, name: &str, source: Option<Source>) -> 
     // SAFETY: a VFS of SQLite's lasts while it is registered, and the default stays so.
     let base = methods(c_name.into_raw(), unsafe { &*system });
     let vfs = Box::into_raw(Box::new(Vfs { base, system, library, source: Mutex::new(source) }));
+    if all.is_empty() {
+        // SAFETY: the handler lasts as long as the VFS. Without it, the next writer only waits.
+        unsafe { atexit(crate::files::release_at_exit) };
+    }
     all.push(vfs.addr());
     // SAFETY: the VFS is whole and never freed.
     match unsafe { (library.vfs_register)(vfs.cast(), 0) } {
@@ -99,7 +107,7 @@ fn methods(name: *const c_char, system: &sqlite3_vfs) -> sqlite3_vfs {
         xSleep: Some(sleep),
         xCurrentTime: forwarded!(xCurrentTime(into: *mut f64) -> c_int, ffi::SQLITE_ERROR),
         xGetLastError: forwarded!(xGetLastError(room: c_int, into: *mut c_char) -> c_int, 0),
-        xCurrentTimeInt64: forwarded!(xCurrentTimeInt64(into: *mut i64) -> c_int, ffi::SQLITE_ERROR),
+        xCurrentTimeInt64: forwarded!(xCurrentTimeInt64(to: *mut i64) -> c_int, ffi::SQLITE_ERROR),
         xSetSystemCall: None,
         xGetSystemCall: None,
         xNextSystemCall: None,

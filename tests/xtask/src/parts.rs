@@ -198,6 +198,7 @@ const PARTS: &[Part] = &[
         commands: &[
             &["run", "--release", "--package", "quorate-faults", "--locked", "--", "run"],
             &["run", "--release", "--package", "quorate-faults", "--locked", "--", "prove"],
+            &["xtask", "faults", "--sqlite", "--nodes=3", "kill-leader", "stop", "partition"],
         ],
         ..USUAL
     },
