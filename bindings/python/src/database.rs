@@ -13,6 +13,7 @@ use quorate::{
     Interest, Isolation, Lookup, OpenError, Options, TransactionId,
 };
 use quorate_coordination::{Coordination, with_tree};
+use quorate_sqlite::Files;
 
 use crate::callers::is_greenlet;
 use crate::errors::{OrRaise, error};
@@ -35,6 +36,8 @@ pub(crate) struct Database {
     inner: Mutex<Option<quorate::Database>>,
     /// Mirrors `inner`, which spares each transaction a lock.
     is_closed: AtomicBool,
+    /// True once its SQLite files were used.
+    has_files: AtomicBool,
     /// Connections that no transaction uses.
     idle: Mutex<Vec<Connection>>,
     pub(crate) process: Process,
@@ -237,6 +240,12 @@ impl Database {
     fn close(&self, py: Python<'_>) -> PyResult<()> {
         self.process.check(py)?;
         let Some(database) = self.inner.lock().clone() else { return Ok(()) };
+        let has_files = || self.has_files.load(Ordering::Acquire);
+        if has_files() {
+            // First, since only an open database can give back a turn to write.
+            let database = database.clone();
+            briefly(py, move || Files::of(&database).close())?;
+        }
         self.idle.lock().clear();
         database.close().or_raise(py)?;
         self.is_closed.store(true, Ordering::Release);
@@ -246,7 +255,12 @@ impl Database {
         let monitors = status::take_monitors(&self.monitors);
         py.detach(|| self.sessions.end());
         let node = py.detach(|| self.node.lock().take());
-        briefly(py, move || drop((monitors, tree, node, last)))
+        let has_files = has_files();
+        briefly(py, move || {
+            // Another thread may have opened a file meanwhile.
+            last.iter().filter(|_| has_files).for_each(|database| Files::of(database).close());
+            drop((monitors, tree, node, last));
+        })
     }
 
     /// The outcome of the transaction with this id: "committed" with its log index, "not
@@ -440,6 +454,7 @@ impl Database {
             name: inner.name().to_owned(),
             inner: Mutex::new(Some(inner)),
             is_closed: AtomicBool::new(false),
+            has_files: AtomicBool::new(false),
             idle: Mutex::default(),
             process: Process::this(),
             view: Exclusive::default(),
@@ -492,6 +507,12 @@ impl Database {
         self.process.check(py)?;
         let database = self.inner.lock().clone();
         database.ok_or_else(|| closed(py))
+    }
+
+    /// As `get`, and makes `close` end the connections to SQLite files.
+    pub(crate) fn for_files(&self, py: Python<'_>) -> PyResult<quorate::Database> {
+        self.has_files.store(true, Ordering::Release);
+        self.get(py)
     }
 
     /// Runs a quick query. If another thread closes the database meanwhile, dropping the last

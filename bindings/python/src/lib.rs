@@ -39,6 +39,7 @@ mod schema;
 mod seats;
 mod shortcuts;
 mod sql;
+mod sqlite;
 mod status;
 mod table;
 mod transaction;
@@ -99,6 +100,11 @@ mod _native {
     use super::seats::{Seat, Seats};
     #[pymodule_export]
     use super::sql::{Interrupter, SqlCursor, SqlSession};
+    #[pymodule_export]
+    use super::sqlite::{
+        sqlite_check_name, sqlite_close, sqlite_files, sqlite_register, sqlite_remove,
+        sqlite_take_error,
+    };
     #[pymodule_export]
     use super::status::{StatusServer, serve_status};
     #[pymodule_export]

@@ -409,7 +409,8 @@ class Database:
 
     def close(self) -> None:
         """Closes the database; refused while transactions are open. If a node did not ``detach()``,
-        the other nodes count it as lost. A worker closes only its own use of the database."""
+        the other nodes count it as lost. A worker closes only its own use of the database.
+        Connections of ``quorate.sqlite`` are rolled back and ended first, even if it is refused."""
         self._objects.close()
 
     def __enter__(self) -> Database:
