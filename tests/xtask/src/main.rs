@@ -62,6 +62,9 @@ enum Task {
         #[arg(long)]
         minutes: Option<u32>,
     },
+    /// [pytest's ARGS]: Django, Alembic, SQLAlchemy's suite, sqllogictest and sample dumps on a
+    /// replicated SQLite file and on a plain one; needs GitHub. `--every N` samples sqllogictest
+    Sqlite(Forwarded),
     /// The store's unsafe code under loom, AddressSanitizer and valgrind
     Store {
         /// loom, asan, valgrind; only by name: stress, and miri and tsan, which need nightly
@@ -142,6 +145,7 @@ fn main() -> ExitCode {
         Task::Model(_) => forward(&["run", "--release", "--package", "quorate-model", "--"], &rest),
         Task::Fuzz(_) => fuzz(&rest),
         Task::Sql { seed, minutes } => sql(seed, minutes),
+        Task::Sqlite(_) => python::sqlite(&rest),
         Task::Store { tools } => store::run(&tools),
         Task::Deny { advisories } => deny(advisories),
     };

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::suite::Suite;
 use crate::{process, skipped, tools};
 
 /// The newest Python, and the same without a global lock: packages of conda-forge, and the programs
@@ -89,6 +90,17 @@ fn bench(tools: &Environment, args: &[String]) -> Result<(), String> {
         args.insert(0, "../../target/shipped/bench");
     }
     tools.run("python", &[&[format!("benches/{name}.py").as_str()], &args[..]].concat())
+}
+
+/// The comparisons of `tests/sqlite`, with its types and style; with arguments only pytest.
+pub(crate) fn sqlite(args: &[String]) -> Result<(), String> {
+    tools::CHROMIUM.want();
+    with_package()?;
+    let suite = Suite::install("tests/sqlite", "sqlite")?;
+    let mut pytest = suite.tool("pytest", &["--quiet", "--capture=no"]);
+    pytest.args(args).env("PYTHONPATH", process::root().join("bindings/python/python"));
+    let tested = process::run(&mut pytest);
+    if args.is_empty() { tested.and(suite.style(&["."])) } else { tested }
 }
 
 /// A Python that has the package, for the tests of other parts.
