@@ -18,7 +18,7 @@ import sys
 import weakref
 from collections.abc import Callable
 from contextlib import closing
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, TypedDict, TypeVar, Unpack, overload
 from urllib.parse import parse_qs, quote, unquote
 
 from . import _forks, _logs, _native
@@ -37,32 +37,36 @@ _vfs_names: weakref.WeakKeyDictionary[Database, str] = weakref.WeakKeyDictionary
 _used: weakref.WeakSet[_native.Database] = weakref.WeakSet()
 
 
+class _Options(TypedDict, total=False):
+    fresh: bool
+    read_only: bool
+    timeout: float
+    detect_types: int
+    isolation_level: str | None
+    check_same_thread: bool
+    cached_statements: int
+    uri: bool
+    autocommit: bool | int
+
+
 @overload
 def connect(
-    db: Database | aio.Database,
-    name: str,
-    *,
-    fresh: bool = False,
-    read_only: bool = False,
-    factory: type[_C],
-    **options: Any,
-) -> _C: ...
-@overload
-def connect(
-    db: Database | aio.Database,
-    name: str,
-    *,
-    fresh: bool = False,
-    read_only: bool = False,
-    **options: Any,
+    db: Database | aio.Database, name: str, **options: Unpack[_Options]
 ) -> sqlite3.Connection: ...
+@overload
 def connect(
     db: Database | aio.Database,
     name: str,
     *,
-    fresh: bool = False,
-    read_only: bool = False,
-    **options: Any,
+    factory: Callable[..., _C],
+    **options: Unpack[_Options],
+) -> _C: ...
+def connect(
+    db: Database | aio.Database,
+    name: str,
+    *,
+    factory: Callable[..., sqlite3.Connection] = sqlite3.Connection,
+    **options: Unpack[_Options],
 ) -> sqlite3.Connection:
     """Opens a file of the database, which its first write creates.
 
@@ -75,11 +79,13 @@ def connect(
     """
     database = _blocking(db)
     name, query = _split(name, options.pop("uri", False))
+    fresh, read_only = options.pop("fresh", False), options.pop("read_only", False)
+    given: dict[str, Any] = {**options, "factory": factory, "uri": True}
     parts = [query, "fresh=1" if fresh else "", "mode=ro" if read_only else ""]
     uri = "&".join([f"file:{quote(name)}?vfs={_vfs_of(database)}", *filter(None, parts)])
     _native.sqlite_take_error()
     try:
-        connection: sqlite3.Connection = sqlite3.connect(uri, uri=True, **options)
+        connection: sqlite3.Connection = sqlite3.connect(uri, **given)
     except sqlite3.OperationalError as error:
         if reason := _native.sqlite_take_error():
             error.args = (f"{error}: {reason}",)
