@@ -102,8 +102,7 @@ mod _native {
     use super::sql::{Interrupter, SqlCursor, SqlSession};
     #[pymodule_export]
     use super::sqlite::{
-        sqlite_check_name, sqlite_close, sqlite_files, sqlite_register, sqlite_remove,
-        sqlite_take_error,
+        sqlite_check_name, sqlite_files, sqlite_register, sqlite_remove, sqlite_take_error,
     };
     #[pymodule_export]
     use super::status::{StatusServer, serve_status};

@@ -114,11 +114,3 @@ pub(crate) fn sqlite_remove(
     let (timeout, database) = (limit_of(py, timeout)?, database.for_files(py)?);
     patiently(py, move || Files::of(&database).remove(&name, timeout))?.or_raise(py)
 }
-
-/// Ends the connections to the files, unless the database is closed or the parent's.
-#[pyfunction]
-pub(crate) fn sqlite_close(py: Python<'_>, database: &Database) {
-    if let Ok(database) = database.get(py) {
-        py.detach(move || Files::of(&database).close());
-    }
-}

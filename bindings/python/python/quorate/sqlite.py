@@ -11,7 +11,6 @@
 
 from __future__ import annotations
 
-import atexit
 import os
 import sqlite3
 import sys
@@ -34,7 +33,6 @@ _C = TypeVar("_C", bound=sqlite3.Connection)
 
 #: Each database has a VFS of its own, so that ``ATTACH 'other'`` stays within it.
 _vfs_names: weakref.WeakKeyDictionary[Database, str] = weakref.WeakKeyDictionary()
-_used: weakref.WeakSet[_native.Database] = weakref.WeakSet()
 
 
 class _Options(TypedDict, total=False):
@@ -157,15 +155,7 @@ def _vfs_of(database: Database) -> str:
 def _use(database: Database | None) -> _native.Database:
     if database is None:
         raise ClosedError("the database is closed; open it again")
-    _used.add(native := database._native)
-    return native
-
-
-@atexit.register
-def _close_all() -> None:
-    """Gives back the turns to write, for which other processes would wait some seconds."""
-    for native in list(_used):
-        _native.sqlite_close(native)
+    return database._native
 
 
 def _register(name: str, source: Callable[[], _native.Database] | None) -> None:
