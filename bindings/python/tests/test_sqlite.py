@@ -131,14 +131,14 @@ def test_all_nodes_write_and_one_restarts_under_a_connection() -> None:
 
 def test_guests_have_their_roles_and_leave_no_ticket_at_exit(tmp_path: Path) -> None:
     program = """
-import threading
+import atexit, threading
 sqlite.register()
 with sqlite3.connect(f"file:app?vfs=quorate&node={sys.argv[1]}&secret_file={sys.argv[2]}",
                      uri=True, timeout=60) as app:
     app.execute("UPDATE t SET n = 1")
 app.close()
 app = sqlite.connect(quorate.visit(sys.argv[1], secret=open(sys.argv[2]).read()), "app", timeout=60)
-app.execute("UPDATE t SET n = 2")
+atexit.register(app.executescript, "UPDATE t SET n = n + 1")
 threading.Thread(target=lambda kept: threading.Event().wait(), args=[app], daemon=True).start()
 """
     (secret := tmp_path / "secret").write_text(SECRET)
@@ -147,7 +147,7 @@ threading.Thread(target=lambda kept: threading.Event().wait(), args=[app], daemo
         records = sum(nodes[0].statistics()["records"].values())
         output_of(program, nodes._addresses[0], str(secret))
         with quorate.visit(nodes._addresses[0], secret=READER, timeout=60) as guest:
-            assert read(guest) == 1
+            assert read(guest) == 2
             assert sum(nodes[0].statistics()["records"].values()) <= records
             with pytest.raises(sqlite3.OperationalError, match="readonly"):
                 write(guest, "DELETE FROM t")
