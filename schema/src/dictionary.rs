@@ -14,6 +14,7 @@
 use crate::change::past::Past;
 use crate::clustering::Clustering;
 use crate::ddl::spelled;
+use crate::expiry::Rules;
 use crate::{Layout, Value};
 
 /// The number of a class in its dictionary: its position in declaration order.
@@ -51,6 +52,8 @@ pub struct Dictionary {
     /// Former names.
     pub(crate) past: Past,
     pub(crate) clustering: Clustering,
+    /// By [`ClassId`]; empty if no class has a rule of expiry.
+    pub(crate) rules: Vec<Rules>,
 }
 
 /// One class: the fields of its records, and its indexes.
@@ -226,12 +229,28 @@ impl Dictionary {
         }
         let layouts = classes.iter().map(|class| Layout::new(class, &structs)).collect();
         let (past, clustering) = (Past::default(), Clustering::none(classes.len()));
-        Dictionary { name, classes, enums, structs, indexes, layouts, past, clustering }
+        Dictionary {
+            name,
+            classes,
+            enums,
+            structs,
+            indexes,
+            layouts,
+            past,
+            clustering,
+            rules: Vec::new(),
+        }
     }
 
     /// The name in `declare database`.
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// True if its stored text has words that version 0.1.0 cannot read. A cluster takes such a
+    /// schema only once all its members read them.
+    pub fn has_new_words(&self) -> bool {
+        self.has_expiry()
     }
 
     /// All classes, by id. [`Dictionary::live_classes`] leaves out the dropped ones.

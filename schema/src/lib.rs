@@ -22,6 +22,7 @@ mod convert;
 mod ddl;
 mod dictionary;
 mod error;
+mod expiry;
 mod key;
 mod record;
 pub mod typed;
@@ -37,6 +38,7 @@ pub use dictionary::{
     IndexDef, IndexId, IndexKind, IndexPart, StructDef, StructId, Type,
 };
 pub use error::ValueError;
+pub use expiry::{DurationError, Expires, Keep, parse_duration};
 pub use key::{Key, KeyBuffer, KeyForm, KeyPart, KeyValue, KeyValues, ShortKey, prefix_end};
 pub use quorate_schema_derive::{Class, Enum, Struct, View};
 pub use record::encode::EncodedRecord;

@@ -22,6 +22,7 @@ pub(crate) struct TypeAttributes {
     pub(crate) local: bool,
     pub(crate) list: bool,
     pub(crate) indexes: Vec<Index>,
+    pub(crate) rules: Vec<Rule>,
     /// The path of the schema crate.
     pub(crate) schema: TokenStream,
 }
@@ -34,6 +35,13 @@ pub(crate) struct Index {
     /// `tree` or `hash`.
     pub(crate) kind: &'static str,
     pub(crate) parts: Vec<Part>,
+}
+
+/// `expires(..)` or `keep(..)`: its field, and the DDL around that.
+pub(crate) struct Rule {
+    pub(crate) start: String,
+    pub(crate) field: Ident,
+    pub(crate) end: String,
 }
 
 /// One part of an index key.
@@ -61,7 +69,7 @@ pub(crate) struct FieldAttributes {
 }
 
 impl TypeAttributes {
-    /// Reads the attributes of a type; only a class has `local`, `list` and `index`.
+    /// Reads the attributes of a type; only a class has `local`, `list`, `index` and rules.
     pub(crate) fn read(attributes: &[Attribute], is_class: bool) -> Result<TypeAttributes> {
         let mut read = TypeAttributes {
             name: None,
@@ -70,6 +78,7 @@ impl TypeAttributes {
             local: false,
             list: false,
             indexes: Vec::new(),
+            rules: Vec::new(),
             schema: quote!(::quorate::schema),
         };
         for attribute in attributes.iter().filter(|a| a.path().is_ident("class")) {
@@ -96,9 +105,13 @@ impl TypeAttributes {
                         return Err(meta.error("a class is clustered by one index at most"));
                     }
                     read.indexes.push(index);
+                } else if is_class && meta.path.is_ident("expires") {
+                    read.rules.push(rule(&meta, expires, "expires(field, after = \"30 s\")")?);
+                } else if is_class && meta.path.is_ident("keep") {
+                    read.rules.push(rule(&meta, keep, "keep(1000, by = field)")?);
                 } else if is_class {
-                    let known =
-                        "expected `name`, `was`, `drop`, `local`, `list`, `index` or `crate`";
+                    let known = "expected `name`, `was`, `drop`, `local`, `list`, `index`, \
+                                 `expires`, `keep` or `crate`";
                     return Err(meta.error(known));
                 } else {
                     return Err(meta.error("expected `name`, `was`, `drop` or `crate`"));
@@ -191,6 +204,48 @@ fn index(meta: &ParseNestedMeta<'_>) -> Result<Index> {
         return Err(meta.error("only a `tree(..)` can be `clustered`: a hash index has no order"));
     }
     Ok(Index { name: name.map(|name| name.value()), unique, clustered, kind, parts })
+}
+
+mod word {
+    syn::custom_keyword!(after);
+    syn::custom_keyword!(by);
+}
+
+fn rule(
+    meta: &ParseNestedMeta<'_>,
+    read: fn(ParseStream<'_>) -> Result<Rule>,
+    example: &str,
+) -> Result<Rule> {
+    let content;
+    syn::parenthesized!(content in meta.input);
+    read(&content).map_err(|error| Error::new(error.span(), format!("{error}, as in `{example}`")))
+}
+
+fn expires(input: ParseStream<'_>) -> Result<Rule> {
+    let (field, mut end) = (input.call(Ident::parse_any)?, String::new());
+    if !input.is_empty() {
+        input.parse::<Token![,]>()?;
+        input.parse::<word::after>()?;
+        input.parse::<Token![=]>()?;
+        let time: LitStr = input.parse()?;
+        // The unit is checked when the dictionary is built.
+        let text = time.value();
+        let count = text.trim_end_matches(|char: char| char.is_ascii_alphabetic());
+        if count == text || count.trim().parse::<u64>().is_err() {
+            return Err(Error::new(time.span(), "expected a whole number and a unit"));
+        }
+        end = format!(" after {text}");
+    }
+    Ok(Rule { start: "expires".to_owned(), field, end })
+}
+
+fn keep(input: ParseStream<'_>) -> Result<Rule> {
+    let count: u64 = input.parse::<LitInt>()?.base10_parse()?;
+    input.parse::<Token![,]>()?;
+    input.parse::<word::by>()?;
+    input.parse::<Token![=]>()?;
+    let field = input.call(Ident::parse_any)?;
+    Ok(Rule { start: format!("keep {count} by"), field, end: String::new() })
 }
 
 impl Parse for Part {

@@ -5,7 +5,7 @@ use quote::quote;
 use syn::ext::IdentExt;
 use syn::{Data, DeriveInput, Error, Fields, Ident, Result, Type};
 
-use crate::attributes::{Default, FieldAttributes, Index, TypeAttributes};
+use crate::attributes::{Default, FieldAttributes, Index, Rule, TypeAttributes};
 
 /// One field of a struct.
 struct Field<'i> {
@@ -29,6 +29,9 @@ pub(crate) fn class(input: &DeriveInput) -> Result<TokenStream> {
     let mut members = dropped(&attributes);
     for index in &attributes.indexes {
         members.push(index_text(index, &fields)?);
+    }
+    for Rule { start, field, end } in &attributes.rules {
+        members.push(format!("{start}<{}>{end};", known_field(field, &fields)?));
     }
     if *list {
         members.push("list;".to_owned());
@@ -276,17 +279,21 @@ fn markers(ident: &Ident, schema: &TokenStream) -> TokenStream {
     }
 }
 
+fn known_field(ident: &Ident, fields: &[Field<'_>]) -> Result<String> {
+    let name = ident.unraw().to_string();
+    if fields.iter().all(|field| field.name != name) {
+        return Err(Error::new(ident.span(), format!("the class has no field `{name}`")));
+    }
+    Ok(name)
+}
+
 /// An index in DDL. That its fields exist is checked here, where the error has a place in the
 /// program; everything else when the dictionary is built.
 fn index_text(index: &Index, fields: &[Field<'_>]) -> Result<String> {
     let mut parts = Vec::with_capacity(index.parts.len());
     let mut default_name = String::from("by");
     for part in &index.parts {
-        let first = part.path[0].unraw().to_string();
-        if fields.iter().all(|field| field.name != first) {
-            let message = format!("the class has no field `{first}`");
-            return Err(Error::new(part.path[0].span(), message));
-        }
+        known_field(&part.path[0], fields)?;
         let names: Vec<String> = part.path.iter().map(|name| name.unraw().to_string()).collect();
         for name in &names {
             default_name.push('_');

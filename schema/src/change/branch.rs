@@ -12,7 +12,7 @@
 
 use super::diff::holds;
 use super::past::{Kind, Scope};
-use crate::{ClassDef, Dictionary, FieldDef};
+use crate::{ClassDef, Dictionary, FieldDef, FieldId};
 
 impl Dictionary {
     /// This dictionary with all that a program declares which is neither newer nor older. None if
@@ -140,6 +140,15 @@ impl Dictionary {
         let with_indexes = |count: usize| {
             let mut before = before.clone();
             grown.iter().for_each(|at| before.classes[*at].indexes.truncate(count));
+            // A rule is no older than its field and its tree.
+            for (class, rules) in before.classes.iter().zip(&mut before.rules) {
+                let had = |field: FieldId, index| {
+                    !class.fields[field.0 as usize].name.is_empty()
+                        && class.indexes.iter().any(|it| it.id == index)
+                };
+                rules.expires.take_if(|rule| !had(rule.field, rule.index));
+                rules.keep.take_if(|rule| !had(rule.field, rule.index));
+            }
             self.reduced_to(&[&before]).as_ref().unwrap_or(self).as_stored().into_owned()
         };
         (0..=most).map(with_indexes).collect()

@@ -22,7 +22,16 @@ impl Dictionary {
         let mut editor = words.edit();
         let schema = &mut editor.schema;
         for (class, written) in words.classes.iter().zip(&mut schema.classes) {
-            let events = marked_events(class, data.namesake(class));
+            let before = data.namesake(class);
+            let mut events = marked_events(class, before);
+            for rule in words.rules_of(class.id) {
+                let name = marks::rule_name(rule.kind);
+                if before
+                    .is_none_or(|old| old.keeps(name) || data.rule(old.id, rule.kind) != Some(rule))
+                {
+                    events.push(Mark::Kept(name).event());
+                }
+            }
             written.events = events.iter().map(|event| event.syntax(&class.fields)).collect();
         }
         let stamp = marks::stamp(stamp, |name| schema.uses(name)).syntax();
@@ -33,8 +42,8 @@ impl Dictionary {
         editor.finish().ok()
     }
 
-    /// The name of a class, field or index that `changed` lacks, and that came from a program's
-    /// schema rather than from such a change. That program still needs it.
+    /// The name of a class, field, index or rule that `changed` lacks, and that came from a
+    /// program's schema rather than from such a change. That program still needs it.
     #[doc(hidden)]
     pub fn declared_loss(&self, changed: &Dictionary) -> Option<String> {
         let data = self.as_stored();
@@ -43,6 +52,11 @@ impl Dictionary {
             let Some(class) = changed.namesake(old) else {
                 return Some(old.name.clone());
             };
+            let mut rules =
+                data.rules_of(old.id).filter(|it| !old.keeps(marks::rule_name(it.kind)));
+            if let Some(rule) = rules.find(|it| changed.rule(class.id, it.kind) != Some(*it)) {
+                return Some(format!("the rule `{}` of {}", rule.kind.word(), old.name));
+            }
             let fields = old.fields.iter().filter(|field| !field.is_placeholder());
             let mut names =
                 fields.map(|field| &field.name).chain(old.indexes.iter().map(|index| &index.name));
@@ -166,7 +180,10 @@ fn marked_events(class: &ClassDef, before: Option<&ClassDef>) -> Vec<EventDef> {
     let names = names.filter(|_| !class.is_placeholder()).filter(is_kept);
     // An event that only looks like a mark names no part, and stays.
     let is_part = |name: &str| {
-        name.is_empty() || class.has_member(name) || before.is_some_and(|old| old.has_member(name))
+        name.is_empty()
+            || marks::is_rule_name(name)
+            || class.has_member(name)
+            || before.is_some_and(|old| old.has_member(name))
     };
     let is_mark = |event| matches!(Mark::of(event), Some(Mark::Kept(name)) if is_part(name));
     let others = class.events.iter().filter(|event| !is_mark(event)).cloned();

@@ -10,13 +10,16 @@
 use std::fmt;
 
 use super::past::{Kind, Place, Scope};
+use super::rules;
+use crate::ddl::marks::is_hidden_name;
 use crate::dictionary::starts_with;
+use crate::expiry::RuleKind;
 use crate::{ClassDef, Dictionary, FieldDef, IndexDef, Type};
 
 /// How a newer dictionary differs from an older one. See [`Dictionary::diff`].
 ///
 /// Its text has a line for each change, in the words of the DDL: `+` is new, `-` is gone, `!` says
-/// why records cannot be converted, `?` names a condition, and `x` marks a drop.
+/// why records cannot be converted, `?` names a condition, and `x` marks a loss.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SchemaDiff {
     changes: Vec<SchemaChange>,
@@ -38,7 +41,8 @@ pub struct SchemaChange {
     pub new: Option<String>,
     /// Its effect on existing records.
     pub effect: Effect,
-    /// The values that are lost by it, if the newer dictionary drops something.
+    /// The values that are lost by it, if the newer dictionary drops something or lets more
+    /// records expire.
     pub lost: Option<&'static str>,
 }
 
@@ -69,6 +73,7 @@ impl Dictionary {
     /// | field dropped, with `drop` | lose its values |
     /// | class dropped, with `drop` | are lost |
     /// | enum member dropped, with `drop` | get what a new record has, where they had it |
+    /// | `expires` or `keep` added or changed | are deleted as it says |
     /// | anything in a `local` class | were kept nowhere |
     /// | all else | cannot be taken over: refused |
     ///
@@ -137,6 +142,7 @@ impl Dictionary {
         comparison.structs(&stored);
         let scopes = (Scope::Class(old.id.0 as usize), Scope::Class(new.id.0 as usize));
         comparison.fields(class, scopes, (&old.fields, &new.fields), true);
+        comparison.rules(class, (old, new), true);
         comparison.finish().is_applicable()
     }
 }
@@ -474,6 +480,7 @@ impl Comparison<'_> {
             let scopes = (Scope::Class(at), Scope::Class(new_at));
             self.fields(&within, scopes, (&old.fields, &new.fields), is_stored);
             self.indexes(&within, (old, new), is_stored);
+            self.rules(&within, (old, new), is_stored);
             self.rest(&within, (at, new_at));
         }
         for (at, new) in new_classes.iter().enumerate() {
@@ -495,9 +502,12 @@ impl Comparison<'_> {
             _ => true,
         };
         let is_same = |(old, new): (&Dictionary, &Dictionary)| {
+            let rules = old.rules_of(old.classes[old_at].id);
+            let has_same_rules = rules.eq(new.rules_of(new.classes[new_at].id));
             let (old, new) = (&old.classes[old_at], &new.classes[new_at]);
             (old.local, old.list, &old.fields, &old.events)
                 == (new.local, new.list, &new.fields, &new.events)
+                && has_same_rules
                 && old.indexes.len() == new.indexes.len()
                 && starts_with(&old.indexes, &new.indexes, IndexDef::is_declared_like)
         };
@@ -519,7 +529,8 @@ impl Comparison<'_> {
             let text = self.written.0.field_text(old_scope, at);
             let Some(now_at) = new.iter().position(|now| now.name == before.name) else {
                 let place = (old_scope, Kind::Field, at);
-                let is_mark = self.written.0.is_dropped_field(old_scope, at, before);
+                let is_mark = self.written.0.is_dropped_field(old_scope, at, before)
+                    || is_hidden_name(&before.name);
                 self.aside_if(is_mark, |this| match is_stored {
                     true => this.note_gone(Some(within), (place, text), new_scope),
                     false => this.note(Some(within), (Some(text), None), None),
@@ -546,7 +557,8 @@ impl Comparison<'_> {
                 (None, _) => Some(NO_VALUE.to_owned()),
             };
             let text = self.written.1.field_text(new_scope, at);
-            let is_mark = self.written.1.is_dropped_field(new_scope, at, now);
+            let is_mark =
+                self.written.1.is_dropped_field(new_scope, at, now) || is_hidden_name(&now.name);
             self.aside_if(is_mark, |this| {
                 this.note(Some(within), (None, Some(text)), why.as_deref())
             });
@@ -615,6 +627,22 @@ impl Comparison<'_> {
                 {
                     change.effect = Effect::AppliedIfUnique;
                 }
+            }
+        }
+    }
+
+    fn rules(&mut self, within: &str, (old, new): (&ClassDef, &ClassDef), is_stored: bool) {
+        for kind in RuleKind::ALL {
+            let (before, now) = (self.old.rule(old.id, kind), self.new.rule(new.id, kind));
+            if before == now {
+                continue;
+            }
+            let text = |of: &Dictionary, class| of.rule(class, kind).map(|rule| rule.text());
+            let texts = (text(self.written.0, old.id), text(self.written.1, new.id));
+            let now = now.filter(|_| is_stored);
+            self.note(Some(within), texts, now.and_then(|now| rules::trap(old, new, now)));
+            if let Some(change) = self.changes.last_mut() {
+                change.lost = now.and_then(|now| rules::loss(old, before, now));
             }
         }
     }

@@ -9,12 +9,14 @@
 
 use std::mem::take;
 use std::slice::from_ref;
+use std::time::Duration;
 
 use super::past::{Kind, Scope};
 use crate::ddl::marks::{self, Labels, Mark};
 use crate::ddl::names::first_name;
 use crate::ddl::syntax::*;
-use crate::ddl::{Errors, check};
+use crate::ddl::{Errors, check, rules};
+use crate::expiry::{RuleKind, nanos, nanos_of};
 use crate::{Dictionary, FieldDef, MAX_DDL_BYTES};
 
 /// Changes of a dictionary that are not checked yet. Made by [`Dictionary::edit`].
@@ -173,7 +175,7 @@ impl<'d> Editor<'d> {
         })
     }
 
-    /// Drops a field with its values. No index or event may use it.
+    /// Drops a field with its values. No index, event or rule may use it.
     pub fn drop_field(self, class: &str, field: &str) -> Self {
         self.in_class(class, |editor, at| {
             let class = &mut editor.schema.classes[at];
@@ -185,7 +187,7 @@ impl<'d> Editor<'d> {
         })
     }
 
-    /// Renames a field. Its values, indexes and events stay.
+    /// Renames a field. Its values, indexes, events and rules stay.
     pub fn rename_field(self, class: &str, field: &str, new: &str) -> Self {
         self.in_class(class, |editor, at| {
             editor.move_placeholder(at, new);
@@ -198,6 +200,7 @@ impl<'d> Editor<'d> {
                 _ => None,
             });
             let uses = parts.map(|part| &mut part.path[0]).chain(events);
+            let uses = uses.chain(class.rules.iter_mut().map(|rule| &mut rule.field));
             uses.filter(|name| name.text == field).for_each(|name| *name = Name::new(new));
             let key = (class.name.first().to_owned(), first);
             editor.label(key, new);
@@ -223,7 +226,7 @@ impl<'d> Editor<'d> {
         })
     }
 
-    /// Removes an index from a class.
+    /// Removes an index from a class. It must not be the only tree that a rule of expiry can use.
     pub fn drop_index(self, class: &str, index: &str) -> Self {
         self.in_class(class, |editor, at| {
             let indexes = &mut editor.schema.classes[at].indexes;
@@ -231,6 +234,37 @@ impl<'d> Editor<'d> {
             let found = found.ok_or_else(|| format!("class `{class}` has no index `{index}`"))?;
             let index = indexes.remove(found).name;
             editor.unlabel(at, &index);
+            Ok(())
+        })
+    }
+
+    /// Sets or removes `expires<field> after time`. The tree that a rule implies comes and goes
+    /// with it.
+    pub fn set_expires(self, class: &str, rule: Option<(&str, Duration)>) -> Self {
+        self.set_rule(class, RuleKind::Expires, rule.map(|(field, after)| (field, nanos(after))))
+    }
+
+    /// Sets or removes `keep count by<field>`, as [`Editor::set_expires`] does.
+    pub fn set_keep(self, class: &str, rule: Option<(&str, u64)>) -> Self {
+        self.set_rule(class, RuleKind::Keep, rule)
+    }
+
+    fn set_rule(self, class: &str, kind: RuleKind, rule: Option<(&str, u64)>) -> Self {
+        self.in_class(class, |editor, at| {
+            let class = &mut editor.schema.classes[at];
+            let before = class.rules.extract_if(.., |rule| rule.kind == kind).next();
+            if let Some((field, limit)) = rule {
+                if kind == RuleKind::Expires {
+                    nanos_of(limit, "ns").map_err(|error| error.to_string())?;
+                }
+                class.rules.push(RuleSyntax { kind, field: Name::new(field), limit });
+            }
+            let is_unused = |field: &String| class.rules.iter().all(|it| it.field.text != *field);
+            if let Some(field) = before.map(|rule| rule.field.text).filter(is_unused) {
+                class.indexes.retain(|it| !(rules::is_implied(it) && it.ascends_by(&field)));
+                class.fields.retain(|it| !(it.name.text == field && marks::is_hidden_name(&field)));
+            }
+            rules::imply(class);
             Ok(())
         })
     }

@@ -14,17 +14,19 @@
 use super::diff::holds;
 use super::editor::Editor;
 use super::indexes::IndexPairs;
+use super::rules;
 use crate::ddl::MAX_EVENTS;
 use crate::ddl::marks::Mark;
 use crate::ddl::names::free_name;
 use crate::ddl::syntax::{ClassSyntax, Declarations, FieldSyntax, IndexSyntax, Name, StructSyntax};
+use crate::expiry::{Rule, RuleKind};
 use crate::{
     ClassDef, Dictionary, EnumDef, EventDef, EventKind, FieldDef, IndexDef, IndexKind, Type,
 };
 
 impl Dictionary {
     /// True if a program that declares `program` can work on data of this dictionary: it finds its
-    /// classes, fields, indexes and lists here, and its values fit. Defaults may differ.
+    /// classes, fields, indexes, lists and rules here, and its values fit. Defaults may differ.
     ///
     /// ```
     /// # mod quorate { pub use quorate_schema::{self as schema, *}; }
@@ -55,6 +57,7 @@ impl Dictionary {
                     && (found.list || !wanted.list)
                     && has_fields((self, &found.fields), (program, &wanted.fields))
                     && IndexPairs::new((self, found), (program, wanted)).serve()
+                    && rules::serve((self, found), (program, wanted), false)
             })
         });
         self.name == program.name && enums && structs && classes
@@ -101,7 +104,11 @@ impl Dictionary {
         if self.diff(program).is_applicable() || !program.diff(self).is_applicable() {
             return None;
         }
-        if self.serves(program) {
+        let has_rules = |wanted| {
+            self.namesake(wanted)
+                .is_some_and(|it| rules::serve((self, it), (program, wanted), true))
+        };
+        if self.serves(program) && program.classes.iter().all(has_rules) {
             return Some(self.clone());
         }
         let join = Join { data: self, program, is_newer: false, is_alone: true };
@@ -217,17 +224,39 @@ impl Join<'_> {
         };
         let found = found.filter(|class| wanted.is_none() || !says_nothing(class));
         let class = if self.is_newer { wanted.or(found)? } else { found.or(wanted)? };
-        let unique = unique_fields(found).chain(unique_fields(wanted)).collect::<Vec<_>>();
+        let rules = self.rules(found, wanted)?;
+        // Zero would expire at once, so the field of a rule gets null, as a unique one does.
+        let ruling = rules.iter().map(|rule| rule.field.to_owned());
+        let unique: Vec<_> =
+            unique_fields(found).chain(unique_fields(wanted)).chain(ruling).collect();
         let fields = (found.map(|one| &*one.fields), wanted.map(|one| &*one.fields));
         let mut joined = ClassSyntax::new(Name::new(&class.name), class.local);
         joined.fields = self.fields(fields, &unique);
         self.add_indexes(&mut joined, found, wanted);
+        joined.rules = rules.into_iter().map(Rule::syntax).collect();
         joined.list = [found, wanted].into_iter().flatten().any(|class| class.list);
         // Events are not looked up by name, so no program misses one.
         let marks = found.into_iter().flat_map(ClassDef::kept_marks);
         let events = class.events.iter().chain(marks.filter(|mark| !class.events.contains(mark)));
         joined.events.extend(events.map(|event| event.syntax(&class.fields)));
         Some(joined)
+    }
+
+    /// None if a rule of the program is a trap, even one that has to wait for the data's to go.
+    fn rules<'c>(
+        &'c self,
+        found: Option<&'c ClassDef>,
+        wanted: Option<&'c ClassDef>,
+    ) -> Option<Vec<Rule<'c>>> {
+        let (data, program) = (self.data, self.program);
+        let (Some(found), Some(wanted)) = (found, wanted) else {
+            let owner = if found.is_some() { data } else { program };
+            return Some(owner.rules_of(found.or(wanted)?.id).collect());
+        };
+        let is_trap = |rule| !found.local && rules::trap(found, wanted, rule).is_some();
+        let joined = |kind| rules::joined((data, found), (program, wanted), kind, self.is_alone);
+        let all = RuleKind::ALL.into_iter().filter_map(joined);
+        (!program.rules_of(wanted.id).any(is_trap)).then(|| all.collect())
     }
 
     /// The fields of a class or struct, which one of the two may lack.

@@ -17,6 +17,7 @@
 //! * **New dictionaries.** `joint` and `branch` add what a program needs, and `reduced` removes
 //!   what none needs. `changed` has the changes of an open database, such as SQL's. `numbered`
 //!   keeps the positions that running programs remember, and `include` adds a library's classes.
+//!   `rules` chooses among the rules of expiry.
 //! * **Records.** `diff` decides whether they can be converted, and `evolution` converts them.
 //!   `arranged` finds the fields of a program's structs in those of the data.
 //!
@@ -40,4 +41,5 @@ mod kept;
 mod numbered;
 pub(crate) mod past;
 mod reduced;
+mod rules;
 pub(crate) mod words;

@@ -17,6 +17,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::ddl::marks::is_hidden_name;
 use crate::{ClassDef, Dictionary, EnumDef, FieldDef, StructDef};
 
 /// A part of the schema in which no name stands twice.
@@ -68,9 +69,11 @@ impl Past {
         self.dropped.get(&scope).map_or(&[], Vec::as_slice)
     }
 
-    /// True if a thing of this name is dropped.
+    /// True if a thing of this name is dropped. A hidden field needs no `drop`: it goes with its
+    /// rule.
     pub(crate) fn drops(&self, scope: Scope, name: &str) -> bool {
         self.dropped(scope).iter().flatten().any(|dropped| dropped == name)
+            || matches!(scope, Scope::Class(_)) && is_hidden_name(name)
     }
 }
 

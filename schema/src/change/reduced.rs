@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use super::editor::Editor;
 use super::indexes::IndexPairs;
 use super::past::Scope;
+use super::rules;
 use crate::ddl::syntax::{ClassSyntax, EventKindSyntax, FieldSyntax, IndexSyntax, Name};
 use crate::{ClassDef, Dictionary, EnumDef, FieldDef, IndexDef, IndexKind, Type, Value};
 
@@ -40,6 +41,9 @@ impl Dictionary {
             Some(declared) => {
                 let pairs = IndexPairs::new((self, class), (program, declared));
                 has_more(&class.fields, &declared.fields)
+                    || self
+                        .rules_of(class.id)
+                        .any(|it| program.rule(declared.id, it.kind) != Some(it))
                     || class.list && !declared.list
                     || pairs.equal().count() < class.indexes.len()
             }
@@ -133,7 +137,22 @@ impl<'d> Reduction<'d> {
             .filter_map(|program| Some((*program, program.class_by_name(&class.name)?)))
             .collect();
         (written.fields, written.dropped) = self.fields(true, &class.name, &class.fields);
-        written.indexes = self.indexes(class, &declared);
+        let rules = rules::reduced((self.data, class), self.programs);
+        written.rules = rules.iter().map(|rule| rule.syntax()).collect();
+        let mut indexes = self.indexes(class, &declared);
+        // A rule keeps its tree, also one that no program wants as a tree any more.
+        for rule in rules {
+            let is_served = indexes.iter().flatten().any(|index| index.ascends_by(rule.field));
+            if let Some(at) = written.tree_of(rule.field).filter(|_| !is_served) {
+                let unique = indexes[at].as_ref().is_some_and(|index| index.unique);
+                let mut tree = IndexSyntax { unique, ..written.indexes[at].clone() };
+                if indexes[at].is_none() {
+                    tree.parts.truncate(1); // its other fields may be dropped
+                }
+                indexes[at] = Some(tree);
+            }
+        }
+        written.indexes = indexes.into_iter().flatten().collect();
         written.list &= declared.iter().any(|(_, class)| class.list);
         written.events.retain(|event| match &event.kind {
             EventKindSyntax::Field(field) => {
@@ -185,10 +204,19 @@ impl<'d> Reduction<'d> {
             is_dropped |= program.past.drops(scope, &field.name);
         }
         let class = self.data.class_by_name(owner).filter(|_| is_class);
-        is_dropped && !is_declared && !class.is_some_and(|class| class.keeps(&field.name))
+        let is_needed = |class: &ClassDef| {
+            let rules = rules::reduced((self.data, class), self.programs);
+            class.keeps(&field.name) || rules.iter().any(|rule| rule.field == field.name)
+        };
+        is_dropped && !is_declared && !class.is_some_and(is_needed)
     }
 
-    fn indexes(&self, class: &ClassDef, programs: &[(&Dictionary, &ClassDef)]) -> Vec<IndexSyntax> {
+    /// Each index of the class as it stays; none for one that goes.
+    fn indexes(
+        &self,
+        class: &ClassDef,
+        programs: &[(&Dictionary, &ClassDef)],
+    ) -> Vec<Option<IndexSyntax>> {
         let mut wanted: Vec<Vec<&IndexDef>> = vec![Vec::new(); class.indexes.len()];
         for (program, declared) in programs {
             let pairs = IndexPairs::new((self.data, class), (program, declared));
@@ -207,7 +235,7 @@ impl<'d> Reduction<'d> {
             }
             (!wanted.is_empty()).then(|| self.data.index_syntax(&reduced))
         };
-        class.indexes.iter().zip(wanted).filter_map(reduced).collect()
+        class.indexes.iter().zip(wanted).map(reduced).collect()
     }
 }
 

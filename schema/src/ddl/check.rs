@@ -9,6 +9,7 @@ use std::collections::HashSet;
 use super::error::{Errors, did_you_mean};
 use super::marks::Mark;
 use super::past::past;
+use super::rules;
 use super::shape::check_shapes;
 use super::syntax::*;
 use super::types::{Names, Types, is_broken};
@@ -81,6 +82,7 @@ pub(crate) fn dictionary(
     let mut dictionary = Dictionary::assemble(name?, enums, structs, classes);
     dictionary.past = past;
     dictionary.clustering = clustering;
+    dictionary.rules = rules::numbered(&declarations.classes, &dictionary);
     Some(dictionary)
 }
 
@@ -219,6 +221,7 @@ fn class(
         }
     }
     events(syntax, &mut class, errors);
+    rules::check(syntax, &class, errors);
     class
 }
 

@@ -6,6 +6,9 @@
 //! | mark | says | is written as |
 //! | --- | --- | --- |
 //! | kept | no program need declare this class, field or index | `event <new> kept__NAME;` |
+//! | kept | nor this rule of expiry | the same, with `expires__rule` or `keep__rule` |
+//! | hidden | `TTL_clock_time` added this field | `nullable datetime ttl__inserted;` |
+//! | hidden | `TTL_count` added this field | `autoid ttl__number;` |
 //! | numeric | this `double` is SQL's `NUMERIC` | `event <new> numeric__NAME;` |
 //! | stamp | the schema was changed while it was open | `enum Changed__ { at_HEX };` |
 //! | labels | these things are shown under other names | `struct Names__ { string names__ ..` |
@@ -21,6 +24,7 @@ use std::collections::BTreeMap;
 
 use super::names::free_name;
 use crate::change::past::{Kind, Place, Scope};
+use crate::expiry::RuleKind;
 use crate::{
     ClassDef, Dictionary, EnumDef, EnumId, EventDef, EventKind, FieldDef, FieldId, StructDef,
     StructId, Type, Value,
@@ -91,7 +95,8 @@ impl Dictionary {
         let is_index = move |name: &str| has(Kind::Index, class.indexes.len(), name);
         class.events.iter().filter(move |event| match Mark::of(event) {
             Some(Mark::Kept(name)) => {
-                !(self.is_changed() && (name.is_empty() || is_field(name) || is_index(name)))
+                !(self.is_changed()
+                    && (name.is_empty() || is_field(name) || is_index(name) || is_rule_name(name)))
             }
             Some(Mark::Numeric(name)) => !(self.is_changed() || is_field(name)),
             None => true,
@@ -102,6 +107,18 @@ impl Dictionary {
     pub fn is_numeric(&self, class: &ClassDef, FieldId(at): FieldId) -> bool {
         let name = self.first_name((Scope::Class(class.id.0 as usize), Kind::Field, at as usize));
         class.fields[at as usize].ty == Type::Double && class.has_mark(Mark::Numeric(name))
+    }
+
+    /// True if `TTL_clock_time` or `TTL_count` added this field of one of its classes. The database
+    /// fills it, and programs need not show it. It is among the [`Dictionary::live_fields`].
+    pub fn is_hidden(&self, class: &ClassDef, FieldId(at): FieldId) -> bool {
+        let kind = match class.fields.get(at as usize) {
+            Some(FieldDef { ty: Type::DateTime, nullable: true, .. }) => RuleKind::Expires,
+            Some(FieldDef { ty: Type::Autoid, .. }) => RuleKind::Keep,
+            _ => return false,
+        };
+        let place = (Scope::Class(class.id.0 as usize), Kind::Field, at as usize);
+        self.first_name(place) == hidden_name(kind)
     }
 
     /// True if it was changed while the database was open, or is a copy of such a dictionary.
@@ -234,6 +251,30 @@ impl StructDef {
             _ => None,
         }
     }
+}
+
+/// The name of the field that `TTL_clock_time` or `TTL_count` adds.
+pub(crate) fn hidden_name(kind: RuleKind) -> &'static str {
+    match kind {
+        RuleKind::Expires => "ttl__inserted",
+        RuleKind::Keep => "ttl__number",
+    }
+}
+
+pub(crate) fn is_hidden_name(name: &str) -> bool {
+    RuleKind::ALL.map(hidden_name).contains(&name)
+}
+
+/// The name under which a rule is kept.
+pub(crate) fn rule_name(kind: RuleKind) -> &'static str {
+    match kind {
+        RuleKind::Expires => "expires__rule",
+        RuleKind::Keep => "keep__rule",
+    }
+}
+
+pub(crate) fn is_rule_name(name: &str) -> bool {
+    RuleKind::ALL.map(rule_name).contains(&name)
 }
 
 /// The stamp of a change. Its member is new each time, because a cluster never takes a text twice.

@@ -31,11 +31,7 @@ const EVENTS: &[(&str, &str)] = &[
     ("checkpoint", "use `new` and `update`, which are told at the commit"),
 ];
 
-const MEMBERS: &[(&str, &str)] = &[
-    ("history", "keep former states in a class of their own"),
-    ("TTL_count", "give the class an `autoid` with a `tree`, and delete the first records in it"),
-    ("TTL_clock_time", "keep a `datetime` with a `tree`, and delete the first records in it"),
-];
+const MEMBERS: &[(&str, &str)] = &[("history", "keep former states in a class of their own")];
 
 /// The place of a word.
 #[derive(Clone, Copy, Debug)]

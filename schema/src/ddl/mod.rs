@@ -26,6 +26,7 @@ mod page;
 mod parse;
 mod past;
 mod print;
+pub(crate) mod rules;
 mod shape;
 pub(crate) mod syntax;
 mod token;
@@ -86,6 +87,7 @@ pub(crate) fn parse_declarations(
             }
         }
         oids::resolve(&mut written, &mut errors);
+        written.classes.iter_mut().for_each(rules::imply);
         parsed = check(&written, &mut errors).map(|checked| (written, checked));
     }
     errors.finish()?;

@@ -4,6 +4,8 @@
 //! [`Lost`]; the parser of the list of declarations then resumes after the next `;`, or before the
 //! `}` of the body it is in. So one slip costs one declaration and one message.
 
+mod rules;
+
 use std::ops::Range;
 
 use super::error::{Errors, did_you_mean};
@@ -213,6 +215,7 @@ impl Parser<'_, '_> {
             }
             ("unique" | "nonunique", Token::Word(_)) => class.indexes.push(self.index()?),
             _ if self.is_index() => class.indexes.push(self.index()?),
+            _ if self.is_rule() => self.rule(class)?,
             ("list", Token::Sign(';')) => {
                 self.advance();
                 class.list = true;

@@ -7,7 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use super::check::MAX_NAME_BYTES;
+use super::marks::hidden_name;
 use super::names::is_word;
+use super::rules::is_implied;
 use super::types::is_reserved;
 use crate::change::past::{Kind, Place, Scope};
 use crate::{
@@ -157,7 +159,14 @@ impl<'d> Printer<'d> {
 
     fn class_members(&mut self, class: &'d ClassDef) {
         self.fields(Scope::Class(class.id.0 as usize));
-        (0..class.indexes.len()).for_each(|at| self.line(|out| out.index(class, at)));
+        for (at, index) in class.indexes.iter().enumerate() {
+            if !self.hides(class, index.parts[0].path[0])
+                || !is_implied(&self.of.index_syntax(index))
+            {
+                self.line(|out| out.index(class, at));
+            }
+        }
+        self.of.rules_of(class.id).for_each(|rule| self.out.extend(["    ", &rule.text(), "\n"]));
         if class.list {
             self.out.push_str("    list;\n");
         }
@@ -169,9 +178,22 @@ impl<'d> Printer<'d> {
         }
     }
 
+    /// True for a hidden field that people need not see, as the text of its rule implies it.
+    fn hides(&self, class: &ClassDef, field: FieldId) -> bool {
+        let name = &class.fields[field.0 as usize].name;
+        self.is_for_people
+            && self
+                .of
+                .rules_of(class.id)
+                .any(|rule| rule.field == name && hidden_name(rule.kind) == name)
+            && self.of.is_hidden(class, field)
+    }
+
     fn fields(&mut self, scope: Scope) {
         for (at, field) in self.of.fields_of(scope).iter().enumerate() {
-            if !(self.is_for_people && self.of.is_dropped_field(scope, at, field)) {
+            let is_hidden = matches!(scope, Scope::Class(class)
+                if self.hides(&self.of.classes[class], FieldId(at as u32)));
+            if !(is_hidden || self.is_for_people && self.of.is_dropped_field(scope, at, field)) {
                 self.line(|out| out.field(scope, at));
             }
         }

@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use crate::expiry::RuleKind;
+
 /// The place of a declaration that comes from no text.
 pub(crate) const NOWHERE: Range<usize> = 0..0;
 
@@ -102,6 +104,8 @@ pub(crate) struct ClassSyntax {
     pub(crate) dropped: Vec<Name>,
     pub(crate) indexes: Vec<IndexSyntax>,
     pub(crate) events: Vec<EventSyntax>,
+    /// At most one of each kind.
+    pub(crate) rules: Vec<RuleSyntax>,
     pub(crate) list: bool,
     /// The place of `oid;`.
     pub(crate) oid: Option<Range<usize>>,
@@ -119,10 +123,16 @@ impl ClassSyntax {
             dropped: Vec::new(),
             indexes: Vec::new(),
             events: Vec::new(),
+            rules: Vec::new(),
             list: false,
             oid: None,
             complete: true,
         }
+    }
+
+    /// The position of the first index that a rule by this field can use.
+    pub(crate) fn tree_of(&self, field: &str) -> Option<usize> {
+        self.indexes.iter().position(|index| index.ascends_by(field))
     }
 
     /// True if a field or index has or had this name.
@@ -211,6 +221,23 @@ pub(crate) struct IndexSyntax {
     /// The place of `clustered`.
     pub(crate) clustered: Option<Range<usize>>,
     pub(crate) parts: Vec<PartSyntax>,
+}
+
+impl IndexSyntax {
+    /// True for a tree whose first part is this field, ascending.
+    pub(crate) fn ascends_by(&self, field: &str) -> bool {
+        let PartSyntax { path, descending } = &self.parts[0];
+        self.tree && descending.is_none() && matches!(&**path, [only] if only.text == field)
+    }
+}
+
+/// A rule of expiry.
+#[derive(Clone, Debug)]
+pub(crate) struct RuleSyntax {
+    pub(crate) kind: RuleKind,
+    pub(crate) field: Name,
+    /// Nanoseconds or records.
+    pub(crate) limit: u64,
 }
 
 #[derive(Clone, Debug)]

@@ -34,6 +34,7 @@ impl Dictionary {
             fields: class.fields.iter().map(|field| self.field_syntax(field)).collect(),
             indexes: class.indexes.iter().map(|index| self.index_syntax(index)).collect(),
             events: class.events.iter().map(|event| event.syntax(&class.fields)).collect(),
+            rules: self.rules_of(class.id).map(|rule| rule.syntax()).collect(),
             list: class.list,
             ..ClassSyntax::new(Name::new(&class.name), class.local)
         }
