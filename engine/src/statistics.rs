@@ -49,6 +49,10 @@ pub struct Statistics {
     pub subscribers: u64,
     /// How often a subscriber was notified of missed events since the database was opened.
     pub lags: u64,
+    /// The records that `expires` and `keep` have deleted here since the database was opened.
+    pub expired: u64,
+    /// For how long the most overdue record has been due, in milliseconds; 0 if none is due.
+    pub expiry_lag_ms: u64,
     /// When the last known backup was completed, in milliseconds since the Unix epoch.
     pub last_backup_unix_ms: Option<u64>,
     /// By class id.
@@ -174,6 +178,8 @@ impl Counters {
             failures: self.failures.load(Ordering::Relaxed),
             subscribers,
             lags,
+            expired: 0,
+            expiry_lag_ms: 0,
             last_backup_unix_ms: Some(self.last_backup_unix_ms.load(Ordering::Relaxed))
                 .filter(|unix_ms| *unix_ms > 0),
             classes: classes.collect(),

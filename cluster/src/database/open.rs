@@ -37,6 +37,7 @@ pub struct Options {
     pub durability: Option<Durability>,
     /// The name for workers, and whether they must wait to be admitted.
     pub(super) shared: Option<(String, bool)>,
+    pub(super) never_sweeps: bool,
 }
 
 impl Options {
@@ -67,6 +68,13 @@ impl Options {
     /// ```
     pub fn durable(mut self, durability: Durability) -> Self {
         self.durability = Some(durability);
+        self
+    }
+
+    /// With `false` this process deletes no record for `expires` or `keep`, as befits a tool that
+    /// inspects or repairs data. In a cluster nothing expires while such a node leads.
+    pub fn sweeping(mut self, sweeps: bool) -> Self {
+        self.never_sweeps = !sweeps;
         self
     }
 

@@ -35,6 +35,7 @@ pub(super) struct Change {
     pub(super) local_index: Option<Index>,
     pub(super) position: u32,
     pub(super) kind: EventKind,
+    pub(super) is_expiry: bool,
     pub(super) handle: Handle,
     pub(super) before: Option<Box<[u8]>>,
     pub(super) after: Option<Box<[u8]>>,
@@ -91,6 +92,11 @@ impl Event {
     /// The kind of the change.
     pub fn kind(&self) -> EventKind {
         self.change.kind
+    }
+
+    /// True if the record was deleted by its class's `expires` or `keep`, and not by a program.
+    pub fn is_expiry(&self) -> bool {
+        self.change.is_expiry
     }
 
     /// The record.

@@ -177,9 +177,18 @@ impl Feed {
             let before = Some(old.image.into());
             let At { index, local_index } = at;
             let dictionary = Arc::clone(&self.dictionary);
-            let after = None;
-            let change =
-                Change { dictionary, index, local_index, position, kind, handle, before, after };
+            let (after, is_expiry) = (None, write_set.is_expiry);
+            let change = Change {
+                dictionary,
+                index,
+                local_index,
+                position,
+                kind,
+                is_expiry,
+                handle,
+                before,
+                after,
+            };
             bytes += change.bytes();
             if bytes > self.most_bytes {
                 noted.is_too_much = true;
@@ -240,6 +249,7 @@ impl Feed {
                     local_index,
                     position,
                     kind,
+                    is_expiry: false,
                     handle,
                     before,
                     after,

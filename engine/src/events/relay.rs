@@ -30,6 +30,8 @@ const GAP: u8 = 0;
 const SCHEMA: u8 = 1;
 const EVENT: u8 = 2;
 const LAST_EVENT: u8 = 3;
+/// A flag on the two tags of events.
+const EXPIRY: u8 = 4;
 
 /// See the module.
 #[derive(Default)]
@@ -173,11 +175,11 @@ impl Attachment {
                 GAP => shared.skip_events(feed),
                 SCHEMA => known = shared.dictionaries.with_digest(from.u128()?),
                 tag => {
-                    let change = decode(&mut from, feed)?;
+                    let change = decode(&mut from, feed, tag & EXPIRY != 0)?;
                     // The events of another schema lie in a gap.
                     if known.is_some_and(|known| Arc::ptr_eq(&known.dictionary, feed.dictionary()))
                     {
-                        feed.hear(change, tag == LAST_EVENT);
+                        feed.hear(change, tag & !EXPIRY == LAST_EVENT);
                     }
                 }
             }
@@ -204,7 +206,8 @@ impl Shared {
 }
 
 fn encode(Event { change, is_last }: &Event, to: &mut Writer) {
-    to.u8(if *is_last { LAST_EVENT } else { EVENT });
+    let tag = if *is_last { LAST_EVENT } else { EVENT };
+    to.u8(if change.is_expiry { tag | EXPIRY } else { tag });
     to.u64(change.index.0);
     to.u64(change.local_index.unwrap_or_default().0);
     to.u32(change.position);
@@ -217,7 +220,7 @@ fn encode(Event { change, is_last }: &Event, to: &mut Writer) {
     }
 }
 
-fn decode(from: &mut Reader<'_>, feed: &Feed) -> Result<Change, Malformed> {
+fn decode(from: &mut Reader<'_>, feed: &Feed, is_expiry: bool) -> Result<Change, Malformed> {
     let (index, local_index) = (Index(from.u64()?), Some(Index(from.u64()?)).filter(|it| it.0 > 0));
     let position = from.u32()?;
     let handle = Handle { class: ClassId(from.u32()?), id: from.u64()?, creation: from.u64()? };
@@ -230,7 +233,7 @@ fn decode(from: &mut Reader<'_>, feed: &Feed) -> Result<Change, Malformed> {
         (Some(_), None) => EventKind::Deleted,
     };
     let dictionary = Arc::clone(feed.dictionary());
-    Ok(Change { dictionary, index, local_index, position, kind, handle, before, after })
+    Ok(Change { dictionary, index, local_index, position, kind, is_expiry, handle, before, after })
 }
 
 impl Wish {

@@ -37,6 +37,7 @@ pub(super) fn of(
     let additions = whole.additions.iter().filter(|addition| is_chosen(addition.class));
     let draft = Draft {
         kind: Kind::Replicated,
+        is_expiry: whole.is_expiry,
         isolation: whole.isolation,
         snapshot: whole.snapshot,
         byte_delta: 0,

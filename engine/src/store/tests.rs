@@ -196,6 +196,7 @@ impl<'d> World<'d> {
     /// The draft of a transaction with these writes. Only the first write of each record counts.
     fn draft(&self, writes: &[Write]) -> Draft<'static> {
         let mut draft = Draft {
+            is_expiry: false,
             kind: Kind::Replicated,
             isolation: Isolation::Snapshot,
             snapshot: Index(0),

@@ -326,6 +326,7 @@ impl Transaction<'_> {
         let places: Vec<u64> = numbers(overlay);
         let mut draft = Draft {
             kind: overlay.kind.expect("the overlay is not empty"),
+            is_expiry: false,
             isolation: self.isolation,
             snapshot: self.snapshot(),
             byte_delta: 0,

@@ -14,9 +14,9 @@ use quorate_schema::{ClassDef, ClassId, Dictionary, FieldId, Patch, PatchWhat, R
 
 use super::draft::OPERATION_BYTES;
 use super::{
-    Addition, Change, Counter, Insert, Inserts, KEYED_INSERTS_MAX, Kind, MAX_WRITE_SET_BYTES,
-    Operation, Operator, RESERVED_MAX, Removed, VERSION, VERSION_WITH_COUNTERS, WriteSet, kept,
-    refusal, version,
+    Addition, Change, Counter, EXPIRY, Insert, Inserts, KEYED_INSERTS_MAX, Kind,
+    MAX_WRITE_SET_BYTES, Operation, Operator, RESERVED_MAX, Removed, VERSION,
+    VERSION_WITH_COUNTERS, WriteSet, kept, refusal, version,
 };
 use crate::keys::key_of;
 use crate::{Index, Isolation, TransactionId};
@@ -96,7 +96,8 @@ fn header<'a>(from: &mut Reader<'_>, kind: Kind) -> Result<WriteSet<'a>, Malform
     if !(VERSION..=VERSION_WITH_COUNTERS).contains(&from.u8()?) {
         return Err(from.malformed("a write set of another version"));
     }
-    match (from.u8()?, kind) {
+    let flags = from.u8()?;
+    match (flags & !EXPIRY, kind) {
         (0, Kind::Replicated) | (1, Kind::Local) => {}
         _ => return Err(from.malformed("a write set of another kind of classes")),
     }
@@ -117,6 +118,7 @@ fn header<'a>(from: &mut Reader<'_>, kind: Kind) -> Result<WriteSet<'a>, Malform
         low_water,
         snapshot,
         isolation,
+        is_expiry: flags & EXPIRY != 0,
         byte_delta,
         dependencies: Vec::new(),
         changes: Vec::new(),

@@ -6,7 +6,7 @@ use quorate_schema::bytes::Writer;
 use quorate_schema::{ClassId, Dictionary, FieldId, Key, KeyBuffer};
 
 use super::{
-    Addition, Change, Counter, Insert, Inserts, KEYED_INSERTS_MAX, Kind, Operator, Removed,
+    Addition, Change, Counter, EXPIRY, Insert, Inserts, KEYED_INSERTS_MAX, Kind, Operator, Removed,
     VERSION, VERSION_WITH_COUNTERS, WriteSet, version,
 };
 use crate::keys::key_of;
@@ -16,6 +16,7 @@ use crate::{Index, Isolation, TransactionId};
 #[derive(Clone, Debug)]
 pub(crate) struct Draft<'o> {
     pub(crate) kind: Kind,
+    pub(crate) is_expiry: bool,
     pub(crate) isolation: Isolation,
     pub(crate) snapshot: Index,
     pub(crate) byte_delta: i64,
@@ -59,9 +60,10 @@ pub(crate) const HEADER_BYTES: usize = 3 + 16 + 8 + 8 + 8 + 8 + 4 * 4;
 pub(super) const OPERATION_BYTES: usize = 4 + 1 + 16;
 
 impl Draft<'_> {
-    pub(super) fn nothing() -> Self {
+    pub(crate) fn nothing() -> Self {
         Draft {
             kind: Kind::Replicated,
+            is_expiry: false,
             isolation: Isolation::Snapshot,
             snapshot: Index(0),
             byte_delta: 0,
@@ -114,10 +116,7 @@ impl Draft<'_> {
         let mut to = Writer::with_capacity(self.encoded_bytes());
         let has_patches = self.changes.iter().any(|change| !change.kept.is_empty());
         to.u8(version(has_patches, &self.counters));
-        to.u8(match self.kind {
-            Kind::Replicated => 0,
-            Kind::Local => 1,
-        });
+        to.u8(u8::from(self.kind == Kind::Local) | if self.is_expiry { EXPIRY } else { 0 });
         to.u8(match self.isolation {
             Isolation::Snapshot => 0,
             Isolation::Serializable => 1,
@@ -153,6 +152,7 @@ impl Draft<'_> {
             low_water: 0,
             snapshot: self.snapshot,
             isolation: self.isolation,
+            is_expiry: self.is_expiry,
             byte_delta: self.byte_delta,
             dependencies: self.dependencies.clone(),
             changes: self.changes.iter().map(|change| change.read(dictionary)).collect(),

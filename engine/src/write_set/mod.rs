@@ -87,6 +87,9 @@ pub(crate) enum Kind {
     Local,
 }
 
+/// The flag in the byte of the kind that marks the write set of a sweep.
+const EXPIRY: u8 = 2;
+
 /// A decoded write set. It borrows the bytes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct WriteSet<'a> {
@@ -94,6 +97,8 @@ pub struct WriteSet<'a> {
     pub(crate) low_water: u64,
     pub(crate) snapshot: Index,
     pub(crate) isolation: Isolation,
+    /// A sweep made it, so it only deletes.
+    pub(crate) is_expiry: bool,
     pub(crate) byte_delta: i64,
     pub(crate) dependencies: Vec<u64>,
     pub(crate) changes: Vec<Change<'a>>,
