@@ -13,6 +13,7 @@ use crate::change::OwnedRow;
 use crate::convert::misfit;
 use crate::declared::{Scratch, check_words, field_type, warnings};
 use crate::edit::{Edit, Step};
+use crate::expiry::{self, Rule};
 use crate::guard::{Definition, is_catalog};
 use crate::numeric::{self, Marks};
 use crate::shape::{self, Reader};
@@ -20,7 +21,7 @@ use crate::tables::{Table, is_internal};
 use crate::tokens::Token;
 use crate::transaction::engine;
 use crate::undo::{Made, with_row};
-use crate::{Column, Error, ErrorKind, Session, SqlValue, to_value};
+use crate::{Column, Error, ErrorKind, Session, SqlValue, quote_name, to_value};
 
 /// The offset of the query of `CREATE TABLE ... AS`, behind that word.
 pub(crate) fn query_start(tokens: &[Token<'_>]) -> Option<usize> {
@@ -38,9 +39,10 @@ impl Session {
         let mut told = Vec::new();
         let is_changed = match query_start(&tokens) {
             Some(start) => self.create_from_query(sql, start, values, &mut told)?,
-            None => {
-                self.change_schema(|session, from| session.edit_of(sql, &tokens, from, &mut told))?
-            }
+            None => self.change_schema(|session, from| match expiry::alteration(&tokens)? {
+                Some((table, rules)) => session.edit_of_rules(&table, rules).map(Some),
+                None => session.edit_of(sql, &tokens, from, &mut told),
+            })?,
         };
         told.iter().filter(|_| is_changed).for_each(|warning| self.warn(warning));
         Ok(())
@@ -100,6 +102,7 @@ impl Session {
         dictionary: &Dictionary,
         told: &mut Vec<String>,
     ) -> Result<Option<Edit>, Error> {
+        let (sql, rules) = expiry::split(sql, tokens)?;
         let catalog = self.catalog_for(tokens)?;
         let (mut statement, facts) = catalog.compile(sql)?;
         // IF EXISTS and IF NOT EXISTS may leave nothing to do.
@@ -113,6 +116,9 @@ impl Session {
             return Ok(None);
         }
         check_words(tokens, self.wants_foreign_keys)?;
+        if let Definition::AlterTable(name) = &definition {
+            expiry::check_drop(self.changeable(name)?, tokens)?;
+        }
         statement
             .step()
             .map_err(|error| error.instead_of(ErrorKind::Value, ErrorKind::Statement))?;
@@ -123,7 +129,10 @@ impl Session {
                 let (class, mut marks) = (new_name(&name)?, Marks::new(None));
                 let (fields, indexes) = scratch.members(&name, has_autoid, &mut marks)?;
                 *told = [warnings(tokens, &name), marks.warnings(&name)].concat();
-                (class, Step::Create { fields, indexes, numeric: marks.fields })
+                let rules = expiry::with_fields(rules, |name| {
+                    fields.iter().map(|field| &field.name).find(|it| it.eq_ignore_ascii_case(name))
+                })?;
+                (class, Step::Create { fields, indexes, numeric: marks.fields, rules })
             }
             Definition::DropTable(name) => {
                 (self.changeable(&name)?.class().name.clone(), Step::Drop)
@@ -153,6 +162,18 @@ impl Session {
             }
         };
         Ok(Some(Edit { class, step }))
+    }
+
+    fn edit_of_rules(&self, name: &str, rules: Vec<Rule>) -> Result<Edit, Error> {
+        // A temporary table may hide the class.
+        let query = self.main.compile(&format!("SELECT * FROM {}", quote_name(name)));
+        if query.map_err(|error| error.at(None))?.1.uses_temporary {
+            return Err(expiry::temporary());
+        }
+        let table = self.changeable(name)?;
+        let rules =
+            expiry::with_fields(rules, |name| Some(&table.field(table.column(name)?).name))?;
+        Ok(Edit { class: table.class().name.clone(), step: Step::SetRules(rules) })
     }
 
     fn changeable(&self, name: &str) -> Result<&Table, Error> {
@@ -187,7 +208,12 @@ impl Session {
         let mut marks = Marks::new(None);
         let (fields, rows) = typed(database.dictionary(), &columns, rows, &mut marks, told)?;
         told.extend(marks.warnings(&class));
-        let step = Step::Create { fields: fields.clone(), indexes: vec![], numeric: marks.fields };
+        let step = Step::Create {
+            fields: fields.clone(),
+            indexes: vec![],
+            numeric: marks.fields,
+            rules: vec![],
+        };
         let is_made = self.change_schema(|session, _| {
             Ok(name(session)?.map(|class| Edit { class, step: step.clone() }))
         })?;

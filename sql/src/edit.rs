@@ -3,6 +3,7 @@
 use quorate::Dictionary;
 use quorate::schema::{FieldDef, NewIndex};
 
+use crate::expiry::Rule;
 use crate::{Error, ErrorKind};
 
 #[derive(Clone, Debug)]
@@ -14,7 +15,7 @@ pub(crate) struct Edit {
 /// What happens to the class. `numeric` names the fields that were declared `NUMERIC`.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
-    Create { fields: Vec<FieldDef>, indexes: Vec<NewIndex>, numeric: Vec<String> },
+    Create { fields: Vec<FieldDef>, indexes: Vec<NewIndex>, numeric: Vec<String>, rules: Vec<Rule> },
     Drop,
     Rename { new: String },
     AddField { field: FieldDef, numeric: Vec<String> },
@@ -22,6 +23,7 @@ pub(crate) enum Step {
     RenameField { name: String, new: String },
     AddIndex(NewIndex),
     DropIndex { name: String },
+    SetRules(Vec<Rule>),
 }
 
 impl Edit {
@@ -39,7 +41,16 @@ impl Edit {
             Step::RenameField { name, new } => editor.rename_field(class, name, new),
             Step::AddIndex(index) => editor.add_index(class, index),
             Step::DropIndex { name } => editor.drop_index(class, name),
+            Step::SetRules(_) => editor,
         };
+        if let Step::Create { rules, .. } | Step::SetRules(rules) = &self.step {
+            editor = rules.iter().fold(editor, |editor, rule| match rule {
+                Rule::Expires(to) => {
+                    editor.set_expires(class, to.as_ref().map(|it| (&*it.0, it.1)))
+                }
+                Rule::Keep(to) => editor.set_keep(class, to.as_ref().map(|it| (&*it.0, it.1))),
+            });
+        }
         if let Step::Create { numeric, .. } | Step::AddField { numeric, .. } = &self.step {
             editor = numeric.iter().fold(editor, |editor, field| editor.make_numeric(class, field));
         }

@@ -46,6 +46,7 @@ mod direct;
 mod driver;
 mod edit;
 mod error;
+mod expiry;
 mod file;
 mod functions;
 mod guard;
@@ -81,6 +82,8 @@ pub use convert::{to_sql, to_value};
 #[doc(hidden)]
 pub use driver::Batch;
 pub use error::{Error, ErrorKind};
+#[doc(hidden)]
+pub use expiry::shown_fields;
 #[doc(hidden)]
 pub use file::{FileSession, FileStatement};
 pub use interrupt::InterruptHandle;

@@ -13,7 +13,7 @@ use crate::pragmas::{self, Pragma};
 use crate::shape::{self, Control, Reader};
 use crate::sqlite::Statement;
 use crate::tokens::Token;
-use crate::{Column, Error, Session, quote_name};
+use crate::{Column, Error, Session, expiry, quote_name};
 
 /// The statements that a session keeps compiled, and the bytes of their texts.
 const CACHED_STATEMENTS: usize = 256;
@@ -197,7 +197,8 @@ impl Session {
         }
         if starts("CREATE") || starts("ALTER") || starts("DROP") {
             let is_temporary = starts("CREATE TEMP") || starts("CREATE TEMPORARY");
-            if !is_temporary && !self.defines_temporary(sql, tokens)? {
+            let (plain, rules) = expiry::split(sql, tokens)?;
+            if !is_temporary && !self.defines_temporary(plain, tokens)? {
                 let mut prepared = Prepared::new(StatementKind::Schema, Action::Define);
                 if let Some(start) = query_start(tokens) {
                     let query = self.main.compile(&sql[start..]);
@@ -205,6 +206,9 @@ impl Session {
                     prepared.description.parameters = query.parameter_names();
                 }
                 return Ok(prepared);
+            }
+            if !rules.is_empty() {
+                return Err(expiry::temporary());
             }
             // SQLite reads its own schema for each definition, so the guard cannot tell this.
             if tokens.iter().filter_map(Token::name).any(|name| is_catalog(&name)) {

@@ -109,7 +109,7 @@ impl<'t> Reader<'t> {
         }
     }
 
-    fn expect(&mut self, words: &str) -> Result<(), Error> {
+    pub(crate) fn expect(&mut self, words: &str) -> Result<(), Error> {
         if self.take(words) { Ok(()) } else { Err(self.unexpected()) }
     }
 
@@ -117,7 +117,7 @@ impl<'t> Reader<'t> {
         if self.0.is_empty() { Ok(()) } else { Err(self.unexpected()) }
     }
 
-    fn unexpected(&self) -> Error {
+    pub(crate) fn unexpected(&self) -> Error {
         let Some(token) = self.0.first() else {
             return Error::new(ErrorKind::Statement, "incomplete input");
         };

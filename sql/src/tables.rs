@@ -13,7 +13,7 @@ use crate::plan::{Plan, Statistics};
 use crate::sqlite::{ResultColumn, Statement};
 use crate::vtab::hidden::marked_type;
 use crate::walk::spot::Spot;
-use crate::{Column, Error, ErrorKind, SqlValue, json, numeric, quote_name, to_sql};
+use crate::{Column, Error, ErrorKind, SqlValue, expiry, json, numeric, quote_name, to_sql};
 
 /// The name of the index that `PRIMARY KEY` makes.
 pub(crate) const PRIMARY_KEY: &str = "primary_key";
@@ -53,6 +53,8 @@ pub struct TableInfo {
     pub is_internal: bool,
     /// `CREATE TABLE` and each `CREATE INDEX`, as `sqlite_master` has them.
     pub statements: Vec<String>,
+    /// `ALTER TABLE` for each rule by which rows expire; a comment for one that SQL cannot spell.
+    pub expiry: Vec<String>,
 }
 
 /// An index of a [`TableInfo`].
@@ -82,7 +84,7 @@ pub(crate) struct Table {
     pub(crate) dictionary: Rc<Dictionary>,
     pub(crate) class: ClassId,
     pub(crate) name: String,
-    /// The fields, then the hidden columns for fields of structs that an index has.
+    /// The fields, then the hidden columns that an index has: fields of structs, and of `TTL_`.
     pub(crate) columns: Vec<TableColumn>,
     /// How many columns are fields of the class.
     pub(crate) visible: usize,
@@ -207,7 +209,8 @@ impl Table {
     ) -> Table {
         let mut names = Names::default();
         let column = |(id, _)| TableColumn::new(dictionary, class, &[id], &mut names);
-        let mut columns: Vec<TableColumn> = dictionary.live_fields(class).map(column).collect();
+        let mut columns: Vec<TableColumn> =
+            expiry::shown_fields(dictionary, class).map(column).collect();
         let visible = columns.len();
         let mut indexes = Vec::new();
         for index in &class.indexes {
@@ -322,6 +325,9 @@ impl Table {
         let mut lines: Vec<String> = (0..self.visible).map(|at| self.column_text(at)).collect();
         let mut statements = Vec::new();
         for (at, (index, declared)) in self.indexes.iter().zip(&self.class().indexes).enumerate() {
+            if self.is_hidden(index) {
+                continue;
+            }
             let parts: Vec<String> = index.parts.iter().map(|part| self.part_text(*part)).collect();
             let parts = parts.join(", ");
             let is_plain = index.parts.iter().all(|(column, _)| *column < self.visible);
@@ -354,10 +360,23 @@ impl Table {
             name: self.name.clone(),
             class: self.class().name.clone(),
             columns: (0..self.visible).map(column).collect(),
-            indexes: self.indexes.iter().enumerate().map(index).collect(),
+            indexes: self
+                .indexes
+                .iter()
+                .enumerate()
+                .filter(|it| !self.is_hidden(it.1))
+                .map(index)
+                .collect(),
             is_internal: self.is_internal(),
             statements: self.statements(),
+            expiry: expiry::statements(self),
         }
+    }
+
+    /// True for the index of a field that `TTL_count` or `TTL_clock_time` has added.
+    fn is_hidden(&self, index: &TableIndex) -> bool {
+        let mut fields = index.parts.iter().map(|part| self.columns[part.0].path[0]);
+        fields.any(|field| self.dictionary.is_hidden(self.class(), field))
     }
 
     fn column_text(&self, at: usize) -> String {

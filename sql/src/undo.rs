@@ -56,6 +56,10 @@ impl Made {
                 let back = Step::RenameField { name: new.clone(), new: name };
                 Ok(Made::Name { class, name: new, back })
             }
+            Step::SetRules(_) => Err(Error::refused(
+                "ROLLBACK could not bring expired rows back, so SET EXPIRES and SET KEEP cannot be \
+                 part of a transaction; nothing was changed, COMMIT or ROLLBACK first",
+            )),
             Step::Drop | Step::DropField { .. } | Step::DropIndex { .. } => Err(Error::refused(
                 "ROLLBACK could not undo a DROP, so it cannot be part of a transaction; nothing \
                  was changed, COMMIT or ROLLBACK first",

@@ -4,6 +4,7 @@
 mod cluster;
 mod declarations;
 mod direct;
+mod expiry;
 mod isolation;
 mod keys;
 mod logic;
