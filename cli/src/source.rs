@@ -1,6 +1,7 @@
 //! Opens the database that the options name: a running one, a folder, a backup, or an empty one.
 //!
 //! A folder is opened with the schema that it keeps, so that opening it never changes a table.
+//! For the same reason no record of a folder or a backup expires.
 
 use std::env;
 use std::fs::{self, File};
@@ -279,7 +280,8 @@ fn backup(file: &Path) -> Result<Database, Failure> {
         ))
     })?;
     let database = backup.info().name.clone();
-    Database::restore(&database, backup, params()).map_err(|e| Failure::new(format!("{name}: {e}")))
+    let options = Options::from(params()).sweeping(false);
+    Database::restore(&database, backup, options).map_err(|e| Failure::new(format!("{name}: {e}")))
 }
 
 fn folder(path: &Path, given: Option<Dictionary>, may_write: bool) -> Result<Database, Failure> {
@@ -319,7 +321,7 @@ fn folder(path: &Path, given: Option<Dictionary>, may_write: bool) -> Result<Dat
     };
     let database = dictionary.name().to_owned();
     let opened = if may_write {
-        let options = Options::from(params()).durable(Durability::sync(path));
+        let options = Options::from(params()).durable(Durability::sync(path)).sweeping(false);
         Database::open(&database, dictionary, options)
     } else {
         Database::open_read_only(&database, dictionary, params(), path)

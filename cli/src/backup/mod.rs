@@ -89,7 +89,7 @@ fn restore(files: &[PathBuf], into: &Path, to: Option<Index>, params: DatabasePa
         backup = backup.up_to(index);
     }
     let name = backup.info().name.clone();
-    let options = Options::from(params).durable(Durability::sync(into));
+    let options = Options::from(params).durable(Durability::sync(into)).sweeping(false);
     let database = Database::restore(&name, backup, options)?;
     let index = database.visible_index();
     Ok(format!("database {name:?} is in {}, at transaction {index}", into.display()))

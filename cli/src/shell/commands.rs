@@ -189,7 +189,8 @@ fn schema(console: &mut Console<'_>, names: &[String], is_sql: bool) -> Result<(
     }
     let tables = console.sql.tables(&classes)?;
     if is_sql {
-        let statements = tables.iter().flat_map(|table| &table.statements);
+        let statements =
+            tables.iter().flat_map(|table| table.statements.iter().chain(&table.expiry));
         text.extend(statements.flat_map(|statement| [statement, ";\n"]));
     } else {
         text += &dump::schema(console.dictionary(), &tables);

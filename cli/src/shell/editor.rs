@@ -136,7 +136,8 @@ impl Words<'_> {
             used = classes.clone().collect();
         }
         let fields = |used: &[&quorate::schema::ClassDef]| -> Vec<String> {
-            let all = used.iter().flat_map(|class| self.dictionary.live_fields(class));
+            let all =
+                used.iter().flat_map(|class| quorate_sql::shown_fields(self.dictionary, class));
             all.map(|(_, field)| field.name.clone()).collect()
         };
         let mut all: Vec<String> = if self.above.is_empty() && before.trim_start().starts_with('.')

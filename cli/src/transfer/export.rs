@@ -121,17 +121,23 @@ fn write(
         _ => (Format::Csv, ','),
     };
     let shape = (options.format.unwrap_or(format), options.separator.unwrap_or(separator));
-    let scan = transaction.scan(&class.name).map_err(Failure::new)?;
+    let mut scan = transaction.scan(&class.name).map_err(Failure::new)?.fuse();
+    // Only the order of the rows can tell an import which ones `TTL_count` deletes first.
+    let mut sorted = Vec::new();
+    if let Some(number) = class.autoid.filter(|it| transaction.dictionary().is_hidden(class, *it)) {
+        sorted.extend(&mut scan);
+        sorted.sort_by_key(|(_, record)| record.view().unsigned(number));
+    }
     if options.bom {
         write!(out, "\u{feff}")?;
     }
-    let fields = transaction.dictionary().live_fields(class);
+    let fields = quorate_sql::shown_fields(transaction.dictionary(), class);
     let names: Vec<String> = fields.clone().map(|(_, field)| field.name.clone()).collect();
     let is_guarded = options.guard || (options.bom && !options.no_guard);
     let mut writer = Writer::begin_guarded(out, shape, &names, is_shown, is_guarded)?;
     let is_piped = options.file.as_deref().is_none_or(|path| path == Path::new("-"));
     let bar = progress("writing", records, options.quiet || is_piped);
-    for (_, record) in scan {
+    for (_, record) in sorted.into_iter().chain(scan) {
         interrupt::check().map_err(Failure::new)?;
         let row = fields
             .clone()

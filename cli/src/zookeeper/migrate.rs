@@ -183,7 +183,8 @@ enum Source {
 
 fn read_source(source: &Path, params: DatabaseParams) -> Result<Source, Failure> {
     if source.is_file() {
-        return Ok(Source::Alone(Database::restore(DATABASE, read_backup(source)?, params)?));
+        let options = Options::from(params).sweeping(false);
+        return Ok(Source::Alone(Database::restore(DATABASE, read_backup(source)?, options)?));
     }
     let places = [source.join(FOLDER), source.to_owned()];
     let Some(folder) = places.iter().find(|folder| folder.join("checkpoint-0").is_dir()) else {
