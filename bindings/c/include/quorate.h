@@ -733,6 +733,9 @@ int quorate_subscribe(struct quorate_db *db,
 // anew through `state`. `QUORATE_END` follows the last change of a closed database.
 int quorate_feed_next(struct quorate_feed *feed, int timeout_ms, struct quorate_change *change);
 
+// Gives 1 if the last `quorate_feed_next` gave the delete of a record that had expired, else 0.
+int quorate_feed_is_expiry(struct quorate_feed *feed, int *is_expiry);
+
 // Gives a descriptor for `poll` or `epoll`. When it is readable, call `quorate_feed_next` until
 // `QUORATE_PENDING`. Do not read or close it, and stop watching it before `quorate_feed_close`.
 int quorate_feed_fd(struct quorate_feed *feed, int *fd);

@@ -209,6 +209,7 @@ class Connection {
 struct Change {
     int result; // QUORATE_OK, QUORATE_PENDING, QUORATE_LAGGED or QUORATE_END
     quorate_change raw;
+    bool is_expiry = false; // the delete of a record that had expired
 
     // Empty if there is no such record, or if it is of another class.
     template <class Class> std::optional<Class> before() const { return as<Class>(raw.before); }
@@ -235,6 +236,9 @@ class Feed {
     [[nodiscard]] Change next(int timeout_ms = -1) {
         Change change{};
         change.result = check(quorate_feed_next(raw(), timeout_ms, &change.raw));
+        int is_expiry = 0;
+        check(quorate_feed_is_expiry(raw(), &is_expiry));
+        change.is_expiry = is_expiry != 0;
         return change;
     }
 

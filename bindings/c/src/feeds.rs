@@ -65,6 +65,7 @@ pub struct Feed {
     bell: Option<Arc<Bell>>,
     /// The bell is silent, and the subscription will ring it.
     is_armed: bool,
+    is_expiry: bool,
 }
 
 self_cell::self_cell! {
@@ -118,6 +119,7 @@ impl Feed {
 
     fn next(&mut self, con: &mut Con, timeout_ms: c_int) -> (c_int, Change) {
         let _ = con.leave(); // it commits nothing
+        self.is_expiry = false;
         if self.state.take().is_some() {
             con.catalog = Catalog::default();
         }
@@ -140,6 +142,7 @@ impl Feed {
         // SAFETY: the event has it on the heap, and is kept for as long as the catalog follows it.
         con.enter_images(unsafe { &*ptr::from_ref(event.record().view().dictionary()) });
         let event = self.event.insert(event);
+        self.is_expiry = event.is_expiry();
         let layout = con.catalog.layout(event.class());
         let mut show = |it: Record<'_>| con.record(event.handle(), Some(it.view().image()), layout);
         self.class_name.clear();
@@ -196,7 +199,16 @@ pub unsafe extern "C" fn quorate_subscribe(
         let tx = connection.begin(Access::ReadOnly, Isolation::Snapshot);
         let scopes = Scopes::of(&tx.map_err(Error::from)?);
         con.given().with(|con| Ok(mem::replace(&mut con.scopes, scopes)))?;
-        Ok(create(|_| Feed { con, event, state, class_name, subscription, bell, is_armed: false }))
+        Ok(create(|_| Feed {
+            con,
+            event,
+            state,
+            class_name,
+            subscription,
+            bell,
+            is_armed: false,
+            is_expiry: false,
+        }))
     };
     // SAFETY: the rules.
     unsafe {
@@ -225,6 +237,18 @@ pub unsafe extern "C" fn quorate_feed_next(
             feed?.with(|feed| feed.con.given().with(|con| Ok(feed.next(con, timeout_ms))))?;
         change.set(next);
         Ok(result)
+    })
+}
+
+/// Gives 1 if the last `quorate_feed_next` gave the delete of a record that had expired, else 0.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_feed_is_expiry(feed: *mut Feed, is_expiry: *mut c_int) -> c_int {
+    border(|| {
+        // SAFETY: the rules.
+        let (feed, is_expiry) = unsafe { (object(feed), Out::new(is_expiry, "is_expiry")?) };
+        is_expiry.set(0);
+        is_expiry.set(feed?.with(|feed| Ok(feed.is_expiry))?.into());
+        Ok(QUORATE_OK)
     })
 }
 

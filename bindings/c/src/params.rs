@@ -147,6 +147,7 @@ impl Params {
             }
             "checkpoint_bytes" => self.checkpoint_bytes = Some(text.number()?),
             "fields_by_name" => self.fields_by_name = text.truth()?,
+            "sweeping" => self.base = self.base.clone().sweeping(text.truth()?),
             "shared" => self.shared = Some(text.value.into()),
             "status" => self.status = Some(text.value.into()),
             "status_insecure" => self.status_insecure = text.truth()?,

@@ -75,6 +75,10 @@ def test_an_odd_schema(odd, name):
     run(odd, name)
 
 
+def test_objects_expire(tmp_path):
+    run(program(tmp_path, HERE / "mco/ttl.mco", "ttl.c"))
+
+
 def header(folder, declarations):
     (folder / "d.mco").write_text(f"declare database d;\n{declarations}")
     generate(folder, folder / "d.mco", "extremedb")

@@ -99,6 +99,10 @@ def test_a_workers_feed_gives_equal_handles(tmp_path):
     run(build(tmp_path, SOURCES / "handles.cpp", sanitize=False))
 
 
+def test_a_feed_tells_expiry(tmp_path):
+    run(build(tmp_path, SOURCES / "expiry.cpp", sanitize=False))
+
+
 def test_unloading_leaves_the_threads_their_code():
     run("gcc", f"-I{PREFIX}/include", SOURCES / "plugin.c", "-ldl", "-o", "plugin")
     run("./plugin", PREFIX / "lib/libquorate.so")

@@ -336,6 +336,8 @@ impl Database {
         told.set_item("commits", statistics.commits)?;
         told.set_item("conflicts", statistics.conflicts)?;
         told.set_item("failures", statistics.failures)?;
+        told.set_item("expired", statistics.expired)?;
+        told.set_item("expiry_lag", statistics.expiry_lag_ms as f64 / 1e3)?;
         let records = PyDict::new(py);
         for class in statistics.classes.iter().filter(|class| !class.is_placeholder) {
             records.set_item(&class.name, class.records)?;

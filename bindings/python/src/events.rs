@@ -43,6 +43,8 @@ pub(crate) struct Change {
     after: Option<Py<PyAny>>,
     /// The fields that are different.
     changed: Py<PyTuple>,
+    /// True for a delete that the database made, because the record had expired.
+    is_expiry: bool,
 }
 
 /// A subscriber's filter on the changes of a class.
@@ -189,6 +191,7 @@ impl Events {
                 EventKind::Deleted => DELETE,
             },
             index: event.index().0,
+            is_expiry: event.is_expiry(),
             class_name: event.class().name.clone(),
             before: row(event.before())?,
             after: row(event.after())?,

@@ -17,9 +17,15 @@ pub(crate) fn options(
     canceller: Canceller,
 ) -> PyResult<GuestOptions> {
     let py = given.py();
-    for name in
-        ["checkpoint_bytes", "cluster", "coordination", "durable", "fields_by_name", "shared"]
-    {
+    for name in [
+        "checkpoint_bytes",
+        "cluster",
+        "coordination",
+        "durable",
+        "fields_by_name",
+        "shared",
+        "sweeping",
+    ] {
         if params.contains(name)? {
             return Err(error(py, "ParameterError", format!("a guest has no parameter {name}")));
         }

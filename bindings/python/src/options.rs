@@ -42,6 +42,7 @@ pub(crate) fn parse(given: &Bound<'_, PyDict>) -> PyResult<Options> {
             "durable" => options = options.durable(durability(&value)?),
             "shared" if value.is_none() => {}
             "shared" => options = options.shared_later(&take::<String>("shared", &value)?),
+            "sweeping" => options = options.sweeping(take("sweeping", &value)?),
             "fields_by_name" => fields_by_name = take("fields_by_name", &value)?,
             "checkpoint_bytes" => checkpoint_bytes = take("checkpoint_bytes", &value)?,
             "segment_size_bytes" => {

@@ -44,13 +44,16 @@ impl Dictionary {
             let described = PyDict::new(py);
             described.set_item("name", &class.name)?;
             described.set_item("local", class.local)?;
-            let autoid = class.autoid.map(|field| &class.fields[field.0 as usize].name);
+            let is_shown = |field: &FieldId| !self.schema.is_hidden(class, *field);
+            let autoid =
+                class.autoid.filter(is_shown).map(|field| &class.fields[field.0 as usize].name);
             described.set_item("autoid", autoid)?;
-            let fields = self.schema.live_fields(class).map(|(_, field)| {
+            let fields = quorate_sql::shown_fields(&self.schema, class).map(|(_, field)| {
                 (&field.name, field.ty.display(&self.schema), field.accepts_null())
             });
             described.set_item("fields", fields.collect::<Vec<_>>())?;
-            let indexes = class.indexes.iter().map(|index| {
+            let indexes = class.indexes.iter().filter(|index| is_shown(&index.parts[0].path[0]));
+            let indexes = indexes.map(|index| {
                 let kind = if index.kind == IndexKind::Tree { "tree" } else { "hash" };
                 let parts = index.parts.iter().map(|part| self.path(class, part));
                 (&index.name, kind, index.unique, parts.collect::<Vec<_>>())

@@ -583,6 +583,9 @@ class Change:
     @property
     def changed(self) -> tuple[str, ...]:
         """The fields that are different."""
+    @property
+    def is_expiry(self) -> bool:
+        """True for a delete that the database made, because the record had expired."""
 
 def ask_tree(transaction: Transaction, request: Request) -> Any: ...
 def digest(credentials: str) -> str: ...

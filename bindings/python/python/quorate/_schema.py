@@ -38,7 +38,7 @@ def schema(name: str, *classes: type, drop: Iterable[str] = ()) -> Dictionary:
     ``int`` is ``signed<8>``; choose another type with ``Annotated[int, "unsigned<4>"]``.
     ``X | None`` may be None, ``list[X]`` is a vector, an ``Enum`` with whole numbers is an enum. A
     dataclass that is among ``classes`` is a reference to its record, another one is a struct.
-    ``__indexes__`` declares indexes as schema text does:
+    ``__indexes__`` declares indexes, ``expires`` and ``keep`` as schema text does:
 
     >>> from dataclasses import dataclass
     >>> @dataclass

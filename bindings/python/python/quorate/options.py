@@ -39,6 +39,8 @@ class OpenOptions(MemoryOptions, total=False):
     """The growth of the log that starts a checkpoint; by default in proportion to the data."""
     fields_by_name: bool
     """Lets an older schema open a folder after a schema change that reordered a row's values."""
+    sweeping: bool
+    """With False no record expires; in a cluster, none while this node leads."""
 
 
 class TlsOptions(TypedDict, total=False):

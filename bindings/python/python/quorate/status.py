@@ -145,6 +145,10 @@ class Statistics(TypedDict):
     commits: int
     conflicts: int
     failures: int
+    expired: int
+    """The records that have expired since the database was opened."""
+    expiry_lag: float
+    """For how long the most overdue record has been due."""
     records: dict[str, int]
     """The number of records by class."""
 
