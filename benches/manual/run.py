@@ -51,6 +51,7 @@ STEPS = {
     "reading": "bench reading --records 20000",
     "reading-large": "bench reading --records 1000000",
     "large": "bench large",
+    "expiry": "bench data expiry",
     "recipes": "python bench recipes",
     "objects": "python bench objects",
     "zookeeper": "bench zookeeper --seconds 1 --warm 20 --kills 3",
@@ -159,7 +160,9 @@ def machine() -> dict[str, str]:
 def versions(steps: list[str]) -> dict[str, str]:
     """Some steps can be repeated without the servers of the others."""
     found = {"Python": f"{platform.python_version()}, with SQLite {sqlite3.sqlite_version}"}
-    if not steps or set(steps) - {"python", "python-sql", "oltp", "tpch", "frames", "sqlite"}:
+    if steps == ["expiry"]:
+        found["peers"] = output("dpkg-query", "-Wf", "redis ${source:Upstream-Version}", PEERS[0])
+    elif not steps or set(steps) - {"python", "python-sql", "oltp", "tpch", "frames", "sqlite"}:
         form = "${source:Package} ${source:Upstream-Version}, "
         peers = output("dpkg-query", "-Wf", form, *PEERS)
         found["peers"] = f"{peers} etcd {output('etcd', '--version').split()[2]}"

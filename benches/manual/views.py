@@ -20,6 +20,7 @@ NAMES = {
     "rocksdb": "RocksDB",
     "surrealmx": "SurrealMX",
     "bare-loop": "bare loop",
+    "redis": "Redis",
     "redis-wait1": "Redis",
     "zookeeper": "ZooKeeper",
     "galera": "Galera",
@@ -188,6 +189,21 @@ def reading(*results: Result) -> Tables:
 
 def large(result: Result) -> Tables:
     yield _columns(result.rows(), contender=result.rows()[0]["workload"], spread="nanoseconds")
+
+
+def expiry(result: Result) -> Tables:
+    def table(workload: str, **titles: str) -> Table:
+        rows = [it | {"name": NAMES[it["contender"]]} for it in result.rows(workload=workload)]
+        return _columns(rows, name=workload, nodes="nodes", **titles)
+
+    yield table(
+        "burst",
+        median="all gone, ms",
+        p99_before_us="other commits: p99 before, µs",
+        p99_meanwhile_us="p99 meanwhile",
+        longest_us="longest",
+    )
+    yield table("steady", median="lateness: p50 ms", p99_ms="p99", max="longest")
 
 
 def failover(result: Result) -> Tables:

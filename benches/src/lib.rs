@@ -10,6 +10,7 @@ mod calls;
 mod clusters;
 mod contention;
 mod contest;
+mod data;
 mod disk;
 mod figures;
 mod fresh;
@@ -61,6 +62,8 @@ enum Command {
     Cluster(contest::Arguments),
     /// Commits on disk beside etcd and ZooKeeper, checkpoints and recovery.
     Disk(disk::Arguments),
+    /// Expiry beside Redis.
+    Data(data::Arguments),
     /// The leader's instructions for a commit, counted by callgrind.
     Leader(leader::Arguments),
     /// A load for any server of ZooKeeper's protocol.
@@ -109,6 +112,7 @@ fn measure(command: Command) -> Result<Vec<Row>, AnyError> {
         Command::Scrape(arguments) => scrape::run(&arguments),
         Command::Cluster(arguments) => contest::run(arguments),
         Command::Disk(arguments) => disk::run(arguments).map(no_rows),
+        Command::Data(arguments) => data::run(&arguments).map(no_rows),
         Command::Leader(arguments) => leader::run(&arguments).map(no_rows),
         Command::Zkload(arguments) => zkload::run(&arguments).map(no_rows),
         Command::InternalNode(arguments) => node::run(&arguments).map(no_rows),
@@ -128,6 +132,7 @@ fn the_documented_command_lines_are_understood() {
         "cluster apart 10 --quick --clients 256",
         "cluster scale --rounds 5 --turn-ms 400",
         "disk cluster recovery --quick",
+        "data expiry --quick",
         "leader 500",
         "zkload 127.0.0.1:2181,127.0.0.1:2182 mix 8 32 0.5",
         "internal-node 0 127.0.0.1:1,127.0.0.1:2",

@@ -32,9 +32,14 @@ pub(crate) struct Redis {
 impl Redis {
     /// Starts them; none if there is no Redis. Blocks until they have the records of all clients.
     pub(crate) fn start(folder: &Path) -> Result<Option<Redis>, AnyError> {
+        Redis::start_empty(folder, NODES)?.map(|redis| redis.load().map(|()| redis)).transpose()
+    }
+
+    /// Starts so many servers, of which the first is the primary.
+    pub(crate) fn start_empty(folder: &Path, nodes: usize) -> Result<Option<Redis>, AnyError> {
         std::fs::create_dir_all(folder)?;
         let Some(program) = program(folder)? else { return Ok(None) };
-        let ports = free_ports(NODES);
+        let ports = free_ports(nodes);
         // Redis refuses to bind an address twice.
         let elsewhere = Some(nodes_at()).filter(|address| *address != Ipv4Addr::LOCALHOST);
         let elsewhere = elsewhere.map(|address| format!(" {address}")).unwrap_or_default();
@@ -59,26 +64,34 @@ impl Redis {
             Ok(args)
         };
         let servers = Servers::start(&program.to_string_lossy(), folder, &ports, prepare)?;
-        let redis = Redis { servers };
-        redis.load()?;
-        Ok(Some(redis))
+        Ok(Some(Redis { servers }))
+    }
+
+    /// Waits until the node answers.
+    pub(crate) fn connect(&self, node: usize) -> Result<Connection, AnyError> {
+        retry(PATIENCE, PAUSE, || Connection::open(self.servers.addresses[node]))
     }
 
     /// Loads the records and waits for the replicas; their initial copy has all earlier writes.
     fn load(&self) -> Result<(), AnyError> {
-        let open = || Connection::open(self.servers.addresses[0]);
-        let mut client = retry(PATIENCE, PAUSE, open)?;
+        let mut client = self.connect(0)?;
         for batch in batches(LOAD_BATCH) {
             batch.iter().for_each(|record| client.put_set(*record, &value(0)));
             client.send()?;
             batch.iter().try_for_each(|_| client.expect("+OK"))?;
         }
+        self.wait_for_replicas()
+    }
+
+    /// Writes record 0 until all replicas have it.
+    pub(crate) fn wait_for_replicas(&self) -> Result<(), AnyError> {
+        let (mut client, replicas) = (self.connect(0)?, self.servers.addresses.len() - 1);
         // A replica counts for a `WAIT` when its copy is whole.
         retry(PATIENCE, PAUSE, || {
             client.put_set(0, &value(0));
             client.send()?;
             client.expect("+OK")?;
-            let is_whole = client.acknowledgements(NODES - 1)? == NODES - 1;
+            let is_whole = client.acknowledgements(replicas)? == replicas;
             if is_whole { Ok(()) } else { Err("Redis has no replicas".into()) }
         })
     }
@@ -119,7 +132,7 @@ impl Cluster for Redis {
     }
 }
 
-struct Connection {
+pub(crate) struct Connection {
     input: BufReader<TcpStream>,
     output: TcpStream,
     request: Vec<u8>,
@@ -137,7 +150,7 @@ impl Connection {
     }
 
     /// Adds a command to the request.
-    fn put(&mut self, words: &[&[u8]]) {
+    pub(crate) fn put(&mut self, words: &[&[u8]]) {
         self.request.extend_from_slice(format!("*{}\r\n", words.len()).as_bytes());
         for word in words {
             self.request.extend_from_slice(format!("${}\r\n", word.len()).as_bytes());
@@ -150,20 +163,20 @@ impl Connection {
         self.put(&[b"SET", &record.to_be_bytes(), value]);
     }
 
-    fn send(&mut self) -> Result<(), AnyError> {
+    pub(crate) fn send(&mut self) -> Result<(), AnyError> {
         self.output.write_all(&self.request)?;
         self.request.clear();
         Ok(())
     }
 
     /// A line of an answer, without its end.
-    fn line(&mut self) -> Result<String, AnyError> {
+    pub(crate) fn line(&mut self) -> Result<String, AnyError> {
         let mut line = String::new();
         self.input.read_line(&mut line)?;
         Ok(line.trim_end().to_owned())
     }
 
-    fn expect(&mut self, wanted: &str) -> Result<(), AnyError> {
+    pub(crate) fn expect(&mut self, wanted: &str) -> Result<(), AnyError> {
         let line = self.line()?;
         if line == wanted { Ok(()) } else { Err(format!("Redis says `{line}`").into()) }
     }
@@ -197,7 +210,7 @@ impl Connection {
         Ok(line.trim_start_matches(':').parse()?)
     }
 
-    fn acknowledged(&mut self, wanted: usize) -> Result<(), AnyError> {
+    pub(crate) fn acknowledged(&mut self, wanted: usize) -> Result<(), AnyError> {
         let line = self.line()?;
         let count: usize = line.trim_start_matches(':').parse()?;
         if count < wanted { Err("no replica has the write".into()) } else { Ok(()) }

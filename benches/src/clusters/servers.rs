@@ -25,6 +25,7 @@ pub(super) struct Servers {
 impl Servers {
     /// Starts `program` once per node, with its log in `folder`. `prepare` writes the node's files
     /// and returns its arguments. The first [`NODES`] of the `ports` are the ports for clients.
+    /// With fewer ports there are fewer nodes.
     pub(super) fn start(
         program: &str,
         folder: &Path,
@@ -36,8 +37,9 @@ impl Servers {
             let log = File::create(folder.join(format!("{node}.log")))?;
             Ok(Process::start_logged(bound(program).args(args), log)?)
         };
-        let processes = (0..NODES).map(start).collect::<Result<_, _>>()?;
-        let addresses = ports[..NODES].iter().map(|port| (Ipv4Addr::LOCALHOST, *port).into());
+        let nodes = NODES.min(ports.len());
+        let processes = (0..nodes).map(start).collect::<Result<_, _>>()?;
+        let addresses = ports[..nodes].iter().map(|port| (Ipv4Addr::LOCALHOST, *port).into());
         Ok(Servers { addresses: addresses.collect(), processes })
     }
 

@@ -21,6 +21,10 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
             return process::run(process::cargo(&gaps).args(rest));
         }
         "cluster" => cluster(rest)?,
+        "data" => {
+            tools::REDIS.want();
+            bench()
+        }
         "disk" => disk(rest)?,
         "leader" => tools::VALGRIND.require().map(|()| bench())?,
         "calls" | "contention" | "figures" | "fresh" | "large" | "reading" | "rejoin"

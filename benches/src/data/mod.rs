@@ -1,0 +1,33 @@
+//! The features of data beside their peers, with a module for each part.
+
+mod expiry;
+
+use clap::ValueEnum;
+use quorate_bench_report::table;
+
+use crate::{AnyError, Length};
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Only these parts.
+    parts: Vec<Part>,
+    #[command(flatten)]
+    length: Length,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Part {
+    /// Records that expire, beside Redis.
+    Expiry,
+}
+
+/// Prints a table for each part.
+pub(crate) fn run(Arguments { parts, length }: &Arguments) -> Result<(), AnyError> {
+    for part in if parts.is_empty() { Part::value_variants() } else { parts } {
+        let rows = match part {
+            Part::Expiry => expiry::run(*length)?,
+        };
+        println!("{}", table::markdown(&rows));
+    }
+    Ok(())
+}
