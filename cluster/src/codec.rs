@@ -168,7 +168,7 @@ macro_rules! newtypes {
     )+};
 }
 
-numbers!(u8, u16, u32, u64, u128);
+numbers!(u8, u16, u32, u64, u128, i64);
 newtypes!(NodeId, Incarnation, Term, EntryIndex, Index);
 wire_struct!(Epoch { counter, bits });
 wire_struct!(Identity { node, incarnation });

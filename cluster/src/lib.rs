@@ -4,6 +4,7 @@
 //!   database       the public API: Database, Connection, Cluster
 //!   guest          a copy that follows a node, or a worker that maps its memory; no member
 //!   runtime        one readiness loop: owns sockets, time and the replica
+//!   sweeper        the thread that deletes expired records
 //!   params         ClusterParams, and their validation
 //!   transport      links to the other nodes      storage   the node's disk, if it has one
 //!   tls, secret    certificates and secrets, which decide whether a peer is admitted
@@ -50,6 +51,7 @@ mod runtime;
 mod secret;
 mod status;
 pub mod storage;
+mod sweeper;
 mod text;
 mod tls;
 mod transport;

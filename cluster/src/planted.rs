@@ -37,6 +37,12 @@ pub enum ReplicaBug {
     ConflictToldAtOnce,
     /// No node notices that a disk was rolled back to an earlier state.
     OlderDiskAccepted,
+    /// The leader sweeps up to the time of its own clock.
+    SweepsByOwnClock,
+    /// A node stamps new records with the time of its own clock.
+    StampsByOwnClock,
+    /// The reading of another node's clock counts however old it is.
+    StaleClockCounted,
 }
 
 /// Faults that a test can plant in a node's storage.

@@ -1,5 +1,5 @@
 //! The engine's only uses of a clock: the age of a transaction, the deadline of a wait for an
-//! event, the demand for autoids, and the pauses in the preparation of a schema change.
+//! event or a sweep, the demand for autoids, and the pauses in the preparation of a schema change.
 //!
 //! Time only decides whether a node submits its own transaction, how many autoids it reserves, and
 //! how soon a preparation is finished. Certification and apply never depend on a clock.

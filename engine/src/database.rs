@@ -14,6 +14,7 @@ use crate::connection::User;
 use crate::dictionaries::{Dictionaries, Known};
 use crate::digest::KeyPoints;
 use crate::events::Delivery;
+use crate::expiry::Expiry;
 use crate::guest::Chosen;
 use crate::open_writers::{OpenWriter, OpenWriters};
 use crate::pending::Pending;
@@ -71,6 +72,7 @@ pub(crate) struct Shared {
     /// Calls observers.
     pub(crate) delivery: Arc<Delivery>,
     pub(crate) counters: Counters,
+    pub(crate) expiry: Expiry,
     /// The log index of the newest image installed: older snapshots belong to another history.
     pub(crate) installed: AtomicU64,
     /// Counts transactions that insert, from 1.
@@ -245,6 +247,7 @@ impl Database {
             counters.statistics(dictionary, allowed, &version, (memory, oldest), feed);
         drop(version);
         statistics.workers = workers;
+        (statistics.expired, statistics.expiry_lag_ms) = self.shared.expiry_figures();
         if let Some(attached) = &self.shared.attached {
             attached.complete(&mut statistics);
         }
@@ -322,6 +325,7 @@ impl Shared {
             pending: Pending::default(),
             autoids: Arc::default(),
             counters: Counters::default(),
+            expiry: Expiry::default(),
             installed: AtomicU64::new(0),
             serials: AtomicU64::new(1),
             series: AtomicU64::new(1),
@@ -343,6 +347,9 @@ impl Shared {
         self.limit_readers(writer);
         debug_assert!(index.0 >= self.visible.load(Ordering::Relaxed), "back to log index {index}");
         self.visible.store(index.0, Ordering::Release);
+        if writer.feed.dictionary().has_expiry() {
+            self.expiry.published(writer);
+        }
         // Events go out last: a subscriber that then begins a transaction must see the change.
         writer.tell(index);
     }

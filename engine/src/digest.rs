@@ -61,6 +61,12 @@ pub(crate) fn membership_point(class: ClassId) -> u64 {
     xxh3_64(&bytes)
 }
 
+/// The point of the records that a class's `keep` counts on: written by a delete, and by an update
+/// that lowers a key of its index. Other writes cannot save a record that is beyond the count.
+pub(crate) fn kept_point(class: ClassId) -> u64 {
+    record_point(class, 0) // no record has this place
+}
+
 /// One record's term of the state hash.
 pub(crate) fn record_digest(class: ClassId, id: u64, creation: u64, image: &[u8]) -> u128 {
     // Class 4, id 8, creation 8 and four zeros, put together as the words that are hashed.

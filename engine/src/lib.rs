@@ -33,6 +33,7 @@ mod dictionaries;
 mod digest;
 mod error;
 mod events;
+mod expiry;
 mod guest;
 mod hashing;
 mod ids;
@@ -75,6 +76,8 @@ pub use events::{
     DeliveryError, Event, EventKind, EventStream, Interest, Lagged, Observer, ObserverPanicked,
     Relay, Subscription,
 };
+#[doc(hidden)]
+pub use expiry::{Backlog, Pace, Swept, Timekeeper};
 pub use guest::{Tap, TapEnd, Tapped};
 pub use hashing::MultiplyHasher;
 pub use ids::{Access, Handle, Index, Isolation, TransactionId};

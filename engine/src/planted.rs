@@ -32,6 +32,8 @@ pub enum Bug {
     HistoryDroppedEarly,
     /// A large record keeps a long value although the update gives another one.
     WrittenValueKept,
+    /// A sweep for `keep` commits although a record that it counted on is gone.
+    KeepIgnoresDeletes,
 }
 
 impl ReadSet {

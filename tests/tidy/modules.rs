@@ -30,7 +30,7 @@ const CLUSTER: Layers = &[
     // Sockets and disks.
     &["secret", "tls"],
     &["storage", "transport"],
-    &["credentials", "disk", "params", "place"],
+    &["credentials", "disk", "params", "place", "sweeper"],
     // Threads, and the public API.
     &["client", "runtime"],
     &["guest"],

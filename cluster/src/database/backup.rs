@@ -11,10 +11,9 @@ use quorate_schema::Dictionary;
 use tracing::{info, warn};
 
 use super::open::{Failed, Opening, Start};
-use super::route::Route;
 use super::{Database, OpenError, Options};
 use crate::error::{ClusterError, ParamsError};
-use crate::procedure::Alone;
+use crate::sweeper::Sweeping;
 use crate::wall_clock::unix_ms;
 
 impl Database {
@@ -101,17 +100,8 @@ impl Database {
         let durability = Durability::sync(folder);
         let (engine, keeper) =
             quorate_durable::open_read_only(name, dictionary, params, &durability)?;
-        let procedures = Arc::default();
-        let route =
-            Route::Alone(Arc::new(Alone::new(engine.clone(), Arc::clone(&procedures), true)));
-        Ok(Database {
-            engine,
-            node: None,
-            keeper: Some(Arc::new(keeper)),
-            procedures,
-            route,
-            sharing: None,
-        })
+        let sweeping = Sweeping { is_off: true, ..Sweeping::default() };
+        Ok(Database::alone(engine, Some(Arc::new(keeper)), sweeping))
     }
 
     /// Opens a database with the data and the schema of a backup: in memory, or with
@@ -150,8 +140,9 @@ impl Database {
         let dictionary = backup.dictionary().clone();
         if let Some(params) = options.cluster {
             let (checked, durability) = (params.validate()?, options.durability.as_ref());
-            let database = options.database;
-            let opening = Opening { name, dictionary, database, checked: &checked, durability };
+            let Options { database, sweeping, .. } = options;
+            let opening =
+                Opening { name, dictionary, database, checked: &checked, durability, sweeping };
             return match opening.clone().open(Start::Backup(Box::new(backup))) {
                 Err(Failed { backup: Some(held), .. }) if held.is_shared && held.is_in_use => {
                     opening.open(Start::Joining)
@@ -164,9 +155,9 @@ impl Database {
             quorate_durable::restore(name, backup, options.database.clone(), durability)?;
             return Database::open_data(name, dictionary, options);
         }
-        let database = Database::open_data(name, dictionary, options)?;
-        backup.load(&database.applier())?;
-        Ok(database)
+        let engine = quorate_engine::Database::open(name, dictionary, options.database)?;
+        backup.load(&engine.applier())?; // before any sweep, which would take a log index
+        Ok(Database::alone(engine, None, options.sweeping))
     }
 
     /// Opens a node of a cluster, which begins with a backup if none of its nodes has any data. The
@@ -197,12 +188,13 @@ impl Database {
     fn join_or_restore<'b>(
         name: &str,
         dictionary: Dictionary,
-        Options { database, cluster, durability, .. }: Options,
+        Options { database, cluster, durability, sweeping, .. }: Options,
         backup: impl FnOnce() -> Result<Backup<'b>, RestoreError>,
     ) -> Result<Database, OpenError> {
         let checked = cluster.ok_or(ParamsError::NoNodes)?.validate()?;
         let durability = durability.as_ref();
-        let opening = Opening { name, dictionary, database, checked: &checked, durability };
+        let opening =
+            Opening { name, dictionary, database, checked: &checked, durability, sweeping };
         let failed = match opening.clone().open(Start::BackupIfEmpty(Box::new(backup))) {
             Ok(database) => return Ok(database),
             Err(failed) => failed,

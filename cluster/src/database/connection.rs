@@ -14,6 +14,7 @@ use crate::error::ClusterError;
 use crate::fresh::{FreshError, Freshness};
 use crate::guest::Guest;
 use crate::procedure::{CallError, CallHandle, CallOptions, CallResult};
+use crate::sweeper::Sweeper;
 
 /// A connection to a [`Database`](crate::Database), from [`connect`](crate::Database::connect). It
 /// counts against `max_connections` until it is dropped.
@@ -23,6 +24,7 @@ use crate::procedure::{CallError, CallHandle, CallOptions, CallResult};
 pub struct Connection {
     engine: quorate_engine::Connection,
     _sharing: Option<Arc<Sharing>>,
+    _sweeper: Option<Arc<Sweeper>>,
     node: Option<Arc<Node>>,
     /// Keeps the disk writer alive as long as this connection can commit.
     _keeper: Option<Arc<Keeper>>,
@@ -31,10 +33,11 @@ pub struct Connection {
 
 impl Connection {
     pub(super) fn new(engine: quorate_engine::Connection, database: &super::Database) -> Self {
-        let super::Database { sharing, node, keeper, route, .. } = database;
+        let super::Database { sharing, sweeper, node, keeper, route, .. } = database;
         Self {
             engine,
             _sharing: sharing.clone(),
+            _sweeper: sweeper.clone(),
             node: node.clone(),
             _keeper: keeper.clone(),
             route: route.clone(),

@@ -295,6 +295,9 @@ impl Database {
     /// Refused while connections of this process are open. Workers lose their owner.
     #[inline]
     pub fn close(&self) -> Result<(), CloseError> {
-        self.engine.close().inspect(|()| self.sharing.iter().for_each(|sharing| sharing.end()))
+        self.engine.close()?;
+        self.sharing.iter().for_each(|sharing| sharing.end());
+        self.sweeper.iter().for_each(|sweeper| sweeper.end());
+        Ok(())
     }
 }

@@ -35,6 +35,7 @@ use crate::health::{NodeHealth, StorageState};
 use crate::phase::Phase;
 use crate::procedure::{CallContext, CallHandle, CallOptions, Procedures, QueueOptions};
 use crate::status::ClusterStatus;
+use crate::sweeper::Sweeper;
 use node::Node;
 use route::Route;
 use sharing::Sharing;
@@ -82,6 +83,8 @@ pub use stopped::StoppedNode;
 pub struct Database {
     /// First, so that its threads let go of the other parts before this handle does.
     sharing: Option<Arc<Sharing>>,
+    /// None in a worker.
+    sweeper: Option<Arc<Sweeper>>,
     engine: quorate_engine::Database,
     node: Option<Arc<Node>>,
     /// Stores commits, if the data is kept on disk.

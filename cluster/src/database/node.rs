@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use crate::error::ClusterError;
 use crate::runtime::{Runtime, Shared};
 use crate::status::ClusterStatus;
+use crate::sweeper::Sweeper;
 use crate::transport::posts::Posts;
 
 /// The node behind a database in a cluster.
@@ -18,11 +19,13 @@ pub(crate) struct Node {
     pub(crate) shared: Arc<Shared>,
     pub(super) posts: Arc<Posts>,
     parked: Mutex<Option<Runtime>>,
+    /// A node may lead for as long as it lives.
+    _sweeper: Arc<Sweeper>,
 }
 
 impl Node {
-    pub(super) fn new(shared: Arc<Shared>, mut runtime: Runtime) -> Self {
-        Self { shared, posts: runtime.posts(), parked: Mutex::new(Some(runtime)) }
+    pub(super) fn new(shared: Arc<Shared>, mut runtime: Runtime, _sweeper: Arc<Sweeper>) -> Self {
+        Self { shared, posts: runtime.posts(), parked: Mutex::new(Some(runtime)), _sweeper }
     }
 
     /// Runs the listener in this thread.

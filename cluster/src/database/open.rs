@@ -1,10 +1,11 @@
 //! Opening a database: its options, the steps from parameters to a ready node, and the errors.
 
 use std::io;
+use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 
 use quorate_consensus::NodeId;
-use quorate_durable::{Backup, Durability, DurableError, RestoreError};
+use quorate_durable::{Backup, Durability, DurableError, Keeper, RestoreError};
 use quorate_engine::{Applier, DatabaseParams, Index};
 use quorate_schema::Dictionary;
 use tracing::info;
@@ -24,6 +25,7 @@ use crate::runtime::{self, Birth, Kept, Runtime};
 use crate::status::{WaitingFor, list};
 use crate::storage::DiskWatch;
 use crate::storage::{Past, Storage};
+use crate::sweeper::{Order, Sweeper, Sweeping};
 
 /// How a database is opened. `Options::default()` is a database alone.
 #[derive(Clone, Debug, Default)]
@@ -37,7 +39,7 @@ pub struct Options {
     pub durability: Option<Durability>,
     /// The name for workers, and whether they must wait to be admitted.
     pub(super) shared: Option<(String, bool)>,
-    pub(super) never_sweeps: bool,
+    pub(super) sweeping: Sweeping,
 }
 
 impl Options {
@@ -74,7 +76,17 @@ impl Options {
     /// With `false` this process deletes no record for `expires` or `keep`, as befits a tool that
     /// inspects or repairs data. In a cluster nothing expires while such a node leads.
     pub fn sweeping(mut self, sweeps: bool) -> Self {
-        self.never_sweeps = !sweeps;
+        self.sweeping.is_off = !sweeps;
+        self
+    }
+
+    /// For tests: expiry goes by this clock, in nanoseconds since the Unix epoch.
+    #[doc(hidden)]
+    pub fn clock(
+        mut self,
+        unix_ns: impl Fn() -> i64 + Send + Sync + RefUnwindSafe + 'static,
+    ) -> Self {
+        self.sweeping.clock.0 = Some(Arc::new(unix_ns));
         self
     }
 
@@ -228,11 +240,12 @@ impl Database {
         dictionary: Dictionary,
         options: Options,
     ) -> Result<Self, OpenError> {
-        let Options { database, cluster, durability, .. } = options;
+        let Options { database, cluster, durability, sweeping, .. } = options;
         let (engine, keeper) = match (cluster, durability) {
             (Some(params), durability) => {
                 let (checked, durability) = (params.validate()?, durability.as_ref());
-                let opening = Opening { name, dictionary, database, checked: &checked, durability };
+                let opening =
+                    Opening { name, dictionary, database, checked: &checked, durability, sweeping };
                 return opening.open(Start::Plain).map_err(|failed| *failed.error);
             }
             (None, Some(durability)) => {
@@ -241,10 +254,20 @@ impl Database {
             }
             (None, None) => (quorate_engine::Database::open(name, dictionary, database)?, None),
         };
+        Ok(Self::alone(engine, keeper, sweeping))
+    }
+
+    pub(super) fn alone(
+        engine: quorate_engine::Database,
+        keeper: Option<Arc<Keeper>>,
+        sweeping: Sweeping,
+    ) -> Self {
         let procedures = Arc::default();
         let alone = Alone::new(engine.clone(), Arc::clone(&procedures), keeper.is_some());
         let route = Route::Alone(Arc::new(alone));
-        Ok(Self { engine, node: None, keeper, procedures, route, sharing: None })
+        let order = if keeper.is_some() { Order::Disk } else { Order::Memory };
+        let sweeper = Some(Sweeper::of(&engine, order, sweeping));
+        Self { engine, node: None, sweeper, keeper, procedures, route, sharing: None }
     }
 }
 
@@ -256,6 +279,7 @@ pub(super) struct Opening<'a> {
     pub(super) database: DatabaseParams,
     pub(super) checked: &'a Checked,
     pub(super) durability: Option<&'a Durability>,
+    pub(super) sweeping: Sweeping,
 }
 
 /// Opens a backup when it is needed.
@@ -288,11 +312,8 @@ impl<E: Into<OpenError>> From<E> for Failed {
 impl Opening<'_> {
     /// Opens the node, and blocks until it is ready.
     pub(super) fn open(self, start: Start<'_, '_>) -> Result<Database, Failed> {
-        let Self { name, dictionary, database: params, checked, durability } = self;
-        let mut birth = Birth::draw().map_err(|error| OpenError::Io {
-            doing: "drawing random bits",
-            source: io::Error::other(error.to_string()),
-        })?;
+        let Self { name, dictionary, database: params, checked, durability, sweeping } = self;
+        let mut birth = draw_birth()?;
         birth.only_joins = matches!(start, Start::Joining);
         let own = NodeId(checked.params().node_id);
         let _under_way = checked.params().progress.as_ref().map(|it| it.begin(name, own));
@@ -348,13 +369,22 @@ impl Opening<'_> {
         if let Some(dictionary) = of_backup {
             runtime.hold_backup(dictionary);
         }
+        let sweeper = shared.sweeper(&engine, sweeping);
         wait_until_ready(checked, &mut runtime)
             .map_err(|error| Failed { backup: runtime.backup(), ..error.into() })?;
         let route =
             Route::cluster(engine.clone(), shared.clone(), procedures.clone(), checked.params());
-        let node = Arc::new(Node::new(shared, runtime));
-        Ok(Database { engine, node: Some(node), keeper: None, procedures, route, sharing: None })
+        let node = Some(Arc::new(Node::new(shared, runtime, Arc::clone(&sweeper))));
+        let sweeper = Some(sweeper);
+        Ok(Database { engine, sweeper, node, keeper: None, procedures, route, sharing: None })
     }
+}
+
+fn draw_birth() -> Result<Birth, OpenError> {
+    Birth::draw().map_err(|error| OpenError::Io {
+        doing: "drawing random bits",
+        source: io::Error::other(error.to_string()),
+    })
 }
 
 fn wait_until_ready(checked: &Checked, runtime: &mut Runtime) -> Result<(), OpenError> {

@@ -7,6 +7,7 @@ use super::Database;
 use super::route::Route;
 use crate::guest::{Guest, GuestError, GuestOptions, GuestStatus};
 use crate::procedure::{CallHandle, CallOptions, CallRequest};
+use crate::sweeper::{Order, Sweeper, Sweeping};
 
 impl Database {
     /// Opens a copy of a running cluster's database as a guest of the node at `address`
@@ -36,7 +37,8 @@ impl Database {
     pub fn visit(address: &str, options: GuestOptions) -> Result<Database, GuestError> {
         let (engine, guest) = Guest::visit(address, options)?;
         let (procedures, route) = (Arc::default(), Route::Guest(guest));
-        Ok(Self { engine, node: None, keeper: None, procedures, route, sharing: None })
+        let sweeper = Some(Sweeper::of(&engine, Order::Host, Sweeping::default()));
+        Ok(Self { engine, sweeper, node: None, keeper: None, procedures, route, sharing: None })
     }
 
     /// True if it was opened by [`Database::visit`] or [`Database::attach`].

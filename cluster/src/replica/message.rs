@@ -157,6 +157,18 @@ pub enum PeerMessage {
     },
     /// How fit the sender is to lead. Sent only to peers that understand it.
     Fitness(Fitness),
+    /// Asks for the receiver's wall clock. Sent only under a schema with `expires`.
+    AskClock {
+        /// The sender's ticks, which the answer repeats.
+        asked_at: u64,
+    },
+    /// The answer to [`PeerMessage::AskClock`].
+    Clock {
+        /// As in the question.
+        asked_at: u64,
+        /// Nanoseconds since the Unix epoch.
+        unix_ns: i64,
+    },
     /// The answer to [`PeerMessage::AskRead`], confirmed by a quorum after it was asked.
     ReadIndex {
         /// The token of the query.

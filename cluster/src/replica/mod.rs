@@ -21,6 +21,7 @@ mod api;
 mod blank;
 mod calls;
 mod clients;
+mod clocks;
 mod engine;
 mod epochs;
 mod fitness;
@@ -72,6 +73,7 @@ pub use crate::planted::ReplicaBug;
 pub use api::{
     Headway, Input, MemberStatus, Output, ReplicaSettings, Status, Submitted, origin_of,
 };
+pub use clocks::{CLOCK_FRESH_MS, ClusterTime};
 pub(crate) use founder::HeldBackup;
 pub use job::{Job, Worked};
 pub use lineage::Lineage;
@@ -427,6 +429,7 @@ impl Replica {
             disk_trouble: None,
             ranks: Default::default(),
             told_fitness: None,
+            clock: Default::default(),
             in_step_since: self.node.now,
         };
         self.node.fitness.remove(&peer.node);

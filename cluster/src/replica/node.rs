@@ -49,6 +49,7 @@ pub(super) struct Link {
     /// Why the peer's disk currently refuses writes.
     pub(super) disk_trouble: Option<String>,
     pub(super) ranks: super::member::ranks::Exchanged,
+    pub(super) clock: super::clocks::Exchange,
     /// The fitness that this node reported to the peer last, and when.
     pub(super) told_fitness: Option<(Fitness, Ticks)>,
     /// When the link came up, or a leader without a program last saw the peer behind or unranked.
@@ -104,6 +105,8 @@ pub(super) struct Node {
     pub(super) counters: Counters,
     pub(super) now: Ticks,
     pub(super) vetoed: bool,
+    /// See [`Replica::want_clocks`](super::Replica::want_clocks).
+    pub(super) wants_clocks: bool,
     /// See [`Replica::keep_window_open`](super::Replica::keep_window_open).
     pub(super) keeps_window_open: bool,
     /// The sequence of the newest [`Persist`] that was output; `persisted` is the newest stored.
@@ -152,6 +155,7 @@ impl Node {
             counters: Counters::default(),
             now,
             vetoed: false,
+            wants_clocks: false,
             keeps_window_open: false,
             persisting: 0,
             persisted: 0,

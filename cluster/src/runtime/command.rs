@@ -30,6 +30,8 @@ pub(super) enum Command {
     Worked(std::thread::Result<Worked>),
     /// A thread wants the engine for work of this estimate, us, and is told whether it was lent.
     Borrow(u64, Arc<Slot<bool>>),
+    /// The sweeper or a committer needs the other nodes' clocks.
+    AskClocks,
     /// A schema change is prepared.
     Prepared(Prepared),
     /// The node is to end: in order with the others, or alone. Answered when the listener has

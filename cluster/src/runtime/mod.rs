@@ -22,6 +22,7 @@ mod audit;
 mod callbacks;
 mod calls;
 mod checkups;
+mod clocks;
 mod command;
 mod delivery;
 mod ending;
@@ -62,6 +63,7 @@ use crate::epoch::Epoch;
 use crate::error::{ClusterError, RejectReason};
 use crate::event::NodeInfo;
 use crate::replica::{Input, Output, Replica};
+use crate::sweeper::IS_LISTENER;
 use crate::transport::Transport;
 use admin::AdminRequests;
 use callbacks::Question;
@@ -167,6 +169,13 @@ fn waiting_failed(error: std::io::Error) -> ClusterError {
 impl Runtime {
     /// Runs the loop until the node's end. On return the sockets are closed and no call waits.
     pub(crate) fn run(self) -> Result<(), ClusterError> {
+        IS_LISTENER.set(true);
+        let result = self.run_to_end();
+        IS_LISTENER.set(false);
+        result
+    }
+
+    fn run_to_end(self) -> Result<(), ClusterError> {
         let mut runtime = Box::new(self);
         let result = loop {
             let waited;

@@ -85,8 +85,11 @@ impl Runtime {
         answers
     }
 
-    /// Tells the clients' threads whether this node leads.
-    fn show_role(&self) {
+    /// Tells the clients' threads whether this node leads, and the sweeper the cluster's time.
+    fn show_role(&mut self) {
+        if self.replica.has_expiry() {
+            self.compare_clocks();
+        }
         let is_leading = self.replica.core().is_some_and(|core| core.role() == Role::Leader);
         if self.shared.is_leading.load(Ordering::Relaxed) != is_leading {
             self.shared.is_leading.store(is_leading, Ordering::Relaxed);

@@ -57,6 +57,8 @@ fn name(message: &PeerMessage) -> &'static str {
         PeerMessage::Digest { .. } => "Digest",
         PeerMessage::Ranks { .. } => "Ranks",
         PeerMessage::Fitness(_) => "Fitness",
+        PeerMessage::AskClock { .. } => "AskClock",
+        PeerMessage::Clock { .. } => "Clock",
         PeerMessage::AskDisk => "AskDisk",
         PeerMessage::Disk(_) => "Disk",
         PeerMessage::Holds { .. } => "Holds",

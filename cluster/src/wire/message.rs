@@ -91,6 +91,8 @@ wire_enum!(PeerMessage, "no such message", {
     41 => DiskTrouble(trouble: (encode_trouble, decode_trouble)),
     42 => Ranks { last, term, config },
     43 => Fitness(fitness),
+    44 => AskClock { asked_at },
+    45 => Clock { asked_at, unix_ns },
     50 => AskDisk,
     51 => Disk(testimony),
     52 => Holds { entry },

@@ -195,6 +195,17 @@ impl Applier {
         if !write_set.counters.is_empty() && !shared.may_send_autoids() {
             return Err(CommitError::Rejected { reason: crate::transaction::OLDER_NODE.into() });
         }
+        let mut stamped = None;
+        if dictionary.has_expiry() {
+            let (kind, bytes) = (crate::write_set::Kind::Replicated, &*submission.write_set);
+            shared.await_sweeps(dictionary, (kind, &write_set.inserts, write_set.byte_delta), None);
+            stamped = shared.expiry.stamp_again(dictionary, kind, (bytes, &write_set))?;
+        }
+        // The bytes that are tried out must be those that are logged.
+        let write_set = match &stamped {
+            Some(bytes) => WriteSet::decode(bytes, dictionary).map_err(rejected)?,
+            None => write_set,
+        };
         let footprint = write_set.footprint_in(dictionary, shared.key_points);
         shared
             .keep_writer(&submission.write_set, |writer| {
@@ -207,6 +218,6 @@ impl Applier {
             })?
             .map_err(rejected)?;
         drop(write_set);
-        Ok(submission)
+        Ok(Submission { write_set: stamped.map_or(submission.write_set, Arc::from), ..submission })
     }
 }

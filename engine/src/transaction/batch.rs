@@ -115,7 +115,10 @@ impl<'a> Batch<'a> {
         let write_set = if state.overlay.is_empty() {
             Vec::new()
         } else {
-            let draft = self.transaction.draft(&state.overlay);
+            let mut draft = self.transaction.draft(&state.overlay);
+            if self.transaction.dictionary.has_expiry() {
+                self.transaction.heed_expiry(&mut draft, None)?;
+            }
             expect_at_most(draft.written_bytes(), MAX_WRITE_SET_BYTES)?;
             let mut bytes = draft.encode();
             stamp(&mut bytes, id, low_water);

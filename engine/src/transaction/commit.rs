@@ -23,6 +23,7 @@ use crate::{
 };
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 /// The node number of a standalone database.
 pub(crate) const ALONE: u32 = 0;
@@ -144,15 +145,15 @@ impl Transaction<'_> {
             return Err(CommitError::Denied { reason: FORKED.to_owned() });
         }
         self.resume()?;
-        let installed = Index(self.shared.installed.load(Ordering::Acquire));
-        if self.snapshot() < installed {
-            return Err(CommitError::SnapshotTooOld { floor: installed });
-        }
+        self.expect_same_history()?;
         state.read_targets();
         state.reads.normalise();
         state.local_reads.normalise();
         state.overlay.numbering.spend();
-        let draft = self.draft(&state.overlay);
+        let mut draft = self.draft(&state.overlay);
+        if self.dictionary.has_expiry() {
+            self.heed_expiry(&mut draft, options.limit)?;
+        }
         let reads_bytes = state.reads.encoded_bytes() + state.local_reads.encoded_bytes();
         expect_at_most(draft.written_bytes(), MAX_WRITE_SET_BYTES)?;
         expect_at_most(reads_bytes, MAX_READS_BYTES)?;
@@ -169,6 +170,27 @@ impl Transaction<'_> {
             }
             Kind::Local => self.commit_local(&state, &draft).map(CommitHandle::done),
         }
+    }
+
+    /// Refuses a snapshot from before the newest image.
+    #[inline(always)]
+    pub(super) fn expect_same_history(&self) -> Result<(), CommitError> {
+        let installed = Index(self.shared.installed.load(Ordering::Acquire));
+        if self.snapshot() < installed {
+            return Err(CommitError::SnapshotTooOld { floor: installed });
+        }
+        Ok(())
+    }
+
+    #[inline(never)]
+    pub(super) fn heed_expiry(
+        &self,
+        draft: &mut Draft<'_>,
+        limit: Option<Duration>,
+    ) -> Result<(), CommitError> {
+        let growth = (draft.kind, &draft.inserts[..], draft.byte_delta);
+        self.shared.await_sweeps(self.dictionary, growth, limit);
+        self.shared.expiry.stamp(self.dictionary, draft)
     }
 
     /// The snapshot stays pinned meanwhile, so the owner keeps the history for it.
@@ -203,7 +225,8 @@ impl Transaction<'_> {
     }
 
     /// Commits in a standalone database, without encoding the write set, as no log needs the bytes.
-    fn commit_alone(
+    #[inline(always)]
+    pub(super) fn commit_alone(
         self,
         state: &State,
         draft: &Draft<'_>,
@@ -227,7 +250,11 @@ impl Transaction<'_> {
     }
 
     /// The write set for the commit path, unless this node knows that it would be refused.
-    fn encode_unless_lost(&self, state: &State, draft: Draft<'_>) -> Result<Vec<u8>, CommitError> {
+    pub(super) fn encode_unless_lost(
+        &self,
+        state: &State,
+        draft: Draft<'_>,
+    ) -> Result<Vec<u8>, CommitError> {
         debug_assert_eq!(draft.kind, Kind::Replicated, "local classes would leave this node");
         let path = self.shared.commit_path.as_ref().expect(NOT_ALONE);
         if !draft.counters.is_empty() && !path.may_send_autoids() {
@@ -243,7 +270,7 @@ impl Transaction<'_> {
         Ok(draft.encode())
     }
 
-    fn submit(
+    pub(super) fn submit(
         &self,
         state: State,
         mut write_set: Vec<u8>,
@@ -301,7 +328,11 @@ impl Transaction<'_> {
         decided.map_err(Refusal::into_commit_error)
     }
 
-    fn commit_local(&self, state: &State, draft: &Draft<'_>) -> Result<Committed, CommitError> {
+    pub(super) fn commit_local(
+        &self,
+        state: &State,
+        draft: &Draft<'_>,
+    ) -> Result<Committed, CommitError> {
         debug_assert_eq!(draft.kind, Kind::Local, "replicated classes would bypass the log");
         let shared = self.shared;
         let submission = LocalSubmission {

@@ -61,6 +61,13 @@ impl CommitHandle {
         }
     }
 
+    pub(super) fn wait_uncounted(self) -> Result<(), CommitError> {
+        match self.progress {
+            Progress::Done(result) => result.map(drop),
+            Progress::Underway(underway) => underway.ticket.wait().map(drop),
+        }
+    }
+
     /// As [`CommitHandle::wait`], but None while that would block. Once there is an outcome, every
     /// call returns it.
     pub fn try_wait(&mut self) -> Option<Result<Committed, CommitError>> {

@@ -41,6 +41,7 @@ mod overlay;
 mod record;
 mod references;
 mod removed;
+mod sweep;
 mod trail;
 mod undo;
 mod versions;

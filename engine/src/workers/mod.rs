@@ -61,7 +61,7 @@ fn root_of(words: &MetaWords, note: &[u8], dictionaries: &Dictionaries) -> Root 
 }
 
 /// The figures that a worker cannot read from a version.
-fn owners_figures(statistics: &mut Statistics) -> [&mut u64; 9] {
+fn owners_figures(statistics: &mut Statistics) -> [&mut u64; 11] {
     [
         &mut statistics.allowed_bytes,
         &mut statistics.allowed_local_bytes,
@@ -72,5 +72,7 @@ fn owners_figures(statistics: &mut Statistics) -> [&mut u64; 9] {
         &mut statistics.commits,
         &mut statistics.conflicts,
         &mut statistics.failures,
+        &mut statistics.expired,
+        &mut statistics.expiry_lag_ms,
     ]
 }

@@ -103,7 +103,21 @@ impl Workers {
         tell: impl FnOnce(TransactionId) -> bool,
     ) -> Result<CommitHandle, CommitError> {
         let shared = &self.database.shared;
-        let result = self.open(parcel).and_then(|opened| match &shared.commit_path {
+        let stamped;
+        let mut opened = self.open(parcel);
+        if let Ok(Opened { parcel: Parcel { kind, .. }, dictionary, write_set }) = &opened
+            && dictionary.has_expiry()
+        {
+            let growth = (*kind, &*write_set.inserts, write_set.byte_delta);
+            shared.await_sweeps(dictionary, growth, options.limit);
+            stamped = shared.expiry.stamp_again(dictionary, *kind, (parcel, write_set));
+            match &stamped {
+                Ok(None) => {}
+                Ok(Some(parcel)) => opened = self.open(parcel),
+                Err(error) => opened = Err(error.clone()),
+            }
+        }
+        let result = opened.and_then(|opened| match &shared.commit_path {
             _ if opened.parcel.kind == Kind::Local => self.commit_local(&opened),
             None => self.commit_alone(opened, options),
             Some(path) => self.submit(&**path, (opened, process), options, tell),

@@ -18,6 +18,7 @@ use super::{
     MAX_WRITE_SET_BYTES, Operation, Operator, RESERVED_MAX, Removed, VERSION,
     VERSION_WITH_COUNTERS, WriteSet, kept, refusal, version,
 };
+use crate::expiry::has_rule;
 use crate::keys::key_of;
 use crate::{Index, Isolation, TransactionId};
 
@@ -76,10 +77,18 @@ pub(super) fn decode<'a>(
     if bytes[0] != version(has_patches, &write_set.counters) {
         return Err(Malformed { what: "a write set of another version", offset: 0 });
     }
+    if write_set.is_expiry && !is_sweep(dictionary, &write_set) {
+        return Err(from.malformed("a sweep that does more than the schema's rules allow"));
+    }
     check_counters(&from, dictionary, &write_set)?;
     check_numbers(&from, &write_set)?;
     from.finish()?;
     Ok(write_set)
+}
+
+fn is_sweep(dictionary: &Dictionary, write_set: &WriteSet<'_>) -> bool {
+    let expires = |it: &&Change<'_>| it.image.is_none() && has_rule(dictionary, it.class);
+    write_set.changes.iter().filter(expires).count() == write_set.operation_count().max(1)
 }
 
 /// The id in the header, without looking at the rest.

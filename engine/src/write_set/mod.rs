@@ -43,7 +43,7 @@ use quorate_schema::bytes::Malformed;
 use quorate_schema::{ClassId, Dictionary, FieldId, IndexDef, IndexKind, Key, Patch};
 
 use crate::certify::key_prefix;
-use crate::digest::{KeyPoints, membership_point, record_point};
+use crate::digest::{KeyPoints, kept_point, membership_point, record_point};
 use crate::{Footprint, Index, Isolation, TransactionId};
 
 pub(crate) use counter::{AUTOID_MAX, Counter, RESERVED_MAX};
@@ -292,9 +292,30 @@ impl<'a> WriteSet<'a> {
         for addition in &self.additions {
             footprint.adders.push(record_point(addition.class, addition.id));
         }
+        if dictionary.has_expiry() {
+            self.add_kept_points(dictionary, &mut footprint);
+        }
         footprint.memberships.sort_unstable();
         footprint.memberships.dedup();
         footprint
+    }
+
+    #[inline(never)]
+    fn add_kept_points(&self, dictionary: &Dictionary, footprint: &mut Footprint) {
+        for run in self.changes.chunk_by(|a, b| a.class == b.class) {
+            let Some(keep) = dictionary.keep(run[0].class) else { continue };
+            let indexes = &dictionary.classes()[run[0].class.0 as usize].indexes;
+            let is_lowered = |(old, new): (&Removed<'_>, &Key)| {
+                indexes[old.position].id == keep.index
+                    && (*new.bytes < *old.key || !new.patches.is_empty())
+            };
+            let gives_way = |change: &Change<'_>| {
+                change.image.is_none() || change.removed.iter().zip(&change.added).any(is_lowered)
+            };
+            if run.iter().any(gives_way) {
+                footprint.memberships.push(kept_point(run[0].class));
+            }
+        }
     }
 }
 

@@ -90,6 +90,9 @@ impl Writer {
         step.finish(&mut self.tallies[LOCAL]);
         let region = self.store.region(LOCAL);
         self.feed.stage(at, write_set, noted, &given, region);
+        if write_set.is_expiry {
+            self.expired[LOCAL] += write_set.changes.len() as u64;
+        }
         // Local classes are not part of the state that nodes compare.
         self.root.local_index = local_index;
         self.root.used_local_bytes =

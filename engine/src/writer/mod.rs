@@ -69,6 +69,8 @@ pub(crate) struct Writer {
     pub(crate) feed: Feed,
     /// The guests that copy the state.
     pub(crate) taps: Taps,
+    /// The records that sweeps have deleted in each region since the last version.
+    pub(crate) expired: [u64; REGIONS],
 }
 
 impl Writer {
@@ -109,6 +111,7 @@ impl Writer {
             is_applying: false,
             feed,
             taps: Taps::default(),
+            expired: [0; REGIONS],
         })
     }
 
@@ -457,6 +460,9 @@ impl Writer {
         self.feed.stage(at, write_set, noted, &given, region);
         self.root.index = index;
         self.root.used_bytes = used_bytes;
+        if write_set.is_expiry {
+            self.expired[REPLICATED] += write_set.changes.len() as u64;
+        }
         let keeps_outcome = !is_alone;
         plant!(self.params, ExactlyOnceForgotten, keeps_outcome = false);
         if keeps_outcome {

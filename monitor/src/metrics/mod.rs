@@ -133,6 +133,10 @@ fn memory(text: &mut Text, facts: &Facts) {
     text.value(statistics.memory_bytes);
     text.gauge("memory_retired_bytes", "The memory that only old snapshots still need.");
     text.value(statistics.retired_bytes);
+    text.counter("expired_records_total", "Records that expires and keep have deleted.");
+    text.value(statistics.expired);
+    text.gauge("expiry_lag_seconds", "For how long the most overdue record has been due.");
+    text.value(statistics.expiry_lag_ms as f64 / 1e3);
     text.gauge("records", "Records of each class.");
     for class in statistics.classes.iter().filter(|class| !class.is_placeholder) {
         text.labelled("class", &class.name, class.records);

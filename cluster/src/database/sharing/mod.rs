@@ -101,7 +101,15 @@ impl Database {
     pub fn attach(name: &str, options: AttachOptions) -> Result<Database, AttachError> {
         let (engine, guest) = Guest::attach(name, options)?;
         let (procedures, route) = (Arc::default(), Route::Guest(guest));
-        Ok(Self { engine, node: None, keeper: None, procedures, route, sharing: None })
+        Ok(Self {
+            engine,
+            node: None,
+            keeper: None,
+            procedures,
+            route,
+            sharing: None,
+            sweeper: None,
+        })
     }
 
     /// True if it was opened by [`Database::attach`]. Such a database is a [guest](Self::is_guest)

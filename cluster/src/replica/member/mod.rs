@@ -386,6 +386,9 @@ impl Member {
             PeerMessage::ReadIndex { token, index, term } => {
                 self.read_answered(node, token, index, term);
             }
+            PeerMessage::AskClock { .. } | PeerMessage::Clock { .. } => {
+                node.hear_clock(from, &message)
+            }
             // A member neither forms nor promises; the sender learns that from its standing.
             PeerMessage::Form(_) => node.send(from, PeerMessage::Standing(self.standing(node))),
             PeerMessage::Promised { .. }

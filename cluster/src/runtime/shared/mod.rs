@@ -38,6 +38,7 @@ use crate::fresh::FreshError;
 use crate::procedure::{CallError, Called, RanBatch, Reply};
 use crate::status::ClusterStatus;
 use crate::storage::CheckpointSigns;
+use crate::sweeper::Post;
 use crate::transport::Waker;
 use ids::Ids;
 
@@ -108,6 +109,7 @@ pub(crate) struct Shared {
     pub(super) lease: Lease,
     /// Set on a node with a disk.
     pub(super) checkpoints: OnceLock<Arc<CheckpointSigns>>,
+    pub(super) post: OnceLock<Arc<Post>>,
     /// For the tickets of a client with a lease.
     itself: Weak<Self>,
     pub(super) limits: Limits,
@@ -177,6 +179,7 @@ impl Shared {
             waker,
             idle: IdleRuntime::default(),
             checkpoints: OnceLock::new(),
+            post: OnceLock::new(),
             lease: Lease::default(),
             itself: Weak::clone(itself),
             limits,
@@ -323,6 +326,7 @@ impl Shared {
                 | Command::Prepared(_)
                 | Command::Persisted { .. }
                 | Command::EndOfDoubt
+                | Command::AskClocks
                 | Command::CheckpointDue
                 | Command::DiskTrouble(_)
                 | Command::DiskFailed(_)
@@ -334,6 +338,7 @@ impl Shared {
         self.changed.notify_all();
         self.room.notify_all();
         drop(inbox);
+        self.post.get().into_iter().for_each(|post| post.show(Default::default(), Instant::now()));
         // Outside of the lock, since these answers may call the program's wakers.
         commits.iter().for_each(|slot| slot.fill(Err(CommitError::Stopped)));
         self.complete_calls(calls);

@@ -41,7 +41,7 @@ impl Feed {
         (self.relayed.wants_gap, self.relayed.is_wish_new) = (true, true);
     }
 
-    pub(in crate::events) fn dictionary(&self) -> &Arc<Dictionary> {
+    pub(crate) fn dictionary(&self) -> &Arc<Dictionary> {
         &self.dictionary
     }
 

@@ -1,0 +1,115 @@
+//! The sweeper's thread: in each round one batch for every class that has work, then a rest.
+//!
+//! While nobody else commits, or a writer waits, full batches follow each other. Otherwise it
+//! makes way, in one of two manners. A commit in memory is shorter than any batch, so batches are
+//! spaced out, and few commits meet one. On a disk or in a cluster most commits meet one, so a
+//! batch is kept shorter than a commit.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::SeqCst;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use quorate_engine::{Access, Backlog, Connection, Database, Isolation, Pace};
+use quorate_schema::ClassId;
+use tracing::debug;
+
+use super::{Order, Post};
+
+/// Records that fall due one by one are gathered for this long, and commits wake nobody meanwhile.
+const GATHER: Duration = Duration::from_millis(20);
+
+/// The longest sleep towards a deadline, since clocks can be set; also the rest after a failure.
+const SLEEP_MAX: Duration = Duration::from_secs(1);
+
+/// The batch among other commits in memory, and how many times its time is left to those.
+const SPACED_RECORDS: usize = 250;
+const SPACING: u32 = 2;
+
+/// Elsewhere a batch has one record for so much of the last one's time, which includes the wait for
+/// disks and nodes. So slow commits get large batches.
+const US_PER_RECORD: u128 = 6;
+const RECORDS_LEAST: usize = 32;
+
+struct Rounds<'a> {
+    post: &'a Post,
+    connection: Connection,
+    /// With the time that the last batch took.
+    paces: BTreeMap<ClassId, (Pace, Duration)>,
+    /// The count of versions if nobody else has committed in this round.
+    versions: u64,
+}
+
+pub(super) fn run(engine: &Database, post: &Post) {
+    let Ok(connection) = engine.connect_internal() else { return };
+    let mut rounds = Rounds { post, connection, paces: BTreeMap::new(), versions: 0 };
+    let mut busy_until = Instant::now();
+    while !post.is_ended.load(SeqCst) {
+        let (versions, now) = (post.versions.load(SeqCst), Instant::now());
+        if std::mem::replace(&mut rounds.versions, versions) < versions {
+            busy_until = now + GATHER;
+        }
+        let is_busy = now < busy_until;
+        let makes_way = !post.is_hurried.swap(false, SeqCst) && is_busy;
+        let rests = engine.backlogs().into_iter().filter_map(|it| rounds.attend(it, makes_way));
+        let mut rest = rests.min().unwrap_or(Duration::MAX);
+        post.is_asleep.store(rest > GATHER && !is_busy, SeqCst);
+        if is_busy || post.versions.load(SeqCst) != versions {
+            rest = rest.min(GATHER);
+        }
+        // The wait for a commit may have used up a wake-up.
+        if !rest.is_zero() && !post.is_ended.load(SeqCst) {
+            thread::park_timeout(rest);
+        }
+        post.is_asleep.store(false, SeqCst);
+    }
+}
+
+impl Rounds<'_> {
+    /// Returns how long the class can be left alone; `None` until the data or the leader changes.
+    fn attend(&mut self, backlog: Backlog, makes_way: bool) -> Option<Duration> {
+        let time = Some(self.post.time(backlog.is_local)).filter(|time| time.sweeps)?;
+        if backlog.has_work(time.reached_ns) {
+            return Some(self.sweep(backlog, time.reached_ns, makes_way));
+        }
+        let left_ns = backlog.due_ns?.saturating_sub(time.about_ns.unwrap_or(0));
+        if left_ns <= 0 {
+            self.post.ask_clocks();
+        }
+        Some(Duration::from_nanos(left_ns.max(0) as u64).clamp(GATHER, SLEEP_MAX))
+    }
+
+    fn sweep(&mut self, backlog: Backlog, until_ns: Option<i64>, makes_way: bool) -> Duration {
+        let is_in_memory = backlog.is_local || matches!(self.post.order, Order::Memory);
+        let (pace, took) = self.paces.entry(backlog.class).or_default();
+        let allowed = match (makes_way, is_in_memory) {
+            (false, _) => *pace,
+            (true, true) => pace.at_most(SPACED_RECORDS),
+            (true, false) => {
+                pace.at_most(RECORDS_LEAST.max((took.as_micros() / US_PER_RECORD) as usize))
+            }
+        };
+        let start = Instant::now();
+        let Ok(transaction) = self.connection.begin(Access::ReadWrite, Isolation::Snapshot) else {
+            return SLEEP_MAX;
+        };
+        let swept = transaction.sweep(backlog.class, until_ns, allowed);
+        *took = start.elapsed();
+        pace.follow(&swept);
+        match swept.result {
+            Ok(()) => self.versions += u64::from(swept.records > 0),
+            Err(error) if error.is_retryable() => return (*took).min(GATHER),
+            Err(error) => {
+                debug!(%error, "a sweep failed, and will be repeated");
+                return SLEEP_MAX;
+            }
+        }
+        if !swept.has_more {
+            if !backlog.is_local && backlog.due_ns.is_some() {
+                self.post.ask_clocks(); // for the next round
+            }
+            return GATHER;
+        }
+        if makes_way && is_in_memory { *took * SPACING } else { Duration::ZERO }
+    }
+}

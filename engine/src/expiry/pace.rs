@@ -1,0 +1,59 @@
+//! The size of a class's next sweep, as a pure function of how its earlier sweeps ended.
+
+use crate::CommitError;
+
+/// The most records in one sweep.
+const BATCH_MAX: usize = 1000;
+
+/// How a sweep ended.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Swept {
+    /// How many records it chose.
+    pub records: usize,
+    /// Its snapshot had further records to delete.
+    pub has_more: bool,
+    /// The outcome of its commit; `Ok` without records.
+    pub result: Result<(), CommitError>,
+}
+
+/// Sizes the sweeps of one class.
+#[derive(Clone, Copy, Debug)]
+pub struct Pace {
+    pub(crate) most: usize,
+    /// How many of the first records are left for later, since programs keep writing them.
+    pub(crate) skipped: usize,
+    /// The losses since the last commit. A leader reserves the data of a frequent loser.
+    pub(crate) losses: u16,
+}
+
+impl Default for Pace {
+    fn default() -> Self {
+        Pace { most: BATCH_MAX, skipped: 0, losses: 0 }
+    }
+}
+
+impl Pace {
+    /// The same pace, with no more than this many records in a sweep.
+    #[must_use]
+    pub fn at_most(self, records: usize) -> Pace {
+        Pace { most: self.most.min(records.max(1)), ..self }
+    }
+
+    /// Halves the batch after a refusal, and doubles it otherwise.
+    pub fn follow(&mut self, swept: &Swept) {
+        if swept.result.is_err() {
+            self.most = (swept.records / 2).max(1);
+            self.skipped += usize::from(swept.records == 1);
+            self.losses = self.losses.saturating_add(1);
+            return;
+        }
+        self.most = (2 * self.most).min(BATCH_MAX);
+        if swept.records > 0 {
+            self.losses = 0;
+        }
+        if !swept.has_more || self.most == BATCH_MAX {
+            self.skipped = 0;
+        }
+    }
+}

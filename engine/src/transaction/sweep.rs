@@ -1,0 +1,102 @@
+//! A sweep: one batch of deletes for the rules of one class, chosen by a snapshot and a time.
+//!
+//! It is certified under snapshot isolation, so an update of one of its records refuses it, and
+//! an insert does not. A sweep for `keep` also counts on the records that stay: see
+//! [`kept_point`]. The write set is built from the index, without the cost of an overlay.
+
+use quorate_planted::plant;
+use quorate_schema::{ClassDef, ClassId};
+use quorate_store::Stored;
+
+use super::{RetryHistory, State, Transaction, kind_of};
+use crate::digest::kept_point;
+use crate::expiry::{beyond_keep, by_deadline, surplus};
+use crate::keys::{entry_bytes, key_of, record_bytes};
+use crate::write_set::{Draft, DraftChange, Kind, RemovedKey};
+use crate::{Access, CommitError, CommitOptions, Isolation, Pace, Swept};
+
+/// A sweep takes no further record once it frees this much: each is hashed, and copied for events.
+const BYTES_MAX: i64 = 1 << 20;
+
+/// Sets the series of a class's sweeps apart from those of programs, workers and guests.
+const SERIES: u64 = 1 << 61;
+
+impl Transaction<'_> {
+    /// Deletes records of a class that are due by `until_ns` or else beyond its `keep`, and waits
+    /// for the commit. The statistics of commits are the program's, and do not count it.
+    ///
+    /// # Panics
+    ///
+    /// Unless the transaction is new, may write and has snapshot isolation.
+    #[doc(hidden)]
+    pub fn sweep(mut self, class: ClassId, until_ns: Option<i64>, pace: Pace) -> Swept {
+        assert_eq!((self.access, self.isolation), (Access::ReadWrite, Isolation::Snapshot));
+        assert!(self.state.borrow().overlay.is_empty(), "a sweep would drop other writes");
+        let Some(class) = self.dictionary.class(class) else {
+            return Swept { records: 0, has_more: false, result: Ok(()) };
+        };
+        let table = self.table(class);
+        let due = by_deadline(self.dictionary, class, table)
+            .map_while(|(due_ns, record)| (Some(due_ns) <= until_ns).then_some(record));
+        let (mut draft, mut has_more) = self.deletes(class, due, pace);
+        if draft.changes.is_empty() {
+            (draft, has_more) =
+                self.deletes(class, beyond_keep(self.dictionary, class, table), pace);
+            draft.dependencies.push(kept_point(class.id));
+            plant!(self.shared.params, KeepIgnoresDeletes, draft.dependencies.clear());
+        } else {
+            has_more |= surplus(self.dictionary, class, table) > draft.changes.len() as u64;
+        }
+        self.retries =
+            RetryHistory { attempts: pace.losses, series: SERIES | u64::from(class.id.0) };
+        let records = draft.changes.len();
+        let result = if records == 0 { Ok(()) } else { self.commit_sweep(draft) };
+        Swept { records, has_more, result }
+    }
+
+    /// The deletes of the first records, and whether others are left.
+    fn deletes<'s>(
+        &self,
+        class: &ClassDef,
+        records: impl Iterator<Item = (u64, Stored<'s>)>,
+        pace: Pace,
+    ) -> (Draft<'static>, bool) {
+        let (kind, snapshot) = (kind_of(class), self.snapshot());
+        let mut draft = Draft { kind, snapshot, is_expiry: true, ..Draft::nothing() };
+        let mut records = records.skip(pace.skipped);
+        for (id, old) in records.by_ref().take(pace.most) {
+            draft.byte_delta -= record_bytes(old.image);
+            let removed = class.indexes.iter().enumerate().map(|(position, index)| {
+                let key = key_of(self.dictionary, index, old.image);
+                draft.byte_delta -= entry_bytes(&key.bytes);
+                RemovedKey { position, has_null: key.has_null, key: key.bytes }
+            });
+            let (class, creation, removed) = (class.id, old.creation, removed.collect());
+            let (image, kept) = (None, Vec::new());
+            draft.changes.push(DraftChange { class, id, creation, image, kept, removed });
+            if -draft.byte_delta >= BYTES_MAX {
+                break;
+            }
+        }
+        draft.changes.sort_unstable_by_key(|change| change.id);
+        (draft, records.next().is_some())
+    }
+
+    fn commit_sweep(self, draft: Draft<'_>) -> Result<(), CommitError> {
+        let (state, options) = (State::default(), CommitOptions::default());
+        self.expect_same_history()?;
+        super::commit::expect_at_most(draft.written_bytes(), crate::MAX_WRITE_SET_BYTES)?;
+        match draft.kind {
+            Kind::Local => self.commit_local(&state, &draft).map(drop),
+            Kind::Replicated if self.shared.commit_path.is_none() => {
+                self.commit_alone(&state, &draft, options).map(drop)
+            }
+            Kind::Replicated => {
+                let write_set = self.encode_unless_lost(&state, draft)?;
+                let handle = self.submit(state, write_set, options)?;
+                drop(self); // its snapshot would keep the memory of the records
+                handle.wait_uncounted()
+            }
+        }
+    }
+}
