@@ -1,9 +1,8 @@
 //! The sweeper's thread: in each round one batch for every class that has work, then a rest.
 //!
 //! While nobody else commits, or a writer waits, full batches follow each other. Otherwise it
-//! makes way, in one of two manners. A commit in memory is shorter than any batch, so batches are
-//! spaced out, and few commits meet one. On a disk or in a cluster most commits meet one, so a
-//! batch is kept shorter than a commit.
+//! makes way: a batch takes about as long as a commit. Only in a flood of commits in memory are
+//! batches larger and spaced out, since fewer than one commit in a hundred then meets one.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::SeqCst;
@@ -22,7 +21,12 @@ const GATHER: Duration = Duration::from_millis(20);
 /// The longest sleep towards a deadline, since clocks can be set; also the rest after a failure.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
 
-/// The batch among other commits in memory, and how many times its time is left to those.
+/// The batch among other commits in memory.
+const BRIEF_RECORDS: usize = 8;
+
+/// The commits in a millisecond that make a flood, the batch then, and how many times its time is
+/// left to those commits.
+const FLOOD_PER_MS: u64 = 200;
 const SPACED_RECORDS: usize = 250;
 const SPACING: u32 = 2;
 
@@ -30,6 +34,14 @@ const SPACING: u32 = 2;
 /// disks and nodes. So slow commits get large batches.
 const US_PER_RECORD: u128 = 6;
 const RECORDS_LEAST: usize = 32;
+
+/// The commits of others to which sweeps make way.
+#[derive(Clone, Copy, PartialEq)]
+enum Traffic {
+    None,
+    Some,
+    Flood,
+}
 
 struct Rounds<'a> {
     post: &'a Post,
@@ -43,15 +55,26 @@ struct Rounds<'a> {
 pub(super) fn run(engine: &Database, post: &Post) {
     let Ok(connection) = engine.connect_internal() else { return };
     let mut rounds = Rounds { post, connection, paces: BTreeMap::new(), versions: 0 };
-    let mut busy_until = Instant::now();
+    let (mut since, mut commits, mut is_flood) = (Instant::now(), 0, false);
+    let mut busy_until = since;
     while !post.is_ended.load(SeqCst) {
         let (versions, now) = (post.versions.load(SeqCst), Instant::now());
-        if std::mem::replace(&mut rounds.versions, versions) < versions {
+        let new = versions.saturating_sub(std::mem::replace(&mut rounds.versions, versions));
+        commits += new;
+        if now >= since + GATHER {
+            is_flood = commits >= FLOOD_PER_MS * (now - since).as_millis() as u64;
+            (since, commits) = (now, 0);
+        }
+        if new > 0 {
             busy_until = now + GATHER;
         }
         let is_busy = now < busy_until;
-        let makes_way = !post.is_hurried.swap(false, SeqCst) && is_busy;
-        let rests = engine.backlogs().into_iter().filter_map(|it| rounds.attend(it, makes_way));
+        let traffic = match post.is_hurried.swap(false, SeqCst) || !is_busy {
+            true => Traffic::None,
+            false if is_flood => Traffic::Flood,
+            false => Traffic::Some,
+        };
+        let rests = engine.backlogs().into_iter().filter_map(|it| rounds.attend(it, traffic));
         let mut rest = rests.min().unwrap_or(Duration::MAX);
         post.is_asleep.store(rest > GATHER && !is_busy, SeqCst);
         if is_busy || post.versions.load(SeqCst) != versions {
@@ -67,10 +90,10 @@ pub(super) fn run(engine: &Database, post: &Post) {
 
 impl Rounds<'_> {
     /// Returns how long the class can be left alone; `None` until the data or the leader changes.
-    fn attend(&mut self, backlog: Backlog, makes_way: bool) -> Option<Duration> {
+    fn attend(&mut self, backlog: Backlog, traffic: Traffic) -> Option<Duration> {
         let time = Some(self.post.time(backlog.is_local)).filter(|time| time.sweeps)?;
         if backlog.has_work(time.reached_ns) {
-            return Some(self.sweep(backlog, time.reached_ns, makes_way));
+            return Some(self.sweep(backlog, time.reached_ns, traffic));
         }
         let left_ns = backlog.due_ns?.saturating_sub(time.about_ns.unwrap_or(0));
         if left_ns <= 0 {
@@ -79,13 +102,14 @@ impl Rounds<'_> {
         Some(Duration::from_nanos(left_ns.max(0) as u64).clamp(GATHER, SLEEP_MAX))
     }
 
-    fn sweep(&mut self, backlog: Backlog, until_ns: Option<i64>, makes_way: bool) -> Duration {
+    fn sweep(&mut self, backlog: Backlog, until_ns: Option<i64>, traffic: Traffic) -> Duration {
         let is_in_memory = backlog.is_local || matches!(self.post.order, Order::Memory);
         let (pace, took) = self.paces.entry(backlog.class).or_default();
-        let allowed = match (makes_way, is_in_memory) {
-            (false, _) => *pace,
-            (true, true) => pace.at_most(SPACED_RECORDS),
-            (true, false) => {
+        let allowed = match (traffic, is_in_memory) {
+            (Traffic::None, _) => *pace,
+            (Traffic::Some, true) => pace.at_most(BRIEF_RECORDS),
+            (Traffic::Flood, true) => pace.at_most(SPACED_RECORDS),
+            (_, false) => {
                 pace.at_most(RECORDS_LEAST.max((took.as_micros() / US_PER_RECORD) as usize))
             }
         };
@@ -110,6 +134,6 @@ impl Rounds<'_> {
             }
             return GATHER;
         }
-        if makes_way && is_in_memory { *took * SPACING } else { Duration::ZERO }
+        if traffic == Traffic::Flood && is_in_memory { *took * SPACING } else { Duration::ZERO }
     }
 }

@@ -18,6 +18,7 @@ mod departures;
 mod digests;
 mod disks;
 mod events;
+mod expiry;
 mod fairness;
 mod folders;
 mod fresh_reads;

@@ -17,6 +17,7 @@ mod effort;
 mod events;
 mod evolution;
 mod exactly_once;
+mod expiry;
 mod fairness;
 mod finding;
 mod forged;

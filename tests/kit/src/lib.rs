@@ -9,6 +9,7 @@
 //! | [`eventually`], [`until`], [`poll`], [`retry`] | waiting, with a limit | |
 //! | [`side_by_side`] | a thread for each item | |
 //! | [`free_ports`], [`free_addresses`] | places for nodes on loopback | |
+//! | [`Clock`] | a wall clock for expiry that the test sets | |
 //! | [`Relay`] | a TCP link that can be cut, frozen or filtered | |
 //! | [`command`] | runs a program to its end | |
 //! | [`process`] | drives a running program line by line, and kills it at the end | |
@@ -27,6 +28,7 @@
 
 #[cfg(feature = "certificates")]
 pub mod certificates;
+mod clock;
 #[cfg(feature = "cluster")]
 pub mod cluster;
 pub mod command;
@@ -48,6 +50,7 @@ mod skip;
 pub mod values;
 mod wait;
 
+pub use clock::Clock;
 #[cfg(feature = "log")]
 pub use log::Log;
 pub use ports::{free_addresses, free_ports};

@@ -54,11 +54,19 @@ pub enum Planted {
     OlderDiskAccepted,
     /// Damage to the newest synced writes is taken for a write that never finished.
     CutIgnored,
+    /// The leader sweeps up to the time of its own clock.
+    SweepsByOwnClock,
+    /// A node stamps new records with the time of its own clock.
+    StampsByOwnClock,
+    /// The reading of another node's clock counts however old it is.
+    StaleClockCounted,
+    /// A sweep for `keep` commits although a record that it counted on is gone.
+    KeepIgnoresDeletes,
 }
 
 impl Planted {
     /// All of them, each with the number of seeds within which it must be found.
-    pub const ALL: [(Planted, u64); 25] = [
+    pub const ALL: [(Planted, u64); 29] = [
         (Planted::EarlyCommitWithoutTerm, 2_000),
         (Planted::EarlyCommitWithoutQuorum, 500),
         (Planted::StaleIncarnation, 500),
@@ -84,6 +92,10 @@ impl Planted {
         (Planted::ConflictToldAtOnce, 200),
         (Planted::OlderDiskAccepted, 500),
         (Planted::CutIgnored, 1_000),
+        (Planted::SweepsByOwnClock, 500),
+        (Planted::StampsByOwnClock, 500),
+        (Planted::StaleClockCounted, 500),
+        (Planted::KeepIgnoresDeletes, 500),
     ];
 
     /// Whether it shows only where nodes have disks.
@@ -96,6 +108,17 @@ impl Planted {
                 | Planted::ReadyTooEarly
                 | Planted::OlderDiskAccepted
                 | Planted::CutIgnored
+        )
+    }
+
+    /// Whether it shows only where records expire.
+    pub fn needs_expiry(self) -> bool {
+        matches!(
+            self,
+            Planted::SweepsByOwnClock
+                | Planted::StampsByOwnClock
+                | Planted::StaleClockCounted
+                | Planted::KeepIgnoresDeletes
         )
     }
 

@@ -15,6 +15,7 @@ pub mod checker;
 mod clients;
 mod clock;
 mod disks;
+mod expiry;
 mod faults;
 mod judging;
 mod lists;

@@ -29,14 +29,18 @@ struct Arguments {
     /// Give the nodes disks.
     #[arg(long)]
     disks: bool,
+    /// Let records expire, and wall clocks go wrong.
+    #[arg(long)]
+    expiry: bool,
     /// Switch this planted bug on.
     #[arg(long, value_parser = |name: &str| Planted::by_name(name).ok_or("no such planted bug"))]
     bug: Option<Planted>,
 }
 
 fn main() -> ExitCode {
-    let Arguments { seeds, first, replay: seed, planted, trace, disks, bug } = Arguments::parse();
-    let options = Options { trace, disks, bug };
+    let Arguments { seeds, first, replay: seed, planted, trace, disks, expiry, bug } =
+        Arguments::parse();
+    let options = Options { trace, disks, expiry, bug };
     let good = if planted {
         find_planted()
     } else if let Some(seed) = seed {
@@ -51,9 +55,10 @@ fn many(seeds: std::ops::Range<u64>, options: &Options) -> bool {
     let outcome = search(seeds, options);
     println!("{}", outcome.report);
     let disks = if options.disks { " --disks" } else { "" };
+    let expiry = if options.expiry { " --expiry" } else { "" };
     let bug = options.bug.map(|bug| format!(" --bug {}", bug.name())).unwrap_or_default();
     for failure in outcome.failures.iter().take(SHOWN_MAX) {
-        let again = format!("--replay {} --trace{disks}{bug}", failure.seed);
+        let again = format!("--replay {} --trace{disks}{expiry}{bug}", failure.seed);
         println!("FAILED {failure}\n       again with its trace: {again}");
     }
     let shortfalls = outcome.report.shortfalls();
@@ -122,8 +127,8 @@ fn find_planted() -> bool {
     // Many of them are found by a panic of the code under test; its text is in the failure.
     std::panic::set_hook(Box::new(|_| {}));
     for (bug, budget) in Planted::ALL {
-        let disks = bug.needs_disks();
-        let options = Options { bug: Some(bug), disks, ..Options::default() };
+        let (disks, expiry) = (bug.needs_disks(), bug.needs_expiry());
+        let options = Options { bug: Some(bug), disks, expiry, ..Options::default() };
         let found = (1..=budget).find_map(|seed| run(seed, &options).1);
         match found {
             Some(failure) => println!("found    {:26} {failure}", bug.name()),

@@ -15,6 +15,7 @@ use quorate_schema::Dictionary;
 use crate::bugs::Planted;
 use crate::clock::Clock;
 use crate::disks::Keeping;
+use crate::expiry::Sweeper;
 use crate::judging::Place;
 use crate::losers::Submitted;
 use crate::operators::Listed;
@@ -45,6 +46,7 @@ pub(crate) struct Process {
     pub(crate) path: Arc<Capture>,
     pub(crate) procedures: Arc<Procedures>,
     pub(crate) submitted: Submitted,
+    pub(crate) sweeper: Option<Sweeper>,
     /// The links that it believes to be up, by node.
     pub(crate) up: BTreeMap<usize, End>,
     /// The nodes that it dials and admits, by id: first from its start list, then from the roster.
@@ -124,6 +126,7 @@ impl Process {
             path,
             procedures,
             submitted: Submitted::default(),
+            sweeper: None,
             up: BTreeMap::new(),
             places: vec![Place::Listed; list.len()],
             has_roster: false,
@@ -231,6 +234,9 @@ fn plant(mut settings: ReplicaSettings, bug: Option<Planted>) -> ReplicaSettings
         Some(Planted::SpeaksBeforeStored) => Some(ReplicaBug::SpeaksBeforeStored),
         Some(Planted::ReadyTooEarly) => Some(ReplicaBug::ReadyTooEarly),
         Some(Planted::ConflictToldAtOnce) => Some(ReplicaBug::ConflictToldAtOnce),
+        Some(Planted::SweepsByOwnClock) => Some(ReplicaBug::SweepsByOwnClock),
+        Some(Planted::StampsByOwnClock) => Some(ReplicaBug::StampsByOwnClock),
+        Some(Planted::StaleClockCounted) => Some(ReplicaBug::StaleClockCounted),
         Some(Planted::OlderDiskAccepted) => Some(ReplicaBug::OlderDiskAccepted),
         _ => None,
     };
@@ -244,6 +250,7 @@ fn database_params(bug: Option<Planted>) -> DatabaseParams {
     params.bug = match bug {
         Some(Planted::CertifyIgnoresTail) => Some(Bug::CertifyIgnoresTail),
         Some(Planted::CertifyIgnoresReads) => Some(Bug::CertifyIgnoresReads),
+        Some(Planted::KeepIgnoresDeletes) => Some(Bug::KeepIgnoresDeletes),
         Some(Planted::DuplicateAccepted) => Some(Bug::ExactlyOnceForgotten),
         _ => None,
     };

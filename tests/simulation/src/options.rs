@@ -12,6 +12,8 @@ pub struct Options {
     pub trace: bool,
     /// Nodes have disks.
     pub disks: bool,
+    /// Records expire, and wall clocks go wrong.
+    pub expiry: bool,
     /// A fault in the code under test, which the run should find.
     pub bug: Option<Planted>,
 }

@@ -79,6 +79,8 @@ pub struct Report {
     pub jobs: u64,
     /// Jobs that took half an election timeout or more.
     pub long_jobs: u64,
+    /// Expired records, counted on each node.
+    pub expired: u64,
     /// Refused for want of a quorum.
     pub no_quorum: u64,
     /// Answered as in doubt.
@@ -333,7 +335,7 @@ impl Report {
             images_cut joint_leader_losses chains doubles doubles_refused doubles_let_in bursts
             jumps segments cut_bytes corrupted replays links_ended half_open dependencies
             judged_twice roster_changes ranks_changed nodes_added nodes_removed transfers_done
-            operators_refused reborn liveness core_elections longest_gap_ms
+            operators_refused reborn liveness core_elections expired longest_gap_ms
         };
         fields.extend(self.epochs.fields_mut().into_iter().chain(self.disks.fields_mut()));
         fields

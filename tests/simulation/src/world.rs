@@ -20,6 +20,7 @@ use crate::bugs::Planted;
 use crate::checker::Checker;
 use crate::clients::History;
 use crate::disks::Machine;
+use crate::expiry::Clocks;
 use crate::faults::Fault;
 use crate::network::{LinkId, Network, Path};
 use crate::node::Process;
@@ -43,6 +44,7 @@ pub(crate) enum Event {
     Wake { slot: usize, life: u64 },
     TurnOver { slot: usize, life: u64 },
     Client { slot: usize, life: u64 },
+    Expire { slot: usize, life: u64 },
     Store { slot: usize, life: u64 },
     EndDoubt { slot: usize, life: u64 },
     Ran { slot: usize, life: u64, ran: Box<RanBatch> },
@@ -73,6 +75,8 @@ pub(crate) struct World {
     pub(crate) mix: Mix,
     pub(crate) options: Options,
     pub(crate) effort: Effort,
+    /// The wall clocks, if records expire.
+    pub(crate) clocks: Option<Clocks>,
     /// How often the program was changed so far; none if it stays as it is.
     releases: Option<usize>,
     /// Calls are spread over several queues.
@@ -134,6 +138,7 @@ impl World {
             mix,
             options: options.clone(),
             effort: Effort::new(seed),
+            clocks: options.expiry.then(|| Clocks::new(seed)),
             has_queues: seed.is_multiple_of(4),
             releases: (seeded(seed.rotate_left(16)).below(4) == 0).then_some(0),
             now: 0,
@@ -216,6 +221,7 @@ impl World {
             Event::Frame(frame) => self.frame(frame)?,
             Event::Wake { slot, life } => self.wake(slot, life)?,
             Event::Client { slot, life } => self.client(slot, life)?,
+            Event::Expire { slot, life } => self.expire(slot, life)?,
             Event::Store { slot, life } => self.store(slot, life)?,
             Event::EndDoubt { slot, life } => self.end_doubt(slot, life),
             Event::Ran { slot, life, ran } => self.ran(slot, life, ran)?,

@@ -68,6 +68,7 @@ impl World {
         }
         self.calm_down();
         self.become_whole()?;
+        self.expire_all()?;
         self.restart_in_turn(seed)?;
         self.become_whole()?;
         self.check_end()?;

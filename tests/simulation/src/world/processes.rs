@@ -9,12 +9,14 @@ use super::{Event, World};
 use crate::bugs::Planted;
 use crate::clock::Clock;
 use crate::disks::Keeping;
+use crate::expiry::{self, Sweeper};
 use crate::node::{DDL, Process};
 /// The schema of a release of the program, with one class more than that of the release before.
-fn release_of(number: usize) -> Dictionary {
+fn release_of(number: usize, has_expiry: bool) -> Dictionary {
     let newer: String =
         (0..number).map(|n| format!("class Newer{n} {{ date d; list; }};")).collect();
     let ddl = DDL.replacen("class Journal", &format!("{newer} class Journal"), 1);
+    let ddl = if has_expiry { ddl + expiry::DDL } else { ddl };
     Dictionary::parse(&ddl).expect("the simulation's own schema")
 }
 
@@ -79,11 +81,15 @@ impl World {
         // formed: nodes with different schemas refuse to form one.
         let is_next = self.lives[slot] > 1 && (self.formed || !self.mix.disks);
         self.releases = self.releases.map(|release| release + usize::from(is_next));
-        let dictionary = release_of(self.releases.unwrap_or(0));
+        let dictionary = release_of(self.releases.unwrap_or(0), self.options.expiry);
         let mut process =
             Process::start(identity, mix, list, bug, &dictionary, seed, clock, keeping)?;
         process.replica.take_jobs(self.effort.step_us);
         process.opened_behind = self.waits.newest();
+        if self.options.expiry {
+            process.sweeper = Some(Sweeper::of(&process));
+            self.after(1, Event::Expire { slot, life: self.lives[slot] });
+        }
         self.nodes[slot] = Some(process);
         self.checkers.values_mut().for_each(|checker| checker.started(identity, is_same));
         self.note(|| format!("start of {identity:?} in slot {slot}"));
@@ -125,7 +131,7 @@ impl World {
     }
 
     /// Steps a process's replica and carries out its outputs.
-    pub(super) fn feed(&mut self, slot: usize, input: Input) -> Result<(), String> {
+    pub(crate) fn feed(&mut self, slot: usize, input: Input) -> Result<(), String> {
         let now = self.now;
         let Some(process) = &mut self.nodes[slot] else { return Ok(()) };
         let mut outputs = Vec::new();
@@ -134,6 +140,7 @@ impl World {
         if has_ended || process.keeping.is_some() {
             self.hear(slot, &outputs, has_ended)?;
         }
+        self.attend_expiry(slot, &mut outputs)?;
         for output in outputs {
             self.obey(slot, output)?;
         }

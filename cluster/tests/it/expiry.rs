@@ -1,0 +1,156 @@
+//! The sweeper's thread in every kind of database, with clocks that the tests set.
+
+use quorate_cluster::{
+    AttachOptions, Backup, CallOptions, Database, Durability, GuestOptions, Options,
+};
+use quorate_engine::{Access, DatabaseParams, Interest, Isolation, Subscription};
+use quorate_kit::cluster::{Cluster, Node};
+use quorate_kit::{Clock, PATIENCE, poll, until};
+use quorate_schema::{Dictionary, Value};
+
+const DDL: &str = "declare database d;
+    class Lease { datetime until; string text; expires<until>; };
+    class Ticket { datetime until; TTL_clock_time 10 sec; };
+    class Sample { datetime until; string text; TTL_count 3; };
+    local class Own { datetime until; expires<until>; };";
+
+const SECOND: i64 = 1_000_000_000;
+
+fn open(options: Options) -> Database {
+    Database::open("d", Dictionary::parse(DDL).unwrap(), options).unwrap()
+}
+
+fn put(db: &Database, class: &str, seconds: i64) {
+    let until = [("until", Value::DateTime(seconds * SECOND))];
+    db.transact(Isolation::Snapshot, |tx| tx.insert_values(class, &until)).unwrap();
+}
+
+fn count(db: &Database, class: &str) -> u64 {
+    let mut con = db.connect_internal().unwrap();
+    con.begin(Access::ReadOnly, Isolation::Snapshot).unwrap().count(class).unwrap()
+}
+
+/// Waits until the sweeper has been through all classes at this time, and no earlier lease is left.
+fn await_sweeps(db: &Database, seconds: i64, later_leases: u64) {
+    for _ in 0..2 {
+        put(db, "Lease", seconds);
+        until(|| count(db, "Lease") <= later_leases);
+    }
+    assert_eq!(count(db, "Lease"), later_leases);
+}
+
+fn next_is_expiry(events: &mut Subscription) -> bool {
+    poll(PATIENCE, || events.try_next()).unwrap().unwrap().is_expiry()
+}
+
+#[test]
+fn a_database_alone_expires_in_memory_and_on_disk() {
+    let folder = tempfile::tempdir().unwrap();
+    let on_disk = Options::default().durable(Durability::sync(folder.path()));
+    for options in [Options::default(), on_disk.clone()] {
+        let clock = Clock::default();
+        let db = open(options.clock(clock.reader()));
+        let classes = ["Lease", "Ticket", "Sample", "Own"];
+        (8..13).for_each(|seconds| classes.iter().for_each(|class| put(&db, class, seconds)));
+        clock.set(9 * SECOND);
+        await_sweeps(&db, 9, 3);
+        assert_eq!(classes.map(|class| count(&db, class)), [3, 5, 3, 3]);
+        clock.set(10 * SECOND);
+        until(|| classes.map(|class| count(&db, class)) == [2, 0, 3, 2]);
+        assert_eq!((db.statistics().expired, db.statistics().commits), (15, 22));
+        db.close().unwrap();
+    }
+    let (tool, mut backup) = (open(on_disk.clone().sweeping(false)), Vec::new());
+    tool.backup(&mut backup).unwrap();
+    let copy = Database::restore("d", Backup::read(&backup[..]).unwrap(), Options::default());
+    until(|| count(copy.as_ref().unwrap(), "Lease") == 0);
+    assert_eq!((count(&tool, "Lease"), tool.statistics().expired), (2, 0));
+    assert!(tool.statistics().expiry_lag_ms > 0);
+    drop(tool);
+    let db = open(on_disk);
+    until(|| count(&db, "Lease") == 0);
+}
+
+#[test]
+fn the_sweeper_keeps_no_database_alive() {
+    for ddl in [DDL, "declare database d;"] {
+        let held = std::sync::Arc::new(0);
+        let seen = std::sync::Arc::downgrade(&held);
+        let options = Options::default().clock(move || *held);
+        drop(Database::open("d", Dictionary::parse(ddl).unwrap(), options).unwrap());
+        until(|| seen.strong_count() == 0);
+    }
+}
+
+#[test]
+fn a_rule_that_comes_with_a_schema_change_is_followed() {
+    let ddl = "declare database d; class Lease { datetime until; };";
+    let alone = Database::open("d", Dictionary::parse(ddl).unwrap(), Options::default()).unwrap();
+    let cluster = Cluster::start_by(&[1, 1], move |params| Node::open("d", ddl, params));
+    for db in [&alone, cluster.db(1)] {
+        put(db, "Lease", 1);
+        let ruled = Dictionary::parse(&ddl.replace("until;", "until; expires<until>;")).unwrap();
+        db.change_schema(db.dictionary(), &ruled).unwrap();
+        until(|| count(db, "Lease") == 0);
+    }
+    cluster.stop();
+}
+
+#[test]
+fn a_full_database_with_large_records_and_an_old_reader_expires() {
+    let (clock, params) = (Clock::default(), DatabaseParams::default());
+    let db = open(Options::from(params.with_segment_size_bytes(16 << 20)).clock(clock.reader()));
+    let large = [("until", Value::DateTime(1)), ("text", "x".repeat(1 << 20).into())];
+    let insert = || db.transact(Isolation::Snapshot, |tx| tx.insert_values("Lease", &large));
+    while insert().is_ok() {}
+    let mut con = db.connect().unwrap();
+    let old = con.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
+    clock.set(1);
+    until(|| count(&db, "Lease") == 0);
+    assert_eq!(old.count("Lease").unwrap(), 10);
+    drop(old);
+    insert().unwrap();
+}
+
+#[test]
+fn one_wrong_clock_deletes_nothing_and_the_next_leader_sweeps() {
+    let clocks: [Clock; 3] = Default::default();
+    let (given, name) = (clocks.clone(), |id| format!("expiry-{}-{id}", std::process::id()));
+    let mut cluster = Cluster::start_by(&[1, 1, 1], move |params| {
+        let id = params.node_id;
+        let options = Options::from(params).clock(given[id as usize].reader());
+        Node::open("d", DDL, options.shared(&name(id)))
+    });
+    for node in cluster.live() {
+        node.db.register("put", |tx, _, _| tx.insert_values("Ticket", &[]).map(|_| Vec::new()));
+    }
+    let leader = poll(PATIENCE, || cluster.db(0).cluster_status()?.leader).unwrap().0;
+    let [other, third] = [1, 2].map(|step| (leader + step) % 3);
+    let db = cluster.db(other).clone();
+    let patient = GuestOptions::default().with_timeout(PATIENCE);
+    let guest = Database::visit(&cluster.addresses[other as usize], patient).unwrap();
+    let worker = Database::attach(&name(other), AttachOptions::default()).unwrap();
+    let all = [&db, cluster.db(third), &guest, &worker];
+    let mut events = all.map(|db| db.subscribe(Interest::class("Ticket")).unwrap());
+
+    clocks[other as usize].set(-1000 * SECOND);
+    [&db, &guest, &worker].iter().for_each(|db| put(db, "Ticket", 0));
+    db.connect().unwrap().call("put", &[], CallOptions::default()).unwrap();
+    put(&db, "Lease", 500);
+    clocks[other as usize].set(0);
+    clocks[leader as usize].set(1000 * SECOND);
+    await_sweeps(&db, 0, 1);
+    assert_eq!(count(&db, "Ticket"), 4);
+
+    put(&worker, "Own", 0);
+    put(&guest, "Own", 0);
+    until(|| count(&db, "Own") + count(&guest, "Own") == 0);
+    cluster.kill(leader);
+    clocks.iter().for_each(|clock| clock.set(500 * SECOND));
+    for events in &mut events {
+        (0..8).for_each(|number| assert_eq!(next_is_expiry(events), number >= 4));
+    }
+    until(|| worker.statistics().expired == 8);
+    cluster.settle();
+    cluster.stop();
+}
