@@ -520,6 +520,15 @@ pub enum ClusterError {
     /// The cluster's data does not fit this program's schema.
     #[error("this node does not take part, and the cluster is as it was: {0}")]
     Schema(#[source] EvolveError),
+    /// This program's schema has words, such as `expires`, that a member cannot read.
+    #[error(
+        "node {node} runs an older release, which cannot read this schema's new words, such as \
+         `expires` and `keep`; nothing was changed; upgrade all nodes first, and then the schema"
+    )]
+    OlderMember {
+        /// The member.
+        node: NodeId,
+    },
     /// An image does not fit this node.
     #[error("the cluster's state cannot be taken over: {0}")]
     Image(#[source] ImageError),

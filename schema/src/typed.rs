@@ -35,6 +35,8 @@ use crate::{ClassDef, Dictionary, FieldId, RecordRef, Reference, Type, Value, Va
 /// * `drop(note, city)`: fields that it had before, whose values are to be lost;
 /// * `local`: records stay on the node that wrote them;
 /// * `list`: records can be walked without an index;
+/// * `expires(until)`, `expires(seen, after = "30 s")`, `keep(1000, by = number)`: rules by which
+///   records are deleted;
 /// * `index(unique, hash(icao))`, `index(tree(country, name desc), name = "by_country")`: an
 ///   index. A part is a field, or a path into structs such as `position.lat`. Without a name it is
 ///   called `by_` and the names of its parts, joined by `_`;

@@ -67,6 +67,11 @@ impl Blank {
     /// Proposes a genesis, or founds the cluster, as soon as all nodes are linked and blank.
     pub(super) fn try_propose(&mut self, node: &mut Node, seed: u128) -> Next {
         let (own, founding) = (node.identity().node, node.founding());
+        if founding != Founding::NotYet
+            && let Some(error) = node.unreadable_beginning()
+        {
+            return Next::Fail(error);
+        }
         let proposes = founding == Founding::Together && own == NodeId(0);
         if self.proposal.is_some() || !proposes && founding != Founding::By(own) {
             return Next::Stay;
@@ -178,7 +183,8 @@ impl Blank {
         if genesis.dictionary != digest {
             let reason = DeclineReason::OtherDictionary { digest };
             node.send(from, PeerMessage::Declined { reason });
-            return Next::Fail(other_dictionary(from, genesis.dictionary));
+            let older = node.unreadable_beginning();
+            return Next::Fail(older.unwrap_or(other_dictionary(from, genesis.dictionary)));
         }
         let identity = node.identity();
         let includes_both = [identity, from]

@@ -19,8 +19,8 @@
 //!
 //! Classes and fields keep their numbers, because running programs remember them. Nodes of the
 //! first release take part too: the log holds a complete dictionary, which every node applies by
-//! the same rule ([`Lineage::next`]). Only a dictionary that drops something uses syntax that they
-//! cannot read. It enters the log when no such node is a member (`member/renewal`).
+//! the same rule ([`Lineage::next`]). A dictionary that drops something, or has new words, enters
+//! the log only when all members can read it (`member/renewal`, `words`).
 
 use std::sync::Arc;
 
@@ -100,7 +100,9 @@ impl Lineage {
         let wanted = match (is_known, diff.is_applicable()) {
             (true, _) => data.with_older(program),
             (false, true) => {
-                data.with_newer(program).or_else(|| Some(program.as_stored().into_owned()))
+                // The program's own dictionary would take the rules of the others away.
+                let own = || (!data.has_expiry()).then(|| program.as_stored().into_owned());
+                data.with_newer(program).or_else(own)
             }
             (false, false) => self.with_branch(program),
         };

@@ -42,6 +42,7 @@ mod stored;
 mod verdict;
 mod window;
 mod witness;
+mod words;
 
 use std::sync::Arc;
 

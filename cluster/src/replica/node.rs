@@ -81,6 +81,8 @@ pub(super) struct Node {
     pub(super) links: BTreeMap<NodeId, Link>,
     /// The nodes whose last handshake was that of a release that knows no claims.
     pub(super) released: BTreeSet<NodeId>,
+    /// The nodes whose last handshake was that of a release without the new words of schemas.
+    pub(super) without_words: BTreeSet<NodeId>,
     /// The fitness that each node reported over its last link.
     pub(super) fitness: BTreeMap<NodeId, Fitness>,
     pub(super) backup: Option<HeldBackup>,
@@ -139,6 +141,7 @@ impl Node {
             preparations: Preparations::default(),
             links: BTreeMap::new(),
             released: BTreeSet::new(),
+            without_words: BTreeSet::new(),
             fitness: BTreeMap::new(),
             backup: None,
             awaited_voters: Vec::new(),

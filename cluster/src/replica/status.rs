@@ -270,6 +270,11 @@ impl Replica {
         }
         let joins = "to take the state of the new cluster, and its rank";
         reasons.extend(self.node.awaited_voters.iter().map(|node| (*node, joins.to_owned())));
+        if !self.node.schema_settled {
+            let reads = "to connect, and show that it reads the new words of this node's schema";
+            let awaited = self.node.who_may_not_read(&self.node.brought);
+            reasons.extend(awaited.map(|node| (node, reads.to_owned())));
+        }
         reasons.extend(self.waits_to_arrive(member).map(|reason| (own, reason.to_string())));
         reasons
     }

@@ -14,7 +14,7 @@ use crate::error::{ClusterError, RejectReason};
 use crate::event::ClusterEvent;
 use crate::replica::Input;
 use crate::transport::LinkEvent;
-use crate::wire::READS_CLAIMS;
+use crate::wire::{READS_CLAIMS, READS_NEW_WORDS};
 
 impl Runtime {
     /// Handles all events of the links.
@@ -29,6 +29,10 @@ impl Runtime {
                     self.decide_on_patches();
                     let is_earlier = self.transport().reads(peer.node) & READS_CLAIMS == 0;
                     self.replica.note_release(peer.node, is_earlier);
+                    // The link may have ended since, and then tells nothing of the release.
+                    let reads = self.transport().reads(peer.node);
+                    let has_ended = !self.transport().is_up(peer.node);
+                    self.replica.note_words(peer.node, has_ended || reads & READS_NEW_WORDS != 0);
                     let provenance = self.transport().provenance(peer.node);
                     self.status_log.peers.link_up(self.own, peer, provenance);
                     Input::PeerUp { peer, provenance }
@@ -59,7 +63,10 @@ impl Runtime {
                 }
                 LinkEvent::Message(from, message) => Input::Receive { from, message },
                 LinkEvent::Refused { node, reason, by_us } => {
-                    if !by_us && reason.is_final() {
+                    // A node that is too old for the schema must not end this one.
+                    let is_older = self.replica.has_new_words()
+                        && matches!(reason, RejectReason::VersionUnsupported { .. });
+                    if !by_us && reason.is_final() && !is_older {
                         self.rejected = Some((node, reason));
                     }
                     if by_us || reason != RejectReason::Removed {

@@ -18,6 +18,13 @@ use super::Runtime;
 use crate::wire::{READS_AUTOIDS, READS_PATCHES};
 
 impl Runtime {
+    /// Runs before anything is sent: see `replica::words`.
+    pub(super) fn keep_older_nodes_out(&mut self) {
+        if let Some(transport) = &mut self.transport {
+            transport.need_words(self.replica.has_new_words());
+        }
+    }
+
     /// Called when the node list changes, or a link goes up or down.
     pub(super) fn decide_on_patches(&mut self) {
         let Some(transport) = &self.transport else { return };
@@ -41,10 +48,12 @@ impl Runtime {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use quorate_consensus::NodeId;
-    use quorate_engine::CommitPath;
+    use quorate_engine::{CommitPath, dictionary_digest};
 
     use super::super::pair::Pair;
     use super::*;
+    use crate::replica::ChangeRequest;
+    use crate::wire::READS_NEW_WORDS;
 
     #[test]
     fn patches_are_sent_only_while_all_nodes_are_connected_and_read_them() {
@@ -62,6 +71,21 @@ mod tests {
             runtime.turn(runtime.now() + 10).unwrap();
         }
         assert!(!runtime.shared.may_send_patches(), "it may come back as an older release");
+    }
+
+    #[test]
+    fn a_change_with_new_words_is_refused_beside_an_older_node() {
+        let Pair { own, mut runtime, other: _other, _folder } = Pair::start();
+        runtime.replica.note_words(NodeId(1), false);
+        let from = own.dictionary();
+        let to = from.edit().set_keep("A", Some(("x", 5))).finish().unwrap();
+        let request = ChangeRequest::new(dictionary_digest(from), to, None);
+        let progress = format!("{:?}", runtime.replica.change(runtime.now(), &request, true));
+        assert!(progress.contains("node 1 is away or runs an older release"), "{progress}");
+
+        runtime.transport().pretend_reads(NodeId(1), !READS_NEW_WORDS);
+        runtime.transport().need_words(true);
+        assert!(!runtime.transport().is_up(NodeId(1)));
     }
 
     #[test]

@@ -14,10 +14,39 @@ use super::{LinkEvent, Transport};
 use crate::error::RejectReason;
 use crate::tls::Who;
 use crate::wire::{
-    Card, FrameWriter, Hello, Kind, READS, VERSION, VERSION_MIN, Welcome, encode_reject, reject_for,
+    Card, FrameWriter, Hello, Kind, READS, READS_NEW_WORDS, VERSION, VERSION_MIN,
+    VERSION_NEW_WORDS, Welcome, encode_reject, reject_for,
 };
 
 impl Transport {
+    /// Says whether the schema has new words. If so, the links to older nodes end.
+    pub(crate) fn need_words(&mut self, needs: bool) {
+        if std::mem::replace(&mut self.needs_words, needs) || !needs {
+            return;
+        }
+        for node in (0..self.links.len() as u32).map(NodeId) {
+            if self.is_up(node) && self.is_too_old(self.reads(node)) {
+                self.break_link(node, &Ended::Older);
+            }
+        }
+    }
+
+    pub(crate) fn is_up(&self, node: NodeId) -> bool {
+        self.links.get(node.0 as usize).is_some_and(|link| link.up)
+    }
+
+    fn is_too_old(&self, reads: u64) -> bool {
+        self.needs_words && reads & READS_NEW_WORDS == 0
+    }
+
+    /// The hello in a form that a node refuses if it is too old, so that it learns the reason.
+    pub(super) fn demanding(&self, mut hello: Hello) -> Hello {
+        if self.needs_words {
+            (hello.version_min, hello.version_max) = (VERSION_NEW_WORDS, VERSION_NEW_WORDS);
+        }
+        hello
+    }
+
     pub(super) fn answer(&mut self, token: Token, hello: &Hello) {
         let node = hello.card.identity.node;
         let judged = if !self.is_certified(token, Who::Node(node)) {
@@ -65,6 +94,10 @@ impl Transport {
         let Some(version) = hello.common_version() else {
             return Err(RejectReason::VersionUnsupported { min: VERSION_MIN, max: VERSION });
         };
+        if self.is_too_old(hello.reads) {
+            let (min, max) = (VERSION_NEW_WORDS, VERSION_NEW_WORDS);
+            return Err(RejectReason::VersionUnsupported { min, max });
+        }
         if theirs.identity == ours.identity && theirs.nonce == ours.nonce {
             return Err(RejectReason::SelfConnection);
         }
@@ -127,6 +160,9 @@ impl Transport {
         if let Some(why) = self.distrust(&self.connections[&token]) {
             return self.end(token, &Ended::Distrusted(why));
         }
+        if self.is_too_old(self.connections[&token].reads) {
+            return self.end(token, &Ended::Older);
+        }
         // Another process may have connected since the hello.
         if let Err(reason) = self.judge_duplicate(peer.process()) {
             return self.end(token, &Ended::Refused(reason));
@@ -158,6 +194,9 @@ impl Transport {
         }
         if let Some(why) = self.distrust(&self.connections[&token]) {
             return self.end(token, &Ended::Distrusted(why));
+        }
+        if self.is_too_old(welcome.reads) {
+            return self.end(token, &Ended::Older);
         }
         // This node may have changed its cluster or epoch since it sent the hello.
         if self.judge_cluster(&welcome.card).is_err() {

@@ -105,6 +105,8 @@ pub(super) enum Ended {
     Io(#[from] io::Error),
     #[error("the other side closed it")]
     Closed,
+    #[error("it runs an older release, which cannot read the schema; upgrade it")]
+    Older,
     #[error("not a frame: {0}")]
     Frame(#[from] FrameError),
     #[error("not a message: {0}")]

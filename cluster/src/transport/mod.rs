@@ -188,6 +188,8 @@ pub(crate) struct Transport {
     provenance: Provenance,
     /// The size limit of this node's segment, bytes, which handshakes also carry.
     segment_bytes: u64,
+    /// The schema has words that older nodes cannot read, so none is admitted.
+    needs_words: bool,
     /// The process that bound this transport; a forked child has another id.
     process: u32,
     /// Reports ready sockets; `None` while a thread has taken it to wait elsewhere.
@@ -246,6 +248,7 @@ impl Transport {
         let transport = Self {
             provenance: Provenance::default(),
             segment_bytes: 0,
+            needs_words: false,
             process: std::process::id(),
             links: (0..).zip(&settings.addresses).map(link).collect(),
             has_roster: false,

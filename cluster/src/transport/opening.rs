@@ -129,7 +129,7 @@ impl Transport {
     pub(super) fn say_hello(&mut self, token: Token, route: Route) {
         let secrets = &self.settings.secrets;
         let (offer, provenance) = (secrets.offer(), Some(self.provenance));
-        let hello = Hello::new(self.settings.card, route.node, route.channel);
+        let hello = self.demanding(Hello::new(self.settings.card, route.node, route.channel));
         let hello = Hello { offer, provenance, segment_bytes: self.segment_bytes, ..hello };
         let mut frame = FrameWriter::new();
         hello.encode(frame.writer());

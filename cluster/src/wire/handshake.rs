@@ -80,6 +80,14 @@ pub const READS_CLAIMS: u64 = 1 << 15;
 /// In a guest's hello and in its welcome: the program knows calls and services for guests.
 pub const READS_GUEST_CALLS: u64 = 1 << 16;
 
+/// Capability: the program reads schemas with new words (`Dictionary::has_new_words`). No node or
+/// guest without it is admitted while the cluster's schema has any.
+pub const READS_NEW_WORDS: u64 = 1 << 17;
+
+/// In place of a protocol version: the sender needs [`READS_NEW_WORDS`], and speaks version 1.
+/// Older nodes know no refusal for that, but an unknown version makes them ask for an update.
+pub(crate) const VERSION_NEW_WORDS: u16 = 200;
+
 /// The capabilities that this program has as a node and as an operator.
 pub const READS: u64 = READS_COMPRESSED
     | READS_LOSSES
@@ -91,6 +99,7 @@ pub const READS: u64 = READS_COMPRESSED
     | READS_PATCHES
     | READS_ROLES
     | READS_AUTOIDS
+    | READS_NEW_WORDS
     | READS_WORKING;
 
 /// A node's description of itself in the handshake.
@@ -169,6 +178,9 @@ impl Hello {
 
     /// The newest version that both sides speak.
     pub fn common_version(&self) -> Option<u16> {
+        if self.version_min == VERSION_NEW_WORDS {
+            return Some(VERSION_MIN);
+        }
         let common = self.version_max.min(VERSION);
         (common >= self.version_min && common >= VERSION_MIN).then_some(common)
     }

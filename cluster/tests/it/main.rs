@@ -46,6 +46,7 @@ mod renewals;
 mod restored;
 mod returning;
 mod rolling_kills;
+mod rules;
 mod schemas;
 mod settled;
 mod sockets;

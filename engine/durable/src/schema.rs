@@ -170,6 +170,9 @@ impl Schema {
 
     /// Records that `program` opened the data; `before` is the schema that was found on disk.
     pub(crate) fn opened_by(self, program: &Dictionary, before: Option<&Schema>) -> Schema {
+        for line in before.iter().flat_map(|it| it.dictionary.changed_rules(&self.dictionary)) {
+            tracing::warn!("{line}");
+        }
         let programs = before.map(|before| before.programs.and(program));
         let unchanged = before.filter(|before| before.since == self.since);
         let earlier = unchanged.map(|before| before.earlier.clone()).unwrap_or_default();

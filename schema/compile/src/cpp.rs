@@ -160,7 +160,7 @@ impl Writer<'_> {
     fn class(&mut self, class: &ClassDef) {
         let (name, ty) = (&class.name, self.qualified(&class.name));
         let (base, literal) = (format!("::quorate::Record<{ty}>"), literals::string(name));
-        let fields = self.dictionary.live_fields(class);
+        let fields = typed::shown_fields(self.dictionary, class);
         self.begin(name, &format!(" : {base}"), &fields.clone().map(|it| it.1).collect::<Vec<_>>());
         put!(self.out, "    explicit {name}(const quorate_record &found) : {base}(found) {{}}");
         put!(self.out, "    static constexpr char quorate_class[] = {literal};");
@@ -181,7 +181,7 @@ impl Writer<'_> {
             &format!("static ::quorate::Cursor<{ty}> scan({TX})"),
             &format!("return ::quorate::Cursor<{ty}>::open(quorate_scan, tx.raw(), {literal});"),
         );
-        for index in &class.indexes {
+        for index in typed::shown_indexes(self.dictionary, class) {
             let key = typed::key(self.dictionary, index);
             let codecs: String =
                 key.iter().map(|part| format!(", {}", self.codec(part.1))).collect();

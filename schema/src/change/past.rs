@@ -13,7 +13,7 @@
 //! * The first names of all things of a scope differ, and none is dropped. A thing that takes the
 //!   name of another has a first name of its own: `name__2` ([`later_name`]).
 //! * No things have each other's first names. If two fields did, an older program could not be told
-//!   from a newer one that leaves `was` out. Things with labels may.
+//!   from a newer one that leaves `was` out. Indexes, and things with labels, may.
 
 use std::collections::BTreeMap;
 

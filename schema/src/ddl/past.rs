@@ -171,9 +171,10 @@ fn check_length(errors: &mut Errors<'_>, name: &Name, text: &str) {
     }
 }
 
-/// Reports things that have each other's first names.
+/// Reports things that have each other's first names. Indexes may, as they are known by their
+/// fields: a program can give the name of a tree that a rule keeps to another index.
 fn check_circles(errors: &mut Errors<'_>, things: &[(Place, &Name)]) {
-    let renamed = things.iter().filter(|(_, name)| !name.was.is_empty());
+    let renamed = things.iter().filter(|(at, name)| at.1 != Kind::Index && !name.was.is_empty());
     let mut left: BTreeMap<&str, &Name> = renamed.map(|(_, name)| (&*name.text, *name)).collect();
     while let Some((first, mut name)) = left.pop_first() {
         while let Some(next) = name.was.last().and_then(|was| left.remove(&*was.text)) {

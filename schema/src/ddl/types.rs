@@ -255,6 +255,11 @@ impl Types<'_, '_, '_> {
                 let limit = self.length(syntax)?.saturating_mul(4);
                 Some(Type::Char(limit.min(MAX_VARIABLE_BYTES as u32)))
             }
+            None if matches!(name, "TTL_count" | "TTL_clock_time") => {
+                let message = format!("`{name}` needs a number, or a name that `#define` gave one");
+                self.errors.add(&syntax.name.span, message);
+                None
+            }
             None if missing::report(name, Place::Type, &syntax.name.span, self.errors) => None,
             None if missing::report(name, Place::Member, &syntax.name.span, self.errors) => None,
             None => {

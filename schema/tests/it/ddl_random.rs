@@ -17,6 +17,13 @@ const PIECES: &[&str] = &[
     "tree",
     "hash",
     "list",
+    "expires",
+    "after",
+    "keep",
+    "by",
+    "TTL_count",
+    "TTL_clock_time",
+    "sec",
     "event",
     "autoid",
     "ref",
@@ -166,7 +173,7 @@ fn random_ddl(random: &mut Random) -> String {
         }
         text += "S0 inner; string key; nullable double weight;\n";
         text += ["", "autoid;\n", "autoid id;\n"][random.index(3)];
-        text += ["", "list;\n"][random.index(2)];
+        text += ["", "list;\n", "TTL_clock_time 90 sec;\n", "TTL_count 3;\n"][random.index(4)];
         // A thing with the former name of another is called otherwise in the data.
         text += ["", "drop field gone; date gone;\n", "drop field gone;\n"][random.index(3)];
         text += ["", "unique tree<key, weight desc> by_key;\n"][random.index(2)];

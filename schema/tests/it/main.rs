@@ -10,6 +10,7 @@ mod ddl_random;
 mod derive;
 mod editor;
 mod evolution;
+mod expiry;
 mod foreign;
 mod in_place;
 mod including;

@@ -7,6 +7,8 @@
 //! The first line of the request is `// A change of DIGEST`, or with a condition
 //! `// A change of DIGEST CLASS SINCE`, which a leader of the second release takes for stale.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use quorate_consensus::Ticks;
 use quorate_engine::{EvolveError, Index, SchemaChangeError, Unwritten, dictionary_digest};
 use quorate_schema::{ClassId, Dictionary};
@@ -34,6 +36,8 @@ pub(crate) struct ChangeRequest {
     condition: Option<Unwritten>,
     /// Whether a class or field is dropped.
     pub(crate) drops: bool,
+    /// A leader may have it, so this node can no longer say that it is not made.
+    was_sent: AtomicBool,
 }
 
 /// The progress of a schema change on the node that requested it.
@@ -51,7 +55,7 @@ pub(crate) enum Progress {
 impl ChangeRequest {
     pub(crate) fn new(from: u128, wanted: Dictionary, condition: Option<Unwritten>) -> Self {
         let (digest, drops) = (dictionary_digest(&wanted), !wanted.is_as_stored());
-        Self { from, wanted, digest, condition, drops }
+        Self { from, wanted, digest, condition, drops, was_sent: AtomicBool::new(false) }
     }
 }
 
@@ -103,6 +107,15 @@ impl Replica {
             let reason = "this node's program declares that, and would bring it back; change the \
                           program's schema";
             return Progress::Refused(SchemaChangeError::Unsupported { reason: reason.into() });
+        }
+        if !request.was_sent.swap(true, Ordering::Relaxed)
+            && let Some(id) = node.who_may_not_read(&request.wanted)
+        {
+            let reason = format!(
+                "node {id} is away or runs an older release, which cannot read new words such as \
+                 `expires` and `keep`; start, upgrade or remove it"
+            );
+            return Progress::Refused(SchemaChangeError::Unavailable { reason });
         }
         let condition = request.condition.map(|it| format!(" {} {}", it.class.0, it.since.0));
         let (from, condition) = (request.from, condition.unwrap_or_default());

@@ -216,6 +216,12 @@ impl Member {
         if is_asked || !self.is_current() {
             return;
         }
+        if node.who_may_not_read(wanted).is_some() {
+            // An earlier request may still be logged, and the error says that nothing has changed.
+            let older = node.older_member().filter(|_| self.renewal.asked_behind.is_none());
+            self.end = older.map(|node| Err(ClusterError::OlderMember { node }));
+            return;
+        }
         self.renewal.asked_dictionary = Some((term, node.now));
         self.renewal.asked_behind.get_or_insert(self.core.last().0);
         self.ask_without_id(node, Request::Renew(wanted.to_ddl().into()));
@@ -258,7 +264,7 @@ impl Member {
     ) -> Result<(), RefusalReason> {
         // The requesting node finds the same once it has applied as much, or asks again.
         let Some((_, dictionary)) = node.lineage.next(wanted) else { return Ok(()) };
-        if self.digests.is_disputed() {
+        if self.digests.is_disputed() || node.who_may_not_read(wanted).is_some() {
             return Ok(());
         }
         let digest = dictionary_digest(wanted);
@@ -325,6 +331,9 @@ impl Member {
         };
         match renewed.unwrap_or_else(|| node.applier.renew(index, &dictionary)) {
             Ok(()) => {
+                for line in node.lineage.dictionary.changed_rules(&next.dictionary) {
+                    warn!("{line}");
+                }
                 node.lineage = next;
                 node.counters.dictionaries += 1;
                 self.renewal.has_dropped |= !wanted.is_as_stored();

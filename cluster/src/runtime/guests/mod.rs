@@ -26,7 +26,7 @@ use crate::procedure::Budget;
 use crate::transport::{Waker, Watch};
 use crate::wall_clock::unix_ms;
 use crate::wire::guest::Standing;
-use crate::wire::{READS_GUEST_CALLS, READS_GUEST_CHANGES, WANTS_BACKUP};
+use crate::wire::{READS_GUEST_CALLS, READS_GUEST_CHANGES, READS_NEW_WORDS, WANTS_BACKUP};
 
 pub(crate) use requests::Requests;
 pub(crate) use visit::{Host, UNSENT_BYTES_MAX};
@@ -113,6 +113,7 @@ impl Runtime {
                 number: self.guests.count,
                 caller,
                 knows_roles: reads & READS_GUEST_CHANGES != 0,
+                knows_words: reads & READS_NEW_WORDS != 0,
                 wants_backup: is_backup,
             };
             let arrival = (self.replica.core().map(|_| self.stamp.0), self.standing());

@@ -38,6 +38,9 @@ const NAP: Duration = Duration::from_millis(1);
 /// The pause before a guest that fell behind gets its next image.
 const PAUSE: Duration = Duration::from_millis(250);
 
+const TOO_OLD: &str = "its schema has new words, such as `expires` and `keep`, which the guest's \
+                       release cannot read; upgrade the guest";
+
 /// The node, as the thread of one guest needs it.
 pub(crate) struct Host {
     pub(super) shared: Arc<Shared>,
@@ -52,6 +55,8 @@ pub(crate) struct Host {
     pub(super) caller: Caller,
     /// Whether the guest's release reads refusals for lack of rights.
     pub(super) knows_roles: bool,
+    /// Whether it reads schemas with new words.
+    pub(super) knows_words: bool,
     pub(super) wants_backup: bool,
 }
 
@@ -75,6 +80,7 @@ impl Host {
             number,
             caller,
             knows_roles,
+            knows_words: true,
             wants_backup,
         }
     }
@@ -250,6 +256,9 @@ fn admit(host: &Host, visit: &Visit, (cluster_id, standing): (Option<u128>, Stan
     if let Some(denial) = host.denial(visit, dictionary) {
         return denial;
     }
+    if dictionary.has_new_words() && !host.knows_words {
+        return unable(TOO_OLD);
+    }
     let classes = match &visit.classes {
         Some(names) if visit.holds.is_none() => {
             let known: Vec<_> = dictionary.live_classes().map(|it| it.name.clone()).collect();
@@ -272,7 +281,7 @@ impl Feed {
         while taken < TAKES_A_TURN && line.unsent_bytes() < UNSENT_BYTES_MAX {
             match self.tap.as_mut().map(Tap::take) {
                 None if Instant::now() < self.next_tap_at || reached.is_some() => break,
-                None => line.send(self.open(host).encode())?,
+                None => line.send(self.open(host)?.encode())?,
                 Some(Tapped::Piece(piece)) => line.send(FromNode::Piece(piece).encode())?,
                 Some(Tapped::Commit(index, write_set)) => {
                     reached = None;
@@ -294,13 +303,16 @@ impl Feed {
         Ok(taken)
     }
 
-    fn open(&mut self, host: &Host) -> FromNode {
+    fn open(&mut self, host: &Host) -> io::Result<FromNode> {
         let waker = Arc::clone(&host.waker);
         let tap = host.applier.tap(host.queue_bytes, move || drop(waker.wake()));
+        if tap.dictionary().has_new_words() && !host.knows_words {
+            return Err(io::Error::other(TOO_OLD)); // its next visit is told so
+        }
         let tap = self.tap.insert(tap);
         if let Some(classes) = host.readable(tap.dictionary(), self.classes.as_deref()) {
             tap.choose(&classes);
         }
-        FromNode::Image(tap.dictionary().to_kept_ddl())
+        Ok(FromNode::Image(tap.dictionary().to_kept_ddl()))
     }
 }

@@ -3,7 +3,7 @@
 //! An older program gets the folder's schema. If a field has another position there, a read by
 //! position returns the value of another field, without an error.
 
-use quorate_schema::{Dictionary, FieldDef};
+use quorate_schema::{Dictionary, FieldDef, FieldId};
 
 use crate::DurableError;
 
@@ -14,7 +14,10 @@ pub(crate) fn check_positions(
 ) -> Result<(), DurableError> {
     for class in program.classes() {
         if let Some(found) = opened.class_by_name(&class.name) {
-            check_fields(&class.name, &class.fields, &found.fields)?;
+            // Hidden fields stand last, so a field that is added at the end moves them.
+            let is_own = |at: &usize| !program.is_hidden(class, FieldId(*at as u32));
+            let own = (0..class.fields.len()).rfind(is_own).map_or(0, |last| last + 1);
+            check_fields(&class.name, &class.fields[..own], &found.fields)?;
         }
     }
     for declared in program.structs() {

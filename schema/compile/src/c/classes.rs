@@ -14,7 +14,7 @@ impl<'d> Writer<'d> {
         put!(self.header, "\n// class {name}\n");
         put!(self.header, "typedef struct {ty} {{ quorate_record raw; }} {ty};");
         put!(self.header, "typedef struct {walk} {{ quorate_cursor raw; }} {walk};");
-        let fields = self.dictionary.live_fields(class).map(|(_, field)| field);
+        let fields = typed::shown_fields(self.dictionary, class).map(|(_, field)| field);
         self.values(name, &format!("{name}_values"), fields.collect());
         self.place = Place::Type(name);
         let (record, cursor) = (raw("record"), raw("cursor"));
@@ -54,7 +54,7 @@ impl<'d> Writer<'d> {
             &format!("const {walk} *cursor"),
             &close,
         );
-        class.indexes.iter().for_each(|index| self.index(class, index));
+        typed::shown_indexes(self.dictionary, class).for_each(|index| self.index(class, index));
         self.fields(class);
     }
 

@@ -36,7 +36,7 @@ impl<'d> Writer<'d> {
         add("from_cursor", &format!("{CURSOR}, {object}"), &format!("from_cursor({of}, c, o)"));
         self.autoid(class);
         self.fields(name, &class.fields, Some(class));
-        class.indexes.iter().for_each(|index| self.index(name, index));
+        crate::typed::shown_indexes(self.stored, class).for_each(|index| self.index(name, index));
         self.events(class);
     }
 
@@ -70,6 +70,9 @@ impl<'d> Writer<'d> {
 
     fn autoid(&mut self, class: &ClassDef) {
         let (name, Some(field)) = (&class.name, class.autoid) else { return };
+        if self.stored.is_hidden(class, field) {
+            return;
+        }
         let mut words = vec!["autoid", &class.fields[field.0 as usize].name];
         words.dedup();
         for word in words {

@@ -27,6 +27,9 @@ struct Field<'d> {
 impl<'d> Writer<'d> {
     pub(super) fn fields(&mut self, owner: &'d str, all: &'d [FieldDef], class: Option<&ClassDef>) {
         for (position, def) in (0..).zip(all).filter(|(_, def)| def.ty != Type::Autoid) {
+            if class.is_some_and(|class| self.stored.is_hidden(class, FieldId(position))) {
+                continue;
+            }
             self.place = Place::Member(owner, &def.name);
             let (item, is_list) = match &def.ty {
                 Type::Vector(item) | Type::Array(item, _) => (&**item, true),
