@@ -43,6 +43,7 @@ mod stored;
 mod verdict;
 mod window;
 mod witness;
+mod words;
 
 use std::sync::Arc;
 

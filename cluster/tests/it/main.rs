@@ -47,6 +47,7 @@ mod renewals;
 mod restored;
 mod returning;
 mod rolling_kills;
+mod rules;
 mod schemas;
 mod settled;
 mod sockets;
