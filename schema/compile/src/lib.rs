@@ -87,3 +87,19 @@ pub fn compile(text: &str, language: Language) -> Result<Vec<File>, CompileError
     };
     names.finish(text).map(|()| files).map_err(CompileError::Names)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn generated_code_has_the_rules_and_not_their_hidden_fields() {
+        let text = "declare database d; class A { uint4 n; TTL_count 10; TTL_clock_time 5 sec; };";
+        for language in [Language::C, Language::Cpp, Language::ExtremeDb { bytes: true }] {
+            let files = compile(text, language).expect("the test's own schema");
+            let code: String = files.into_iter().map(|file| file.text).collect();
+            assert!(!code.contains("ttl__") && !code.contains("keep_order"), "{code}");
+            assert!(code.contains("TTL_count"), "{code}");
+        }
+    }
+}

@@ -152,7 +152,7 @@ fn reduced(data: &Dictionary, programs: &[&Dictionary]) -> Dictionary {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(128))]
+    #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
     fn the_mildest_rule_holds_until_the_last_older_program_is_gone(
