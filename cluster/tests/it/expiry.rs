@@ -152,5 +152,4 @@ fn one_wrong_clock_deletes_nothing_and_the_next_leader_sweeps() {
     }
     until(|| worker.statistics().expired == 8);
     cluster.settle();
-    cluster.stop();
 }

@@ -5,6 +5,11 @@ use crate::CommitError;
 /// The most records in one sweep.
 const BATCH_MAX: usize = 1000;
 
+/// A sweep for `keep` loses to any delete in its class, whatever its size. So it stays this large
+/// for so many losses, by which it has a reservation.
+const KEEP_LEAST: usize = 100;
+const KEEP_LOSSES: u16 = 12;
+
 /// How a sweep ended.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -13,6 +18,7 @@ pub struct Swept {
     pub records: usize,
     /// Its snapshot had further records to delete.
     pub has_more: bool,
+    pub(crate) is_for_keep: bool,
     /// The outcome of its commit; `Ok` without records.
     pub result: Result<(), CommitError>,
 }
@@ -43,8 +49,9 @@ impl Pace {
     /// Halves the batch after a refusal, and doubles it otherwise.
     pub fn follow(&mut self, swept: &Swept) {
         if swept.result.is_err() {
-            self.most = (swept.records / 2).max(1);
-            self.skipped += usize::from(swept.records == 1);
+            let insists = swept.is_for_keep && self.losses < KEEP_LOSSES;
+            self.most = (swept.records / 2).max(if insists { KEEP_LEAST } else { 1 });
+            self.skipped += usize::from(swept.records == 1 && !insists);
             self.losses = self.losses.saturating_add(1);
             return;
         }

@@ -33,13 +33,14 @@ impl Transaction<'_> {
         assert_eq!((self.access, self.isolation), (Access::ReadWrite, Isolation::Snapshot));
         assert!(self.state.borrow().overlay.is_empty(), "a sweep would drop other writes");
         let Some(class) = self.dictionary.class(class) else {
-            return Swept { records: 0, has_more: false, result: Ok(()) };
+            return Swept { records: 0, has_more: false, is_for_keep: false, result: Ok(()) };
         };
         let table = self.table(class);
         let due = by_deadline(self.dictionary, class, table)
             .map_while(|(due_ns, record)| (Some(due_ns) <= until_ns).then_some(record));
         let (mut draft, mut has_more) = self.deletes(class, due, pace);
-        if draft.changes.is_empty() {
+        let is_for_keep = draft.changes.is_empty();
+        if is_for_keep {
             (draft, has_more) =
                 self.deletes(class, beyond_keep(self.dictionary, class, table), pace);
             draft.dependencies.push(kept_point(class.id));
@@ -51,7 +52,7 @@ impl Transaction<'_> {
             RetryHistory { attempts: pace.losses, series: SERIES | u64::from(class.id.0) };
         let records = draft.changes.len();
         let result = if records == 0 { Ok(()) } else { self.commit_sweep(draft) };
-        Swept { records, has_more, result }
+        Swept { records, has_more, is_for_keep, result }
     }
 
     /// The deletes of the first records, and whether others are left.

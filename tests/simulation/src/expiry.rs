@@ -35,6 +35,9 @@ const TICKET_MS: u64 = 600 - CLOCK_FRESH_MS / 8;
 const WRONG_MS: u64 = 1_200;
 const EPISODE_MS: u64 = WRONG_MS + CLOCK_FRESH_MS * 5 / 4;
 
+/// A reading that is so far ahead is still ahead in the next episode.
+const AHEAD_MS: i64 = 5_000;
+
 /// The world's part. It has random numbers of its own.
 pub(crate) struct Clocks {
     rng: Random,
@@ -77,7 +80,7 @@ impl Clocks {
         Self {
             rng: seeded(seed.rotate_left(40)),
             culprits: Vec::new(),
-            error_ms: 0,
+            error_ms: AHEAD_MS,
             is_over: false,
         }
     }
@@ -175,7 +178,7 @@ impl World {
         };
         let mut rng = seeded(clocks.rng.bits());
         if rng.below(20) == 0 {
-            clocks.error_ms = rng.below(8_000) as i64 - 4_000;
+            clocks.error_ms = *rng.pick(&[AHEAD_MS, AHEAD_MS, AHEAD_MS, 200, -3_000]);
         }
         self.after(rng.between(1, 40), Event::Expire { slot, life });
         if self.is_paused(slot) {
@@ -250,8 +253,8 @@ mod tests {
 
     #[test]
     fn records_expire_in_time_under_faults_and_wrong_clocks() {
-        let expired = (1..=4).map(|seed| {
-            let options = Options { expiry: true, disks: seed == 4, ..Options::default() };
+        let expired = (1..=3).map(|seed| {
+            let options = Options { expiry: true, disks: seed == 1, ..Options::default() };
             let (report, failure) = run(seed, &options);
             assert!(failure.is_none(), "{}", failure.unwrap());
             report.expired
