@@ -73,7 +73,8 @@ impl StoppedNode {
         params: DatabaseParams,
     ) -> Result<Self, OpenError> {
         let name = dictionary.name().to_owned();
-        let database = Database::open(&name, dictionary, params)?;
+        let database =
+            Database::open(&name, dictionary, super::Options::from(params).sweeping(false))?;
         let applier = database.applier();
         let mut stored = storage.peek(&applier)?;
         let applied = stored.apply_log(&applier, database.dictionary());

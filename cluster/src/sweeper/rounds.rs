@@ -24,6 +24,11 @@ const SLEEP_MAX: Duration = Duration::from_secs(1);
 /// The batch among other commits in memory.
 const BRIEF_RECORDS: usize = 8;
 
+/// After so much work among commits in memory the thread sleeps for a moment. A committer that
+/// shares its core would otherwise wait for whole time slices.
+const STINT: Duration = Duration::from_micros(250);
+const MOMENT: Duration = Duration::from_micros(10);
+
 /// The commits in a millisecond that make a flood, the batch then, and how many times its time is
 /// left to those commits.
 const FLOOD_PER_MS: u64 = 200;
@@ -50,11 +55,14 @@ struct Rounds<'a> {
     paces: BTreeMap<ClassId, (Pace, Duration)>,
     /// The count of versions if nobody else has committed in this round.
     versions: u64,
+    /// The work since the last [`MOMENT`].
+    worked: Duration,
 }
 
 pub(super) fn run(engine: &Database, post: &Post) {
     let Ok(connection) = engine.connect_internal() else { return };
-    let mut rounds = Rounds { post, connection, paces: BTreeMap::new(), versions: 0 };
+    let mut rounds =
+        Rounds { post, connection, paces: BTreeMap::new(), versions: 0, worked: Duration::ZERO };
     let (mut since, mut commits, mut is_flood) = (Instant::now(), 0, false);
     let mut busy_until = since;
     while !post.is_ended.load(SeqCst) {
@@ -134,6 +142,14 @@ impl Rounds<'_> {
             }
             return GATHER;
         }
-        if traffic == Traffic::Flood && is_in_memory { *took * SPACING } else { Duration::ZERO }
+        self.worked += *took;
+        match (traffic, is_in_memory) {
+            (Traffic::Flood, true) => *took * SPACING,
+            (Traffic::Some, true) if self.worked >= STINT => {
+                self.worked = Duration::ZERO;
+                MOMENT
+            }
+            _ => Duration::ZERO,
+        }
     }
 }

@@ -132,7 +132,7 @@ impl World {
             return Ok(());
         };
         let Some(sweeper) = &mut process.sweeper else { return Ok(()) };
-        if clocks.culprits.len() <= episode && !self.calm && (process.led || episode == 0) {
+        if clocks.culprits.len() <= episode && !self.calm && clocks.culprits.last() != Some(&node) {
             clocks.culprits.resize(episode + 1, node);
         }
         let culprit = clocks.culprits.get(episode).copied();
@@ -142,6 +142,9 @@ impl World {
         let config = process.replica.core().map(|core| core.config());
         if config.is_some_and(|it| it.is_quorum(|who| Some(who.node.0 as usize) == culprit)) {
             time = ClusterTime::default(); // nothing is promised if one clock is a quorum
+        }
+        if time.reached_ns > Some(unix_ns(self.now)) {
+            return Err(format!("node {slot} takes a time in the future for reached"));
         }
         *sweeper.time.0.lock().expect("there is one thread") = time;
         // The first culprit falls silent, so that its wrong reading stays its last.
