@@ -9,9 +9,9 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quorate_engine::{Access, Backlog, Connection, Database, Isolation, Pace};
+use quorate_engine::{Access, Backlog, CommitError, Connection, Database, Isolation, Pace};
 use quorate_schema::ClassId;
-use tracing::debug;
+use tracing::warn;
 
 use super::{Order, Post};
 
@@ -55,14 +55,21 @@ struct Rounds<'a> {
     paces: BTreeMap<ClassId, (Pace, Duration)>,
     /// The count of versions if nobody else has committed in this round.
     versions: u64,
+    warned: Option<Instant>,
     /// The work since the last [`MOMENT`].
     worked: Duration,
 }
 
 pub(super) fn run(engine: &Database, post: &Post) {
     let Ok(connection) = engine.connect_internal() else { return };
-    let mut rounds =
-        Rounds { post, connection, paces: BTreeMap::new(), versions: 0, worked: Duration::ZERO };
+    let mut rounds = Rounds {
+        post,
+        connection,
+        paces: BTreeMap::new(),
+        versions: 0,
+        warned: None,
+        worked: Duration::ZERO,
+    };
     let (mut since, mut commits, mut is_flood) = (Instant::now(), 0, false);
     let mut busy_until = since;
     while !post.is_ended.load(SeqCst) {
@@ -132,7 +139,11 @@ impl Rounds<'_> {
             Ok(()) => self.versions += u64::from(swept.records > 0),
             Err(error) if error.is_retryable() => return (*took).min(GATHER),
             Err(error) => {
-                debug!(%error, "a sweep failed, and will be repeated");
+                let is_ending = self.post.is_ended.load(SeqCst) || error == CommitError::Stopped;
+                if !is_ending && self.warned.is_none_or(|at| at.elapsed() > 60 * SLEEP_MAX) {
+                    self.warned = Some(start);
+                    warn!(%error, "expired records could not be deleted; the sweeper tries again");
+                }
                 return SLEEP_MAX;
             }
         }

@@ -153,3 +153,16 @@ fn one_wrong_clock_deletes_nothing_and_the_next_leader_sweeps() {
     until(|| worker.statistics().expired == 8);
     cluster.settle();
 }
+
+#[test]
+fn early_autoids_of_two_nodes_follow_each_other_under_keep() {
+    const DDL: &str = "declare database d; class Last { autoid; keep 3 by<autoid>; };";
+    let cluster = Cluster::start_by(&[1, 1], |params| {
+        Node::open("d", DDL, Options::default().cluster(params))
+    });
+    let insert = |turn: u32| {
+        let db = cluster.db(turn % 2);
+        db.transact(Isolation::Snapshot, |tx| tx.autoid(tx.insert_values("Last", &[])?)).unwrap()
+    };
+    assert!((0..100).map(insert).is_sorted());
+}

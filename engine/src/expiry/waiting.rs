@@ -63,8 +63,11 @@ impl Shared {
         let account = &self.expiry.accounts[usize::from(is_local)];
         let new = inserts.iter().filter(|insert| has_rule(dictionary, insert.class)).count();
         account.credit.fetch_sub(2 * new as i64, Relaxed);
+        let paid_at = self.expiry.expired.load(Relaxed) + 2 * new as u64;
         let must_wait = || {
-            let owes = new > 0 && account.credit.load(Relaxed) < 0;
+            // A small commit does not wait for the debt of a large one.
+            let owes =
+                account.credit.load(Relaxed) < 0 && self.expiry.expired.load(Relaxed) < paid_at;
             let lacks_room = byte_delta > account.free_bytes.load(Relaxed).max(0);
             if !owes && !lacks_room {
                 return false;

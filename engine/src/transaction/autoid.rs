@@ -306,8 +306,11 @@ impl<'c> Transaction<'c> {
     /// Reserves `count` numbers from `least` on for the caller, and some spare ones for the node.
     fn reserve(&self, class: &ClassDef, least: u64, count: u64) -> Result<Range<u64>, Error> {
         let (shared, owner) = (self.shared, self.owner(class));
-        let counter =
-            Counter { class: class.id, least, reserved: count + shared.autoids.spare(owner) };
+        // Under `keep`, a new record with an old spare number would be deleted before older ones.
+        let is_order =
+            self.dictionary.keep(class.id).is_some_and(|it| Some(it.field) == class.autoid);
+        let spare = if is_order { 0 } else { shared.autoids.spare(owner) };
+        let counter = Counter { class: class.id, least, reserved: count + spare };
         for _ in 0..RESERVATIONS_MAX {
             self.expect_time()?;
             let pin = || Pinned::Held(shared.newest());
