@@ -86,8 +86,8 @@ fn load(store: &mut dyn Store, records: u64, deadline: impl Fn(u64) -> u64) -> O
 /// Loads records that are due within one second, and gives its start. That must be chosen before
 /// the load and lie behind it, so a small load estimates the time.
 fn load_burst(store: &mut dyn Store, records: u64) -> Outcome<u64> {
-    let mut due_ms = now_ms() as u64 + 200;
-    let mut load_ms = 25 * load(store, records / 20, |_| due_ms)?;
+    let mut due_ms = now_ms() as u64 + 400;
+    let mut load_ms = 20 * load(store, records / 20, |_| due_ms)?;
     for _ in 0..3 {
         wait_until_empty(store, due_ms)?;
         due_ms = now_ms() as u64 + load_ms * 3 / 2 + BEFORE_MS;
