@@ -35,7 +35,7 @@ const TICKET_MS: u64 = 600 - CLOCK_FRESH_MS / 8;
 const WRONG_MS: u64 = 1_200;
 const EPISODE_MS: u64 = WRONG_MS + CLOCK_FRESH_MS * 5 / 4;
 
-/// A reading that is so far ahead is still ahead in the next episode.
+/// Longer than any record lives.
 const AHEAD_MS: i64 = 5_000;
 
 /// The world's part. It has random numbers of its own.
@@ -44,6 +44,8 @@ pub(crate) struct Clocks {
     /// The node whose clock is wrong, by episode.
     culprits: Vec<usize>,
     error_ms: i64,
+    /// Node 0 gives only stale answers.
+    has_late_node: bool,
     is_over: bool,
 }
 
@@ -81,6 +83,7 @@ impl Clocks {
             rng: seeded(seed.rotate_left(40)),
             culprits: Vec::new(),
             error_ms: AHEAD_MS,
+            has_late_node: seed % 4 == 2,
             is_over: false,
         }
     }
@@ -120,6 +123,17 @@ fn unix_ns(world_ms: u64) -> i64 {
     (1_800_000_000_000 + world_ms as i64) * 1_000_000
 }
 
+/// Turns a clock's answer into one to an old question, from a time when that clock was ahead. False
+/// if there can have been no such question.
+fn make_stale(output: &mut Output, now: u64) -> bool {
+    let Output::Send { message: PeerMessage::Clock { asked_at, unix_ns: shown }, .. } = output
+    else {
+        return true;
+    };
+    *shown = unix_ns(now + AHEAD_MS as u64);
+    asked_at.checked_sub(CLOCK_FRESH_MS + 1).map(|then| *asked_at = then).is_some()
+}
+
 impl World {
     /// Follows each step of a process: shows it its wall clock, and judges its events.
     pub(crate) fn attend_expiry(
@@ -147,12 +161,10 @@ impl World {
             return Err(format!("node {slot} takes a time in the future for reached"));
         }
         *sweeper.time.0.lock().expect("there is one thread") = time;
-        // The first culprit falls silent, so that its wrong reading stays its last.
-        let is_mute = !self.calm && !is_wrong && clocks.culprits.first() == Some(&node);
-        out.retain(|output| match output {
-            Output::Send { message: PeerMessage::Clock { .. }, .. } => !is_mute,
-            output => !sweeper.takes(output),
-        });
+        out.retain(|output| !sweeper.takes(output));
+        if clocks.has_late_node && node == 0 && !self.calm {
+            out.retain_mut(|output| make_stale(output, self.now));
+        }
         let mut was_trimmed = false;
         while let Some(event) = sweeper.events.try_next() {
             let Ok(event) = event else { return Ok(()) };
