@@ -124,6 +124,7 @@ impl Rounds<'_> {
             (Traffic::None, _) => *pace,
             (Traffic::Some, true) => pace.at_most(BRIEF_RECORDS),
             (Traffic::Flood, true) => pace.at_most(SPACED_RECORDS),
+            (_, false) if pace.is_losing() => *pace,
             (_, false) => {
                 pace.at_most(RECORDS_LEAST.max((took.as_micros() / US_PER_RECORD) as usize))
             }

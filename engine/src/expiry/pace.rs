@@ -1,13 +1,13 @@
 //! The size of a class's next sweep, as a pure function of how its earlier sweeps ended.
 
 use crate::CommitError;
+use crate::certify::RESERVE_ATTEMPTS;
 
 /// The most records in one sweep.
 const BATCH_MAX: usize = 1000;
 
-/// A sweep for `keep` loses to any delete in its class, whatever its size. So it stays this large
+/// A sweep for `keep` loses to any delete in its class, whatever its size. So it stays as large
 /// for so many losses, by which it has a reservation.
-const KEEP_LEAST: usize = 100;
 const KEEP_LOSSES: u16 = 12;
 
 /// How a sweep ended.
@@ -46,11 +46,16 @@ impl Pace {
         Pace { most: self.most.min(records.max(1)), ..self }
     }
 
+    /// True if its next sweep asks for a reservation, which only a large batch repays.
+    pub fn is_losing(&self) -> bool {
+        self.losses >= RESERVE_ATTEMPTS
+    }
+
     /// Halves the batch after a refusal, and doubles it otherwise.
     pub fn follow(&mut self, swept: &Swept) {
         if swept.result.is_err() {
             let insists = swept.is_for_keep && self.losses < KEEP_LOSSES;
-            self.most = (swept.records / 2).max(if insists { KEEP_LEAST } else { 1 });
+            self.most = if insists { self.most } else { (swept.records / 2).max(1) };
             self.skipped += usize::from(swept.records == 1 && !insists);
             self.losses = self.losses.saturating_add(1);
             return;
