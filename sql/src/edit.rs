@@ -6,6 +6,8 @@ use quorate::schema::{FieldDef, NewIndex};
 use crate::expiry::Rule;
 use crate::{Error, ErrorKind};
 
+type Rules = Vec<Rule>;
+
 #[derive(Clone, Debug)]
 pub(crate) struct Edit {
     pub(crate) class: String,
@@ -15,7 +17,7 @@ pub(crate) struct Edit {
 /// What happens to the class. `numeric` names the fields that were declared `NUMERIC`.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
-    Create { fields: Vec<FieldDef>, indexes: Vec<NewIndex>, numeric: Vec<String>, rules: Vec<Rule> },
+    Create { fields: Vec<FieldDef>, indexes: Vec<NewIndex>, numeric: Vec<String>, rules: Rules },
     Drop,
     Rename { new: String },
     AddField { field: FieldDef, numeric: Vec<String> },
@@ -23,7 +25,7 @@ pub(crate) enum Step {
     RenameField { name: String, new: String },
     AddIndex(NewIndex),
     DropIndex { name: String },
-    SetRules(Vec<Rule>),
+    SetRules(Rules),
 }
 
 impl Edit {
