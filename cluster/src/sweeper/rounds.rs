@@ -35,10 +35,13 @@ const FLOOD_PER_MS: u64 = 200;
 const SPACED_RECORDS: usize = 250;
 const SPACING: u32 = 2;
 
-/// Elsewhere a batch has one record for so much of the last one's time, which includes the wait for
-/// disks and nodes. So slow commits get large batches.
-const US_PER_RECORD: u128 = 6;
+/// Elsewhere a batch has one record for so much of the least batch's time, which is mostly the wait
+/// for disks and nodes. So slow commits get large batches. The time of a large batch would not do:
+/// on a slow machine each would make the next larger.
+const US_PER_RECORD: u128 = 12;
 const RECORDS_LEAST: usize = 32;
+/// How many batches go by one measured time.
+const BATCHES_PER_TIME: u32 = 8;
 
 /// The commits of others to which sweeps make way.
 #[derive(Clone, Copy, PartialEq)]
@@ -51,8 +54,8 @@ enum Traffic {
 struct Rounds<'a> {
     post: &'a Post,
     connection: Connection,
-    /// With the time that the last batch took.
-    paces: BTreeMap<ClassId, (Pace, Duration)>,
+    /// With the time of the last small batch, and the number of batches since.
+    paces: BTreeMap<ClassId, (Pace, Duration, u32)>,
     /// The count of versions if nobody else has committed in this round.
     versions: u64,
     warned: Option<Instant>,
@@ -119,14 +122,15 @@ impl Rounds<'_> {
 
     fn sweep(&mut self, backlog: Backlog, until_ns: Option<i64>, traffic: Traffic) -> Duration {
         let is_in_memory = backlog.is_local || matches!(self.post.order, Order::Memory);
-        let (pace, took) = self.paces.entry(backlog.class).or_default();
+        let (pace, wait, age) = self.paces.entry(backlog.class).or_default();
         let allowed = match (traffic, is_in_memory) {
             (Traffic::None, _) => *pace,
             (Traffic::Some, true) => pace.at_most(BRIEF_RECORDS),
             (Traffic::Flood, true) => pace.at_most(SPACED_RECORDS),
             (_, false) if pace.is_losing() => *pace,
+            (_, false) if *age >= BATCHES_PER_TIME => pace.at_most(RECORDS_LEAST),
             (_, false) => {
-                pace.at_most(RECORDS_LEAST.max((took.as_micros() / US_PER_RECORD) as usize))
+                pace.at_most(RECORDS_LEAST.max((wait.as_micros() / US_PER_RECORD) as usize))
             }
         };
         let start = Instant::now();
@@ -134,11 +138,13 @@ impl Rounds<'_> {
             return SLEEP_MAX;
         };
         let swept = transaction.sweep(backlog.class, until_ns, allowed);
-        *took = start.elapsed();
+        let took = start.elapsed();
+        (*wait, *age) =
+            if swept.records <= RECORDS_LEAST { (took, 0) } else { (*wait, age.saturating_add(1)) };
         pace.follow(&swept);
         match swept.result {
             Ok(()) => self.versions += u64::from(swept.records > 0),
-            Err(error) if error.is_retryable() => return (*took).min(GATHER),
+            Err(error) if error.is_retryable() => return took.min(GATHER),
             Err(error) => {
                 let is_ending = self.post.is_ended.load(SeqCst) || error == CommitError::Stopped;
                 if !is_ending && self.warned.is_none_or(|at| at.elapsed() > 60 * SLEEP_MAX) {
@@ -154,9 +160,9 @@ impl Rounds<'_> {
             }
             return GATHER;
         }
-        self.worked += *took;
+        self.worked += took;
         match (traffic, is_in_memory) {
-            (Traffic::Flood, true) => *took * SPACING,
+            (Traffic::Flood, true) => took * SPACING,
             (Traffic::Some, true) if self.worked >= STINT => {
                 self.worked = Duration::ZERO;
                 MOMENT
