@@ -175,13 +175,13 @@ pub use quorate_cluster::{
     CertificateInfo, Checked, Cluster, ClusterBackup, ClusterError, ClusterEvent, ClusterMember,
     ClusterNodeParams, ClusterParams, ClusterStatus, Connection, Counters, Credentials, Database,
     Denied, Durability, DurabilityMode, DurableError, Epoch, Expiry, FreshError, Freshness,
-    GuestError, GuestInfo, GuestOptions, GuestStatus, Hindrance, Hindrances, Latency,
-    ListenerHandle, LogError, MpiError, NetworkType, NewFile, NodeHealth, NodeId, NodeInfo,
-    NotifyCallback, OpenError, Opening, OpeningStep, Options, OutcomeError, ParamsError, Phase,
-    Problem, ProblemKind, Progress, QueueOptions, QuorumCallback, QuorumReason, REVOKED_CLASS,
-    RUN_LIMIT, Recovery, RejectReason, ReloadError, RestoreError, Revoked, Role, ShareError,
-    StoppedNode, StorageState, TlsParams, UnknownRole, UserRole, VerifyMode, WaitingFor,
-    user_secret,
+    GuestError, GuestInfo, GuestOptions, GuestStatus, Hindrance, Hindrances, Key, KeyError,
+    Latency, ListenerHandle, LogError, MpiError, NetworkType, NewFile, NodeHealth, NodeId,
+    NodeInfo, NotifyCallback, OpenError, Opening, OpeningStep, Options, OutcomeError, ParamsError,
+    Phase, Problem, ProblemKind, Progress, QueueOptions, QuorumCallback, QuorumReason,
+    REVOKED_CLASS, RUN_LIMIT, Recovery, RejectReason, ReloadError, RestoreError, Revoked, Role,
+    ShareError, StoppedNode, StorageState, TlsParams, UnknownRole, UserRole, VerifyMode,
+    WaitingFor, user_secret,
 };
 
 // For the crates that are built on this one.

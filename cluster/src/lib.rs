@@ -93,7 +93,7 @@ pub use quorate_durable::{
     Backup, BackupError, BackupInfo, Durability, DurableError, Mode as DurabilityMode, RestoreError,
 };
 pub use quorate_forks as forks;
-pub use quorate_log::{LogError, NewFile};
+pub use quorate_log::{Key, KeyError, LogError, NewFile};
 pub use reason::QuorumReason;
 pub use rights::{Denied, REVOKED_CLASS, Revoked, UnknownRole, UserRole};
 pub use secret::user_secret;

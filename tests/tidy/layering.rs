@@ -76,7 +76,7 @@ const LAYERS: &[Layer] = &[
     Layer {
         folder: "engine/log/",
         ours: &["quorate-forks", "quorate-planted"],
-        foreign: Some(&["crc32c", "getrandom", "nix", "thiserror"]),
+        foreign: Some(&["crc32c", "getrandom", "nix", "ring", "subtle", "thiserror", "zeroize"]),
         words: &[
             ("Transaction", NO_MEANING),
             ("WriteSet", NO_MEANING),

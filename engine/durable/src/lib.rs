@@ -39,7 +39,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_engine::{EvolveError, ImageError, OpenError};
-use quorate_log::{LogError, Params};
+use quorate_log::{Key, LogError, Params};
 use quorate_planted::plant;
 use thiserror::Error;
 
@@ -77,6 +77,10 @@ pub struct Durability {
     has_interval: bool,
     /// The program reads no field by position; default false. See [`Durability::fields_by_name()`].
     pub fields_by_name: bool,
+    /// The key of an encrypted folder; default none. See [`Durability::with_key`].
+    pub key: Option<Key>,
+    /// See [`Durability::with_former_key`].
+    pub former_key: Option<Key>,
     /// The planted bug to switch on.
     #[cfg(feature = "planted-bugs")]
     pub bug: Option<Bug>,
@@ -110,6 +114,8 @@ impl Durability {
             checkpoint_bytes: CHECKPOINT_BYTES,
             has_interval: false,
             fields_by_name: false,
+            key: None,
+            former_key: None,
             #[cfg(feature = "planted-bugs")]
             bug: None,
         }
@@ -142,6 +148,21 @@ impl Durability {
     #[must_use]
     pub fn checkpoint_bytes(mut self, bytes: u64) -> Durability {
         (self.checkpoint_bytes, self.has_interval) = (bytes, true);
+        self
+    }
+
+    /// Encrypts the folder's records and schema. A new folder gets this key. An existing one must
+    /// have it: a plain folder is refused until `change_key` has converted it.
+    #[must_use]
+    pub fn with_key(mut self, key: Key) -> Durability {
+        self.key = Some(key);
+        self
+    }
+
+    /// If the folder still has this key, opening changes it to that of [`Durability::with_key`].
+    #[must_use]
+    pub fn with_former_key(mut self, key: Key) -> Durability {
+        self.former_key = Some(key);
         self
     }
 
@@ -235,6 +256,37 @@ pub enum DurableError {
          know; no data was changed, open it with that release"
     )]
     Newer,
+    /// The folder is encrypted with another key.
+    #[error("the folder is encrypted with another key; no data was changed, give its own key")]
+    WrongKey,
+    /// The folder is encrypted, and no key was given.
+    #[error("the folder is encrypted, and no key was given; no data was changed, give its key")]
+    KeyNeeded,
+    /// A key was given, but the folder or one of its logs is plain.
+    #[error(
+        "a key was given, but the folder or a part of it is not encrypted; no data was changed; if \
+         it never was, encrypt it with `quorate key change`, else its files were replaced"
+    )]
+    NotEncrypted,
+    /// The folder is encrypted, and all copies of its data key are lost.
+    #[error(
+        "the folder is encrypted, and all three files `state`, which hold its data key, are \
+         damaged or missing; no data was changed, restore a backup, or give a node a new folder"
+    )]
+    KeyLost,
+    /// Encrypting or decrypting the folder was interrupted.
+    #[error(
+        "encrypting or decrypting the folder was interrupted; no data is lost, repeat `quorate key \
+         change` with the same key"
+    )]
+    HalfConverted,
+    /// The folder was to be encrypted, but holds a log that was set aside, which would stay plain.
+    #[error(
+        "{} was set aside after damage, and would stay unencrypted; no data was changed, move it \
+         out of the folder or remove it, and try again",
+        .0.display()
+    )]
+    PlainRemains(PathBuf),
     /// The schema of the stored data is unknown.
     #[error(
         "the file log/schema is damaged or missing, and the data is not of the schema given; open \
