@@ -181,7 +181,7 @@ pub use quorate_cluster::{
     Phase, Problem, ProblemKind, Progress, QueueOptions, QuorumCallback, QuorumReason,
     REVOKED_CLASS, RUN_LIMIT, Recovery, RejectReason, ReloadError, RestoreError, Revoked, Role,
     ShareError, StoppedNode, StorageState, TlsParams, UnknownRole, UserRole, VerifyMode,
-    WaitingFor, user_secret,
+    WaitingFor, change_key, stored_schema, user_secret,
 };
 
 // For the crates that are built on this one.

@@ -60,7 +60,7 @@ fn begin_anew(
 ) -> Result<PathBuf, DurableError> {
     let failed = DurableError::of_folder(home.path(), NEW);
     home.remove_folder(NEW).map_err(&failed)?; // from a start that ended here
-    let log = Arc::new(home.folder(NEW).map_err(&failed)?);
+    let log = checkpoints[0].seal().over(Arc::new(home.folder(NEW).map_err(&failed)?));
     Storage::open_damaged(Disks { log, checkpoints }, params)?;
     home.replace(LOG, NEW).map_err(failed)
 }

@@ -90,7 +90,8 @@ pub use progress::{Opening, OpeningStep, Progress};
 pub use quorate_consensus::{NodeId, Role};
 pub use quorate_durable::doctor;
 pub use quorate_durable::{
-    Backup, BackupError, BackupInfo, Durability, DurableError, Mode as DurabilityMode, RestoreError,
+    Backup, BackupError, BackupInfo, Durability, DurableError, Mode as DurabilityMode,
+    RestoreError, change_key, stored_schema,
 };
 pub use quorate_forks as forks;
 pub use quorate_log::{Key, KeyError, LogError, NewFile};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use quorate_durable::{Disks, Durability, DurableError, LOG};
 use quorate_engine::DatabaseParams;
-use quorate_log::{Folder, Untouched};
+use quorate_log::{Folder, Key, Untouched};
 use quorate_schema::Dictionary;
 
 use super::{Database, OpenError};
@@ -45,7 +45,21 @@ impl StoppedNode {
         dictionary: Dictionary,
         params: DatabaseParams,
     ) -> Result<Self, OpenError> {
-        Self::load(open_untouched(folder)?, dictionary, params)
+        Self::load(open_untouched(folder, None)?, dictionary, params)
+    }
+
+    /// [`StoppedNode::read`] for an encrypted folder.
+    ///
+    /// # Errors
+    ///
+    /// As [`StoppedNode::read`].
+    pub fn read_with_key(
+        folder: &Path,
+        dictionary: Dictionary,
+        params: DatabaseParams,
+        key: &Key,
+    ) -> Result<Self, OpenError> {
+        Self::load(open_untouched(folder, Some(key))?, dictionary, params)
     }
 
     /// Reads the folder of a node that stopped with
@@ -59,7 +73,26 @@ impl StoppedNode {
         folder: &Path,
         params: DatabaseParams,
     ) -> Result<Option<Self>, OpenError> {
-        let storage = open_untouched(folder)?;
+        Self::load_contradicted(open_untouched(folder, None)?, params)
+    }
+
+    /// [`StoppedNode::read_contradicted`] for an encrypted folder.
+    ///
+    /// # Errors
+    ///
+    /// As [`StoppedNode::read`].
+    pub fn read_contradicted_with_key(
+        folder: &Path,
+        params: DatabaseParams,
+        key: &Key,
+    ) -> Result<Option<Self>, OpenError> {
+        Self::load_contradicted(open_untouched(folder, Some(key))?, params)
+    }
+
+    fn load_contradicted(
+        storage: Storage,
+        params: DatabaseParams,
+    ) -> Result<Option<Self>, OpenError> {
         if !storage.is_contradicted() {
             return Ok(None);
         }
@@ -89,7 +122,7 @@ impl StoppedNode {
     }
 }
 
-fn open_untouched(folder: &Path) -> Result<Storage, OpenError> {
+fn open_untouched(folder: &Path, key: Option<&Key>) -> Result<Storage, OpenError> {
     // Opening would create a missing folder.
     if !folder.join(LOG).is_dir() {
         return Err(DurableError::of_folder(folder, LOG)(io::ErrorKind::NotFound.into()).into());
@@ -99,6 +132,8 @@ fn open_untouched(folder: &Path) -> Result<Storage, OpenError> {
     // Only this kind of disk tells a node's own log from a copy.
     let log = Folder::open(folder.join(LOG)).map_err(DurableError::of_folder(folder, LOG))?;
     let disks = Disks { log: Arc::new(Untouched(Arc::new(log))), checkpoints };
-    let opened = Storage::open(disks, disk::storage_params(&durability));
+    let opened = disks
+        .unlock(key, None)
+        .and_then(|disks| Storage::open(disks, disk::storage_params(&durability)));
     Ok(opened.map_err(|error| error.in_folder(folder))?)
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use quorate_durable::Disks;
-use quorate_log::{Disk, File};
+use quorate_log::{Disk, File, Seal};
 
 use crate::health::Latency;
 
@@ -109,6 +109,10 @@ impl Disk for Watched<Arc<dyn Disk>> {
 
     fn free_bytes(&self) -> io::Result<u64> {
         self.watch.time(|| self.inner.free_bytes())
+    }
+
+    fn seal(&self) -> &Seal {
+        self.inner.seal()
     }
 }
 

@@ -22,6 +22,7 @@ mod checkpoint;
 mod checkpoints;
 pub mod doctor;
 mod keeper;
+mod keys;
 mod losers;
 mod pace;
 mod path;
@@ -48,6 +49,7 @@ pub use backup::{
 };
 pub use checkpoint::{load_pieces, pieces_of};
 pub use keeper::Keeper;
+pub use keys::{change_key, stored_schema};
 pub use pace::Pace;
 pub use path::Fate;
 #[cfg(feature = "planted-bugs")]

@@ -11,6 +11,7 @@ use tracing::{info, warn};
 
 use crate::checkpoint::{Checkpoint, pieces_of};
 use crate::keeper::{Files, Keeper};
+use crate::keys::wrap_set_aside;
 use crate::path::Path;
 use crate::renewal::{SchemaFile, dictionary_after, end_of, is_change, weight_bytes};
 use crate::restore::UNFINISHED;
@@ -78,13 +79,15 @@ pub fn open_read_only(
 ) -> Result<(Database, Keeper), DurableError> {
     let folder = &durability.folder;
     Home::existing(&folder.join(LOG)).map_err(DurableError::of_folder(folder, LOG))?;
-    let loaded = load(name, dictionary, params, durability, Disks::read(folder)?);
+    let disks =
+        Disks::read(folder)?.unlock(durability.key.as_ref(), durability.former_key.as_ref());
+    let loaded = disks.and_then(|disks| load(name, dictionary, params, durability, disks));
     let Loaded { path, database, files, .. } = loaded.map_err(|why| in_folder(why, durability))?;
     let keeper = Keeper::refusing(path, database.applier(), files.log);
     Ok((database, keeper))
 }
 
-fn in_folder(error: DurableError, durability: &Durability) -> DurableError {
+pub(crate) fn in_folder(error: DurableError, durability: &Durability) -> DurableError {
     match error {
         DurableError::Log(error @ LogError::Damaged { .. }) => {
             DurableError::Damaged { folder: durability.folder.clone(), error }
@@ -113,8 +116,19 @@ impl Disks {
     ///
     /// # Errors
     ///
-    /// [`DurableError::Folder`].
+    /// [`DurableError::Folder`]; as [`Disks::unlock`].
     pub fn open(durability: &Durability) -> Result<Disks, DurableError> {
+        let Durability { folder, key, former_key, .. } = durability;
+        let disks = Disks::lock(durability)?.unlock(key.as_ref(), former_key.as_ref());
+        let disks = disks.map_err(|error| error.in_folder(folder))?;
+        if former_key.is_some() {
+            wrap_set_aside(folder, disks.log.seal());
+        }
+        Ok(disks)
+    }
+
+    /// As [`Disks::open`], without a look at keys.
+    pub(crate) fn lock(durability: &Durability) -> Result<Disks, DurableError> {
         let folder = |part: &str| -> Result<Arc<dyn Disk>, DurableError> {
             let opened = Folder::open(durability.folder.join(part));
             plant!(durability, Log(bug), opened = opened.map(|disk| disk.planted(Some(bug))));
@@ -137,6 +151,7 @@ pub fn open_on(
     durability: &Durability,
     disks: Disks,
 ) -> Result<(Database, Keeper), DurableError> {
+    let disks = disks.with_key_of(durability)?;
     let disk = Arc::clone(&disks.log);
     let Loaded { path, database, mut files, recovered, schema, mut now } =
         load(name, dictionary, params, durability, disks)?;

@@ -61,6 +61,7 @@ impl DurableError {
                 let source = io::Error::from_raw_os_error(error.raw_os_error().unwrap_or(0));
                 DurableError::Folder { folder: folder.to_owned(), source }
             }
+            DurableError::Log(LogError::KeyNeeded) => DurableError::KeyNeeded,
             DurableError::Log(LogError::Newer) => DurableError::Newer,
             DurableError::Log(error) => DurableError::Log(match error {
                 LogError::Disk { what, error } => LogError::Disk { what, error: named(&error) },

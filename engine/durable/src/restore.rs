@@ -46,6 +46,7 @@ pub fn restore_on(
     durability: &Durability,
     disks: Disks,
 ) -> Result<Index, RestoreError> {
+    let disks = disks.with_key_of(durability)?;
     let log_params = durability.log_params();
     let disk = Arc::clone(&disks.log);
     let (mut log, recovered) = Log::open(disks.log, log_params)?;

@@ -20,10 +20,9 @@
 //! schema can still open the data.
 
 mod earlier;
+pub(crate) mod file;
 mod positions;
 mod programs;
-
-use std::io;
 
 use quorate_engine::{Index, dictionary_digest};
 use quorate_log::{Disk, Log, LogError};
@@ -75,14 +74,14 @@ impl Schema {
 
     /// The error for data of an unknown schema.
     pub(crate) fn missing(disk: &dyn Disk) -> DurableError {
-        let text = read(disk).ok().flatten();
+        let text = file::read(disk).ok().flatten();
         let is_newer = text.is_some_and(|text| parts(&text).is_some() && parse(&text).is_none());
         if is_newer { DurableError::Newer } else { DurableError::NoSchema }
     }
 
     /// The schema in the file; `None` if the file is missing or unreadable.
     pub(crate) fn kept(disk: &dyn Disk) -> Result<Option<Schema>, LogError> {
-        let text = read(disk).map_err(LogError::disk("reading the schema file"))?;
+        let text = file::read(disk).map_err(LogError::disk("reading the schema file"))?;
         let kept = text.as_deref().and_then(parse);
         if text.is_some() && kept.is_none() {
             warn!("the schema file is damaged");
@@ -209,7 +208,7 @@ impl Schema {
         if found.filter(is_this).is_none() {
             let checksum = checksum(since, &text);
             let file = format!("{HEAD}{since}{CHECKSUM}{checksum:08x}.\n{text}");
-            let created = disk.create(NAME, file.as_bytes(), file.len() as u64);
+            let created = file::write(disk, file.into_bytes());
             created.map_err(LogError::disk("writing the schema file"))?;
         }
         let digest = dictionary_digest(&self.dictionary).to_le_bytes();
@@ -217,16 +216,6 @@ impl Schema {
         // A power cut may have come between writing the file and saving the state.
         if remembered == state { Ok(()) } else { log.save_state(&remembered) }
     }
-}
-
-fn read(disk: &dyn Disk) -> io::Result<Option<Vec<u8>>> {
-    let file = match disk.open(NAME) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        file => file?,
-    };
-    let mut text = vec![0; file.bytes()?.min(MAX_BYTES) as usize];
-    file.read(0, &mut text)?;
-    Ok(Some(text))
 }
 
 /// Reads the file; none if it is damaged, or this release cannot read it.

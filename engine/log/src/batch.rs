@@ -26,6 +26,10 @@ const MAGIC: u32 = u32::from_le_bytes(*b"QLB1");
 /// Flag: all entries before this batch are discarded, and the log restarts here.
 const ANEW: u32 = 1;
 
+/// Flag: the body is encrypted. It only shows what the files are once their state file is lost;
+/// whether a body is decrypted depends on the disk's seal alone.
+const SEALED: u32 = 2;
+
 /// The location of a batch, which its checksums cover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Place {
@@ -46,6 +50,7 @@ pub(crate) struct Header {
     pub(crate) first: u64,
     pub(crate) entries: u32,
     pub(crate) is_anew: bool,
+    pub(crate) is_sealed: bool,
     pub(crate) body_bytes: u32,
     pub(crate) body_checksum: u32,
 }
@@ -54,6 +59,23 @@ impl Header {
     /// The length of the batch with its padding, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         (HEADER_BYTES + self.body_bytes as usize).next_multiple_of(BLOCK_BYTES)
+    }
+
+    fn flags(&self) -> u32 {
+        (if self.is_anew { ANEW } else { 0 }) | if self.is_sealed { SEALED } else { 0 }
+    }
+
+    /// What an encrypted body is bound to: its log, its place and its header.
+    pub(crate) fn context(&self, key: u64, place: Place) -> [[u8; 8]; 9] {
+        let Header { sequence, previous, synced, first, .. } = *self;
+        let [file, entries, flags] = [place.file, self.entries, self.flags()].map(u64::from);
+        [key, file, place.offset, sequence, previous, synced, first, entries, flags]
+            .map(u64::to_le_bytes)
+    }
+
+    /// Whether an unchecked header is that of an encrypted batch; `None` if it is no header.
+    pub(crate) fn looks_sealed(bytes: &[u8; HEADER_BYTES]) -> Option<bool> {
+        bytes.starts_with(&MAGIC.to_le_bytes()).then_some(u32::from(bytes[44]) & SEALED != 0)
     }
 
     fn encode(&self, key: u64, place: Place) -> [u8; HEADER_BYTES] {
@@ -66,8 +88,7 @@ impl Header {
         for long in [self.sequence, self.previous, self.synced, self.first] {
             put(&long.to_le_bytes());
         }
-        let flags = if self.is_anew { ANEW } else { 0 };
-        for short in [self.entries, flags, self.body_bytes, self.body_checksum] {
+        for short in [self.entries, self.flags(), self.body_bytes, self.body_checksum] {
             put(&short.to_le_bytes());
         }
         bytes[..4].copy_from_slice(&MAGIC.to_le_bytes());
@@ -91,6 +112,7 @@ impl Header {
             first: long(32),
             entries: short(40),
             is_anew: short(44) & ANEW != 0,
+            is_sealed: short(44) & SEALED != 0,
             body_bytes: short(48),
             body_checksum: short(52),
         };
@@ -129,7 +151,7 @@ pub(crate) fn seed(key: u64, place: Place) -> u32 {
 
 /// Completes a batch: fills in the header and pads to whole blocks. The body starts
 /// [`HEADER_BYTES`] into `bytes`.
-pub(crate) fn seal(key: u64, place: Place, header: Header, bytes: &mut Vec<u8>) -> Header {
+pub(crate) fn finish(key: u64, place: Place, header: Header, bytes: &mut Vec<u8>) -> Header {
     let body = &bytes[HEADER_BYTES..];
     let header = Header {
         body_bytes: u32::try_from(body.len()).expect("limited by Log::append"),

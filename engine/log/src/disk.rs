@@ -6,6 +6,7 @@
 use std::fmt::Debug;
 use std::io;
 
+use crate::Seal;
 pub(crate) use crate::folder::OWN;
 
 /// A folder that belongs to one log.
@@ -35,6 +36,11 @@ pub trait Disk: Debug + Send + Sync {
     /// The room for further files, in bytes.
     fn free_bytes(&self) -> io::Result<u64> {
         Ok(u64::MAX)
+    }
+
+    /// Whether the log on this disk is encrypted: see [`Seal::over`].
+    fn seal(&self) -> &Seal {
+        &Seal::Plain
     }
 }
 

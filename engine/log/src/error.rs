@@ -88,6 +88,9 @@ pub enum LogError {
          was changed, open it with that release"
     )]
     Newer,
+    /// The log is encrypted, and its disk has no key. Nothing was changed.
+    #[error("the log is encrypted; nothing was changed, give its key")]
+    KeyNeeded,
     /// The new entries would leave a gap after the end of the log.
     #[error("entries from {first} on do not follow entry {last}")]
     Gap {

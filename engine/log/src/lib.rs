@@ -11,6 +11,8 @@
 //! when to sync and when to acknowledge. The crate must never know a schema, a transaction or a
 //! node, start a thread, or read a clock.
 //!
+//! On a disk with a [`Seal`], the entries are encrypted and the state is signed.
+//!
 //! # Guarantees
 //!
 //! After [`Log::sync`] returns, [`Log::open`] finds every entry appended before it, even after a
@@ -47,6 +49,7 @@ mod read_folder;
 mod recovery;
 mod remains;
 mod seal;
+mod sealed;
 mod state;
 mod unsynced;
 
@@ -64,3 +67,4 @@ pub use read_folder::ReadFolder;
 pub use recovery::{Entries, Recovered};
 pub use remains::Untouched;
 pub use seal::{DataKey, Sealer};
+pub use sealed::{FolderKey, Outside, Seal};

@@ -13,20 +13,25 @@
 //! two are in `unsynced`; a file is not reused before the state file says that no batch in it is
 //! needed.
 
+mod rewrite;
+
+use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 
 use quorate_planted::plant;
 
-use crate::LogError;
-use crate::batch::{BLOCK_BYTES, ENTRY_HEADER_BYTES, HEADER_BYTES, Header, Place, put_entry, seal};
+use crate::batch::{
+    BLOCK_BYTES, ENTRY_HEADER_BYTES, HEADER_BYTES, Header, Place, finish, put_entry,
+};
 use crate::disk::{self, Disk, File};
 use crate::end;
 use crate::error::is_stale;
 use crate::recovery::{Chain, Entries, Recovered, Span, add, recover, skim};
 use crate::state::{self, Marks, StateFile};
 use crate::unsynced::{Unsynced, Unwritten, Written, put};
+use crate::{LogError, Seal, Sealer};
 
 /// How a log uses its disk.
 #[derive(Clone, Copy, Debug)]
@@ -94,6 +99,8 @@ pub struct Log {
     disk: Arc<dyn Disk>,
     params: Params,
     state: StateFile,
+    /// `None` unless the disk has a key.
+    sealer: Option<RefCell<Sealer>>,
     files: BTreeMap<u32, Used>,
     pub(crate) spans: VecDeque<Span>,
     /// Where the next batch goes.
@@ -215,6 +222,10 @@ impl Log {
         let (unsure, synced) = (std::mem::take(&mut chain.unsure), chain.synced);
         let mut log = Log::of(disk, params, state, files, chain)?;
         log.is_cut = was_cut;
+        if let (Some(_), Some(newest)) = (&log.sealer, log.spans.back()) {
+            // Its header says where the log ends, also if none of its entries is read.
+            log.read_body(newest)?;
+        }
         plant!(params, FoundUnstored, return Ok((log, recovered)));
         log.store_found(&unsure, synced)?;
         Ok((log, recovered))
@@ -284,6 +295,7 @@ impl Log {
             used.insert(number, Used { file, bytes, newest, is_dirty: false });
         }
         Ok(Log {
+            sealer: disk.seal().key().map(|key| RefCell::new(key.sealer())),
             disk,
             params,
             state,
@@ -448,21 +460,18 @@ impl Log {
         }
         assert!(first > 0 && !entries.is_empty(), "entries count from 1, and there is one");
         let body = entries.iter().map(|entry| ENTRY_HEADER_BYTES + entry.bytes.len());
-        let body: usize = body.chain(heads.iter().map(Vec::len)).sum();
+        let added = if self.sealer.is_some() { Sealer::ADDED_BYTES } else { 0 };
+        let body = body.chain(heads.iter().map(Vec::len)).sum::<usize>() + added;
         if u32::try_from(body).is_err() {
             return Err(LogError::TooLarge { bytes: body as u64 });
         }
         let mut bytes = Vec::with_capacity(HEADER_BYTES + body + 4096);
         bytes.resize(HEADER_BYTES, 0);
         for (at, entry) in entries.iter().enumerate() {
-            put_entry(
-                &mut bytes,
-                entry.term,
-                heads.get(at).map_or(&[], Vec::as_slice),
-                entry.bytes,
-            );
+            let head = heads.get(at).map_or(&[][..], Vec::as_slice);
+            put_entry(&mut bytes, entry.term, head, entry.bytes);
         }
-        let length = bytes.len().next_multiple_of(4096);
+        let length = (HEADER_BYTES + body).next_multiple_of(4096);
         // A restart discards the earlier batches, which may be torn: this one must not name them.
         let is_void = anew && self.unsynced.is_torn();
         self.forget_cut();
@@ -475,11 +484,13 @@ impl Log {
             first,
             entries: u32::try_from(entries.len()).expect("each takes twelve bytes of four GiB"),
             is_anew: anew,
+            is_sealed: self.sealer.is_some(),
             body_bytes: 0,
             body_checksum: 0,
         };
+        self.seal_body(&header, place, &mut bytes)?;
         let used = bytes.len();
-        let header = seal(self.state.key, place, header, &mut bytes);
+        let header = finish(self.state.key, place, header, &mut bytes);
         self.next = header.sequence + 1; // never reused, even if this write fails
         let end = Place { offset: place.offset + bytes.len() as u64, ..place };
         let marked = self.mark_end_at(end);
@@ -504,6 +515,19 @@ impl Log {
             self.unsynced.tear();
         }
         self.noting(written)
+    }
+
+    /// Encrypts the body of a batch in place. A write that is repeated has these same bytes.
+    fn seal_body(
+        &mut self,
+        header: &Header,
+        place: Place,
+        batch: &mut Vec<u8>,
+    ) -> Result<(), LogError> {
+        let Some(sealer) = &mut self.sealer else { return Ok(()) };
+        let context = header.context(self.state.key, place);
+        let sealed = sealer.get_mut().seal(context.as_flattened(), batch, HEADER_BYTES);
+        self.noting(sealed.map_err(LogError::disk("encrypting a batch")))
     }
 
     /// Records whether an error ends the log or makes its file handles stale.
@@ -722,7 +746,8 @@ impl Log {
         let Span { place, first, .. } = *span;
         if let Some(batch) = self.unsynced.torn_batch(place) {
             let header = Header::decode(self.state.key, place, batch).expect("written by this log");
-            return Ok(batch[HEADER_BYTES..][..header.body_bytes as usize].to_vec());
+            let body = batch[HEADER_BYTES..][..header.body_bytes as usize].to_vec();
+            return self.open_body(&header, span, body);
         }
         let damaged = || self.damaged_at(first);
         let header = self.read_at(place, HEADER_BYTES)?;
@@ -731,6 +756,22 @@ impl Log {
         let body = self.read_at(behind, header.body_bytes as usize)?;
         if header.sequence != span.sequence || !header.fits(self.state.key, place, &body) {
             return Err(damaged());
+        }
+        self.open_body(&header, span, body)
+    }
+
+    fn open_body(
+        &self,
+        header: &Header,
+        span: &Span,
+        mut body: Vec<u8>,
+    ) -> Result<Vec<u8>, LogError> {
+        if let Some(sealer) = &self.sealer {
+            let context = header.context(self.state.key, span.place);
+            let opened = sealer.borrow_mut().open(context.as_flattened(), &mut body);
+            opened.ok_or_else(|| self.damaged_at(span.first))?;
+        } else if header.is_sealed && matches!(self.disk.seal(), Seal::Blind) {
+            return Err(LogError::KeyNeeded);
         }
         Ok(body)
     }

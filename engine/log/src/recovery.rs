@@ -17,13 +17,13 @@ use std::ops::Range;
 
 use quorate_planted::plant;
 
-use crate::LogError;
 use crate::batch::{BLOCK_BYTES, ENTRY_HEADER_BYTES, HEADER_BYTES, Header, Place, entry_at};
 use crate::disk::File;
 use crate::end;
 use crate::error::may_be_damage;
 use crate::log::{Log, Params};
 use crate::state::Marks;
+use crate::{LogError, Sealer};
 
 /// The findings of [`Log::open`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,6 +73,8 @@ struct Batches {
     ends: BTreeMap<Place, u64>,
     /// The ends of the files, where no batch can begin.
     file_ends: Vec<Place>,
+    /// With it, a batch is whole only if it can be decrypted.
+    sealer: Option<Sealer>,
 }
 
 /// The live part of a log.
@@ -128,8 +130,9 @@ impl Batches {
         key: u64,
         files: &BTreeMap<u32, Box<dyn File>>,
         needed: u64,
+        sealer: Option<Sealer>,
     ) -> Result<Batches, LogError> {
-        let mut batches = Batches { needed, ..Batches::default() };
+        let mut batches = Batches { needed, sealer, ..Batches::default() };
         let mut bytes = Vec::new(); // the same for all: new memory costs as much as reading
         for (number, file) in files {
             read_all(&**file, &mut bytes)?;
@@ -149,7 +152,13 @@ impl Batches {
             };
             let start = at + HEADER_BYTES;
             let body = bytes.get(start..start + header.body_bytes as usize);
-            let is_whole = body.is_some_and(|body| header.fits(key, place, body));
+            let is_whole = body.is_some_and(|body| {
+                header.fits(key, place, body)
+                    && self.sealer.as_mut().is_none_or(|sealer| {
+                        let context = header.context(key, place);
+                        sealer.open(context.as_flattened(), &mut body.to_vec()).is_some()
+                    })
+            });
             let found = Found { header, place };
             if is_whole {
                 self.whole.insert(header.sequence, found);
@@ -216,7 +225,7 @@ pub(crate) fn recover(
     marks: Marks,
     _params: &Params,
 ) -> Result<(Chain, bool), LogError> {
-    let batches = Batches::find(key, files, marks.needed.max(1))?;
+    let batches = Batches::find(key, files, marks.needed.max(1), None)?;
     let (head, missing) = batches.head();
     let newest = head.map_or(0, |head| head.header.sequence);
     let synced = batches.synced().max(marks.synced);
@@ -280,9 +289,10 @@ pub(crate) fn parts(
     key: u64,
     files: &BTreeMap<u32, Box<dyn File>>,
     marks: Marks,
+    sealer: Option<Sealer>,
 ) -> Result<Vec<Chain>, LogError> {
     let oldest = marks.needed.max(1);
-    let mut batches = Batches::find(key, files, oldest)?;
+    let mut batches = Batches::find(key, files, oldest, sealer)?;
     let (mut found, mut below) = (Vec::new(), u64::MAX);
     while let Some((_, head)) = batches.whole.range(oldest..below).next_back() {
         let head = *head;

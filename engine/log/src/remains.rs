@@ -7,7 +7,7 @@ use crate::disk::{Disk, File};
 use crate::log::{Log, Params, files_of, is_own};
 use crate::recovery::parts;
 use crate::state::StateFile;
-use crate::{LogError, state};
+use crate::{DataKey, LogError, Seal, state};
 
 /// A disk that discards all writes. A log on it can be opened and read.
 #[derive(Debug)]
@@ -27,6 +27,10 @@ impl Disk for Untouched {
 
     fn open(&self, name: &str) -> io::Result<Box<dyn File>> {
         Ok(Box::new(UntouchedFile(self.0.open(name)?)))
+    }
+
+    fn seal(&self) -> &Seal {
+        self.0.seal()
     }
 }
 
@@ -65,6 +69,15 @@ impl Log {
     pub fn is_there(disk: &dyn Disk) -> Result<bool, LogError> {
         let (files, has_state) = files_of(disk)?;
         Ok(has_state || !files.is_empty())
+    }
+
+    /// True if `disk` has a state file with a copy that is whole.
+    ///
+    /// # Errors
+    ///
+    /// [`LogError::Disk`].
+    pub fn has_state(disk: &dyn Disk) -> Result<bool, LogError> {
+        Ok(StateFile::peek(disk)?.is_some())
     }
 
     /// Copies the files in a log's folder that do not belong to the log.
@@ -106,7 +119,7 @@ impl Log {
             Ok((opened.ok_or_else(damaged)?, files))
         };
         let (state, files) = open()?;
-        let chains = parts(state.key, &files, state.marks)?;
+        let chains = parts(state.key, &files, state.marks, disk.seal().key().map(DataKey::sealer))?;
         let part = |chain| {
             let (state, files) = open()?;
             Log::of(Arc::clone(&disk), params, state, files, chain)

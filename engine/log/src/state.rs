@@ -10,11 +10,12 @@
 use crate::batch::BLOCK_BYTES;
 use crate::disk::{Disk, File};
 use crate::error::LogError;
+use crate::sealed::{ENVELOPE_BYTES, Envelope, Seal};
 
 pub(crate) const NAME: &str = "state";
 
 /// The most bytes of a state.
-pub(crate) const STATE_MAX_BYTES: usize = BLOCK_BYTES - HEADER_BYTES;
+pub(crate) const STATE_MAX_BYTES: usize = BLOCK_BYTES - HEADER_BYTES - ENVELOPE_BYTES;
 
 const COPIES: u64 = 2;
 
@@ -29,6 +30,7 @@ const HAS_END: u64 = 1 << 32;
 #[derive(Debug)]
 pub(crate) struct StateFile {
     file: Box<dyn File>,
+    seal: Seal,
     pub(crate) key: u64,
     sequence: u64,
     pub(crate) bytes: Vec<u8>,
@@ -57,47 +59,45 @@ pub(crate) struct Marks {
 impl StateFile {
     /// Creates the state file, with the key by which the log recognises its own batches.
     pub(crate) fn create(disk: &dyn Disk, key: u64) -> Result<StateFile, LogError> {
-        let first = Copy { sequence: 1, key, marks: Marks::default(), bytes: Vec::new() };
-        let block = encode(&first);
-        let both = block.repeat(COPIES as usize);
-        let file = disk.create(NAME, &both, both.len() as u64);
-        let file = file.map_err(LogError::disk("creating the state file"))?;
-        Ok(StateFile::of(file, first, true))
+        StateFile::create_as(disk, NAME, key)
     }
 
-    fn of(file: Box<dyn File>, copy: Copy, is_stored: bool) -> StateFile {
+    pub(crate) fn create_as(disk: &dyn Disk, name: &str, key: u64) -> Result<StateFile, LogError> {
+        let marks = Marks::default();
+        let first = Copy { sequence: 1, key, marks, bytes: disk.seal().stored(key, marks, &[])? };
+        let block = encode(&first);
+        let both = block.repeat(COPIES as usize);
+        let file = disk.create(name, &both, both.len() as u64);
+        let file = file.map_err(LogError::disk("creating the state file"))?;
+        Ok(StateFile::of(file, disk.seal(), first, true))
+    }
+
+    /// Makes a state that was saved under another name the state of the disk, in one step.
+    pub(crate) fn put_in_place(&self, disk: &dyn Disk) -> Result<(), LogError> {
+        let both = self.block.repeat(COPIES as usize);
+        let file = disk.create(NAME, &both, both.len() as u64);
+        file.map(drop).map_err(LogError::disk("replacing the state file"))
+    }
+
+    fn of(file: Box<dyn File>, seal: &Seal, copy: Copy, is_stored: bool) -> StateFile {
         let block = encode(&copy);
         let Copy { sequence, key, marks, bytes } = copy;
-        StateFile { file, key, sequence, bytes, marks, block, is_stored }
+        let bytes = Envelope::of(&bytes).map(|it| it.state.to_vec()).unwrap_or(bytes);
+        StateFile { file, seal: seal.clone(), key, sequence, bytes, marks, block, is_stored }
     }
 
     /// Opens the state file; `None` if no copy is whole. A file from a newer release is an error of
     /// its own, not damage.
     pub(crate) fn open(disk: &dyn Disk) -> Result<Option<StateFile>, LogError> {
         let file = disk.open(NAME).map_err(LogError::disk("opening the state file"))?;
-        let (mut newest, mut unread): (Option<Copy>, _) = (None, None);
-        let mut newer_copies = 0;
-        for copy in 0..COPIES {
-            let mut block = vec![0; BLOCK_BYTES];
-            if let Err(error) = file.read(copy * BLOCK_BYTES as u64, &mut block) {
-                unread = Some(error); // as good as damaged: the other one may be whole
-                continue;
-            }
-            newer_copies += u64::from(is_newer(&block));
-            let found = decode(&block);
-            if found.as_ref().map(|found| found.sequence) > newest.as_ref().map(|n| n.sequence) {
-                newest = found;
-            }
+        let Some(newest) = newest_in(&*file)? else { return Ok(None) };
+        match (disk.seal(), Envelope::of(&newest.bytes)) {
+            (Seal::Plain, Some(_)) => return Err(LogError::KeyNeeded),
+            (Seal::Plain, None) | (Seal::Blind, Some(_)) => {}
+            (Seal::Keyed(key), Some(it)) if it.is_signed(key, newest.key, newest.marks) => {}
+            _ => return Ok(None),
         }
-        let Some(newest) = newest else {
-            if newer_copies == COPIES {
-                return Err(LogError::Newer);
-            }
-            let unread = unread.map(LogError::disk("reading the state file"));
-            // A temporary read error is not damage.
-            return unread.filter(LogError::passes).map_or(Ok(None), Err);
-        };
-        let mut state = StateFile::of(file, newest, false);
+        let mut state = StateFile::of(file, disk.seal(), newest, false);
         // Finish any interrupted save, so that both copies are whole again. On a full disk this may
         // have to wait, like all other changes.
         match state.store() {
@@ -106,13 +106,23 @@ impl StateFile {
         }
     }
 
+    /// The state as it is stored, with its envelope; `None` if it is missing or damaged.
+    pub(crate) fn peek(disk: &dyn Disk) -> Result<Option<Vec<u8>>, LogError> {
+        let file = match disk.open(NAME) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+            file => file.map_err(LogError::disk("opening the state file"))?,
+        };
+        Ok(newest_in(&*file)?.map(|copy| copy.bytes))
+    }
+
     /// Blocks until the current state is on stable storage. After an error the disk has the old or
     /// the new state.
     pub(crate) fn save(&mut self) -> Result<(), LogError> {
         self.store()?;
         self.sequence += 1;
         let StateFile { key, sequence, marks, .. } = *self;
-        self.block = encode(&Copy { sequence, key, marks, bytes: self.bytes.clone() });
+        let bytes = self.seal.stored(key, marks, &self.bytes)?;
+        self.block = encode(&Copy { sequence, key, marks, bytes });
         self.is_stored = false;
         self.store()
     }
@@ -136,6 +146,33 @@ impl StateFile {
         self.is_stored = false;
         Ok(())
     }
+}
+
+/// The newest copy that is whole.
+fn newest_in(file: &dyn File) -> Result<Option<Copy>, LogError> {
+    let (mut newest, mut unread): (Option<Copy>, _) = (None, None);
+    let mut newer_copies = 0;
+    for copy in 0..COPIES {
+        let mut block = vec![0; BLOCK_BYTES];
+        if let Err(error) = file.read(copy * BLOCK_BYTES as u64, &mut block) {
+            unread = Some(error); // as good as damaged: the other one may be whole
+            continue;
+        }
+        newer_copies += u64::from(is_newer(&block));
+        let found = decode(&block);
+        if found.as_ref().map(|found| found.sequence) > newest.as_ref().map(|n| n.sequence) {
+            newest = found;
+        }
+    }
+    let Some(newest) = newest else {
+        if newer_copies == COPIES {
+            return Err(LogError::Newer);
+        }
+        let unread = unread.map(LogError::disk("reading the state file"));
+        // A temporary read error is not damage.
+        return unread.filter(LogError::passes).map_or(Ok(None), Err);
+    };
+    Ok(Some(newest))
 }
 
 /// The content of one copy.

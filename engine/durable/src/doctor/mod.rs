@@ -16,7 +16,8 @@
 //! another name.
 //!
 //! The doctor checks batches and pieces only by their checksums. Checking their content needs the
-//! schema, and happens when the database is opened.
+//! schema, and happens when the database is opened. So an encrypted folder can be examined without
+//! its key. With the key, changes that were made on purpose are found too.
 
 mod salvage;
 
@@ -24,7 +25,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use quorate_engine::Index;
-use quorate_log::{Disk, Home, Log, LogError, Params, Untouched};
+use quorate_log::{Disk, Home, Key, Log, LogError, Params, Seal, Untouched};
 use thiserror::Error;
 
 use crate::checkpoint::Checkpoint;
@@ -34,7 +35,7 @@ use crate::restore::UNFINISHED;
 use crate::schema::Schema;
 use crate::{Durability, DurableError};
 
-pub use salvage::{Salvaged, salvage, salvage_on};
+pub use salvage::{Salvaged, salvage, salvage_on, salvage_with_key};
 
 /// The findings about the folder of a database.
 #[derive(Clone, Debug)]
@@ -48,6 +49,8 @@ pub struct Examination {
     pub checkpoints: [CheckpointFound; 2],
     /// The conclusion.
     pub verdict: Verdict,
+    /// The folder is encrypted.
+    pub is_encrypted: bool,
 }
 
 /// The findings about one checkpoint.
@@ -116,7 +119,28 @@ pub enum DoctorError {
 /// [`DoctorError`], if there is no database or a process has it open.
 pub fn examine(folder: &Path) -> Result<Examination, DoctorError> {
     existing(folder)?;
-    examine_on(&Disks::read(folder).map_err(DoctorError::Folder)?)
+    let disks = Disks::read(folder).map_err(DoctorError::Folder)?;
+    match disks.unlock(None, None) {
+        Err(DurableError::KeyNeeded) => examine_on(&disks.sealed(&Seal::Blind)),
+        plain => examine_on(&plain.map_err(refusal)?),
+    }
+}
+
+/// As [`examine`], and checks that all of an encrypted folder was written with its key.
+///
+/// # Errors
+///
+/// As [`examine`]; [`DoctorError::Folder`] if the key is not that of the folder.
+pub fn examine_with_key(folder: &Path, key: &Key) -> Result<Examination, DoctorError> {
+    existing(folder)?;
+    examine_on(&Disks::read(folder).and_then(|it| it.unlock(Some(key), None)).map_err(refusal)?)
+}
+
+fn refusal(error: DurableError) -> DoctorError {
+    match error {
+        DurableError::Log(error) => DoctorError::Log(error),
+        error => DoctorError::Folder(error),
+    }
 }
 
 /// [`examine`] on any disks.
@@ -130,10 +154,10 @@ pub fn examine_on(disks: &Disks) -> Result<Examination, DoctorError> {
 }
 
 /// Opens the folder and the disks of a database that exists and is not open elsewhere.
-fn closed(folder: &Path) -> Result<(Home, Disks), DoctorError> {
+fn closed(folder: &Path, key: Option<&Key>) -> Result<(Home, Disks), DoctorError> {
     let home = existing(folder)?;
-    let disks = Disks::open(&Durability::sync(folder)).map_err(DoctorError::Folder)?;
-    Ok((home, disks))
+    let disks = Disks::lock(&Durability::sync(folder)).map_err(DoctorError::Folder)?;
+    Ok((home, disks.unlock(key, None).map_err(refusal)?))
 }
 
 fn existing(folder: &Path) -> Result<Home, DoctorError> {
@@ -152,6 +176,7 @@ struct Survey {
     /// file still has its schema.
     since: Index,
     schema: Option<Schema>,
+    seal: Seal,
 }
 
 /// A path from a checkpoint, or from the beginning, along a part of the log.
@@ -173,8 +198,13 @@ impl Survey {
         } else {
             Err(LogError::Damaged { file: "state".into(), offset: 0, last_good: 0 })
         };
+        let seal = disks.log.seal().clone();
+        let opened = opened.and_then(|(log, _)| {
+            let forged = seal.key().and_then(|_| log.entries(0).find_map(Result::err));
+            forged.map_or(Ok(log), Err)
+        });
         let (log_damage, parts) = match opened {
-            Ok((log, _)) => (None, vec![log]),
+            Ok(log) => (None, vec![log]),
             Err(damage @ LogError::Damaged { .. }) => {
                 let parts = match Log::remains(Arc::clone(&disks.log), params) {
                     Err(LogError::Damaged { .. }) => Vec::new(),
@@ -188,14 +218,22 @@ impl Survey {
             return Err(DoctorError::OtherKind);
         }
         let since = Schema::since(&*disks.log, parts.first().map_or(&[], |part| part.state()))?;
-        Ok(Survey { log_damage, parts, checkpoints, since, schema: Schema::kept(&*disks.log)? })
+        Ok(Survey {
+            log_damage,
+            parts,
+            checkpoints,
+            since,
+            seal,
+            schema: Schema::kept(&*disks.log)?,
+        })
     }
 
     fn examination(self) -> Examination {
         let verdict = self.verdict();
         let logged = self.parts.iter().rev().filter_map(|part| logged(part, self.since)).collect();
-        let Survey { log_damage, checkpoints, .. } = self;
-        Examination { log_damage, logged, checkpoints, verdict }
+        let Survey { log_damage, checkpoints, seal, .. } = self;
+        let is_encrypted = !matches!(seal, Seal::Plain);
+        Examination { log_damage, logged, checkpoints, verdict, is_encrypted }
     }
 
     fn verdict(&self) -> Verdict {
@@ -231,7 +269,10 @@ impl Survey {
             reached.chain(stays)
         };
         let is_known = |from: &Index| {
-            *from >= self.since || self.schema.as_ref().is_some_and(|schema| schema.covers(*from))
+            // Without the key, the earlier schemas cannot be looked up.
+            matches!(self.seal, Seal::Blind)
+                || *from >= self.since
+                || self.schema.as_ref().is_some_and(|schema| schema.covers(*from))
         };
         let ways = whole.chain([Index(0)]).filter(is_known).flat_map(along);
         ways.max_by_key(|way| (way.index, way.part.is_some(), std::cmp::Reverse(way.part)))
@@ -255,6 +296,7 @@ fn look_at_checkpoint(disk: &Arc<dyn Disk>) -> Result<CheckpointFound, LogError>
     let untouched = || Arc::new(Untouched(Arc::clone(disk)));
     let damage = match Log::open(untouched(), Params::default()) {
         Err(damage @ LogError::Damaged { .. }) => Some(damage),
+        Ok(_) if matches!(disk.seal(), Seal::Blind) => None,
         opened => opened?.0.entries(0).find_map(Result::err),
     };
     let index = match damage {

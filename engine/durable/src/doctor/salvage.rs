@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use quorate_engine::Index;
-use quorate_log::{Disk, Entry, Log, LogError, Params};
+use quorate_log::{Disk, Entry, Key, Log, Params};
 
 use super::{DoctorError, Survey, Verdict, Way, closed, logged};
 use crate::recovery::{Disks, LOG};
@@ -13,9 +13,6 @@ use crate::schema::Schema;
 
 /// The folder of the new log, until it is in place.
 const NEW: &str = "log.salvaged";
-
-/// How much is written at once.
-const WRITE_BYTES: usize = 4 << 20;
 
 /// The length of the new log's files: small, as the total to be written is unknown.
 const FILE_BYTES: u64 = 4 << 20;
@@ -43,7 +40,20 @@ pub struct Salvaged {
 ///
 /// [`DoctorError`]; the folder is as it was.
 pub fn salvage(folder: &Path) -> Result<Salvaged, DoctorError> {
-    let (home, disks) = closed(folder)?;
+    salvage_as(folder, None)
+}
+
+/// [`salvage`] for an encrypted folder. The new log is encrypted too.
+///
+/// # Errors
+///
+/// As [`salvage`].
+pub fn salvage_with_key(folder: &Path, key: &Key) -> Result<Salvaged, DoctorError> {
+    salvage_as(folder, Some(key))
+}
+
+fn salvage_as(folder: &Path, key: Option<&Key>) -> Result<Salvaged, DoctorError> {
+    let (home, disks) = closed(folder, key)?;
     let failed = |source| DoctorError::Replace { folder: folder.to_owned(), source };
     let survey = Survey::of(&disks)?;
     if let Verdict::Whole(index) | Verdict::Usable(index) = survey.verdict() {
@@ -78,12 +88,13 @@ pub fn salvage_on(disks: &Disks, new: Arc<dyn Disk>) -> Result<Salvaged, DoctorE
 fn save(survey: &Survey, old: &Disks, new: Arc<dyn Disk>) -> Result<Salvaged, DoctorError> {
     let way = survey.furthest().filter(|_| survey.verdict() != Verdict::Unfinished);
     let Way { index, part } = way.ok_or(DoctorError::NothingLeft)?;
+    let new = old.log.seal().over(new);
     Log::copy_others(&*old.log, &*new)?;
     let params = Params { file_bytes: FILE_BYTES, ..Params::default() };
     let mut log = Log::open_or_begin(Arc::clone(&new), params)?;
     let part = part.map(|part| &survey.parts[part]).filter(|part| part.range().1 > index.0);
     match part {
-        Some(part) => copy(part, &mut log)?,
+        Some(part) => part.copy_to(&mut log)?,
         // Only the checkpoint is left, and the log must not look as if it began at the start.
         None => log.begin_anew(index.0, &[Entry { term: 0, bytes: &[] }])?,
     }
@@ -110,28 +121,4 @@ fn schema_at(newer: &Schema, part: Option<&Log>, index: Index) -> Result<Schema,
         }
     }
     Ok(schema)
-}
-
-fn copy(from: &Log, to: &mut Log) -> Result<(), LogError> {
-    let (first, end) = from.range();
-    let (mut next, mut bytes) = (first, 0);
-    let mut waiting: Vec<(u64, Vec<u8>)> = Vec::new();
-    for entry in from.entries(first) {
-        let (index, term, entry) = entry?;
-        bytes += entry.len();
-        waiting.push((term, entry));
-        if bytes < WRITE_BYTES && index + 1 < end {
-            continue;
-        }
-        let entries = waiting.iter().map(|(term, bytes)| Entry { term: *term, bytes });
-        let entries: Vec<Entry<'_>> = entries.collect();
-        if next == first {
-            to.begin_anew(next, &entries)?
-        } else {
-            to.append(next, &entries)?
-        }
-        (next, bytes) = (index + 1, 0);
-        waiting.clear();
-    }
-    Ok(())
 }
