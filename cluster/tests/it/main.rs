@@ -28,6 +28,7 @@ mod health;
 mod hostile;
 mod impostors;
 mod keeping;
+mod keys;
 mod knobs;
 mod local_classes;
 mod long_work;

@@ -12,9 +12,10 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quorate_durable::doctor::{Verdict, examine};
-use quorate_durable::{Backup, Durability, backup, backup_since, open};
+use quorate_durable::doctor::{Verdict, examine, examine_with_key};
+use quorate_durable::{Backup, Durability, backup, backup_since, open, stored_schema};
 use quorate_engine::{Access, Database, DatabaseParams, Handle, Index, Isolation, Transaction};
+use quorate_log::Key;
 use quorate_schema::{Dictionary, Value};
 
 const DDL: &str = "declare database fixture;
@@ -171,6 +172,28 @@ fn durability(folder: &Path) -> Durability {
     Durability::sync(folder).checkpoint_bytes(15_000)
 }
 
+fn files_in(folder: &Path) -> BTreeMap<String, Vec<u8>> {
+    let mut files = BTreeMap::new();
+    for part in PARTS {
+        for file in fs::read_dir(folder.join(part)).unwrap() {
+            let path = file.unwrap().path();
+            let name = path.file_name().unwrap().to_str().unwrap();
+            files.insert(format!("{part}/{name}"), fs::read(&path).unwrap());
+        }
+    }
+    files
+}
+
+fn folder_of(files: &BTreeMap<String, Vec<u8>>) -> tempfile::TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    for (name, bytes) in files.iter().filter(|(name, _)| name.contains('/')) {
+        let path = folder.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, bytes).unwrap();
+    }
+    folder
+}
+
 /// Not a test by itself: writes a new folder if it is told to.
 #[test]
 fn writer_of_fixtures() {
@@ -189,13 +212,7 @@ fn writer_of_fixtures() {
     backup_since(&db, &keeper, Index(BEFORE_BACKUP), &mut bytes).unwrap();
     files.insert("increment".to_owned(), bytes);
     drop((db, keeper));
-    for part in PARTS {
-        for file in fs::read_dir(folder.path().join(part)).unwrap() {
-            let path = file.unwrap().path();
-            let name = path.file_name().unwrap().to_str().unwrap();
-            files.insert(format!("{part}/{name}"), fs::read(&path).unwrap());
-        }
-    }
+    files.extend(files_in(folder.path()));
     assert!(files.contains_key("checkpoint-0/state") && files.contains_key("log/state"));
     let target = fixtures().join(release);
     fs::create_dir(&target).expect("a release writes its fixtures once");
@@ -215,12 +232,7 @@ fn files_of_earlier_releases_are_read() {
             chain.up_to(Index(index)).load(&db.applier()).unwrap();
             assert!(content(&db) == expected(index), "{release:?}: the backup at {index}");
         }
-        let folder = tempfile::tempdir().unwrap();
-        for (name, bytes) in files.iter().filter(|(name, _)| name.contains('/')) {
-            let path = folder.path().join(name);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, bytes).unwrap();
-        }
+        let folder = folder_of(&files);
         assert_eq!(examine(folder.path()).unwrap().verdict, Verdict::Whole(Index(ALL)));
         for transactions in ALL..ALL + 3 {
             let durability = durability(folder.path());
@@ -232,4 +244,23 @@ fn files_of_earlier_releases_are_read() {
         releases += 1;
     }
     assert!(releases > 0, "there are no fixtures");
+}
+
+#[test]
+fn an_encrypted_folder_is_read() {
+    let stored = fixtures().with_file_name("encrypted.txt");
+    let key = Key::parse(b"the fixture's passphrase").unwrap();
+    let open = |folder: &Path| {
+        let durability = Durability::sync(folder).checkpoint_bytes(1_000).with_key(key.clone());
+        open("f", dictionary(), DatabaseParams::default(), &durability).unwrap()
+    };
+    if std::env::var_os("QUORATE_FIXTURES").is_some() && !stored.exists() {
+        let folder = tempfile::tempdir().unwrap();
+        (1..=4).for_each(|number| live(&open(folder.path()).0, number));
+        fs::write(&stored, to_text(&files_in(folder.path()))).unwrap();
+    }
+    let folder = folder_of(&from_text(&fs::read_to_string(stored).unwrap()));
+    assert_eq!(examine_with_key(folder.path(), &key).unwrap().verdict, Verdict::Whole(Index(4)));
+    assert!(stored_schema(folder.path(), Some(&key)).unwrap().unwrap().contains("by_colour"));
+    assert!(content(&open(folder.path()).0) == expected(4));
 }

@@ -10,6 +10,7 @@ mod doctor;
 mod fixtures;
 mod folders;
 mod history;
+mod keys;
 mod positions;
 mod power;
 mod refused;
