@@ -164,3 +164,25 @@ fn has_aes() -> bool {
     #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
     false
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The values are from OpenSSL. A machine writes only one of the ciphers.
+    #[test]
+    fn both_ciphers_are_read() {
+        let mut sealer = DataKey(Arc::new([9; 32].into())).sealer();
+        for (cipher, text, tag) in [
+            (AES, 0xaae8_d9bf_u32, 0x2421_3944_28ba_e5bd_84b9_0013_0aca_4ae4_u128),
+            (CHACHA, 0xa481_8b14, 0xf96d_4d5a_9f51_c007_0cb9_b38f_7cf2_1f3c),
+        ] {
+            let (text, tag) = (text.to_be_bytes(), tag.to_be_bytes());
+            let mut bytes = [&text[..], &[cipher; 24], &[5; 8], &tag].concat();
+            assert_eq!(sealer.open(b"there", &mut bytes.clone()), None);
+            assert_eq!(sealer.open(b"here", &mut bytes[..40].to_vec()), None);
+            assert_eq!(sealer.open(b"here", &mut bytes), Some(()));
+            assert_eq!(bytes, b"text");
+        }
+    }
+}

@@ -18,7 +18,7 @@ use quorate_durable::{Disks, DurableError};
 use quorate_engine::Applier;
 use quorate_kit::Random;
 use quorate_kit::disk::{END_DAMAGES, Passing, Simulated, Trouble};
-use quorate_log::{LogError, Params};
+use quorate_log::{FolderKey, Key, LogError, Params, Seal};
 
 use crate::bugs::Planted;
 use crate::world::{Event, World};
@@ -28,6 +28,8 @@ use crate::world::{Event, World};
 pub(crate) struct Machine {
     log: Simulated,
     checkpoints: [Simulated; 2],
+    /// The key, if its disks are encrypted.
+    key: Option<FolderKey>,
     /// How often it was switched on.
     boots: u128,
     /// Until then the log has no room for another file, or its disk is in trouble that passes.
@@ -68,15 +70,21 @@ pub(crate) enum Loss {
 }
 
 impl Machine {
+    pub(crate) fn new(is_encrypted: bool) -> Machine {
+        let draw = || FolderKey::new(None, &Key::from_bytes([1; 32])).expect("random bytes");
+        Machine { key: is_encrypted.then(draw), ..Machine::default() }
+    }
+
     fn disks(&self) -> Disks {
         let [a, b] = self.checkpoints.clone().map(|disk| Arc::new(disk) as _);
-        Disks { log: Arc::new(self.log.clone()), checkpoints: [a, b] }
+        let seal = self.key.clone().map_or(Seal::Plain, Seal::Keyed);
+        Disks { log: Arc::new(self.log.clone()), checkpoints: [a, b] }.sealed(&seal)
     }
 
     /// Its disks as they are now, for later.
     pub(crate) fn copy(&self) -> Machine {
         let checkpoints = [0, 1].map(|which| self.checkpoints[which].copy());
-        Machine { log: self.log.copy(), checkpoints, ..Machine::default() }
+        Machine { log: self.log.copy(), checkpoints, key: self.key.clone(), ..Machine::default() }
     }
 
     /// Replaces the log's files with copies.
@@ -154,7 +162,7 @@ impl Machine {
                 self.log.damage_end(rng.below(END_DAMAGES), &mut chance).into_iter().collect()
             }
             (Loss::Damage, 0) => {
-                *self = Machine { boots: self.boots, ..Machine::default() };
+                *self = Machine { boots: self.boots, key: self.key.take(), ..Machine::default() };
                 vec!["another disk".to_owned()]
             }
             (Loss::Damage, 1) => {

@@ -132,6 +132,7 @@ impl World {
         }
         let count = mix.ranks.len() + ADDED_MAX;
         let operators = Operators::new(&mix.ranks);
+        let has_keys = options.disks && seed.is_multiple_of(7) && options.bug.is_none();
         Self {
             operators,
             rng,
@@ -146,7 +147,7 @@ impl World {
             planned: 0,
             nodes: (0..2 * count).map(|_| None).collect(),
             copies: Copies::default(),
-            machines: (0..count).map(|_| Machine::default()).collect(),
+            machines: (0..count).map(|at| Machine::new(has_keys && at % 2 == 0)).collect(),
             lives: vec![0; 2 * count],
             network: Network::default(),
             history: History::default(),
