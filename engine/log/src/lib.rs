@@ -11,6 +11,8 @@
 //! when to sync and when to acknowledge. The crate must never know a schema, a transaction or a
 //! node, start a thread, or read a clock.
 //!
+//! On a disk with a [`Seal`], the entries are encrypted and the state is signed.
+//!
 //! # Guarantees
 //!
 //! After [`Log::sync`] returns, [`Log::open`] finds every entry appended before it, even after a
@@ -37,6 +39,7 @@ mod error;
 mod folder;
 mod handle;
 mod home;
+mod key;
 mod log;
 mod new_file;
 mod pieces;
@@ -45,6 +48,8 @@ mod planted;
 mod read_folder;
 mod recovery;
 mod remains;
+mod seal;
+mod sealed;
 mod state;
 mod unsynced;
 
@@ -52,6 +57,7 @@ pub use disk::{Disk, File};
 pub use error::LogError;
 pub use folder::Folder;
 pub use home::Home;
+pub use key::{Key, KeyError};
 pub use log::{Entry, Log, Params};
 pub use new_file::NewFile;
 pub use pieces::Pieces;
@@ -60,3 +66,5 @@ pub use planted::Bug;
 pub use read_folder::ReadFolder;
 pub use recovery::{Entries, Recovered};
 pub use remains::Untouched;
+pub use seal::{DataKey, Sealer};
+pub use sealed::{FolderKey, Outside, Seal};
