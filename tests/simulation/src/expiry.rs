@@ -276,4 +276,10 @@ mod tests {
         });
         assert!(expired.sum::<u64>() > 100);
     }
+
+    #[test]
+    fn a_node_whose_disk_was_full_doubts_no_new_voter() {
+        let (_, failure) = run(200, &Options { expiry: true, disks: true, ..Options::default() });
+        assert!(failure.is_none(), "{}", failure.unwrap());
+    }
 }
