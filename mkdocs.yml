@@ -117,6 +117,7 @@ nav:
       - Backups and failures: operating/failures.md
       - Monitoring: operating/monitoring.md
       - TLS: operating/tls.md
+      - Encryption at rest: operating/encryption.md
       - Roles: operating/roles.md
       - Memory: operating/memory.md
       - Disks: operating/disks.md

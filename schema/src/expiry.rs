@@ -148,7 +148,7 @@ pub(crate) fn nanos(time: Duration) -> u64 {
 }
 
 /// A time in the greatest unit that divides it, so that equal times give equal digests.
-pub(crate) fn time_text(nanos: u64) -> String {
+pub fn time_text(nanos: u64) -> String {
     let unit = UNITS.iter().find(|(_, unit)| nanos.is_multiple_of(*unit));
     let (names, unit) = unit.expect("the last unit is 1");
     format!("{} {}", nanos / unit, names[0])

@@ -38,6 +38,8 @@ pub use dictionary::{
     IndexDef, IndexId, IndexKind, IndexPart, StructDef, StructId, Type,
 };
 pub use error::ValueError;
+#[doc(hidden)]
+pub use expiry::time_text as duration_text;
 pub use expiry::{DurationError, Expires, Keep, parse_duration};
 pub use key::{Key, KeyBuffer, KeyForm, KeyPart, KeyValue, KeyValues, ShortKey, prefix_end};
 pub use quorate_schema_derive::{Class, Enum, Struct, View};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate::Dictionary;
-use quorate::schema::{ClassDef, FieldDef, FieldId, parse_duration};
+use quorate::schema::{ClassDef, FieldId, duration_text, parse_duration};
 
 use crate::shape::Reader;
 use crate::tables::Table;
@@ -111,14 +111,6 @@ pub(crate) fn with_fields<'f>(
     Ok(rules)
 }
 
-/// The fields that users see: the live ones, without those of `TTL_count` and `TTL_clock_time`.
-pub fn shown_fields<'d>(
-    dictionary: &'d Dictionary,
-    class: &'d ClassDef,
-) -> impl Iterator<Item = (FieldId, &'d FieldDef)> + Clone {
-    dictionary.live_fields(class).filter(|(id, _)| !dictionary.is_hidden(class, *id))
-}
-
 /// Refuses to drop the column of a rule. SQLite would only name an index that the user never made.
 pub(crate) fn check_drop(table: &Table, tokens: &[Token<'_>]) -> Result<(), Error> {
     let dropped = tokens.last().filter(|_| tokens.iter().any(|token| token.is("DROP")));
@@ -153,23 +145,10 @@ pub(crate) fn statements(table: &Table) -> Vec<String> {
         }
     };
     let expires = table.dictionary.expires(table.class).map(|rule| {
-        let after = format!(" AFTER '{}'", time_text(rule.after));
+        let after = format!(" AFTER '{}'", duration_text(rule.after.as_nanos() as u64));
         statement("EXPIRES", rule.field, if rule.after.is_zero() { "" } else { &after })
     });
     let keep = table.dictionary.keep(table.class);
     let keep = keep.map(|rule| statement(&format!("KEEP {} BY", rule.count), rule.field, ""));
     expires.into_iter().chain(keep).collect()
-}
-
-fn time_text(time: Duration) -> String {
-    let (mut count, mut unit) = (time.as_nanos(), "ns");
-    for (factor, next) in
-        [(1000, "us"), (1000, "ms"), (1000, "s"), (60, "min"), (60, "h"), (24, "d")]
-    {
-        if !count.is_multiple_of(factor) {
-            break;
-        }
-        (count, unit) = (count / factor, next);
-    }
-    format!("{count} {unit}")
 }

@@ -83,8 +83,6 @@ pub use convert::{to_sql, to_value};
 pub use driver::Batch;
 pub use error::{Error, ErrorKind};
 #[doc(hidden)]
-pub use expiry::shown_fields;
-#[doc(hidden)]
 pub use file::{FileSession, FileStatement};
 pub use interrupt::InterruptHandle;
 #[doc(hidden)]

@@ -209,8 +209,7 @@ impl Table {
     ) -> Table {
         let mut names = Names::default();
         let column = |(id, _)| TableColumn::new(dictionary, class, &[id], &mut names);
-        let mut columns: Vec<TableColumn> =
-            expiry::shown_fields(dictionary, class).map(column).collect();
+        let mut columns: Vec<TableColumn> = dictionary.shown_fields(class).map(column).collect();
         let visible = columns.len();
         let mut indexes = Vec::new();
         for index in &class.indexes {

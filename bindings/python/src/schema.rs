@@ -48,7 +48,7 @@ impl Dictionary {
             let autoid =
                 class.autoid.filter(is_shown).map(|field| &class.fields[field.0 as usize].name);
             described.set_item("autoid", autoid)?;
-            let fields = quorate_sql::shown_fields(&self.schema, class).map(|(_, field)| {
+            let fields = self.schema.shown_fields(class).map(|(_, field)| {
                 (&field.name, field.ty.display(&self.schema), field.accepts_null())
             });
             described.set_item("fields", fields.collect::<Vec<_>>())?;

@@ -136,8 +136,7 @@ impl Words<'_> {
             used = classes.clone().collect();
         }
         let fields = |used: &[&quorate::schema::ClassDef]| -> Vec<String> {
-            let all =
-                used.iter().flat_map(|class| quorate_sql::shown_fields(self.dictionary, class));
+            let all = used.iter().flat_map(|class| self.dictionary.shown_fields(class));
             all.map(|(_, field)| field.name.clone()).collect()
         };
         let mut all: Vec<String> = if self.above.is_empty() && before.trim_start().starts_with('.')

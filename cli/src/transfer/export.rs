@@ -131,7 +131,7 @@ fn write(
     if options.bom {
         write!(out, "\u{feff}")?;
     }
-    let fields = quorate_sql::shown_fields(transaction.dictionary(), class);
+    let fields = transaction.dictionary().shown_fields(class);
     let names: Vec<String> = fields.clone().map(|(_, field)| field.name.clone()).collect();
     let is_guarded = options.guard || (options.bom && !options.no_guard);
     let mut writer = Writer::begin_guarded(out, shape, &names, is_shown, is_guarded)?;

@@ -37,7 +37,7 @@ pub(crate) fn import(database: &Database, options: &ImportOptions) -> Result<Imp
     let dictionary = database.dictionary();
     let table = table_name(dictionary, options).map_err(refused)?;
     let class = class_named(dictionary, &table);
-    let declared = class.into_iter().flat_map(|class| quorate_sql::shown_fields(dictionary, class));
+    let declared = class.into_iter().flat_map(|class| dictionary.shown_fields(class));
     let declared: Vec<&FieldDef> = declared.map(|(_, field)| field).collect();
     let fields: Vec<&str> = declared.iter().map(|field| &*field.name).collect();
     let mut notes = Vec::new();

@@ -160,7 +160,7 @@ impl Writer<'_> {
     fn class(&mut self, class: &ClassDef) {
         let (name, ty) = (&class.name, self.qualified(&class.name));
         let (base, literal) = (format!("::quorate::Record<{ty}>"), literals::string(name));
-        let fields = typed::shown_fields(self.dictionary, class);
+        let fields = self.dictionary.shown_fields(class);
         self.begin(name, &format!(" : {base}"), &fields.clone().map(|it| it.1).collect::<Vec<_>>());
         put!(self.out, "    explicit {name}(const quorate_record &found) : {base}(found) {{}}");
         put!(self.out, "    static constexpr char quorate_class[] = {literal};");

@@ -105,14 +105,6 @@ pub(crate) fn is_counter(class: &ClassDef, field: FieldId) -> bool {
         && !parts.any(|part| part.path == [field])
 }
 
-/// The fields that get functions: not those that the database fills for `TTL_` rules.
-pub(crate) fn shown_fields<'d>(
-    dictionary: &'d Dictionary,
-    class: &'d ClassDef,
-) -> impl Iterator<Item = (FieldId, &'d FieldDef)> + Clone {
-    dictionary.live_fields(class).filter(|(id, _)| !dictionary.is_hidden(class, *id))
-}
-
 pub(crate) fn shown_indexes<'d>(
     dictionary: &'d Dictionary,
     class: &'d ClassDef,

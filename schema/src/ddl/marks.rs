@@ -109,6 +109,14 @@ impl Dictionary {
         class.fields[at as usize].ty == Type::Double && class.has_mark(Mark::Numeric(name))
     }
 
+    /// The [`Dictionary::live_fields`] that are not [hidden](Dictionary::is_hidden).
+    pub fn shown_fields<'d>(
+        &'d self,
+        class: &'d ClassDef,
+    ) -> impl Iterator<Item = (FieldId, &'d FieldDef)> + Clone {
+        self.live_fields(class).filter(|(id, _)| !self.is_hidden(class, *id))
+    }
+
     /// True if `TTL_clock_time` or `TTL_count` added this field of one of its classes. The database
     /// fills it, and programs need not show it. It is among the [`Dictionary::live_fields`].
     pub fn is_hidden(&self, class: &ClassDef, FieldId(at): FieldId) -> bool {

@@ -136,7 +136,7 @@ fn chosen<'d>(
     class: &'d ClassDef,
     names: &[String],
 ) -> PyResult<Vec<(FieldId, &'d FieldDef)>> {
-    let live = quorate_sql::shown_fields(dictionary, class);
+    let live = dictionary.shown_fields(class);
     if names.is_empty() {
         return Ok(live.collect());
     }

@@ -157,9 +157,7 @@ impl Row {
     fn __dir__(&self, py: Python<'_>) -> Vec<String> {
         let elsewhere = self.elsewhere(py);
         let class = elsewhere.as_ref().map_or_else(|| self.class(), |elsewhere| &elsewhere.class);
-        quorate_sql::shown_fields(&class.schema, class.class())
-            .map(|(_, field)| field.name.clone())
-            .collect()
+        class.schema.shown_fields(class.class()).map(|(_, field)| field.name.clone()).collect()
     }
 
     pub(crate) fn __getitem__<'py>(&self, name: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
@@ -184,7 +182,7 @@ impl Row {
         let text = self.look(py, |shown| {
             let class = shown.class.class();
             let mut fields = Vec::new();
-            for (id, field) in quorate_sql::shown_fields(&shown.class.schema, class) {
+            for (id, field) in shown.class.schema.shown_fields(class) {
                 let value = match shown.value(py, id.0 as usize) {
                     Ok(value) => value.repr()?.to_string(),
                     Err(_) => "...".to_owned(), // an autoid, which the commit assigns

@@ -96,8 +96,7 @@ impl RowClass {
             }
             let is_settled_later =
                 class.fields.iter().map(|field| is_settled_later(schema, &field.ty));
-            let live: Vec<_> =
-                quorate_sql::shown_fields(schema, class).map(|(id, _)| id.0 as usize).collect();
+            let live: Vec<_> = schema.shown_fields(class).map(|(id, _)| id.0 as usize).collect();
             let live_names = PyTuple::new(py, live.iter().map(|at| &names[*at]))?.unbind();
             Ok(Arc::new(RowClass {
                 schema: Arc::clone(schema),

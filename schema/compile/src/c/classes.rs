@@ -14,7 +14,7 @@ impl<'d> Writer<'d> {
         put!(self.header, "\n// class {name}\n");
         put!(self.header, "typedef struct {ty} {{ quorate_record raw; }} {ty};");
         put!(self.header, "typedef struct {walk} {{ quorate_cursor raw; }} {walk};");
-        let fields = typed::shown_fields(self.dictionary, class).map(|(_, field)| field);
+        let fields = self.dictionary.shown_fields(class).map(|(_, field)| field);
         self.values(name, &format!("{name}_values"), fields.collect());
         self.place = Place::Type(name);
         let (record, cursor) = (raw("record"), raw("cursor"));

@@ -49,7 +49,7 @@ impl Part<'_> {
 impl<'d> Writer<'d> {
     pub(super) fn fields(&mut self, class: &'d ClassDef) {
         let in_place = &typed::in_place(self.dictionary, class, &raw("record"));
-        for (id, field) in typed::shown_fields(self.dictionary, class) {
+        for (id, field) in self.dictionary.shown_fields(class) {
             self.place = Place::Member(&class.name, &field.name);
             put!(self.header, "\n// {} {}", field.ty.display(self.dictionary), field.name);
             let part = Part {
