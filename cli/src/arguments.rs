@@ -16,7 +16,7 @@ use crate::operator::{MemberOptions, RecoverOptions, RevokeOptions, StatusOption
 use crate::schema::SchemaOptions;
 use crate::shell::options as data;
 use crate::transfer::commands as transfer;
-use crate::{help, lock, serve, sqlite, zookeeper};
+use crate::{help, key, lock, serve, sqlite, zookeeper};
 
 /// Quorate: an embedded, replicated, in-memory database engine.
 #[derive(Debug, Parser)]
@@ -93,6 +93,9 @@ pub(crate) enum Subcommand {
     /// The former name of quorate backup
     #[command(hide = true, name = "snapshot", after_help = help::SNAPSHOT)]
     BackupAction(ActionOptions),
+    /// Make keys for folders and backups, and encrypt or decrypt a folder
+    #[command(subcommand, after_help = key::HELP)]
+    Key(key::Action),
     /// Make, renew and revoke the certificates of a cluster that speaks TLS
     #[command(after_help = help::CERT)]
     Cert(CertOptions),
@@ -334,6 +337,10 @@ mod tests {
                 let is_right = ["role", "classes", "user"].contains(&name);
                 // Nor change the code that a build generates.
                 let is_built = command.get_name() == "compile";
+                // QUORATE_KEY_FILE names a key of TLS.
+                if name.ends_with("key-file") {
+                    continue;
+                }
                 if name == "help" || name == "version" || is_chosen || is_right || is_built {
                     continue;
                 }

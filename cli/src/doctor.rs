@@ -4,9 +4,12 @@ use std::path::PathBuf;
 
 use clap::builder::BoolishValueParser;
 use quorate::Index;
-use quorate::doctor::{Examination, Salvaged, Verdict, examine, salvage};
+use quorate::doctor::{
+    Examination, Salvaged, Verdict, examine, examine_with_key, salvage, salvage_with_key,
+};
 use serde::Serialize;
 
+use crate::key::{self, KeyFile};
 use crate::{SUCCESS, output};
 
 /// The folder could not be examined, or nothing could be saved.
@@ -32,6 +35,9 @@ pub(crate) struct DoctorOptions {
     /// Print one JSON object; --help describes its fields
     #[arg(long, env = "QUORATE_JSON", value_parser = BoolishValueParser::new())]
     pub(crate) json: bool,
+
+    #[command(flatten)]
+    pub(crate) key: KeyFile,
 }
 
 /// The JSON object; described in `docs/reference/command.md`.
@@ -54,15 +60,23 @@ struct ShownCheckpoint {
 
 /// Runs `quorate doctor`.
 pub(crate) fn run(options: &DoctorOptions) -> u8 {
-    let found = match examine(&options.folder) {
-        Ok(found) => found,
-        Err(error) => return failed(&error.to_string(), options.json),
+    let key = match options.key.read() {
+        Ok(key) => key,
+        Err(error) => return failed(&error, options.json),
     };
+    let (folder, key) = (&options.folder, key.as_ref());
+    let found = match key.map_or_else(|| examine(folder), |key| examine_with_key(folder, key)) {
+        Ok(found) => found,
+        Err(error) => return failed(&key::explain(error), options.json),
+    };
+    if found.is_encrypted && key.is_none() {
+        output::note("note: the folder is encrypted; without --key-file only checksums are tested");
+    }
     let is_closed = !matches!(found.verdict, Verdict::Whole(_) | Verdict::Usable(_));
     let salvaged = if options.salvage && is_closed {
-        match salvage(&options.folder) {
+        match key.map_or_else(|| salvage(folder), |key| salvage_with_key(folder, key)) {
             Ok(salvaged) => Some(salvaged),
-            Err(error) => return failed(&error.to_string(), options.json),
+            Err(error) => return failed(&key::explain(error), options.json),
         }
     } else {
         None

@@ -14,6 +14,7 @@ mod doctor;
 mod failure;
 mod help;
 mod interrupt;
+mod key;
 mod lock;
 mod names;
 mod operator;
@@ -73,6 +74,7 @@ fn obey(subcommand: Subcommand, program: &[OsString]) -> u8 {
         Subcommand::Schema(options) => schema::schema(&options),
         Subcommand::Doctor(options) => doctor::run(&options),
         Subcommand::BackupAction(options) => backup::run(&options),
+        Subcommand::Key(action) => key::run(&action),
         Subcommand::Cert(options) => cert::run(&options),
         Subcommand::Zookeeper(options) => zookeeper::run(&options),
         Subcommand::Lock(options) => lock::lock(&options, program),

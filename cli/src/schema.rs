@@ -8,6 +8,7 @@ use quorate::{Dictionary, SchemaErrors};
 use serde::Serialize;
 
 use crate::compile::{CompileOptions, SHOWN_ERRORS, WRONG, compile, read_text};
+use crate::key::{self, KeyFile};
 use crate::{SUCCESS, help, output};
 
 /// The newer schema cannot be opened on data of the older one.
@@ -35,6 +36,8 @@ pub(crate) enum SchemaAction {
         /// Print one JSON object; --help describes its fields
         #[arg(long, env = "QUORATE_JSON", value_parser = BoolishValueParser::new())]
         json: bool,
+        #[command(flatten)]
+        key: KeyFile,
     },
     /// Write typed C or C++ for a schema
     #[command(after_help = help::COMPILE)]
@@ -48,6 +51,8 @@ enum Failure {
     Unreadable { path: String, error: std::io::Error },
     #[error("{}{}", errors.render_first(path, SHOWN_ERRORS), SchemaErrors::SEE_ALSO)]
     NoSchema { path: String, errors: SchemaErrors },
+    #[error("error: {0}")]
+    Key(String),
 }
 
 /// The object that `--json` prints; described in `docs/reference/command.md`.
@@ -69,12 +74,11 @@ struct Change<'d> {
 
 /// Runs `quorate schema`.
 pub(crate) fn schema(options: &SchemaOptions) -> u8 {
-    let (old, new, json) = match &options.action {
-        SchemaAction::Diff { old, new, json } => (old, new, json),
+    let (old, new, json, key) = match &options.action {
+        SchemaAction::Diff { old, new, json, key } => (old, new, json, key),
         SchemaAction::Compile(options) => return compile(options),
     };
-    let both = read(old).and_then(|old| Ok((old, read(new)?)));
-    let diff = match both {
+    let diff = match read_both(old, new, key) {
         Ok((old, new)) => old.diff(&new),
         Err(failure) => {
             output::note(&failure.to_string());
@@ -85,9 +89,31 @@ pub(crate) fn schema(options: &SchemaOptions) -> u8 {
     if diff.is_applicable() { SUCCESS } else { REFUSED }
 }
 
-fn read(path: &Path) -> Result<Dictionary, Failure> {
+fn read_both(old: &Path, new: &Path, key: &KeyFile) -> Result<(Dictionary, Dictionary), Failure> {
+    let both = (read(old, key)?, read(new, key)?);
+    if sealed_in(old).or(sealed_in(new)).is_none() {
+        key.expect_none("neither schema is encrypted").map_err(Failure::Key)?;
+    }
+    Ok(both)
+}
+
+/// The folder of a file `log/schema` that is no text.
+fn sealed_in(path: &Path) -> Option<PathBuf> {
+    let path = std::path::absolute(path).ok()?;
+    let is_sealed = path.ends_with("log/schema") && path.is_file() && read_text(&path).is_err();
+    path.ancestors().nth(2).filter(|_| is_sealed).map(Path::to_owned)
+}
+
+fn read(path: &Path, key: &KeyFile) -> Result<Dictionary, Failure> {
     let name = path.display().to_string();
-    match read_text(path) {
+    let text = match sealed_in(path) {
+        Some(folder) => {
+            let text = key::schema_text(&folder, key.read().map_err(Failure::Key)?.as_ref());
+            Ok(text.map_err(|error| Failure::Key(format!("{name}: {}", key::explain(error))))?)
+        }
+        None => read_text(path),
+    };
+    match text {
         Ok(text) => {
             Dictionary::parse(&text).map_err(|errors| Failure::NoSchema { path: name, errors })
         }

@@ -12,11 +12,12 @@ use std::time::Duration;
 use clap::Args;
 use quorate::doctor::{self, DoctorError};
 use quorate::{
-    AttachOptions, Backup, Database, DatabaseParams, Dictionary, Durability, DurableError,
-    GuestError, GuestOptions, OpenError, Options,
+    AttachOptions, Database, DatabaseParams, Dictionary, DurableError, GuestError, GuestOptions,
+    Key, OpenError, Options, RestoreError,
 };
 
 use crate::failure::{Failure, USAGE};
+use crate::key::{self, KeyFile};
 use crate::operator::Reach;
 use crate::{names, operator, output};
 
@@ -93,6 +94,9 @@ pub(crate) struct Source {
     #[arg(long, value_name = "FILE", conflicts_with = "node")]
     pub(crate) schema: Option<PathBuf>,
 
+    #[command(flatten)]
+    pub(crate) key: KeyFile,
+
     /// Refuse all changes
     #[arg(long)]
     pub(crate) read_only: bool,
@@ -104,6 +108,13 @@ pub(crate) struct Source {
 
     #[command(flatten)]
     pub(crate) node: Node,
+}
+
+impl Source {
+    pub(crate) fn expect_no_idle_key(&self) -> Result<(), Failure> {
+        let why = "it is for a folder or a backup, and the key of TLS is --key";
+        if self.db.is_some() { Ok(()) } else { self.key.expect_none(why).map_err(Failure::new) }
+    }
 }
 
 /// An open database, and the limits of its use.
@@ -146,6 +157,7 @@ pub(crate) fn address(node: &Node) -> Option<String> {
 }
 
 pub(crate) fn open(source: &Source) -> Result<Opened, Failure> {
+    source.expect_no_idle_key()?;
     let schema = source.schema.as_deref().map(schema).transpose()?;
     let mut read_only = source.read_only.then_some(READ_ONLY);
     if let Some(name) = &source.attach {
@@ -159,10 +171,14 @@ pub(crate) fn open(source: &Source) -> Result<Opened, Failure> {
     let (database, description) = match (&source.db, address) {
         (Some(file), _) if file.is_file() => {
             read_only = Some("a backup cannot be changed until quorate backup restore has run");
-            (backup(file)?, format!("The backup {}, read-only.", file.display()))
+            (backup(file, &source.key)?, format!("The backup {}, read-only.", file.display()))
         }
         (Some(path), _) => {
-            (folder(path, schema, !source.read_only)?, format!("The folder {}.", path.display()))
+            let key = source.key.read().map_err(Failure::new)?;
+            (
+                folder(path, schema, key.as_ref(), !source.read_only)?,
+                format!("The folder {}.", path.display()),
+            )
         }
         (None, Some(address)) => {
             let database = visit(&address, &source.node, &source.classes, source.read_only)?;
@@ -195,8 +211,12 @@ fn empty(name: &str) -> Dictionary {
 fn schema(file: &Path) -> Result<Dictionary, Failure> {
     let failed = |why: String| Failure::new(format!("{}: {why}", file.display()));
     let text = fs::read_to_string(file).map_err(|error| failed(error.to_string()))?;
+    parse(file, &text)
+}
+
+fn parse(file: &Path, text: &str) -> Result<Dictionary, Failure> {
     let parsed = Dictionary::parse_kept(text.trim_start_matches('\u{feff}'));
-    parsed.map_err(|errors| failed(errors.to_string()))
+    parsed.map_err(|errors| Failure::new(format!("{}: {errors}", file.display())))
 }
 
 /// Of `node` only the timeout counts: a worker needs no credentials.
@@ -269,22 +289,32 @@ pub(crate) fn expect_no_sqlite(path: &Path) -> Result<(), Failure> {
     )))
 }
 
-fn backup(file: &Path) -> Result<Database, Failure> {
+fn backup(file: &Path, key_file: &KeyFile) -> Result<Database, Failure> {
     expect_no_sqlite(file)?;
     let name = file.display();
     let opened = File::open(file).map_err(|error| Failure::new(format!("{name}: {error}")))?;
-    let backup = Backup::read(opened).map_err(|error| {
+    let key = key_file.read().map_err(Failure::new)?;
+    let backup = key::read_backup(opened, key.as_ref()).map_err(|error| {
+        if matches!(error, RestoreError::KeyNeeded | RestoreError::WrongKey) {
+            return Failure::new(format!("{name}: {}", key::explain(error)));
+        }
         Failure::new(format!(
             "{name}: {error}\nFor a CSV or JSON file, start quorate shell alone and type .import \
              {name}"
         ))
     })?;
+    key_file.expect_used_by(&backup).map_err(Failure::new)?;
     let database = backup.info().name.clone();
     let options = Options::from(params()).sweeping(false);
     Database::restore(&database, backup, options).map_err(|e| Failure::new(format!("{name}: {e}")))
 }
 
-fn folder(path: &Path, given: Option<Dictionary>, may_write: bool) -> Result<Database, Failure> {
+fn folder(
+    path: &Path,
+    given: Option<Dictionary>,
+    key: Option<&Key>,
+    may_write: bool,
+) -> Result<Database, Failure> {
     let (name, kept) = (path.display(), path.join("log/schema"));
     let is_new = match fs::read_dir(path) {
         Ok(mut entries) => entries.all(|e| e.is_ok_and(|entry| entry.file_name() == "lost+found")),
@@ -296,7 +326,8 @@ fn folder(path: &Path, given: Option<Dictionary>, may_write: bool) -> Result<Dat
         let stem = path.file_stem().unwrap_or_default().to_string_lossy();
         given.unwrap_or_else(|| empty(&names::identifier(&stem).unwrap_or_default()))
     } else if kept.exists() {
-        let kept = schema(&kept)?;
+        let text = key::schema_text(path, key).map_err(|error| refusal(path, error.into()))?;
+        let kept = parse(&kept, &text)?;
         // Version 0.1.0 did not note which fields only look like placeholders.
         let is_same = |given: &Dictionary| {
             given.as_stored() == kept.as_stored() && given.classes() == kept.classes()
@@ -321,24 +352,28 @@ fn folder(path: &Path, given: Option<Dictionary>, may_write: bool) -> Result<Dat
     };
     let database = dictionary.name().to_owned();
     let opened = if may_write {
-        let options = Options::from(params()).durable(Durability::sync(path)).sweeping(false);
+        let options = Options::from(params()).durable(key::durability(path, key)).sweeping(false);
         Database::open(&database, dictionary, options)
     } else {
-        Database::open_read_only(&database, dictionary, params(), path)
+        key::open_read_only(&database, dictionary, params(), path, key)
     };
-    let database = opened.map_err(|error| match &error {
+    let database = opened.map_err(|error| refusal(path, error))?;
+    if is_new {
+        output::note(&format!("note: created a database in the folder {name}"));
+    }
+    Ok(database)
+}
+
+fn refusal(path: &Path, error: OpenError) -> Failure {
+    match &error {
         OpenError::Durable(DurableError::OfNode) => Failure::new(of_node(path)),
         OpenError::Durable(DurableError::Folder { source, .. })
             if source.kind() == ErrorKind::WouldBlock =>
         {
             Failure::new(format!("{error}\n{WHILE_OPEN}"))
         }
-        _ => Failure::new(error),
-    })?;
-    if is_new {
-        output::note(&format!("note: created a database in the folder {name}"));
+        _ => Failure::new(key::explain(error)),
     }
-    Ok(database)
 }
 
 /// The refusal of a node's folder, with the commands that reach its data.

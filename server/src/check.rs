@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use nix::unistd::{AccessFlags, access};
-use quorate::DatabaseParams;
 use quorate::schema::calendar::date_text;
+use quorate::{DatabaseParams, DurableError, stored_schema};
 
 use crate::backups::{Backups, now_s};
 use crate::error::Error;
@@ -14,8 +14,8 @@ use crate::place::{Evidence, Source};
 use crate::program::Program;
 use crate::settings::Settings;
 use crate::settings::keys::{
-    BACKUP_FOLDER, DURABILITY, FOLDER, INSECURE, JOIN, Key, LISTEN, MEMORY, NODE_ID, RESTORE,
-    SCHEMA, SECRET_FILE, STATUS, TLS, ZOOKEEPER,
+    BACKUP_FOLDER, DURABILITY, FOLDER, INSECURE, JOIN, KEY_FILE, Key, LISTEN, MEMORY, NODE_ID,
+    RESTORE, SCHEMA, SECRET_FILE, STATUS, TLS, ZOOKEEPER,
 };
 use crate::{credentials, options};
 
@@ -46,6 +46,7 @@ pub fn check(settings: &Settings, program: &Program) -> Result<Vec<Finding>, Err
     found.push(("memory", memory.unwrap_or_else(|| "half of the machine's".to_owned())));
     let lost = settings.time(DURABILITY).map(|time| format!("a power cut may lose {time:?}"));
     found.push(("durability", lost.unwrap_or_else(|| "sync".to_owned())));
+    found.extend(encryption(settings, &folder)?.map(|text| ("encryption", text)));
     for key in [LISTEN, STATUS, ZOOKEEPER] {
         found.extend(settings.port(key).map(|address| (key.name, address)));
     }
@@ -105,6 +106,24 @@ fn admission(settings: &Settings, id: Option<u32>, found: &mut Vec<Finding>) {
     } else if settings.is_on(INSECURE) && !settings.has(TLS) && !settings.has(SECRET_FILE) {
         found.push(("secret", "none: anyone who reaches the node can operate it".to_owned()));
     }
+}
+
+/// The folder of a running node is locked, so its key cannot be tried.
+fn encryption(settings: &Settings, folder: &Path) -> Result<Option<String>, Error> {
+    let Some(file) = settings.path(KEY_FILE) else { return Ok(None) };
+    let (key, former) = options::keys(settings)?;
+    let tried = match stored_schema(folder, key.as_ref()) {
+        Err(DurableError::WrongKey) if former.is_some() => stored_schema(folder, former.as_ref()),
+        tried => tried,
+    };
+    let remark = match tried {
+        Err(error) if folder.join("log").exists() => {
+            options::explain_key(settings, &error).map_or(Ok(()), Err)?;
+            format!(", which was not tried: {error}")
+        }
+        _ => String::new(),
+    };
+    Ok(Some(format!("with the key in {}{remark}", file.display())))
 }
 
 fn restore(settings: &Settings, has_data: bool, params: DatabaseParams) -> Result<String, Error> {

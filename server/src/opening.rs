@@ -41,6 +41,7 @@ impl<'p> Plan<'p> {
             let joined = with_tree(&dictionary);
             dictionary = joined.map_err(|errors| settings.refuse(key.name, errors))?;
         }
+        options::keys(settings)?;
         ports::zookeeper(settings)?;
         let evidence = Evidence::gather(settings, Machine::this())?;
         if evidence.saved.is_none() && !settings.own_folder().join("log").exists() {
@@ -102,7 +103,7 @@ impl<'p> Plan<'p> {
             }
         }
         let params = self.params(identity, notices)?;
-        let options = options::alone(settings, program.database.clone()).cluster(params);
+        let options = options::alone(settings, program.database.clone())?.cluster(params);
         let (name, dictionary, mut unread) = (&self.name, self.dictionary.clone(), None);
         let opened = if settings.has(RESTORE) {
             Database::open_or_restore(name, dictionary, options, || {
@@ -147,6 +148,9 @@ impl<'p> Plan<'p> {
     fn judge(&self, error: OpenError) -> Result<String, Error> {
         use RestoreError::{Cut, Damaged, Unsound};
         use quorate::DurableError::{OfDatabase, Open};
+        if let OpenError::Durable(error) = &error {
+            options::explain_key(self.settings, error).map_or(Ok(()), Err)?;
+        }
         match error {
             OpenError::Cancelled => Err(Error::Cancelled),
             OpenError::Cluster(ClusterError::Removed)

@@ -5,8 +5,8 @@ use std::io::BufReader;
 use std::time::Duration;
 
 use quorate::{
-    Backup, ClusterParams, DatabaseParams, Dictionary, Durability, Options, ParamsError,
-    RestoreError,
+    Backup, ClusterParams, DatabaseParams, Dictionary, Durability, DurableError, Key, Options,
+    ParamsError, RestoreError,
 };
 
 use crate::credentials;
@@ -15,8 +15,8 @@ use crate::identity::Identity;
 use crate::settings::Settings;
 use crate::settings::file::read_text;
 use crate::settings::keys::{
-    ADDRESS, DURABILITY, ELECTION_TIMEOUT, JOIN, LISTEN, MEMORY, NAME, NODES, RESTORE, SCHEMA,
-    SECRET_FILE, TLS,
+    ADDRESS, DURABILITY, ELECTION_TIMEOUT, FORMER_KEY_FILE, JOIN, KEY_FILE, LISTEN, MEMORY, NAME,
+    NODES, RESTORE, SCHEMA, SECRET_FILE, TLS,
 };
 
 /// As in the library's defaults: 300 ms and 50 ms.
@@ -66,18 +66,44 @@ pub(crate) fn database(settings: &Settings, own: DatabaseParams) -> DatabasePara
     }
 }
 
+/// The present and the former key of the data.
+pub(crate) fn keys(settings: &Settings) -> Result<(Option<Key>, Option<Key>), Error> {
+    let [key, former] = [KEY_FILE, FORMER_KEY_FILE].map(|setting| {
+        let read = settings.path(setting).map(Key::read).transpose();
+        read.map_err(|error| settings.refuse(setting.name, error))
+    });
+    Ok((key?, former?))
+}
+
+/// The mistake in the settings, if the folder was refused for its key.
+pub(crate) fn explain_key(settings: &Settings, error: &DurableError) -> Option<Error> {
+    let why = match error {
+        DurableError::KeyNeeded => "the folder is encrypted; name the file with its key",
+        DurableError::WrongKey => {
+            "the folder is encrypted with another key; name that one, here or as former_key_file"
+        }
+        DurableError::NotEncrypted => {
+            "the folder or a part of it is not encrypted; if it never was, run quorate key change \
+             FOLDER --to FILE while the node is stopped"
+        }
+        _ => return None,
+    };
+    Some(settings.refuse(KEY_FILE.name, why))
+}
+
 /// The options of a node, but for those of the cluster.
-pub(crate) fn alone(settings: &Settings, own: DatabaseParams) -> Options {
+pub(crate) fn alone(settings: &Settings, own: DatabaseParams) -> Result<Options, Error> {
     let folder = settings.own_folder();
-    let durability = match settings.time(DURABILITY) {
+    let mut durability = match settings.time(DURABILITY) {
         Some(every) => Durability::every(folder, every),
         None => Durability::sync(folder),
     };
+    (durability.key, durability.former_key) = keys(settings)?;
     let options = Options::from(database(settings, own)).durable(durability);
-    match settings.share() {
+    Ok(match settings.share() {
         Some(name) => options.shared_later(&name),
         None => options,
-    }
+    })
 }
 
 /// The parameters of a node at this place, checked. Reads certificates and secrets.
@@ -104,8 +130,17 @@ pub(crate) fn backup(settings: &Settings) -> Result<Option<Backup<'static>>, Err
     if path.exists() && !path.is_file() {
         return Err(refuse("it is read more than once, so it has to be a plain file".to_owned()));
     }
-    let file = File::open(path).map_err(|error| refuse(error.to_string()))?;
-    let backup = Backup::read(BufReader::new(file)).map_err(|error| match error {
+    let open = || File::open(path).map(BufReader::new).map_err(|error| refuse(error.to_string()));
+    let (key, former) = keys(settings)?;
+    let mut read = Backup::read(open()?);
+    for key in key.iter().chain(&former) {
+        if matches!(read, Err(RestoreError::KeyNeeded | RestoreError::WrongKey)) {
+            read = Backup::read_with_key(open()?, key);
+        }
+    }
+    let backup = read.map_err(|error| match error {
+        RestoreError::KeyNeeded => refuse(format!("{error} as key_file")),
+        RestoreError::WrongKey => refuse(format!("{error} as key_file or former_key_file")),
         RestoreError::NoBackup => refuse(format!("{error}; if it is compressed, unpack it first")),
         other => refuse(other.to_string()),
     })?;

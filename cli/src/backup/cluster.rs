@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal as _, Write};
 
-use quorate::{BackupError, BackupInfo, ClusterBackup, Database, GuestError};
+use quorate::{BackupError, BackupInfo, ClusterBackup, Database, GuestError, Key};
 
 use super::options::BackupOptions;
 use super::told;
@@ -14,7 +14,7 @@ use crate::{interrupt, output};
 enum Origin {
     Node(Box<ClusterBackup>),
     /// A worker; or a guest's copy of all data, since a node of version 0.1.0 sends no backup.
-    Copy(Database),
+    Copy(Database, Option<Key>),
 }
 
 /// Runs `quorate backup --node` or `--attach`.
@@ -55,16 +55,20 @@ fn to_output(address: &str, options: &BackupOptions) -> Result<(), Failure> {
 impl Origin {
     /// Also returns the reason if the backup may lack commits. A worker's `address` is a name.
     fn reach(address: &str, options: &BackupOptions) -> Result<(Option<String>, Self), Failure> {
+        let key = options.key.read().map_err(Failure::new)?;
         if options.attach.is_some() {
             let worker = source::attach(address, &options.node, true)?;
-            return Ok((source::catch_up(&worker), Self::Copy(worker)));
+            return Ok((source::catch_up(&worker), Self::Copy(worker, key)));
         }
         let guest = options.node.guest_options()?.with_read_only(true);
         Ok(match ClusterBackup::begin(address, &guest) {
-            Ok(backup) => (backup.lag().map(str::to_owned), Self::Node(Box::new(backup))),
+            Ok(backup) => {
+                let backup = key.into_iter().fold(backup, ClusterBackup::with_key);
+                (backup.lag().map(str::to_owned), Self::Node(Box::new(backup)))
+            }
             Err(GuestError::Unsupported { .. }) => {
                 let copy = Database::visit(address, guest).map_err(Failure::new)?;
-                (source::catch_up(&copy), Self::Copy(copy))
+                (source::catch_up(&copy), Self::Copy(copy, key))
             }
             Err(error) => return Err(Failure::new(error)),
         })
@@ -85,12 +89,18 @@ impl Origin {
     fn write_to(&mut self, to: impl Write) -> Result<BackupInfo, BackupError> {
         match self {
             Self::Node(backup) => backup.write_to(to),
-            Self::Copy(database) => database.backup(to),
+            Self::Copy(database, Some(key)) => database.backup_with_key(to, key),
+            Self::Copy(database, None) => database.backup(to),
         }
     }
 
     fn confirm(self) {
         if let Self::Node(backup) = self {
+            if backup.lacks_key() {
+                output::note(
+                    "warning: the node is encrypted, and this backup is not; give --key-file FILE",
+                );
+            }
             backup.confirm();
         }
     }

@@ -4,17 +4,19 @@ mod cluster;
 pub(crate) mod options;
 
 use std::error::Error;
-use std::fs::{self, File};
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use quorate::doctor::{self, DoctorError};
 use quorate::{
-    Backup, BackupInfo, Database, DatabaseParams, Dictionary, Durability, Index, NewFile, Options,
-    StoppedNode,
+    Backup, BackupInfo, Database, DatabaseParams, Dictionary, Index, Key, NewFile, Options,
+    RestoreError, StoppedNode,
 };
 
 pub(crate) use self::cluster::of_cluster;
-use self::options::{Action, ActionOptions, BackupOptions};
+use self::options::{Action, ActionOptions, BackupOptions, Keys};
+use crate::key::{self, KeyFile};
+use crate::output;
 use crate::report::{self, Done, at};
 use crate::source::{self, of_node};
 
@@ -23,19 +25,28 @@ pub(crate) fn run(options: &ActionOptions) -> u8 {
     // Memory is taken as it is used; this is only the limit.
     let params = DatabaseParams::default().with_segment_size_bytes(options.memory << 30);
     let done = match &options.action {
-        Action::Save { folder: Some(folder), file, since, .. } => {
-            save(folder, file, since.map(Index), params)
+        Action::Save { folder: Some(folder), file, since, key, .. } => {
+            save(folder, file, since.map(Index), key, params)
         }
-        Action::Save { folder: None, file, attach, cluster, .. } => {
+        Action::Save { folder: None, file, attach, cluster, key, .. } => {
             let (file, attach, node) = (file.clone(), attach.clone(), cluster.clone());
-            let options = BackupOptions { file, attach, force: false, require_quorum: false, node };
+            let options = BackupOptions {
+                file,
+                attach,
+                force: false,
+                require_quorum: false,
+                key: key.clone(),
+                node,
+            };
             return of_cluster(&options);
         }
-        Action::Verify { files } => verify(files, params),
-        Action::Inspect { file } => inspect(file),
-        Action::Restore { files, into, to } => restore(files, into, to.map(Index), params),
+        Action::Verify { files, keys } => verify(files, keys, params),
+        Action::Inspect { file, key } => inspect(file, key),
+        Action::Restore { files, into, to, keys } => {
+            restore(files, keys, into, to.map(Index), params)
+        }
     };
-    report::finish(done)
+    report::finish(done.map_err(|error| key::explain(error).into()))
 }
 
 /// Whether `--attach`, `--node` or its environment variable names a running database.
@@ -45,23 +56,36 @@ pub(crate) fn has_node(options: &BackupOptions) -> bool {
 
 /// Reads a database alone, or a contradicted node. The folder of any other node may lack commits,
 /// and its cluster can be asked instead.
-fn read_folder(folder: &Path, params: DatabaseParams) -> Result<Database, Box<dyn Error>> {
+fn read_folder(
+    folder: &Path,
+    key: Option<&Key>,
+    params: DatabaseParams,
+) -> Result<Database, Box<dyn Error>> {
     if !folder.join("log").is_dir() {
         return Err(format!("there is no database in the folder {}", folder.display()).into());
     }
     let schema = folder.join("log/schema");
     if !schema.exists() && matches!(doctor::examine(folder), Err(DoctorError::OtherKind)) {
-        let node = StoppedNode::read_contradicted(folder, params)?;
+        let node = match key {
+            Some(key) => StoppedNode::read_contradicted_with_key(folder, params, key)?,
+            None => StoppedNode::read_contradicted(folder, params)?,
+        };
         return Ok(node.ok_or_else(|| of_node(folder))?.database);
     }
-    let text = fs::read_to_string(&schema).map_err(|error| at(&schema, &error))?;
+    let text = key::schema_text(folder, key)?;
     let dictionary = Dictionary::parse_kept(&text).map_err(|error| at(&schema, &error))?;
     let name = dictionary.name().to_owned();
-    Ok(Database::open_read_only(&name, dictionary, params, folder)?)
+    Ok(key::open_read_only(&name, dictionary, params, folder, key)?)
 }
 
-fn save(folder: &Path, file: &Path, since: Option<Index>, params: DatabaseParams) -> Done {
-    let database = read_folder(folder, params)?;
+fn save(
+    folder: &Path,
+    file: &Path,
+    since: Option<Index>,
+    key: &KeyFile,
+    params: DatabaseParams,
+) -> Done {
+    let database = read_folder(folder, key.read()?.as_ref(), params)?;
     let mut to = NewFile::create(file).map_err(|error| at(file, &error))?;
     let saved = match since {
         None => database.backup(&mut to),
@@ -72,44 +96,72 @@ fn save(folder: &Path, file: &Path, since: Option<Index>, params: DatabaseParams
     Ok(told(&info))
 }
 
-fn verify(files: &[PathBuf], params: DatabaseParams) -> Done {
-    let backup = read(files)?;
+fn verify(files: &[PathBuf], keys: &Keys, params: DatabaseParams) -> Done {
+    let (backup, _) = read(files, keys)?;
+    keys.key.expect_used_by(&backup)?;
     let info = backup.verify(params)?;
     Ok(format!("{}\nit is whole", told(&info)))
 }
 
-fn inspect(file: &Path) -> Done {
-    let backup = read(&[file.to_owned()])?;
+fn inspect(file: &Path, key: &KeyFile) -> Done {
+    let backup = read_one(file, key.read()?.as_ref(), None)?;
+    key.expect_used_by(&backup)?;
     Ok(format!("{}\n\n{}", told(backup.info()), backup.dictionary().to_declared_ddl().trim_end()))
 }
 
-fn restore(files: &[PathBuf], into: &Path, to: Option<Index>, params: DatabaseParams) -> Done {
-    let mut backup = read(files)?;
+fn restore(
+    files: &[PathBuf],
+    keys: &Keys,
+    into: &Path,
+    to: Option<Index>,
+    params: DatabaseParams,
+) -> Done {
+    let (mut backup, key) = read(files, keys)?;
+    if key.is_some() && !backup.is_encrypted() {
+        output::note("note: a backup is not encrypted; the new folder will be");
+    }
     if let Some(index) = to {
         backup = backup.up_to(index);
     }
     let name = backup.info().name.clone();
-    let options = Options::from(params).durable(Durability::sync(into)).sweeping(false);
+    let options =
+        Options::from(params).durable(key::durability(into, key.as_ref())).sweeping(false);
     let database = Database::restore(&name, backup, options)?;
     let index = database.visible_index();
     Ok(format!("database {name:?} is in {}, at transaction {index}", into.display()))
 }
 
-/// Opens the first file as a backup and appends the others to it.
-fn read(files: &[PathBuf]) -> Result<Backup<'static>, Box<dyn Error>> {
-    let one = |file: &PathBuf| {
-        if file.as_os_str() == "-" && !file.exists() {
-            return Backup::read(std::io::stdin()).map_err(|error| at(file, &error));
+fn read_one(
+    file: &Path,
+    key: Option<&Key>,
+    former: Option<&Key>,
+) -> Result<Backup<'static>, Box<dyn Error>> {
+    if file.as_os_str() == "-" && !file.exists() {
+        return key::read_backup(std::io::stdin(), key).map_err(|error| at(file, &error));
+    }
+    let opened = File::open(file).map_err(|error| at(file, &error))?;
+    match key::read_backup(opened, key) {
+        // The bytes of a pipe can be read only once.
+        Err(RestoreError::WrongKey) if former.is_some() && file.is_file() => {
+            read_one(file, former, None)
         }
-        let opened = File::open(file).map_err(|error| at(file, &error))?;
-        Backup::read(opened).map_err(|error| at(file, &error))
-    };
+        read => read.map_err(|error| at(file, &error)),
+    }
+}
+
+/// Opens the first file as a backup and appends the others to it. Also returns the present key.
+fn read(files: &[PathBuf], keys: &Keys) -> Result<(Backup<'static>, Option<Key>), Box<dyn Error>> {
+    let (key, former) = (keys.key.read()?, key::read(keys.former_key_file.as_deref())?);
+    if key.is_none() && former.is_some() {
+        return Err("--former-key-file has no effect without --key-file".into());
+    }
+    let one = |file| read_one(file, key.as_ref(), former.as_ref());
     let (first, others) = files.split_first().ok_or("there is no file")?;
     let mut backup = one(first)?;
     for file in others {
         backup = backup.then(one(file)?).map_err(|error| at(file, &error))?;
     }
-    Ok(backup)
+    Ok((backup, key))
 }
 
 fn told(info: &BackupInfo) -> String {

@@ -13,6 +13,7 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches as _};
 
+use crate::key::KeyFile;
 use crate::source::Node;
 
 const USAGE: &str = "quorate backup <COMMAND>\n       \
@@ -40,6 +41,9 @@ pub(crate) struct BackupOptions {
     /// Write no backup that may lack commits, as from a node without a quorum
     #[arg(long)]
     pub(crate) require_quorum: bool,
+
+    #[command(flatten)]
+    pub(crate) key: KeyFile,
 
     #[command(flatten)]
     pub(crate) node: Node,
@@ -76,6 +80,8 @@ pub(crate) enum Action {
         #[arg(long, value_name = "NAME", conflicts_with = "node")]
         attach: Option<String>,
         #[command(flatten)]
+        key: KeyFile,
+        #[command(flatten)]
         cluster: Node,
     },
     /// Read backups as a restore does, and check every record and index
@@ -83,11 +89,15 @@ pub(crate) enum Action {
         /// A full backup followed by its increments in order, or a single increment
         #[arg(required = true)]
         files: Vec<PathBuf>,
+        #[command(flatten)]
+        keys: Keys,
     },
     /// Show the header and the schema of a backup
     Inspect {
         /// The backup
         file: PathBuf,
+        #[command(flatten)]
+        key: KeyFile,
     },
     /// Create a database alone from backups; for a cluster see quorate serve --restore
     Restore {
@@ -100,7 +110,19 @@ pub(crate) enum Action {
         /// Restore the state at this log index instead of the newest state
         #[arg(long, value_name = "INDEX", env = "QUORATE_TO")]
         to: Option<u64>,
+        #[command(flatten)]
+        keys: Keys,
     },
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Keys {
+    #[command(flatten)]
+    pub(crate) key: KeyFile,
+
+    /// The key of those backups that were made before the key was changed
+    #[arg(long, value_name = "FILE")]
+    pub(crate) former_key_file: Option<PathBuf>,
 }
 
 /// Adds the subcommands to the grammar of the short form.

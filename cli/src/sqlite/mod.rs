@@ -61,6 +61,7 @@ fn remove(source: &Source, name: &str) -> Result<(), Failure> {
 /// Opens the database. A guest fetches only the files and the classes of `--classes`. `coming`
 /// names a file that may be the database's first.
 pub(crate) fn open(source: &Source, coming: Option<&str>) -> Result<Opened, Failure> {
+    source.expect_no_idle_key()?;
     let mut source = source.clone();
     let is_guest = source.db.is_none() && source.attach.is_none() && source.schema.is_none();
     if let Some(address) = source::address(&source.node).filter(|_| is_guest) {

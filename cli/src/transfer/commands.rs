@@ -50,6 +50,7 @@ pub(crate) fn import(ImportCommand { options, source }: &ImportCommand) -> u8 {
 
 /// Of a cluster, only the table of the import is fetched, unless it may refer to others.
 fn destination(source: &Source, options: &ImportOptions) -> Result<Database, Failure> {
+    source.expect_no_idle_key()?;
     let mut source = source.clone();
     let is_guest = source.db.is_none() && source.attach.is_none() && !source.read_only;
     if let Some(address) = source::address(&source.node).filter(|_| is_guest) {

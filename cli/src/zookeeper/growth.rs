@@ -10,7 +10,7 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use quorate::{DurableError, OpenError, StoppedNode};
+use quorate::{DurableError, OpenError};
 use quorate_coordination::ensemble::{self, EnsembleOptions};
 use tracing::info;
 
@@ -18,6 +18,7 @@ use super::failure::Failure;
 use super::folder::{self, IMPORT_FILE};
 use super::migrate;
 use super::settings::{FOLDER, Settings};
+use crate::key;
 
 const GROWING: &str = "quorate.growing";
 const FORMER: &str = "quorate.standalone";
@@ -44,9 +45,10 @@ pub(super) fn prepare(settings: &Settings) -> Result<(), Failure> {
         }
         (None, _) => return Ok(()),
     };
-    let database = migrate::read_standalone(&growing, settings.database.database.clone())?;
+    let key = migrate::key_of(&settings.database);
+    let database = migrate::read_standalone(&growing, key, settings.database.database.clone())?;
     let doing = format!("cannot write {import:?}; the data is unchanged, in {growing:?}");
-    migrate::save(&database, data_dir).map_err(Failure::io(doing))?;
+    migrate::save(&database, data_dir, key).map_err(Failure::io(doing))?;
     drop(database);
     let former = unused_name(&growing);
     rename(&growing, &former)?;
@@ -63,8 +65,9 @@ fn is_standalone(settings: &Settings, folder: &Path) -> Result<bool, Failure> {
     if folder::load_identity(folder)?.is_some() {
         return Ok(false);
     }
+    let params = settings.database.database.clone();
     let read =
-        StoppedNode::read(folder, ensemble::dictionary(), settings.database.database.clone());
+        key::read_node(folder, ensemble::dictionary(), params, migrate::key_of(&settings.database));
     Ok(matches!(read, Err(OpenError::Durable(DurableError::OfDatabase))))
 }
 

@@ -10,7 +10,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
 use quorate::{
-    Backup, ClusterError, Database, DatabaseParams, DurableError, NewFile, OpenError, Options,
+    Backup, ClusterError, Database, DatabaseParams, DurableError, Key, NewFile, OpenError, Options,
     RestoreError, StoppedNode,
 };
 use quorate_coordination::migration::{self, ImportOptions, Report};
@@ -19,6 +19,7 @@ use tracing::info;
 use super::failure::{Failure, refuse};
 use super::folder::{self, IMPORT_FILE};
 use super::settings::{FOLDER, Settings};
+use crate::key::{self, KeyFile};
 use crate::output;
 use quorate_coordination::ensemble;
 
@@ -65,6 +66,9 @@ pub(super) struct Import {
     ignore_digest: bool,
 
     #[command(flatten)]
+    key: KeyFile,
+
+    #[command(flatten)]
     limit: Limit,
 }
 
@@ -78,6 +82,9 @@ pub(super) struct Export {
     /// ZooKeeper's dataDir, which gets a new folder version-2
     #[arg(long, value_name = "DIR", env = "QUORATE_INTO")]
     into: PathBuf,
+
+    #[command(flatten)]
+    key: KeyFile,
 
     #[command(flatten)]
     limit: Limit,
@@ -102,6 +109,7 @@ impl Migration {
 
 impl Import {
     fn run(&self) -> Result<(), Failure> {
+        let key = self.key.read().or_else(refuse)?;
         let above = self.data_dir.ends_with("version-2").then(|| self.data_dir.join(".."));
         let into = self.into.as_ref().or(above.as_ref()).unwrap_or(&self.data_dir);
         let file = into.join(IMPORT_FILE);
@@ -126,7 +134,7 @@ impl Import {
             return Ok(());
         }
         let doing = format!("nothing was imported, since {file:?} cannot be written");
-        save(&database, into).map_err(Failure::io(doing))?;
+        save(&database, into, key.as_ref()).map_err(Failure::io(doing))?;
         let next = "start this server, and the other servers without data and without an import";
         tell(&report, &format!("wrote {file:?}; {next}"));
         Ok(())
@@ -134,10 +142,14 @@ impl Import {
 }
 
 /// A server must never find half a file, so the file gets its name last.
-pub(super) fn save(database: &Database, into: &Path) -> io::Result<()> {
+pub(super) fn save(database: &Database, into: &Path, key: Option<&Key>) -> io::Result<()> {
     DirBuilder::new().mode(0o700).recursive(true).create(into)?;
     let mut file = NewFile::replacing(into.join(IMPORT_FILE))?;
-    database.backup(&mut file).map_err(io::Error::other)?;
+    let written = match key {
+        Some(key) => database.backup_with_key(&mut file, key),
+        None => database.backup(&mut file),
+    };
+    written.map_err(io::Error::other)?;
     file.keep()
 }
 
@@ -151,10 +163,13 @@ impl Export {
     }
 
     fn read(&self, params: DatabaseParams) -> Result<Database, Failure> {
+        let key = self.key.read().or_else(refuse)?;
         let mut newest: Option<StoppedNode> = None;
         for source in &self.sources {
             let failed = |error| Failure::Data(format!("{source:?} was not exported: {error}"));
-            let node = match read_source(source, params.clone()).map_err(failed)? {
+            let node = match read_source(source, &self.key, key.as_ref(), params.clone())
+                .map_err(failed)?
+            {
                 Source::Alone(database) if self.sources.len() == 1 => return Ok(database),
                 Source::Node(node) if newest.iter().all(|it| it.cluster_id == node.cluster_id) => {
                     node
@@ -181,10 +196,17 @@ enum Source {
     Node(StoppedNode),
 }
 
-fn read_source(source: &Path, params: DatabaseParams) -> Result<Source, Failure> {
+fn read_source(
+    source: &Path,
+    key_file: &KeyFile,
+    key: Option<&Key>,
+    params: DatabaseParams,
+) -> Result<Source, Failure> {
     if source.is_file() {
         let options = Options::from(params).sweeping(false);
-        return Ok(Source::Alone(Database::restore(DATABASE, read_backup(source)?, options)?));
+        let backup = read_backup(source, key)?;
+        key_file.expect_used_by(&backup).or_else(refuse)?;
+        return Ok(Source::Alone(Database::restore(DATABASE, backup, options)?));
     }
     let places = [source.join(FOLDER), source.to_owned()];
     let Some(folder) = places.iter().find(|folder| folder.join("checkpoint-0").is_dir()) else {
@@ -192,26 +214,34 @@ fn read_source(source: &Path, params: DatabaseParams) -> Result<Source, Failure>
             "it has no folder `quorate` with data; name a dataDir, dataLogDir or backup",
         );
     };
-    match StoppedNode::read(folder, ensemble::dictionary(), params.clone()) {
+    match key::read_node(folder, ensemble::dictionary(), params.clone(), key) {
         Err(OpenError::Durable(DurableError::OfDatabase)) => {
-            Ok(Source::Alone(read_standalone(folder, params)?))
+            Ok(Source::Alone(read_standalone(folder, key, params)?))
         }
         node => Ok(Source::Node(node?)),
     }
 }
 
-pub(super) fn read_standalone(folder: &Path, params: DatabaseParams) -> Result<Database, Failure> {
+pub(super) fn read_standalone(
+    folder: &Path,
+    key: Option<&Key>,
+    params: DatabaseParams,
+) -> Result<Database, Failure> {
     // Opening with our own dictionary would add its classes to another program's folder.
     let schema = folder.join("log/schema");
-    let text = fs::read_to_string(&schema).map_err(Failure::io(format!("{schema:?}")))?;
+    let text = key::schema_text(folder, key).map_err(OpenError::from)?;
     let dictionary = quorate::Dictionary::parse(&text)
         .map_err(|error| Failure::Data(format!("{schema:?}: {error}")))?;
-    Ok(Database::open_read_only(DATABASE, dictionary, params, folder)?)
+    Ok(key::open_read_only(DATABASE, dictionary, params, folder, key)?)
 }
 
-fn read_backup(file: &Path) -> Result<Backup<'static>, Failure> {
+pub(super) fn key_of(options: &Options) -> Option<&Key> {
+    options.durability.as_ref()?.key.as_ref()
+}
+
+fn read_backup(file: &Path, key: Option<&Key>) -> Result<Backup<'static>, Failure> {
     let opened = File::open(file).map_err(Failure::io(format!("cannot read {file:?}")))?;
-    Ok(Backup::read(opened).map_err(OpenError::from)?)
+    Ok(key::read_backup(opened, key).map_err(OpenError::from)?)
 }
 
 fn tell(report: &Report, outcome: &str) {
@@ -250,7 +280,7 @@ pub(super) fn open(settings: &Settings, options: Options) -> Result<Database, Fa
 /// Waits for the other founders in one go. A server whose import equals another's gets the tree
 /// from that one, and after an interruption it would take their ensemble for a foreign one.
 fn restore(file: &Path, options: Options, was_empty: bool) -> Result<Database, Failure> {
-    match Database::restore(DATABASE, read_backup(file)?, options.clone()) {
+    match Database::restore(DATABASE, read_backup(file, key_of(&options))?, options.clone()) {
         // The last process ended just after the ensemble had begun.
         Err(OpenError::Restore(RestoreError::NotEmpty)) if was_empty => {
             Ok(Database::open(DATABASE, ensemble::dictionary(), options)?)

@@ -33,7 +33,7 @@ use self::properties::Properties;
 use self::settings::Settings;
 use self::stop::{POLL, Stop};
 use crate::daemon::{self, Request, Signals, log, notify};
-use crate::{FAILURE, SUCCESS};
+use crate::{FAILURE, SUCCESS, key};
 
 pub(crate) const HELP: &str = "\
 Examples:
@@ -85,7 +85,9 @@ pub(crate) fn run(options: &ZooKeeperOptions) -> u8 {
     match outcome {
         Ok(()) | Err(Failure::Stopped) => SUCCESS,
         Err(failure) => {
-            log.fail(&format!("quorate zookeeper: {failure}"));
+            let option =
+                if options.migration.is_some() { "--key-file FILE" } else { "quorate.dataKeyFile" };
+            log.fail(&format!("quorate zookeeper: {}", key::naming(option, &failure)));
             if matches!(failure, Failure::Settings(_)) { 2 } else { FAILURE }
         }
     }

@@ -220,7 +220,18 @@ fn database(
         });
     // Only short transactions run here, and they look for conflicts in a short history.
     options.database.history_bytes = 2 << 20;
+    let read = |name: &'static str| {
+        let key = crate::key::read(from.text(name).map(Path::new));
+        key.or_else(|why| refuse(format!("{name}: {why}")))
+    };
+    let (key, former_key) = (read("quorate.dataKeyFile")?, read("quorate.formerDataKeyFile")?);
+    if key.is_none() && former_key.is_some() {
+        return refuse("quorate.formerDataKeyFile has no effect without quorate.dataKeyFile");
+    }
     if from.is_on("quorate.inMemory")? {
+        if key.is_some() {
+            return refuse("quorate.dataKeyFile has no effect on a server in memory; leave it out");
+        }
         return Ok(options);
     }
     let Some(data_dir) = data_dir else {
@@ -235,12 +246,14 @@ fn database(
         ));
     }
     let folder = choose_folder(data_dir, log_dir);
-    Ok(options.durable(match from.flag("forceSync")? {
+    let mut durability = match from.flag("forceSync")? {
         Some(false) if from.passed_over().iter().all(|(name, ..)| *name != "forceSync") => {
             Durability::every(folder, RELAXED_SYNC)
         }
         _ => Durability::sync(folder),
-    }))
+    };
+    (durability.key, durability.former_key) = (key, former_key);
+    Ok(options.durable(durability))
 }
 
 /// Log and checkpoints share a folder, and `dataLogDir` names the disk that syncs fastest. Data in

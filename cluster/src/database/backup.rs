@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use quorate_durable::{Backup, BackupError, BackupInfo, Durability, RestoreError};
 use quorate_engine::{DatabaseParams, Index};
+use quorate_log::Key;
 use quorate_schema::Dictionary;
 use tracing::{info, warn};
 
@@ -19,7 +20,8 @@ use crate::wall_clock::unix_ms;
 impl Database {
     /// Writes a full backup to a file or stream: all data that is committed here when the call
     /// begins, without `local` classes. It works for a database in memory, a database on disk, and
-    /// any node of a cluster.
+    /// any node of a cluster. If the folder is encrypted, so is the backup, with the same key; also
+    /// a worker's. A guest has no key: see [`Database::backup_with_key`].
     ///
     /// Blocks until the backup is written and flushed. For a file, write to a
     /// [`NewFile`](crate::NewFile), which gets its name only when it is whole and synced.
@@ -44,6 +46,20 @@ impl Database {
     /// [`BackupError::Write`]; the partial backup cannot be restored. A guest with chosen classes
     /// writes nothing, and fails with [`ErrorKind::Unsupported`].
     pub fn backup(&self, to: impl Write) -> Result<BackupInfo, BackupError> {
+        BackupInfo::sealing(to, self.key.as_ref(), |to| self.write_full(to))
+    }
+
+    /// As [`Database::backup`], encrypted with this key. [`Backup::read_with_key`] reads it.
+    ///
+    /// # Errors
+    ///
+    /// As [`Database::backup`]. A worker whose owner has another key writes nothing, and fails with
+    /// [`ErrorKind::InvalidInput`].
+    pub fn backup_with_key(&self, to: impl Write, key: &Key) -> Result<BackupInfo, BackupError> {
+        BackupInfo::sealing(to, Some(key), |to| self.write_full(to))
+    }
+
+    fn write_full(&self, to: &mut dyn Write) -> Result<BackupInfo, BackupError> {
         if let Some(errands) = self.errands() {
             return errands.backup(self.name(), None, to);
         }
@@ -65,6 +81,24 @@ impl Database {
     ///
     /// [`BackupError`]; if the log does not reach back, or there is none, make a full backup.
     pub fn backup_since(&self, since: Index, to: impl Write) -> Result<BackupInfo, BackupError> {
+        BackupInfo::sealing(to, self.key.as_ref(), |to| self.write_since(since, to))
+    }
+
+    /// As [`Database::backup_since`], encrypted with this key.
+    ///
+    /// # Errors
+    ///
+    /// As [`Database::backup_since`] and [`Database::backup_with_key`].
+    pub fn backup_since_with_key(
+        &self,
+        since: Index,
+        to: impl Write,
+        key: &Key,
+    ) -> Result<BackupInfo, BackupError> {
+        BackupInfo::sealing(to, Some(key), |to| self.write_since(since, to))
+    }
+
+    fn write_since(&self, since: Index, to: &mut dyn Write) -> Result<BackupInfo, BackupError> {
         if let Some(errands) = self.errands() {
             return errands.backup(self.name(), Some(since), to);
         }
@@ -97,11 +131,37 @@ impl Database {
         params: DatabaseParams,
         folder: &Path,
     ) -> Result<Database, OpenError> {
-        let durability = Durability::sync(folder);
+        Self::read_only(name, dictionary, params, Durability::sync(folder))
+    }
+
+    /// [`Database::open_read_only`] for an encrypted folder.
+    ///
+    /// # Errors
+    ///
+    /// As [`Database::open_read_only`].
+    pub fn open_read_only_with_key(
+        name: &str,
+        dictionary: Dictionary,
+        params: DatabaseParams,
+        folder: &Path,
+        key: &Key,
+    ) -> Result<Database, OpenError> {
+        Self::read_only(name, dictionary, params, Durability::sync(folder).with_key(key.clone()))
+    }
+
+    fn read_only(
+        name: &str,
+        dictionary: Dictionary,
+        params: DatabaseParams,
+        durability: Durability,
+    ) -> Result<Database, OpenError> {
         let (engine, keeper) =
             quorate_durable::open_read_only(name, dictionary, params, &durability)?;
         let sweeping = Sweeping { is_off: true, ..Sweeping::default() };
-        Ok(Database::alone(engine, Some(Arc::new(keeper)), sweeping))
+        Ok(Database {
+            key: durability.key,
+            ..Database::alone(engine, Some(Arc::new(keeper)), sweeping)
+        })
     }
 
     /// Opens a database with the data and the schema of a backup: in memory, or with

@@ -4,6 +4,7 @@ use std::io::{self, Cursor, Read, Write};
 use std::sync::Arc;
 
 use quorate_durable::{Backup, BackupError, BackupInfo};
+use quorate_log::Key;
 
 use super::{GuestError, GuestOptions, search};
 use crate::client::{AdminClient, AdminClientError};
@@ -28,6 +29,8 @@ pub struct ClusterBackup {
     client: AdminClient,
     lag: Option<String>,
     is_whole: bool,
+    key: Option<Key>,
+    is_node_encrypted: bool,
 }
 
 impl ClusterBackup {
@@ -42,7 +45,21 @@ impl ClusterBackup {
         let GuestOptions { timeout, credentials, .. } = options;
         let (client, admitted) =
             search::knock(address, *timeout, credentials, &Visit::default(), WANTS_BACKUP)?;
-        Ok(Self { client, lag: admitted.standing.trouble, is_whole: false })
+        Ok(Self {
+            client,
+            lag: admitted.standing.trouble,
+            is_whole: false,
+            key: None,
+            is_node_encrypted: false,
+        })
+    }
+
+    /// Encrypts the backup as it arrives. Without this it is plain, even if the node's folder is
+    /// encrypted: a node's key never leaves it.
+    #[must_use]
+    pub fn with_key(mut self, key: Key) -> Self {
+        self.key = Some(key);
+        self
     }
 
     /// Why the backup may lack acknowledged commits, as from a node without a quorum.
@@ -55,12 +72,21 @@ impl ClusterBackup {
     /// # Errors
     ///
     /// [`BackupError::Write`], also if the node breaks off. The partial output cannot be restored.
-    pub fn write_to(&mut self, mut to: impl Write) -> Result<BackupInfo, BackupError> {
-        let mut passing = Passing { backup: self, to: &mut to, piece: Cursor::default() };
+    pub fn write_to(&mut self, to: impl Write) -> Result<BackupInfo, BackupError> {
+        BackupInfo::sealing(to, self.key.clone().as_ref(), |to| self.pass(to))
+    }
+
+    fn pass(&mut self, to: &mut dyn Write) -> Result<BackupInfo, BackupError> {
+        let mut passing = Passing { backup: self, to, piece: Cursor::default() };
         let info = Backup::read(&mut passing).map_err(io::Error::other)?.info().clone();
         while passing.pass_piece()? {}
         to.flush()?;
         Ok(info)
+    }
+
+    /// Whether the backup that was written is plain, although the node's folder is encrypted.
+    pub fn lacks_key(&self) -> bool {
+        self.is_node_encrypted && self.key.is_none()
     }
 
     /// Tells the node that the backup is stored, for its
@@ -88,6 +114,7 @@ impl Passing<'_> {
         }
         let payload = self.backup.client.next_message().map_err(broken)?;
         match FromNode::decode(&payload).map_err(io::Error::other)? {
+            FromNode::Piece(piece) if piece.is_empty() => self.backup.is_node_encrypted = true,
             FromNode::Piece(piece) => {
                 self.to.write_all(&piece)?;
                 self.piece = Cursor::new(piece);

@@ -102,6 +102,10 @@ keys! {
         "Memory for records and indexes, such as 2GiB; by default half of the machine's";
     DURABILITY "durability" Kind::SyncOrTime, "MODE"
         "sync, the default, or the time of commits that a power cut may lose, such as 100ms";
+    KEY_FILE "key_file" Kind::Path, "FILE"
+        "A key, as from quorate key new, that encrypts the folder and the node's backups";
+    FORMER_KEY_FILE "former_key_file" Kind::Path, "FILE"
+        "The key that the folder or the backup to restore may still have; the start changes it";
     BACKUP_FOLDER "backup_folder" Kind::Path, "FOLDER"
         "Write backups into this folder on a timer";
     BACKUP_INTERVAL "backup_interval" Kind::Time("1s", "366d"), "TIME"
@@ -126,6 +130,7 @@ pub(super) fn nearest(wrong: &str) -> &'static Key {
         "id" | "myid" => return NODE_ID,
         "port" | "host" | "bind" => return LISTEN,
         "ca" | "cert" | "certs" | "key" => return TLS,
+        "encrypt" | "encryption" | "encryption_key" | "cipher_key" => return KEY_FILE,
         "metrics" | "http" => return STATUS,
         _ => {}
     }

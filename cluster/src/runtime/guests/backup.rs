@@ -1,6 +1,7 @@
 //! Sends a backup to a caller, piece by piece as the socket takes it. Neither end holds a copy.
 
 use std::io::{self, ErrorKind, Write};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use quorate_durable::{BackupError, backup_giving_way};
@@ -42,6 +43,10 @@ pub(super) fn send(
         }
         Err(error) => return Err(io::Error::other(error)),
     };
+    if host.shared.is_encrypted.load(Ordering::Relaxed) {
+        // An empty piece says so, and changes nothing for a caller of an older release.
+        sender.send(&FromNode::Piece([].into()), 0)?;
+    }
     sender.send(&FromNode::Reached(index), 0)?;
     sender.await_receipt()?;
     if is_current {

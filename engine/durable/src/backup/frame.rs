@@ -16,8 +16,11 @@ use crc32c::{crc32c, crc32c_append};
 
 use super::RestoreError;
 
+/// The versions: of a plain backup, and of an encrypted one.
+pub(super) const PLAIN: u32 = 1;
+pub(super) const SEALED: u32 = 2;
+
 const MAGIC: &[u8; 8] = b"QuorBak\n";
-const VERSION: u32 = 1;
 const START_BYTES: usize = 8 + 4 + 16;
 const HEAD_BYTES: usize = 4 + 4 + 4 + 4;
 
@@ -36,11 +39,15 @@ pub(super) enum Kind {
     WriteSet = 3,
     /// The end mark, without a body: all frames were written.
     End = 4,
+    /// The wrapped data key of an encrypted backup.
+    Key = 5,
+    /// A sealed part of the plain backup.
+    Sealed = 6,
 }
 
 impl Kind {
     fn of(number: u32) -> Option<Kind> {
-        [Kind::Head, Kind::Piece, Kind::WriteSet, Kind::End]
+        [Kind::Head, Kind::Piece, Kind::WriteSet, Kind::End, Kind::Key, Kind::Sealed]
             .into_iter()
             .find(|kind| *kind as u32 == number)
     }
@@ -49,16 +56,16 @@ impl Kind {
 /// Writes frames.
 #[derive(Debug)]
 pub(super) struct FrameWriter<W> {
-    to: W,
+    pub(super) to: W,
     checksum: u32,
 }
 
 impl<W: Write> FrameWriter<W> {
-    pub(super) fn begin(mut to: W, id: [u8; 16]) -> io::Result<FrameWriter<W>> {
+    pub(super) fn begin(mut to: W, version: u32) -> io::Result<FrameWriter<W>> {
         let mut start = [0; START_BYTES];
         start[..8].copy_from_slice(MAGIC);
-        start[8..12].copy_from_slice(&VERSION.to_le_bytes());
-        start[12..].copy_from_slice(&id);
+        start[8..12].copy_from_slice(&version.to_le_bytes());
+        getrandom::fill(&mut start[12..]).map_err(|error| io::Error::other(error.to_string()))?;
         to.write_all(&start)?;
         Ok(FrameWriter { to, checksum: crc32c(&start) })
     }
@@ -83,10 +90,16 @@ impl<W: Write> FrameWriter<W> {
     }
 }
 
+/// The source may be the frames of an encrypted backup, whose errors keep their kind.
+fn unread(error: io::Error) -> RestoreError {
+    error.downcast().unwrap_or_else(RestoreError::Read)
+}
+
 /// Reads frames. Holds one frame in memory, and never allocates for more bytes than arrive.
 #[derive(Debug)]
 pub(super) struct FrameReader<R> {
     from: R,
+    pub(super) is_sealed: bool,
     checksum: u32,
     offset: u64,
     body: Vec<u8>,
@@ -94,10 +107,13 @@ pub(super) struct FrameReader<R> {
 
 impl<R: Read> FrameReader<R> {
     pub(super) fn begin(from: R) -> Result<FrameReader<R>, RestoreError> {
-        let mut reader = FrameReader { from, checksum: 0, offset: 0, body: Vec::new() };
+        let mut reader =
+            FrameReader { from, is_sealed: false, checksum: 0, offset: 0, body: Vec::new() };
         let mut start = [0; START_BYTES];
         match reader.fill(&mut start) {
-            Err(RestoreError::Cut { .. }) => return Err(RestoreError::NoBackup),
+            Err(RestoreError::Cut { offset }) if offset < START_BYTES as u64 => {
+                return Err(RestoreError::NoBackup);
+            }
             filled => filled?,
         }
         if !start.starts_with(MAGIC) {
@@ -105,7 +121,8 @@ impl<R: Read> FrameReader<R> {
         }
         let version = [8, 9, 10, 11].map(|at| start[at]);
         match u32::from_le_bytes(version) {
-            VERSION => {}
+            PLAIN => {}
+            SEALED => reader.is_sealed = true,
             other => return Err(RestoreError::Version(other)),
         }
         reader.checksum = crc32c(&start);
@@ -129,7 +146,8 @@ impl<R: Read> FrameReader<R> {
             return Err(damaged("a frame longer than any"));
         }
         self.body.clear();
-        let read = self.from.by_ref().take(length.into()).read_to_end(&mut self.body)?;
+        let read = self.from.by_ref().take(length.into()).read_to_end(&mut self.body);
+        let read = read.map_err(unread)?;
         self.offset += read as u64;
         if read < length as usize {
             return Err(RestoreError::Cut { offset: self.offset });
@@ -154,7 +172,7 @@ impl<R: Read> FrameReader<R> {
                     to = &mut to[read..];
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(error.into()),
+                Err(error) => return Err(unread(error)),
             }
         }
         Ok(())

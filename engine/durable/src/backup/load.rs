@@ -6,10 +6,12 @@ use std::io::{BufReader, Read};
 use quorate_engine::{
     Applier, Database, DatabaseParams, Index, Malformed, WriteSet, dictionary_digest,
 };
+use quorate_log::Key;
 use quorate_schema::Dictionary;
 use quorate_schema::bytes::Reader;
 
 use super::frame::{FrameReader, Kind};
+use super::sealed::Unsealing;
 use super::{BackupInfo, RestoreError};
 
 /// How many write sets are applied between two publications; the database has no readers yet.
@@ -22,6 +24,7 @@ pub struct Backup<'r> {
     frames: FrameReader<BufReader<Box<dyn Read + 'r>>>,
     increments: Vec<Backup<'r>>,
     up_to: Option<Index>,
+    is_encrypted: bool,
 }
 
 impl<'r> Backup<'r> {
@@ -32,8 +35,33 @@ impl<'r> Backup<'r> {
     ///
     /// [`RestoreError`], if this is not a backup that this program can read.
     pub fn read(from: impl Read + 'r) -> Result<Backup<'r>, RestoreError> {
-        let from: Box<dyn Read + 'r> = Box::new(from);
-        let mut frames = FrameReader::begin(BufReader::with_capacity(1 << 16, from))?;
+        Self::begin(Box::new(from), None)
+    }
+
+    /// As [`Backup::read`], for a backup that may be encrypted. A plain one is read too, so that it
+    /// can be restored into an encrypted folder. Anyone can write a plain backup: where that
+    /// matters, ask [`Backup::is_encrypted`].
+    ///
+    /// # Errors
+    ///
+    /// [`RestoreError::WrongKey`]; otherwise as [`Backup::read`].
+    pub fn read_with_key(from: impl Read + 'r, key: &Key) -> Result<Backup<'r>, RestoreError> {
+        Self::begin(Box::new(from), Some(key))
+    }
+
+    /// Whether this backup and all its increments are encrypted.
+    pub fn is_encrypted(&self) -> bool {
+        self.is_encrypted && self.increments.iter().all(Backup::is_encrypted)
+    }
+
+    fn begin(from: Box<dyn Read + 'r>, key: Option<&Key>) -> Result<Backup<'r>, RestoreError> {
+        let frames_of = |from| FrameReader::begin(BufReader::with_capacity(1 << 16, from));
+        let mut frames = frames_of(from)?;
+        let is_encrypted = frames.is_sealed;
+        if is_encrypted {
+            let key = key.ok_or(RestoreError::KeyNeeded)?;
+            frames = frames_of(Box::new(Unsealing::begin(frames, key)?))?;
+        }
         let offset = frames.offset();
         let damaged = |why| RestoreError::Damaged { offset, why };
         let (Kind::Head, body) = frames.next()? else {
@@ -41,7 +69,7 @@ impl<'r> Backup<'r> {
         };
         let (info, ddl) = head(body).map_err(|error| damaged(error.what))?;
         let dictionary = Dictionary::parse_kept(ddl)?;
-        Ok(Backup { info, dictionary, frames, increments: Vec::new(), up_to: None })
+        Ok(Backup { info, dictionary, frames, increments: Vec::new(), up_to: None, is_encrypted })
     }
 
     /// Adds an increment, to be restored after this backup and the increments added earlier.

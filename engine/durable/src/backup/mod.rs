@@ -28,6 +28,7 @@
 mod frame;
 mod load;
 mod save;
+mod sealed;
 
 use std::io;
 
@@ -107,6 +108,12 @@ pub enum RestoreError {
     /// A newer program wrote the backup.
     #[error("the backup has version {0}, which this program does not read; use a newer one")]
     Version(u32),
+    /// The backup is encrypted with another key.
+    #[error("the backup is encrypted with another key; give the key that it was made with")]
+    WrongKey,
+    /// The backup is encrypted, and no key was given.
+    #[error("the backup is encrypted, and no key was given; give the key that it was made with")]
+    KeyNeeded,
     /// The backup ends too early: it was truncated, or never finished.
     #[error("the backup ends at byte {offset}, before its end mark: it was cut or never finished")]
     Cut {

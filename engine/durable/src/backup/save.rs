@@ -7,7 +7,7 @@ use quorate_schema::Dictionary;
 use quorate_schema::bytes::Writer;
 use tracing::warn;
 
-use super::frame::{FrameWriter, Kind};
+use super::frame::{FrameWriter, Kind, PLAIN};
 use super::{BackupError, BackupInfo};
 use crate::Keeper;
 use crate::renewal::is_change;
@@ -166,9 +166,7 @@ fn begin<W: Write>(
     info: &BackupInfo,
     to: W,
 ) -> Result<FrameWriter<BufWriter<W>>, BackupError> {
-    let mut id = [0; 16];
-    getrandom::fill(&mut id).map_err(|error| io::Error::other(error.to_string()))?;
-    let mut frames = FrameWriter::begin(BufWriter::with_capacity(1 << 16, to), id)?;
+    let mut frames = FrameWriter::begin(BufWriter::with_capacity(1 << 16, to), PLAIN)?;
     let mut head = Writer::new();
     head.str(&info.name);
     head.str(&dictionary.to_kept_ddl());

@@ -2,6 +2,7 @@
 //! backup never restores any other state.
 
 mod histories;
+mod sealed;
 
 use std::thread;
 

@@ -1,0 +1,144 @@
+//! `quorate key`, and the option `--key-file` of the commands that open folders and backups.
+
+mod opening;
+
+use std::env;
+use std::error::Error;
+use std::io::{ErrorKind, Write as _};
+use std::path::{Path, PathBuf};
+
+use quorate::{Backup, DurableError, Key, KeyError, NewFile, RestoreError};
+
+pub(crate) use self::opening::{durability, open_read_only, read_backup, read_node, schema_text};
+use crate::report::{self, Done, at};
+
+/// `QUORATE_KEY` and `QUORATE_KEY_FILE` name keys of TLS.
+const VARIABLE: &str = "QUORATE_DATA_KEY_FILE";
+
+pub(crate) const HELP: &str = "\
+Examples:
+  quorate key new shop.key
+  quorate key change data/shop --to shop.key
+  quorate key change data/shop --from shop.key --to next.key
+  quorate key change data/shop --from next.key --decrypt
+
+Exit status:
+  0    done
+  1    not done
+  2    wrong arguments";
+
+/// The subcommands of `quorate key`.
+#[derive(clap::Subcommand, Clone, Debug)]
+pub(crate) enum Action {
+    /// Write a random key into a new file, which only its owner can read
+    New {
+        /// The key file; it must not exist
+        file: PathBuf,
+    },
+    /// Encrypt the folder of a closed database or node, change its key, or decrypt it
+    Change {
+        /// The folder
+        folder: PathBuf,
+        /// The file with its present key, if it is encrypted
+        #[arg(long, value_name = "FILE")]
+        from: Option<PathBuf>,
+        /// The file with its new key
+        #[arg(long, value_name = "FILE", required_unless_present = "decrypt")]
+        to: Option<PathBuf>,
+        /// Store the data without encryption
+        #[arg(long, conflicts_with = "to", requires = "from")]
+        decrypt: bool,
+    },
+}
+
+// No doc comment: clap would show it as the summary of some commands.
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct KeyFile {
+    /// The key of an encrypted folder or backup, as from quorate key new; by default the file that
+    /// QUORATE_DATA_KEY_FILE names
+    #[arg(long, value_name = "FILE")]
+    key_file: Option<PathBuf>,
+}
+
+impl KeyFile {
+    pub(crate) fn read(&self) -> Result<Option<Key>, String> {
+        let variable = || env::var_os(VARIABLE).filter(|it| !it.is_empty()).map(PathBuf::from);
+        read(self.key_file.clone().or_else(variable).as_deref())
+    }
+
+    /// Refuses the flag. The variable is set once for many commands, so it is passed over.
+    pub(crate) fn expect_none(&self, why: &str) -> Result<(), String> {
+        let refusal = |_| Err(format!("--key-file has no effect: {why}; leave it out"));
+        self.key_file.as_ref().map_or(Ok(()), refusal)
+    }
+
+    pub(crate) fn expect_used_by(&self, backup: &Backup<'_>) -> Result<(), String> {
+        if backup.is_encrypted() { Ok(()) } else { self.expect_none("the backup is not encrypted") }
+    }
+}
+
+pub(crate) fn read(file: Option<&Path>) -> Result<Option<Key>, String> {
+    let Some(file) = file else { return Ok(None) };
+    Key::read(file).map(Some).map_err(|error| match error {
+        KeyError::File { .. } => error.to_string(),
+        _ => at(file, &error).to_string(),
+    })
+}
+
+/// Adds the option to an error that ends by asking for a key. Many types wrap those errors
+/// transparently, so they are known by their text.
+pub(crate) fn naming(option: &str, error: impl ToString) -> String {
+    let text = error.to_string();
+    let asking: [&dyn Error; 4] = [
+        &DurableError::KeyNeeded,
+        &DurableError::WrongKey,
+        &RestoreError::KeyNeeded,
+        &RestoreError::WrongKey,
+    ];
+    let asks = asking.iter().any(|error| text.ends_with(&error.to_string()));
+    if asks { format!("{text} ({option})") } else { text }
+}
+
+pub(crate) fn explain(error: impl ToString) -> String {
+    naming("--key-file FILE", error)
+}
+
+/// Runs `quorate key`.
+pub(crate) fn run(action: &Action) -> u8 {
+    report::finish(match action {
+        Action::New { file } => new(file),
+        Action::Change { folder, from, to, .. } => change(folder, from.as_deref(), to.as_deref()),
+    })
+}
+
+fn new(path: &Path) -> Done {
+    let (mut bytes, name) = ([0; 32], path.display());
+    getrandom::fill(&mut bytes).map_err(|error| format!("no key was made: {error}"))?;
+    let written = NewFile::create(path).and_then(|mut file| {
+        writeln!(file, "{}", bytes.map(|byte| format!("{byte:02x}")).concat())?;
+        file.keep()
+    });
+    written.map_err(|error| match error.kind() {
+        ErrorKind::AlreadyExists => {
+            format!("{name} exists, and a key is never replaced; name another file").into()
+        }
+        _ => at(path, &error),
+    })?;
+    Ok(format!("wrote {name}; keep a copy elsewhere, since data is lost with its key"))
+}
+
+fn change(folder: &Path, from: Option<&Path>, to: Option<&Path>) -> Done {
+    let (from, to, name) = (read(from)?, read(to)?, folder.display());
+    if from == to {
+        return Err("--from and --to hold the same key; nothing was changed".into());
+    } else if !folder.join("log").is_dir() {
+        return Err(format!("there is no database in the folder {name}").into());
+    }
+    quorate::change_key(folder, from.as_ref(), to.as_ref())
+        .map_err(|error| naming("--from FILE", error))?;
+    Ok(match (from, to) {
+        (None, _) => format!("{name} is encrypted; its earlier backups and copies are not"),
+        (_, None) => format!("{name} is decrypted; its earlier backups still need the key"),
+        _ => format!("{name} has the new key; its earlier backups still need the former one"),
+    })
+}
