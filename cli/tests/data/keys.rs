@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 
 use quorate::{Database, Dictionary, Durability, Key, Options};
-use quorate_kit::cluster::params;
+use quorate_kit::cluster::{Node, params};
 use quorate_kit::free_addresses;
 
 use crate::support::quorate;
@@ -72,11 +72,11 @@ fn no_backup_of_an_encrypted_node_is_plain_in_silence() {
     let key = Key::read(place.0.path().join("a")).expect("a key");
     let name = format!("keys-{}", std::process::id());
     let options = Options::default()
-        .cluster(params(0, &addresses))
+        .cluster(params(&addresses, &[1], 0))
         .durable(Durability::sync(place.0.path().join("node")).with_key(key))
         .shared(&name);
     let dictionary = Dictionary::parse("declare database d;").expect("a schema");
-    let _node = Database::open("d", dictionary, options).expect("it opens");
+    let _node = Node::listen(Database::open("d", dictionary, options).expect("it opens"));
     let (node, worker) = (format!("--node {}", addresses[0]), format!("--attach {name}"));
     place.says(&format!("backup {node} plain"), 0, "this backup is not");
     place.says(&format!("backup {node} sent --key-file b"), 0, "");

@@ -84,5 +84,7 @@ fn a_wrong_key_is_told_from_a_missing_one_and_from_damage() {
 
 #[test]
 fn the_stored_backup_is_read() {
-    assert_eq!(numbers(&open(include_bytes!("sealed.backup")).unwrap()), [0, 1, 2]);
+    let digits = include_str!("sealed.txt").split_whitespace();
+    let bytes: Vec<_> = digits.map(|pair| u8::from_str_radix(pair, 16).unwrap()).collect();
+    assert_eq!(numbers(&open(&bytes).unwrap()), [0, 1, 2]);
 }
