@@ -42,7 +42,7 @@ const CLI: Layers = &[
     &["help", "interrupt", "name_services", "names", "output"],
     &["daemon", "report", "terminal"],
     &["failure"],
-    &["whole_file"],
+    &["key", "whole_file"],
     // The subcommands, each with its options.
     &["compile"],
     &["demo", "doctor", "lock", "operator", "schema", "zookeeper"],

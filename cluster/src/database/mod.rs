@@ -89,6 +89,8 @@ pub struct Database {
     node: Option<Arc<Node>>,
     /// Stores commits, if the data is kept on disk.
     keeper: Option<Arc<Keeper>>,
+    /// The key of the folder, for backups.
+    key: Option<quorate_log::Key>,
     procedures: Arc<Procedures>,
     route: Route,
 }

@@ -3,6 +3,7 @@
 use std::io;
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use quorate_consensus::NodeId;
 use quorate_durable::{Backup, Durability, DurableError, Keeper, RestoreError};
@@ -241,6 +242,7 @@ impl Database {
         options: Options,
     ) -> Result<Self, OpenError> {
         let Options { database, cluster, durability, sweeping, .. } = options;
+        let key = durability.as_ref().and_then(|it| it.key.clone());
         let (engine, keeper) = match (cluster, durability) {
             (Some(params), durability) => {
                 let (checked, durability) = (params.validate()?, durability.as_ref());
@@ -254,7 +256,7 @@ impl Database {
             }
             (None, None) => (quorate_engine::Database::open(name, dictionary, database)?, None),
         };
-        Ok(Self::alone(engine, keeper, sweeping))
+        Ok(Self { key, ..Self::alone(engine, keeper, sweeping) })
     }
 
     pub(super) fn alone(
@@ -267,7 +269,7 @@ impl Database {
         let route = Route::Alone(Arc::new(alone));
         let order = if keeper.is_some() { Order::Disk } else { Order::Memory };
         let sweeper = Some(Sweeper::of(&engine, order, sweeping));
-        Self { engine, node: None, sweeper, keeper, procedures, route, sharing: None }
+        Self { engine, node: None, sweeper, keeper, key: None, procedures, route, sharing: None }
     }
 }
 
@@ -344,8 +346,9 @@ impl Opening<'_> {
         }
         let bound = runtime::bind(checked, params.max_connections, birth);
         let (transport, shared) = bound.map_err(|source| cannot_bind(checked, source))?;
-        let path = Arc::clone(&shared);
-        let copy = Arc::new(dictionary.clone());
+        let key = durability.and_then(|it| it.key.clone());
+        shared.is_encrypted.store(key.is_some(), Ordering::Relaxed);
+        let (path, copy) = (Arc::clone(&shared), Arc::new(dictionary.clone()));
         let engine = quorate_engine::Database::open_with(name, dictionary, params, path)?;
         let applier = engine.applier();
         let of_backup = backup.as_ref().map(|backup| Arc::new(backup.dictionary().clone()));
@@ -376,7 +379,7 @@ impl Opening<'_> {
             Route::cluster(engine.clone(), shared.clone(), procedures.clone(), checked.params());
         let node = Some(Arc::new(Node::new(shared, runtime, Arc::clone(&sweeper))));
         let sweeper = Some(sweeper);
-        Ok(Database { engine, sweeper, node, keeper: None, procedures, route, sharing: None })
+        Ok(Database { engine, sweeper, node, keeper: None, key, procedures, route, sharing: None })
     }
 }
 

@@ -38,7 +38,16 @@ impl Database {
         let (engine, guest) = Guest::visit(address, options)?;
         let (procedures, route) = (Arc::default(), Route::Guest(guest));
         let sweeper = Some(Sweeper::of(&engine, Order::Host, Sweeping::default()));
-        Ok(Self { engine, sweeper, node: None, keeper: None, procedures, route, sharing: None })
+        Ok(Self {
+            engine,
+            sweeper,
+            node: None,
+            keeper: None,
+            key: None,
+            procedures,
+            route,
+            sharing: None,
+        })
     }
 
     /// True if it was opened by [`Database::visit`] or [`Database::attach`].

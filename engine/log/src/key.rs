@@ -79,10 +79,11 @@ impl Key {
         let Ok(text) = str::from_utf8(content) else { return Key::from_passphrase(content) };
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let text = text.strip_suffix("\r\n").or(text.strip_suffix('\n')).unwrap_or(text);
-        if text.len() != 64 || !text.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        let digits = text.trim(); // editors add spaces and empty lines
+        if digits.len() != 64 || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
             return Key::from_passphrase(text.as_bytes());
         }
-        let byte = |at: usize| u8::from_str_radix(&text[2 * at..][..2], 16).expect("two digits");
+        let byte = |at: usize| u8::from_str_radix(&digits[2 * at..][..2], 16).expect("two digits");
         Ok(Key::from_bytes(std::array::from_fn(byte)))
     }
 

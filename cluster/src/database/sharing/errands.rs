@@ -163,8 +163,10 @@ fn stop(house: &House) -> io::Result<Report> {
 fn backup(house: &House, since: Option<Index>, channel: &Channel) -> io::Result<Report> {
     let database = &house.database;
     let written = match since {
-        None => backup_giving_way(database, database.keeper(), Parts(channel))
-            .inspect(|_| database.note_backup(unix_ms())),
+        None => BackupInfo::sealing(Parts(channel), database.key.as_ref(), |to| {
+            backup_giving_way(database, database.keeper(), to)
+        })
+        .inspect(|_| database.note_backup(unix_ms())),
         Some(since) => database.backup_since(since, Parts(channel)),
     };
     Ok(match written {

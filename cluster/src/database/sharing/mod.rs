@@ -105,6 +105,7 @@ impl Database {
             engine,
             node: None,
             keeper: None,
+            key: None,
             procedures,
             route,
             sharing: None,

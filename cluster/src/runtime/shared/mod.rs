@@ -109,6 +109,8 @@ pub(crate) struct Shared {
     pub(super) lease: Lease,
     /// Set on a node with a disk.
     pub(super) checkpoints: OnceLock<Arc<CheckpointSigns>>,
+    /// The node's folder has a key.
+    pub(crate) is_encrypted: AtomicBool,
     pub(super) post: OnceLock<Arc<Post>>,
     /// For the tickets of a client with a lease.
     itself: Weak<Self>,
@@ -179,6 +181,7 @@ impl Shared {
             waker,
             idle: IdleRuntime::default(),
             checkpoints: OnceLock::new(),
+            is_encrypted: AtomicBool::new(false),
             post: OnceLock::new(),
             lease: Lease::default(),
             itself: Weak::clone(itself),

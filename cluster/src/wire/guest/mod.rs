@@ -13,6 +13,7 @@
 //!
 //! After a hello and a welcome with `WANTS_BACKUP`, `Admitted` is followed by the bytes of a backup
 //! in `Piece`s and by `Reached`, or by `Unable`. The guest sends a `Ping` once it has stored them.
+//! An empty last `Piece` says that the node's folder is encrypted.
 //!
 //! Decoding trusts nothing: it allocates no more than the payload justifies, lists have limits, and
 //! text for people is made printable. Schemas, images and write sets are checked by their readers.
