@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::Dictionary;
-use quorate::schema::{ClassDef, FieldId, duration_text, parse_duration};
+use quorate::schema::{FieldId, duration_text, parse_duration};
 
 use crate::shape::Reader;
 use crate::tables::Table;
