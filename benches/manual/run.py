@@ -52,6 +52,7 @@ STEPS = {
     "reading-large": "bench reading --records 1000000",
     "large": "bench large",
     "expiry": "bench data expiry",
+    "encryption": "bench data encryption",
     "recipes": "python bench recipes",
     "objects": "python bench objects",
     "zookeeper": "bench zookeeper --seconds 1 --warm 20 --kills 3",
@@ -160,7 +161,9 @@ def machine() -> dict[str, str]:
 def versions(steps: list[str]) -> dict[str, str]:
     """Some steps can be repeated without the servers of the others."""
     found = {"Python": f"{platform.python_version()}, with SQLite {sqlite3.sqlite_version}"}
-    if steps == ["expiry"]:
+    if steps == ["encryption"]:
+        return found
+    if set(steps) - {"encryption"} == {"expiry"}:
         found["peers"] = output("dpkg-query", "-Wf", "redis ${source:Upstream-Version}", PEERS[0])
     elif not steps or set(steps) - {"python", "python-sql", "oltp", "tpch", "frames", "sqlite"}:
         form = "${source:Package} ${source:Upstream-Version}, "

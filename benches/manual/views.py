@@ -206,6 +206,16 @@ def expiry(result: Result) -> Tables:
     yield table("steady", median="lateness: p50 ms", p99_ms="p99", max="longest")
 
 
+def encryption(result: Result) -> Tables:
+    yield _columns(
+        result.rows(),
+        workload="workload",
+        plain_per_s="plain, records/s",
+        key_per_s="with a key",
+        spread="ratio",
+    )
+
+
 def failover(result: Result) -> Tables:
     head = ["fault", "median gap, ms", "shortest", "longest", "elections", "machine's stall, ms"]
     yield [head, *_found(r"^(\w+ \w+)" + r" +([\d.]+)" * 5, result.text)]

@@ -62,7 +62,7 @@ enum Command {
     Cluster(contest::Arguments),
     /// Commits on disk beside etcd and ZooKeeper, checkpoints and recovery.
     Disk(disk::Arguments),
-    /// Expiry beside Redis.
+    /// Expiry beside Redis, and the cost of encryption.
     Data(data::Arguments),
     /// The leader's instructions for a commit, counted by callgrind.
     Leader(leader::Arguments),
@@ -132,7 +132,7 @@ fn the_documented_command_lines_are_understood() {
         "cluster apart 10 --quick --clients 256",
         "cluster scale --rounds 5 --turn-ms 400",
         "disk cluster recovery --quick",
-        "data expiry --quick",
+        "data expiry encryption --quick",
         "leader 500",
         "zkload 127.0.0.1:2181,127.0.0.1:2182 mix 8 32 0.5",
         "internal-node 0 127.0.0.1:1,127.0.0.1:2",

@@ -1,5 +1,6 @@
 //! The features of data beside their peers, with a module for each part.
 
+mod encryption;
 mod expiry;
 
 use clap::ValueEnum;
@@ -19,6 +20,8 @@ pub(crate) struct Arguments {
 enum Part {
     /// Records that expire, beside Redis.
     Expiry,
+    /// Commits and restart with a key, beside a plain folder.
+    Encryption,
 }
 
 /// Prints a table for each part.
@@ -26,6 +29,7 @@ pub(crate) fn run(Arguments { parts, length }: &Arguments) -> Result<(), AnyErro
     for part in if parts.is_empty() { Part::value_variants() } else { parts } {
         let rows = match part {
             Part::Expiry => expiry::run(*length)?,
+            Part::Encryption => encryption::run(*length)?,
         };
         println!("{}", table::markdown(&rows));
     }

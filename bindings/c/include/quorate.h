@@ -671,11 +671,19 @@ void quorate_cursor_close(const struct quorate_cursor *cursor);
 
 // Writes a backup to a new file, whole or not at all, while the database is in use. `index` may be
 // null, and gets the backup's log index. `since` is 0, or on disk the index of an earlier backup,
-// for only the commits after it.
+// for only the commits after it. If the folder has a key, the backup is encrypted with it.
 int quorate_backup(struct quorate_db *db, const char *path, uint64_t since, uint64_t *index);
 
+// As `quorate_backup`, encrypted with `key`: 64 hexadecimal digits, or a passphrase.
+int quorate_backup_with_key(struct quorate_db *db,
+                            const char *path,
+                            uint64_t since,
+                            const char *key,
+                            uint64_t *index);
+
 // As `quorate_open`, with the schema and data of `count` files: a full backup, and its increments
-// in order. A "folder" must hold no database yet.
+// in order. A "folder" must hold no database yet. The options "key" and "former_key" read
+// encrypted backups, and "key" encrypts the folder.
 int quorate_restore(const char *name,
                     const char *const *paths,
                     size_t count,

@@ -5,8 +5,8 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use quorate::{
-    AttachOptions, ClusterParams, Credentials, DatabaseParams, Durability, GuestOptions, TlsParams,
-    VerifyMode,
+    AttachOptions, ClusterParams, Credentials, DatabaseParams, Durability, GuestOptions, Key,
+    TlsParams, VerifyMode,
 };
 
 use crate::results::{Answer, Failure, QUORATE_BAD_OPTION};
@@ -47,6 +47,8 @@ pub(crate) struct Params {
     sync_every_ms: Option<u64>,
     checkpoint_bytes: Option<u64>,
     fields_by_name: bool,
+    pub(crate) key: Option<Key>,
+    pub(crate) former_key: Option<Key>,
     pub(crate) shared: Option<String>,
     pub(crate) status: Option<String>,
     pub(crate) status_insecure: bool,
@@ -73,6 +75,12 @@ impl Text<'_> {
         self.value.parse().map_err(|_| self.not(&wanted))
     }
 
+    fn key(self) -> Answer<Key> {
+        let is_file = self.name.ends_with("_file");
+        let key = if is_file { Key::read(self.value) } else { Key::parse(self.value.as_bytes()) };
+        key.map_err(|why| bad(format_args!("the option {}: {why}", self.name)))
+    }
+
     fn truth(self) -> Answer<bool> {
         match self.value {
             "true" | "1" => Ok(true),
@@ -97,6 +105,9 @@ impl Params {
         Params {
             given: Vec::new(),
             cluster: base.cluster.take().unwrap_or_else(|| ClusterParams::new(0, Vec::new())),
+            // The key stays if an option names another folder.
+            key: base.durability.as_mut().and_then(|disk| disk.key.take()),
+            former_key: None,
             base,
             guest: GuestOptions::default(),
             worker: AttachOptions::default(),
@@ -147,6 +158,8 @@ impl Params {
             }
             "checkpoint_bytes" => self.checkpoint_bytes = Some(text.number()?),
             "fields_by_name" => self.fields_by_name = text.truth()?,
+            "key" | "key_file" => self.key = Some(text.key()?),
+            "former_key" | "former_key_file" => self.former_key = Some(text.key()?),
             "sweeping" => self.base = self.base.clone().sweeping(text.truth()?),
             "shared" => self.shared = Some(text.value.into()),
             "status" => self.status = Some(text.value.into()),
@@ -296,6 +309,9 @@ impl Params {
         self.expect(if is_node { Node } else { Alone })?;
         self.needs(&["quorate_options_node"], "node_id")?;
         self.needs(&["status_insecure"], "status")?;
+        if self.former_key.is_some() && self.key.is_none() {
+            return Err(bad("a former key needs the option key or key_file"));
+        }
         options.cluster = is_node.then(|| self.cluster.clone());
         if let Some(folder) = &self.folder {
             options.durability = Some(Durability::sync(folder));
@@ -310,6 +326,9 @@ impl Params {
                 change(disk, |it| it.checkpoint_bytes(bytes));
             }
             disk.fields_by_name |= self.fields_by_name;
+            (disk.key, disk.former_key) = (self.key.clone(), self.former_key.clone());
+        } else if self.key.is_some() {
+            return Err(bad("a key needs the option folder, since memory is not encrypted"));
         } else {
             self.needs(&["durability", "checkpoint_bytes", "fields_by_name"], "folder")?;
         }

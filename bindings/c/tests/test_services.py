@@ -103,6 +103,10 @@ def test_a_feed_tells_expiry(tmp_path):
     run(build(tmp_path, SOURCES / "expiry.cpp", sanitize=False))
 
 
+def test_keys_reach_folders_and_backups(tmp_path):
+    run(build(tmp_path, SOURCES / "keys.cpp", sanitize=False))
+
+
 def test_unloading_leaves_the_threads_their_code():
     run("gcc", f"-I{PREFIX}/include", SOURCES / "plugin.c", "-ldl", "-o", "plugin")
     run("./plugin", PREFIX / "lib/libquorate.so")

@@ -19,6 +19,7 @@ use crate::callers::is_greenlet;
 use crate::errors::{OrRaise, error};
 use crate::events::{Events, Kinds};
 use crate::hindrances::{HeldUp, Probe};
+use crate::keys::{self, Keys};
 use crate::row::View;
 use crate::schema::Dictionary;
 use crate::shortcuts::Exclusive;
@@ -85,9 +86,22 @@ impl Database {
         backups: Vec<PathBuf>,
         options: &Bound<'_, PyDict>,
     ) -> PyResult<Database> {
-        Database::make(py, name, options, move |name, options| {
+        // The keys may be for the backups alone, which `make` would refuse.
+        let (keys, options) = (Keys::of(options)?, options.copy()?);
+        options.set_item("key", py.None())?;
+        options.set_item("former_key", py.None())?;
+        let needless = "a key was given, but a backup is not encrypted and there is no folder to \
+                        encrypt; nothing was restored, leave the key out";
+        let needless = error(py, "WrongKeyError", needless);
+        Database::make(py, name, &options, move |name, mut options| {
+            let backup = backups::read(&backups, &keys)?;
+            if let Some(durability) = &mut options.durability {
+                durability.key = keys.key;
+            } else if keys.key.is_some() && backup.as_ref().is_ok_and(|it| !it.is_encrypted()) {
+                return Err(needless);
+            }
             let restore = |backup| quorate::Database::restore(name, backup, options);
-            Ok(backups::read(&backups)?.map_err(OpenError::from).and_then(restore))
+            Ok(backup.map_err(OpenError::from).and_then(restore))
         })
     }
 
@@ -348,9 +362,15 @@ impl Database {
 
     /// Writes a backup to a new file while the database stays in use, and returns its log index.
     /// With `since`, the log index of an earlier backup, the file holds only the later commits.
-    #[pyo3(signature = (path, since=None))]
-    fn backup(&self, py: Python<'_>, path: PathBuf, since: Option<u64>) -> PyResult<u64> {
-        backups::save(py, self, path, since)
+    #[pyo3(signature = (path, since=None, key=None))]
+    fn backup(
+        &self,
+        py: Python<'_>,
+        path: PathBuf,
+        since: Option<u64>,
+        key: Option<&Bound<'_, PyAny>>,
+    ) -> PyResult<u64> {
+        backups::save(py, self, path, since, keys::parse("key", key)?)
     }
 
     /// Lets every node call these names while this node leads: `run(name, transaction, arguments)`

@@ -13,7 +13,7 @@ use pyo3::prelude::*;
 use quorate::schema::{SchemaErrors, ValueError};
 use quorate::{
     BackupError, BeginError, CallError, CloseError, ClusterError, CommitError, ConnectError,
-    DurableError, Error, FreshError, OpenError, OutcomeError,
+    DurableError, Error, FreshError, OpenError, OutcomeError, RestoreError,
 };
 
 /// Mentions `listen()` only for `exdb`, because `quorate.open` starts the listener itself.
@@ -274,6 +274,12 @@ impl Raise for OpenError {
     fn raise(self, py: Python<'_>) -> PyErr {
         match self {
             OpenError::Params(_) => error(py, "ParameterError", in_python(&self.to_string())),
+            OpenError::Durable(
+                DurableError::WrongKey | DurableError::KeyNeeded | DurableError::NotEncrypted,
+            )
+            | OpenError::Restore(RestoreError::WrongKey | RestoreError::KeyNeeded) => {
+                error(py, "WrongKeyError", self)
+            }
             OpenError::Durable(DurableError::Folder { ref folder, ref source }) => {
                 let refused = error(py, "OpenError", &self);
                 refused.set_cause(py, Some(at(folder, source)));

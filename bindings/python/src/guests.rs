@@ -23,6 +23,8 @@ pub(crate) fn options(
         "coordination",
         "durable",
         "fields_by_name",
+        "former_key",
+        "key",
         "shared",
         "sweeping",
     ] {

@@ -25,6 +25,7 @@ mod exdb;
 mod frames;
 mod guests;
 mod hindrances;
+mod keys;
 mod logs;
 mod members;
 mod moments;
@@ -84,6 +85,8 @@ mod _native {
     use super::events::{Change, Events};
     #[pymodule_export]
     use super::exdb::{BaseConnection, BaseCursor, Object};
+    #[pymodule_export]
+    use super::keys::{is_same_key, kept_schema};
     #[pymodule_export]
     use super::logs::{forward_logs, relay_logs};
     #[pymodule_export]

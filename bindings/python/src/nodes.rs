@@ -23,7 +23,16 @@ pub(crate) fn open(
     canceller: &Canceller,
 ) -> PyResult<(Node, Option<String>)> {
     let py = params.py();
-    for name in ["checkpoint_bytes", "cluster", "durable", "fields_by_name", "shared", "sweeping"] {
+    for name in [
+        "checkpoint_bytes",
+        "cluster",
+        "durable",
+        "fields_by_name",
+        "former_key",
+        "key",
+        "shared",
+        "sweeping",
+    ] {
         if params.contains(name)? {
             let message = format!("a node from a settings file has no parameter {name}");
             return Err(error(py, "ParameterError", message));

@@ -16,6 +16,7 @@ use quorate::{
 
 use crate::callbacks;
 use crate::errors::error;
+use crate::keys::Keys;
 use crate::waiting::PyCanceller;
 
 /// Sets the field that a name stands for, if it is one of these.
@@ -35,7 +36,8 @@ pub(crate) fn parse(given: &Bound<'_, PyDict>) -> PyResult<Options> {
     for (name, value) in given {
         let name: String = name.extract()?;
         match name.as_str() {
-            "coordination" => {} // read by `zookeeper::tree_options`
+            "coordination" => {}       // read by `zookeeper::tree_options`
+            "key" | "former_key" => {} // read below
             "cluster" if value.is_none() => {}
             "cluster" => options = options.cluster(cluster(value.cast::<PyDict>()?)?),
             "durable" if value.is_none() => {}
@@ -61,8 +63,13 @@ pub(crate) fn parse(given: &Bound<'_, PyDict>) -> PyResult<Options> {
             }
         }
     }
+    let keys = Keys::of(given)?;
     if let Some(durability) = &mut options.durability {
         durability.fields_by_name = fields_by_name;
+        (durability.key, durability.former_key) = (keys.key, keys.former);
+    } else if keys.key.is_some() {
+        let why = "key encrypts a folder, and memory stays plain; give durable, or leave it out";
+        return Err(error(given.py(), "ParameterError", why));
     }
     if let Some(bytes) = checkpoint_bytes {
         let Some(durability) = options.durability.take() else {

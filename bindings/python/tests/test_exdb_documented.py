@@ -258,8 +258,6 @@ def test_a_backup_is_made_every_night(db: exdb.Database, tmp_path: Path) -> None
         with pytest.raises(FileExistsError, match="no backup"):
             con.createBackup(filename=other)
         assert other.read_text() == "1,2"
-        with pytest.raises(exdb.ParameterError, match="cipher"):
-            con.createBackup(file, cipher="secret")
         with pytest.raises(exdb.UsageError, match="quorate snapshot restore .*first%2Fnight"):
             con.restoreBackup(file, "first/night")  # there is data
         con.startTransaction()

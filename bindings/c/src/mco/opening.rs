@@ -1,10 +1,12 @@
 //! Turns devices and parameters into the library's options, and opens databases.
 
-use std::ffi::{CStr, c_char, c_int, c_void};
+use std::ffi::{CStr, c_char, c_int};
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate::{ClusterError, Database, DatabaseParams, Dictionary, Durability, OpenError, Options};
+use quorate::{
+    ClusterError, Database, DatabaseParams, Dictionary, Durability, Key, OpenError, Options,
+};
 
 use super::cluster::Node;
 use super::codes::{
@@ -50,7 +52,7 @@ struct Params {
     max_connections: u32,
     mode_mask: u32,
     disk_max_database_size: usize,
-    cipher_key: *const c_void,
+    cipher_key: *const c_char,
 }
 
 #[derive(Clone)]
@@ -95,9 +97,6 @@ impl Plan {
             let devices = array(devices.cast::<std::mem::MaybeUninit<Device>>(), count, "devices")?;
             (string(schema, "dictionary")?.to_owned(), given(params, "params")?, devices)
         };
-        if !params.cipher_key.is_null() {
-            return Err(refused(E_UNSUPPORTED, "there is no cipher_key, so encrypt the disk"));
-        }
         if params.mode_mask & !HARMLESS_MODES != 0 {
             return Err(refused(E_UNSUPPORTED, "mode_mask has a bit that mco.h does not name"));
         }
@@ -118,6 +117,13 @@ impl Plan {
                     _ => return Err(Failure::value("a device's type does not fit its assignment")),
                 }
             }
+        }
+        if !params.cipher_key.is_null() {
+            let why = "cipher_key encrypts files only, so give a persistent device";
+            let disk = options.durability.as_mut().ok_or_else(|| refused(E_UNSUPPORTED, why))?;
+            // SAFETY: the rules.
+            let key = unsafe { CStr::from_ptr(params.cipher_key) };
+            disk.key = Some(Key::parse(key.to_bytes()).map_err(Failure::value)?);
         }
         if size == 0 {
             return Err(Failure::value("no device gives MCO_MEMORY_ASSIGN_DATABASE a size"));

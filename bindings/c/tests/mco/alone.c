@@ -297,6 +297,21 @@ static void release(void) {
     OK(mco_db_disconnect(other));
 }
 
+// The key also holds for a folder that the environment names.
+static void cipher_key(void) {
+    mco_device_t both[] = {{.type = MCO_MEMORY_CONV, .size = 1000},
+                           {.type = MCO_MEMORY_FILE, .assignment = MCO_MEMORY_ASSIGN_PERSISTENT}};
+    mco_db_params_t params = {.cipher_key = "key"};
+    strcpy(both[1].dev.file.name, "other");
+    setenv("QUORATE_OPTIONS", "folder=sealed.quorate", 1);
+    OK(mco_db_open_dev("sealed", shop_get_dictionary(), both, 2, &params) || mco_db_close("sealed"));
+    unsetenv("QUORATE_OPTIONS");
+    strcpy(both[1].dev.file.name, "sealed");
+    OK(mco_db_open_dev("sealed", shop_get_dictionary(), both, 2, &params) || mco_db_close("sealed"));
+    params.cipher_key = NULL;
+    FAILS(mco_db_open_dev("sealed", shop_get_dictionary(), both, 2, &params), MCO_E_DISK, "no key");
+}
+
 static void devices(void) {
     mco_device_t memory = {.type = MCO_MEMORY_CONV, .size = 1000};
     mco_db_params_t params = {.cipher_key = "key"};
@@ -315,6 +330,7 @@ static void devices(void) {
     EQUAL(mco_db_connect("shop", &db), MCO_E_NOINSTANCE);
     EQUAL(mco_db_open_dev("shop", shop_get_dictionary(), &memory, 1, &params), MCO_E_UNSUPPORTED);
     params.cipher_key = NULL;
+    cipher_key();
     setenv("QUORATE_OPTIONS", "colour=red", 1);
     FAILS(open_shop(MCO_MEMORY_CONV, NULL), MCO_E_ILLEGAL_PARAM, "colour");
     unsetenv("QUORATE_OPTIONS");

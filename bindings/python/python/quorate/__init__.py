@@ -59,6 +59,7 @@ from ._errors import (
     UniqueViolation,
     UnknownNameError,
     UsageError,
+    WrongKeyError,
 )
 from ._native import VERSION as __version__
 from ._native import (
@@ -135,6 +136,7 @@ __all__ = [
     "UnknownNameError",
     "UnknownValue",
     "UsageError",
+    "WrongKeyError",
     "__version__",
     "attach",
     "dbapi",

@@ -349,15 +349,23 @@ class Database:
         """The database's counters and sizes."""
         return self._native.statistics()
 
-    def backup(self, path: str | os.PathLike[str], *, since: int | None = None) -> int:
+    def backup(
+        self,
+        path: str | os.PathLike[str],
+        *,
+        since: int | None = None,
+        key: str | bytes | os.PathLike[str] | None = None,
+    ) -> int:
         """Writes a backup to a new file while the database stays in use, and returns its log index.
         ``local`` classes are left out.
 
         With ``since``, the log index that an earlier backup returned, the file holds only the later
         commits. This needs a durable database without a cluster, and a log that still reaches back
         that far; otherwise it raises ``BackupError``.
+
+        The file is encrypted with ``key``, by default with the key of the folder, if it has one.
         """
-        return self._native.backup(path, since)
+        return self._native.backup(path, since, key)
 
     def add_node(self, address: str, rank: int = 1) -> int:
         """Adds a node and returns its id. Start the node with that id, and with its address at the
@@ -489,7 +497,7 @@ def restore(
 ) -> Database:
     """Opens a database from files that ``Database.backup`` wrote: a full backup, then the
     increments made with ``since``, in order. The schema is the backup's; the other arguments are as
-    for ``open``.
+    for ``open``. ``key`` reads encrypted backups, and encrypts the new folder.
 
     A ``durable`` folder must be empty; afterwards it is opened like any other. To start a
     ``cluster`` from a backup, one node restores it and the others open without data.

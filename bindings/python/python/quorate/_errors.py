@@ -37,6 +37,10 @@ class OpenError(Error):
     code = 900
 
 
+class WrongKeyError(OpenError):
+    """The key is missing, or is not that of the folder or backup. No data was changed."""
+
+
 class BackupError(Error):
     """No backup was made, and the database is untouched. Make a full one, without ``since``."""
 

@@ -259,9 +259,15 @@ class Database:
         """As ``quorate.Database.outcome``."""
         return await here().call(_patient, self.blocking.outcome, transaction_id)
 
-    async def backup(self, path: str | os.PathLike[str], *, since: int | None = None) -> int:
+    async def backup(
+        self,
+        path: str | os.PathLike[str],
+        *,
+        since: int | None = None,
+        key: str | bytes | os.PathLike[str] | None = None,
+    ) -> int:
         """As ``quorate.Database.backup``."""
-        return await here().call(_patient, self.blocking.backup, path, since=since)
+        return await here().call(_patient, self.blocking.backup, path, since=since, key=key)
 
     async def add_node(self, address: str, rank: int = 1) -> int:
         """As ``quorate.Database.add_node``."""

@@ -50,6 +50,7 @@ from ._errors import (
     ThreadError,
     UnknownNameError,
     UsageError,
+    WrongKeyError,
 )
 from ._exdb import attachments, backups, opening, runtime, statistics
 from ._exdb.backups import Backup, BackupInfo
@@ -102,7 +103,7 @@ __all__ = [
     "Database", "Dictionary", "EARLY_DATA_SEND", "Error", "GoneError", "Index", "MCO_EQ",
     "MCO_EXCLUSIVE", "MCO_GE", "MCO_GT", "MCO_LE", "MCO_LT", "MCO_READ_ONLY", "MCO_READ_WRITE",
     "MCO_UPDATE", "NoQuorumError", "NodeInfo", "Object", "Operation", "ParameterError",
-    "StoppedError", "Transaction", "UnknownNameError", "UsageError", "connect", "init_runtime",
+    "StoppedError", "Transaction", "UnknownNameError", "UsageError", "WrongKeyError", "connect", "init_runtime",
     "load_dictionary", "open_database",
     "MCO_CLUSTER_MODE_DEBUG_OUTPUT", "MCO_CLUSTER_MODE_EARLY_DATA_SEND",
     "MCO_SSL_VERIFY_CLIENT_ONCE", "MCO_SSL_VERIFY_FAIL_IF_NO_PEER_CERT", "MCO_SSL_VERIFY_NONE",
@@ -307,6 +308,7 @@ def open_database(
     backup_map_filename: str | None = None,
     *,
     disk_path: str | os.PathLike[str] | None = None,
+    cipher_key: str | bytes | os.PathLike[str] | None = None,
 ) -> Database:
     """Opens a database, and waits for a quorum of its cluster.
 
@@ -315,7 +317,7 @@ def open_database(
     pages: the sizes of those make no difference, nor do the numbers of classes and indexes and how
     backups are prepared. ``db_segment_size`` and ``disk_max_database_size`` limit the same data, so
     the greater one counts. A ``dbname`` that would lead to another place than here is refused
-    without a ``disk_path``.
+    without a ``disk_path``. ``cipher_key`` encrypts the folder and its backups.
     """
     del cache_segment_size, disk_page_size, file_extension_quantum, max_indexes, max_classes
     del backup_map_size, backup_min_pages, backup_max_passes, backup_map_filename
@@ -330,6 +332,10 @@ def open_database(
     options = {"segment_size_bytes": size, "max_connections": db_max_connections + 1}
     if cluster is None:
         options["transaction_limit_ms"] = 0  # programs load all their data in one transaction
+    if cipher_key is not None:
+        if not is_disk:
+            raise ParameterError("cipher_key encrypts files only; give is_disk, or leave it out")
+        options["key"] = cipher_key
     if chosen.is_shm:
         options["shared"] = dbname
     try:
@@ -414,14 +420,16 @@ class Database:
         chosen = runtime.chosen
         return {"version": _native.VERSION} | ({} if chosen is None else vars(chosen))
 
-    def _reopen(self, connection: Connection, file: str, options: dict[str, Any]) -> None:
+    def _reopen(
+        self, connection: Connection, file: str, options: dict[str, Any], key: object
+    ) -> None:
         """Opens the database anew with a backup, or empty again if that fails."""
         with self._alone(1, "other connections are open; close them before a backup is restored"):
             connection._events.clear()
             self._native.close()
             try:
                 opens = partial(_native.Database.restore, self.name, [file])
-                opened = open_native(opens, None, None, dict(options))
+                opened = open_native(opens, None, None, dict(options, key=key))
             except BaseException:
                 opens = partial(_native.Database.open, self.name, self.dictionary._native)
                 self._take(*open_native(opens, None, None, dict(options)))
@@ -668,11 +676,13 @@ class Connection(BaseConnection):
     ) -> int:
         """Writes a backup while the database stays in use, and returns its log index. Every
         ``type`` gives a full, uncompressed backup, which replaces the backup in the file. With a
-        ``label`` it is also kept as ``FILE.LABEL``."""
+        ``label`` it is also kept as ``FILE.LABEL``. It is encrypted with ``cipher``, by default
+        with the database's ``cipher_key``."""
         del compression_level
         self._check()
         file = _one_of("createBackup", path, filename)
-        return backups.create(self.database._native.backup, file, label, type, cipher)
+        save = partial(self.database._native.backup, key=cipher or None)
+        return backups.create(save, file, label, type)
 
     def restoreBackup(
         self,
@@ -683,11 +693,10 @@ class Connection(BaseConnection):
         filename: str | os.PathLike[str] | None = None,
     ) -> None:
         """Loads a backup into this database, which must be in memory, empty, and without other
-        connections. A ``label`` selects the backup that was made with that label."""
+        connections. A ``label`` selects the backup that was made with that label, and ``cipher``
+        is the key of an encrypted one."""
         self._check()
         file = os.path.realpath(_one_of("restoreBackup", path, filename))
-        if cipher:
-            raise ParameterError("cipher: backups are not encrypted; decrypt the file before")
         file = backups.labelled(file, label) if label else file
         database = self.database
         options = database._options
@@ -698,16 +707,21 @@ class Connection(BaseConnection):
         if any(database._native.statistics()["records"].values()):
             raise backups.refused(file, "the database has its data")
         try:
-            _, schema, _ = _native.backup_head(file)
+            _, schema, _ = _native.backup_head(file, cipher or None)
         except FileNotFoundError:
             raise backups.refused(file, "there is no backup with this name") from None
         if _native.Dictionary(schema).describe() != database.dictionary._native.describe():
             raise backups.refused(file, "the backup has another schema")
-        database._reopen(self, file, options)
+        if cipher and not backups.is_encrypted(file):
+            raise ParameterError("cipher: the backup is not encrypted; leave it out")
+        database._reopen(self, file, options, cipher or None)
 
-    def listBackup(self, filename: str | os.PathLike[str]) -> list[BackupInfo]:
-        """The backup in this file and the labelled backups beside it, the oldest first."""
-        return backups.listed(filename)
+    def listBackup(
+        self, filename: str | os.PathLike[str], *, cipher: object = None
+    ) -> list[BackupInfo]:
+        """The backup in this file and the labelled backups beside it, the oldest first. An
+        encrypted one shows ``DbName`` and ``TransNo`` only with its ``cipher``."""
+        return backups.listed(filename, cipher or None)
 
     def getStats(self) -> dict[str, Any]:
         """The database's counters and sizes, under the keys of ``quorate.Database.statistics`` and

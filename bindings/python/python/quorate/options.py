@@ -39,6 +39,10 @@ class OpenOptions(MemoryOptions, total=False):
     """The growth of the log that starts a checkpoint; by default in proportion to the data."""
     fields_by_name: bool
     """Lets an older schema open a folder after a schema change that reordered a row's values."""
+    key: str | bytes | os.PathLike[str] | None
+    """Encrypts the folder and backups: 64 hex digits, a passphrase, or a key file's ``Path``."""
+    former_key: str | bytes | os.PathLike[str] | None
+    """A folder that still has this key is changed to ``key``; a backup may have either."""
     sweeping: bool
     """With False no record expires; in a cluster, none while this node leads."""
 

@@ -35,6 +35,7 @@ class LocalCluster:
     ``procedures`` are those of every node, ``options`` those of ``quorate.Cluster``. As a context
     manager it ends all nodes at the end. Other users of the machine cannot connect to it; this
     user's programs can, without being given a ``secret``. ``coordination`` is as for ``open``.
+    With ``durable`` each node keeps its data in a folder inside that one, which ``key`` encrypts.
 
     >>> schema = "declare database t; class Note { string text; list; };"
     >>> with LocalCluster(3, schema) as cluster:
@@ -53,11 +54,14 @@ class LocalCluster:
         *,
         procedures: Iterable[Callable[..., Any]] = (),
         coordination: bool | TreeOptions = False,
+        durable: str | os.PathLike[str] | None = None,
+        key: str | bytes | os.PathLike[str] | None = None,
         **options: Unpack[ClusterOptions],
     ) -> None:
         self._schema = _schema.read(schema)
         self._procedures = tuple(procedures)
         self._coordination = coordination
+        self._folder, self._key = durable, key
         self._options = options
         self._name = f"local{next(_names)}"
         self._addresses = free_addresses(count)
@@ -88,6 +92,8 @@ class LocalCluster:
                 cluster=cluster,
                 procedures=self._procedures,
                 coordination=self._coordination,
+                durable=self._folder and os.path.join(self._folder, str(node)),
+                key=self._key,
             )
 
         with ThreadPoolExecutor(len(nodes)) as pool:

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from urllib.parse import quote, unquote
 
 from .. import _native
-from .._errors import ParameterError, UsageError
+from .._errors import ParameterError, UsageError, WrongKeyError
 
 #: The first bytes of a backup.
 _MAGIC = b"QuorBak\n"
@@ -60,13 +60,8 @@ def create(
     path: str | os.PathLike[str],
     label: str | None,
     type: int,
-    cipher: object,
 ) -> int:
     """Lets ``save`` write a new file, moves it to ``path``, and returns its log index."""
-    if cipher:
-        raise ParameterError(
-            "cipher: backups are not encrypted; write it to an encrypted disk, or encrypt the file"
-        )
     if type not in range(3):
         raise ParameterError(f"type is {type}; there are those of exdb.Backup, 0 to 2")
     file = os.path.realpath(path)
@@ -115,6 +110,14 @@ def _is_backup(file: str) -> bool:
         return opened.read(len(_MAGIC)) in (b"", _MAGIC)  # programs may have made the file before
 
 
+def is_encrypted(file: str) -> bool:
+    try:
+        _native.backup_head(file)
+    except WrongKeyError:
+        return True
+    return False
+
+
 def labelled(file: str, label: str) -> str:
     """The path at which a labelled backup is kept."""
     return f"{file}.{quote(label, safe=' ')}"
@@ -142,7 +145,7 @@ def _for_owner(path: str, flags: int) -> int:
     return os.open(path, flags, 0o600)
 
 
-def listed(path: str | os.PathLike[str]) -> list[BackupInfo]:
+def listed(path: str | os.PathLike[str], key: object) -> list[BackupInfo]:
     """The backups that have this path or stand beside it with their labels, the oldest first."""
     file = os.path.realpath(path)
     folder, start = os.path.dirname(file), f"{os.path.basename(file)}."
@@ -151,7 +154,7 @@ def listed(path: str | os.PathLike[str]) -> list[BackupInfo]:
         for entry in entries:
             if entry.name.startswith(start) and _is_backup(entry.path) and entry.stat().st_size:
                 found[entry.inode()] = entry.path, unquote(entry.name[len(start) :])
-    told = [_told(file, label) for file, label in found.values()]
+    told = [_told(file, label, key) for file, label in found.values()]
     told.sort(key=lambda backup: (backup[0], backup[1].TransNo))
     return [
         BackupInfo(**{**vars(info), "BackupNo": number})
@@ -159,15 +162,17 @@ def listed(path: str | os.PathLike[str]) -> list[BackupInfo]:
     ]
 
 
-def _told(file: str, label: str) -> tuple[int, BackupInfo]:
+def _told(file: str, label: str, key: object) -> tuple[int, BackupInfo]:
     """The backup's modification time in ns, and its description."""
     about = os.stat(file)
-    name, _, index = _native.backup_head(file)
+    name, index, is_sealed = "", 0, is_encrypted(file)
+    with contextlib.suppress(WrongKeyError):  # each label may have its own key
+        name, _, index = _native.backup_head(file, key)
     info = BackupInfo(
         Magic=_MAGIC.decode().strip(),
-        ProtocolVersion=1,  # the only version that can be read
+        ProtocolVersion=2 if is_sealed else 1,
         Type=Backup.MCO_BACKUP_TYPE_SNAPSHOT,
-        Flags=0,
+        Flags=Backup.MCO_BACKUP_FLAG_ENCRYPTED if is_sealed else 0,
         BackupNo=0,
         Timestamp=int(about.st_mtime),
         Size=about.st_size,

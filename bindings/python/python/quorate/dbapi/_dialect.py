@@ -15,6 +15,7 @@ import threading
 from collections.abc import Callable
 from datetime import date, datetime, time, timezone
 from decimal import Decimal
+from pathlib import Path
 from typing import Any
 
 from sqlalchemy import exc, types
@@ -35,6 +36,8 @@ _TLS_FILES = ("cert_file_pem", "pkey_file_pem", "ca_file_pem")
 #: The other keys, and how their text is read.
 _OPTIONS: dict[str, _Processor] = {
     "attach": str,
+    "key_file": Path,
+    "former_key_file": Path,
     "wait": float,
     "classes": lambda text: text.split(","),
     "read_only": asbool,
@@ -145,7 +148,7 @@ class Dialect(SQLiteDialect):
             if key in _TLS_FILES:
                 options.setdefault("tls", {})[key] = text
             elif key in _OPTIONS and isinstance(text, str):
-                options[key] = _OPTIONS[key](text)
+                options[key.removesuffix("_file")] = _OPTIONS[key](text)
             else:
                 known = ", ".join([*_OPTIONS, *_TLS_FILES])
                 raise exc.ArgumentError(f"a quorate URL has no {key!r}; it has one each of {known}")

@@ -7,14 +7,14 @@ import os
 import threading
 from collections.abc import Callable, Hashable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Any
 
-from .. import _database, _forks
+from .. import _database, _forks, _native
 from .._database import Database
-from .._errors import ForkedError, OpenError
+from .._errors import ForkedError, OpenError, WrongKeyError
 from .._green import Patchable
 
 #: A database, and the function that gives it back.
@@ -24,6 +24,7 @@ Loan = tuple[Database, Callable[[], None]]
 @dataclass
 class _Shared:
     database: Database
+    folder_key: object = field(repr=False)
     users: int = 0
 
 
@@ -61,16 +62,18 @@ def of_owner(name: str, options: dict[str, Any]) -> Loan:
 
 
 def of_folder(folder: str | os.PathLike[str], options: dict[str, Any]) -> Loan:
-    """The options count only for the connection that opens the folder."""
+    """The options count only for the connection that opens the folder, but all need its key."""
     path = Path(folder).resolve()
-    return _borrow(path, partial(_open_folder, path, options))
+    return _borrow(path, partial(_open_folder, path, options), options.get("key"))
 
 
 def _open_folder(path: Path, options: dict[str, Any]) -> Database:
     """Takes the schema that the folder keeps, so that opening it changes no table."""
     kept = path / "log" / "schema"
     try:
-        schema = kept.read_text("utf-8")
+        text = kept.read_bytes()
+        is_sealed = text.startswith(b"// Encrypted.\n")
+        schema = _native.kept_schema(path, options) if is_sealed else text.decode()
     except FileNotFoundError:
         names = {entry.name for entry in path.glob("*")} - {"lost+found"}
         if names and "log" not in names:
@@ -81,14 +84,23 @@ def _open_folder(path: Path, options: dict[str, Any]) -> Database:
         schema = "declare database main;"  # the library names a node's folder or a damaged one
     except (OSError, UnicodeError) as error:
         raise OpenError(f"the folder {str(path)!r} cannot be used: {error}") from error
+    if schema is None:
+        raise OpenError(
+            f"{str(kept)!r} is damaged; open the folder with quorate.open and its schema"
+        )
     return _database.open(path.name or "main", schema, durable=path, **options)
 
 
-def _borrow(key: Hashable, opens: Callable[[], Database]) -> Loan:
+def _borrow(key: Hashable, opens: Callable[[], Database], folder_key: object = None) -> Loan:
     _forks.notice()
     with _lock():
         while True:
-            shared = _shared.get(key) or _shared.setdefault(key, _Shared(opens()))
+            shared = _shared.get(key) or _shared.setdefault(key, _Shared(opens(), folder_key))
+            if not _native.is_same_key(shared.folder_key, folder_key):
+                raise WrongKeyError(
+                    "another connection has the folder open, and the keys differ; give all "
+                    "connections the same key, or none if the folder is not encrypted"
+                )
             shared.users += 1
             if _shared.get(key) is shared:  # else the collector has just ended its last user
                 return shared.database, partial(_give_back, key, shared)

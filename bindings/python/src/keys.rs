@@ -1,0 +1,60 @@
+//! Keys for encryption at rest, from text, bytes or a key file. No error shows one.
+
+use std::path::PathBuf;
+
+use pyo3::prelude::*;
+use pyo3::types::PyDict;
+use quorate::{DurableError, Key, OpenError, stored_schema};
+
+use crate::errors::{OrRaise, error};
+use crate::options::hidden;
+
+/// The options `key` and `former_key`.
+pub(crate) struct Keys {
+    pub(crate) key: Option<Key>,
+    pub(crate) former: Option<Key>,
+}
+
+impl Keys {
+    pub(crate) fn of(options: &Bound<'_, PyDict>) -> PyResult<Keys> {
+        let get = |name| parse(name, options.get_item(name)?.as_ref());
+        match (get("key")?, get("former_key")?) {
+            (None, Some(_)) => {
+                let why = "former_key needs key; `quorate key change` decrypts a folder";
+                Err(error(options.py(), "ParameterError", why))
+            }
+            (key, former) => Ok(Keys { key, former }),
+        }
+    }
+}
+
+pub(crate) fn parse(name: &str, given: Option<&Bound<'_, PyAny>>) -> PyResult<Option<Key>> {
+    let Some(given) = given.filter(|given| !given.is_none()) else { return Ok(None) };
+    let key = if given.hasattr("__fspath__")? {
+        let path: PathBuf = given.extract()?;
+        given.py().detach(|| Key::read(path))
+    } else {
+        Key::parse(&hidden(name, given)?)
+    };
+    key.map(Some).map_err(|why| error(given.py(), "ParameterError", format!("{name}: {why}")))
+}
+
+/// Whether two values stand for one key, or both for none.
+#[pyfunction]
+pub(crate) fn is_same_key(one: &Bound<'_, PyAny>, other: &Bound<'_, PyAny>) -> PyResult<bool> {
+    Ok(one.is(other) || parse("key", Some(one))? == parse("key", Some(other))?)
+}
+
+/// The schema text of an encrypted folder, which may have either key of the options.
+#[pyfunction]
+pub(crate) fn kept_schema(
+    folder: PathBuf,
+    options: &Bound<'_, PyDict>,
+) -> PyResult<Option<String>> {
+    let (py, Keys { key, former }) = (options.py(), Keys::of(options)?);
+    let kept = py.detach(|| match stored_schema(&folder, key.as_ref()) {
+        Err(DurableError::WrongKey) if former.is_some() => stored_schema(&folder, former.as_ref()),
+        kept => kept,
+    });
+    kept.map_err(OpenError::from).or_raise(py)
+}
