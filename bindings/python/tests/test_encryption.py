@@ -7,9 +7,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import sqlalchemy
-
 import quorate
+import sqlalchemy
 from quorate import aio, dbapi, exdb
 from quorate.testing import LocalCluster
 
