@@ -306,7 +306,7 @@ def test_an_unfinished_backup_is_not_listed_and_leaves_nothing(
             assert [found.File for found in con.listBackup(file)] == [str(file)]
             return index
 
-        backups.create(save, file, None, 0, None)
+        backups.create(save, file, None, 0)
         with pytest.raises(OSError, match="too long"):
             con.createBackup(file, "x" * 300)
     assert [*tmp_path.iterdir()] == [file]

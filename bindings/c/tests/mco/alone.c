@@ -304,10 +304,12 @@ static void cipher_key(void) {
     mco_db_params_t params = {.cipher_key = "key"};
     strcpy(both[1].dev.file.name, "other");
     setenv("QUORATE_OPTIONS", "folder=sealed.quorate", 1);
-    OK(mco_db_open_dev("sealed", shop_get_dictionary(), both, 2, &params) || mco_db_close("sealed"));
+    OK(mco_db_open_dev("sealed", shop_get_dictionary(), both, 2, &params) ||
+       mco_db_close("sealed"));
     unsetenv("QUORATE_OPTIONS");
     strcpy(both[1].dev.file.name, "sealed");
-    OK(mco_db_open_dev("sealed", shop_get_dictionary(), both, 2, &params) || mco_db_close("sealed"));
+    OK(mco_db_open_dev("sealed", shop_get_dictionary(), both, 2, &params) ||
+       mco_db_close("sealed"));
     params.cipher_key = NULL;
     FAILS(mco_db_open_dev("sealed", shop_get_dictionary(), both, 2, &params), MCO_E_DISK, "no key");
 }
