@@ -44,6 +44,7 @@ fn turn(key: Option<Key>, small: u64, records: u64) -> Result<[f64; 3], AnyError
     let database = Database::open("bench", schema.clone(), options.clone())?;
     let rates = (insert(&database, 0..small, 1)?, insert(&database, small..records, LARGE)?);
     database.close()?;
+    drop(database); // frees the folder
 
     let start = Instant::now();
     let database = Database::open("bench", schema, options)?;
