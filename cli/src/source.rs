@@ -113,7 +113,17 @@ pub(crate) struct Source {
 impl Source {
     pub(crate) fn expect_no_idle_key(&self) -> Result<(), Failure> {
         let why = "it is for a folder or a backup, and the key of TLS is --key";
-        if self.db.is_some() { Ok(()) } else { self.key.expect_none(why).map_err(Failure::new) }
+        if self.db.is_none() {
+            return self.key.expect_none(why).map_err(Failure::new);
+        }
+        // A real key of TLS has always been passed over here.
+        let lone = self.node.key.as_ref().filter(|key| self.node.cert.is_none() && key.is_file());
+        match lone.map(fs::read_to_string) {
+            Some(Ok(text)) if !text.contains("PRIVATE KEY") => Err(Failure::new(
+                "--key is for TLS, and encrypts no folder; nothing was changed, give --key-file",
+            )),
+            _ => Ok(()),
+        }
     }
 }
 

@@ -44,6 +44,8 @@ pub use error::Error;
 #[doc(hidden)]
 pub use machine::lacks as lacks_address;
 pub use node::{Ending, Node};
+#[doc(hidden)]
+pub use options::DATA_KEY_VARIABLE;
 pub use program::Program;
 pub use settings::keys::{KEYS, Key};
 pub use settings::{FILE_VARIABLE, LogSettings, Settings};

@@ -66,12 +66,20 @@ pub(crate) fn database(settings: &Settings, own: DatabaseParams) -> DatabasePara
     }
 }
 
+/// Names the command's key file. `QUORATE_KEY` and `QUORATE_KEY_FILE` name keys of TLS.
+pub const DATA_KEY_VARIABLE: &str = "QUORATE_DATA_KEY_FILE";
+
 /// The present and the former key of the data.
 pub(crate) fn keys(settings: &Settings) -> Result<(Option<Key>, Option<Key>), Error> {
     let [key, former] = [KEY_FILE, FORMER_KEY_FILE].map(|setting| {
         let read = settings.path(setting).map(Key::read).transpose();
         read.map_err(|error| settings.refuse(setting.name, error))
     });
+    if settings.path(KEY_FILE).is_none() && std::env::var_os(DATA_KEY_VARIABLE).is_some() {
+        let why =
+            format!("{DATA_KEY_VARIABLE} does not encrypt a node; name its key here, or unset it");
+        return Err(settings.refuse(KEY_FILE.name, why));
+    }
     Ok((key?, former?))
 }
 

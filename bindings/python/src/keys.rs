@@ -1,6 +1,6 @@
 //! Keys for encryption at rest, from text, bytes or a key file. No error shows one.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
@@ -33,6 +33,14 @@ pub(crate) fn parse(name: &str, given: Option<&Bound<'_, PyAny>>) -> PyResult<Op
     let key = if given.hasattr("__fspath__")? {
         let path: PathBuf = given.extract()?;
         given.py().detach(|| Key::read(path))
+    } else if given
+        .extract::<&str>()
+        .is_ok_and(|it| it.ends_with(".key") || Path::new(it).is_file())
+    {
+        // The file's name would become a passphrase that anybody can guess.
+        let why =
+            "this text names a file; give a pathlib.Path for a key file, or a passphrase as bytes";
+        return Err(error(given.py(), "ParameterError", format!("{name}: {why}")));
     } else {
         Key::parse(&hidden(name, given)?)
     };

@@ -27,6 +27,10 @@ pub(crate) fn of_cluster(options: &BackupOptions) -> u8 {
 }
 
 fn to_file(address: &str, options: &BackupOptions) -> Result<(), Failure> {
+    let key = options.key.path().and_then(|path| path.canonicalize().ok());
+    if key.is_some() && key == options.file.canonicalize().ok() {
+        return Err(Failure::new("the backup would replace its own key; name another file"));
+    }
     // Tried first, so that a wrong name is told before the node is asked.
     drop(WholeFile::create(&options.file, options.force)?);
     let mut origin = Origin::ask(address, options)?;

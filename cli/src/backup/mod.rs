@@ -97,8 +97,11 @@ fn save(
 }
 
 fn verify(files: &[PathBuf], keys: &Keys, params: DatabaseParams) -> Done {
-    let (backup, _) = read(files, keys)?;
-    keys.key.expect_used_by(&backup)?;
+    let (backup, key) = read(files, keys)?;
+    if key.is_some() && !backup.is_encrypted() {
+        let why = "the backup is not encrypted, so anyone could have written it";
+        return Err(format!("{why}; to check it for damage alone, give no key").into());
+    }
     let info = backup.verify(params)?;
     Ok(format!("{}\nit is whole", told(&info)))
 }

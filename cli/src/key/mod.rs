@@ -8,12 +8,10 @@ use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
 use quorate::{Backup, DurableError, Key, KeyError, NewFile, RestoreError};
+use quorate_server::DATA_KEY_VARIABLE as VARIABLE;
 
 pub(crate) use self::opening::{durability, open_read_only, read_backup, read_node, schema_text};
 use crate::report::{self, Done, at};
-
-/// `QUORATE_KEY` and `QUORATE_KEY_FILE` name keys of TLS.
-const VARIABLE: &str = "QUORATE_DATA_KEY_FILE";
 
 pub(crate) const HELP: &str = "\
 Examples:
@@ -61,9 +59,17 @@ pub(crate) struct KeyFile {
 }
 
 impl KeyFile {
+    pub(crate) fn path(&self) -> Option<PathBuf> {
+        self.key_file.clone().or_else(|| env::var_os(VARIABLE).map(PathBuf::from))
+    }
+
     pub(crate) fn read(&self) -> Result<Option<Key>, String> {
-        let variable = || env::var_os(VARIABLE).filter(|it| !it.is_empty()).map(PathBuf::from);
-        read(self.key_file.clone().or_else(variable).as_deref())
+        match self.path() {
+            Some(path) if path.as_os_str().is_empty() => {
+                Err(format!("{VARIABLE} is empty; name a key file, or unset it"))
+            }
+            path => read(path.as_deref()),
+        }
     }
 
     /// Refuses the flag. The variable is set once for many commands, so it is passed over.

@@ -28,8 +28,8 @@ const KEYWORDS: &str = "ADD ALL ALTER AND AS ASC BEGIN BETWEEN BY CASE CAST COLU
     STRFTIME SUBSTR SUM UPPER";
 
 /// Reads and runs statements until the user leaves. Gives the exit status.
-pub(super) fn converse(console: &mut Console<'_>) -> u8 {
-    talk(console).map_or_else(
+pub(super) fn converse(console: &mut Console<'_>, keeps_history: bool) -> u8 {
+    talk(console, keeps_history).map_or_else(
         |error| {
             output::note(&format!("error: the terminal cannot be read: {error}"));
             FAILURE
@@ -38,11 +38,11 @@ pub(super) fn converse(console: &mut Console<'_>) -> u8 {
     )
 }
 
-fn talk(console: &mut Console<'_>) -> Result<(), ReadlineError> {
+fn talk(console: &mut Console<'_>, keeps_history: bool) -> Result<(), ReadlineError> {
     let config = Config::builder().completion_type(CompletionType::List).history_ignore_space(true);
     let config = config.max_history_size(HISTORY_ENTRIES)?.build();
     let mut editor = Editor::<Words<'_>, FileHistory>::with_config(config)?;
-    let mut history = history_file();
+    let mut history = keeps_history.then(history_file).flatten();
     if let Some(file) = &history {
         let _ = editor.load_history(file); // there is none at first
     }

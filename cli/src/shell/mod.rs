@@ -38,7 +38,8 @@ pub(crate) fn shell(options: &ShellOptions) -> u8 {
         console.sql.open(file)?;
         let banner = format!("{} Type .help for help.", opened.description);
         output::note(&fitted(&banner));
-        let status = editor::converse(&mut console);
+        // The history would keep the values of an encrypted database as plain text.
+        let status = editor::converse(&mut console, source.key.path().is_none());
         if console.is_in_transaction() {
             output::note("note: the open transaction was rolled back");
         }

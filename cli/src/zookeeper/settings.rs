@@ -234,6 +234,10 @@ fn database(
         }
         return Ok(options);
     }
+    let variable = quorate_server::DATA_KEY_VARIABLE;
+    if key.is_none() && std::env::var_os(variable).is_some() {
+        return refuse(format!("{variable} does not encrypt a server; set quorate.dataKeyFile"));
+    }
     let Some(data_dir) = data_dir else {
         return refuse("dataDir is missing; name a folder for the data, as in dataDir=/var/lib/zk");
     };

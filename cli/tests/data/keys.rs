@@ -62,7 +62,9 @@ fn a_folder_is_encrypted_saved_restored_and_decrypted() {
     place.says("key change copy --from b --decrypt", 0, "decrypted");
     place.says("backup save copy plain", 0, "");
     place.says("export --db plain T", 0, "marker");
-    place.says("backup verify plain --key-file a", 1, "no effect");
+    place.says("backup verify plain --key-file a", 1, "anyone could have written it");
+    place.says("query VALUES(1) --db new --key a", 1, "give --key-file");
+    place.says("backup --attach none a --key-file a --force", 1, "its own key");
     place.says("query VALUES(1) --key-file a", 1, "no effect");
 }
 

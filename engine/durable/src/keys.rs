@@ -141,6 +141,10 @@ impl Disks {
             // With a former key, an interrupted change may have left its wrapping in a second copy.
             if matches!(outside, Outside::Wrapped(it) if *it != own.wrapped || former.is_some()) {
                 own.store(disk)?;
+            } else if former.is_some() && *outside == Outside::KeyLost {
+                warn!(
+                    "a damaged state file may still open with the former key; run quorate doctor"
+                );
             }
         }
         Ok(self.sealed(&Seal::Keyed(own)))
@@ -196,7 +200,7 @@ impl Disks {
         Ok(new)
     }
 
-    /// Finds damage before a conversion begins, while the folder can still be salvaged.
+    /// Finds damage and a lack of room before a conversion begins, while the folder still opens.
     fn check(&self) -> Result<(), DurableError> {
         if !Log::is_there(&*self.log)? {
             // A new log would hide from a node that it has lost one.
@@ -207,12 +211,17 @@ impl Disks {
                 continue;
             }
             let opened = Log::open(Arc::new(Untouched(Arc::clone(disk))), Params::default());
-            let mut read =
-                opened.and_then(|(log, _)| log.entries(0).try_for_each(|it| it.map(drop)));
+            let mut read: Result<u64, _> =
+                opened.and_then(|(log, _)| log.entries(0).map(|it| Ok(it?.2.len() as u64)).sum());
             if let Err(LogError::Damaged { file, .. }) = &mut read {
                 *file = format!("{part}/{file}");
             }
-            read?;
+            let needed = read? / 4 * 5 + Params::default().file_bytes;
+            if disk.free_bytes().is_ok_and(|free| free < needed) {
+                let why = format!("the conversion needs {needed} free bytes, and has not begun");
+                let full = io::Error::new(io::ErrorKind::StorageFull, why);
+                return Err(LogError::disk("converting")(full).into());
+            }
         }
         Ok(())
     }

@@ -279,7 +279,7 @@ pub enum DurableError {
     /// Encrypting or decrypting the folder was interrupted.
     #[error(
         "encrypting or decrypting the folder was interrupted; no data is lost, repeat `quorate key \
-         change` with the same key"
+         change` with the same key. If nobody began that, its files were replaced"
     )]
     HalfConverted,
     /// The folder was to be encrypted, but holds a log that was set aside, which would stay plain.
