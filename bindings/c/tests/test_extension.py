@@ -1,5 +1,6 @@
 """The library as an extension of SQLite: in its shell, in Perl, and in a program that is a node."""
 
+import os
 import subprocess
 import tempfile
 from contextlib import contextmanager
@@ -125,8 +126,10 @@ def test_a_failed_open_has_a_reason(node):
 def test_an_exit_without_closing_leaves_no_ticket(node):
     program = '$app->{InactiveDestroy} = 1; $app->do("CREATE TABLE t (x)");'
     assert perl(uri(node, name="left"), program) == ""
-    sql = "SELECT 'tickets: ' || count(*) FROM quorate_sqlite_ticket WHERE name = 'left'"
-    assert "tickets: 0" in run(QUORATE, "query", "--node", node, "--secret-file", "reader", sql)
+    tickets = """import quorate
+with quorate.attach("shop") as db, db.transaction(write=False) as tx:
+    print([row.name for row in tx.table("quorate_sqlite_ticket")].count("left"))"""
+    assert run(os.environ["QUORATE_PYTHON"], "-c", tickets).strip() == "0"
 
 
 @pytest.mark.parametrize("static", [[], ["static"]])

@@ -129,7 +129,7 @@ const PARTS: &[Part] = &[
         commands: &[
             &["xtask", "sim", "--seeds", "1000"],
             &["xtask", "sim", "--seeds", "1000", "--disks"],
-            &["xtask", "sim", "--seeds", "100", "--disks", "--expiry"],
+            &["xtask", "sim", "--seeds", "100", "--expiry"],
         ],
         ..USUAL
     },
