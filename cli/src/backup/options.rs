@@ -104,7 +104,7 @@ pub(crate) enum Action {
         /// A full backup followed by its increments in order
         #[arg(required = true)]
         files: Vec<PathBuf>,
-        /// The folder of the new database; it must be empty
+        /// An empty folder for the new database
         #[arg(long, value_name = "FOLDER", env = "QUORATE_INTO")]
         into: PathBuf,
         /// Restore the state at this log index instead of the newest state
