@@ -31,7 +31,9 @@ fn a_commit_is_one_commit_and_a_rollback_is_none() {
 fn large_transactions_are_staged_unseen_and_leave_nothing_behind() {
     let database = with_megabytes(512);
     let (app, reader) = (connect(&database), connect(&database));
-    run(&app, &format!("CREATE TABLE t (v); BEGIN; {}", load(720)));
+    run(&app, "CREATE TABLE t (v); CREATE TABLE s AS SELECT 1 AS n");
+    run(&app, &format!("BEGIN; UPDATE s SET n = 2; {}", load(720)));
+    assert_eq!([&app, &reader].map(|it| ask::<u32>(it, "SELECT n FROM s")), [2, 1]);
     assert!(records(&database)[1] > 1000, "the pages are staged");
     assert_eq!((ask::<u32>(&app, COUNT), ask::<u32>(&reader, COUNT)), (720, 0));
     run(&app, "ROLLBACK");
