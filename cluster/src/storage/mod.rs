@@ -33,7 +33,7 @@ mod watch;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quorate_consensus::{Body, EntryIndex, HardState, Incarnation};
+use quorate_consensus::{EntryIndex, HardState, Incarnation};
 use quorate_durable::Schedule;
 use quorate_log::{Disk, Entry, Log, LogError, Params};
 use quorate_planted::plant;
@@ -239,13 +239,6 @@ impl Storage {
             (count, bytes) = (count + 1, bytes + more);
             (sequence, hard) = (persist.sequence, persist.hard.or(hard));
             commit = commit.max(persist.commit);
-        }
-        // With a new voter in its log and only the former one in its memory, this node would take
-        // the voter's disk for an old one after a restart.
-        if !self.is_memory_stored && entries.iter().any(|it| matches!(it.body, Body::Config(_))) {
-            let stored = memory::write(&*self.disk, &self.memory);
-            stored.map_err(LogError::disk("storing the memory of other nodes"))?;
-            self.is_memory_stored = true;
         }
         // A term without the entries that came before it does no harm; entries of a term that is
         // not known here could.

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
-use quorate_cluster::replica::{ReplicaSettings, Trust};
+use quorate_cluster::replica::{PeerMessage, ReplicaSettings, Trust};
 use quorate_cluster::{AdminAnswer, AdminClient, AdminRequest, OpenError};
 use quorate_consensus::Identity;
 use quorate_engine::{Access, Index, Isolation, Outcome, TransactionId};
@@ -378,35 +378,143 @@ fn witnesses_doubt_a_node_that_was_killed_before_it_stored_its_own_doubt() {
     assert_the_commit_survives(&mut mini);
 }
 
+/// The others meet node 0 with an empty disk; they have no leader that could take it in.
+fn come_with_an_empty_disk(mini: &mut Mini, incarnation: u128) {
+    let identity = Identity::new(0, incarnation);
+    let empty = Machine::default().open(true, 1);
+    mini.reboot(ReplicaSettings { identity, ..settings(0, &[1; 3]) }, empty);
+    meet(mini, &[(0, 1), (0, 2)]);
+}
+
+fn restart_node_2(mini: &mut Mini, machine: &Machine) {
+    mini.nodes[2].storage = None;
+    mini.reboot(settings(2, &[1; 3]), machine.open(true, 1));
+}
+
 #[test]
 fn a_node_is_doubted_when_its_old_disk_takes_the_place_of_a_new_one() {
     let (mut mini, machines) = witnesses();
     let copied = snapshot(&machines[0]);
     commit_without_node_2(&mut mini);
-    // The others meet node 0 with an empty disk; they have no leader that could take it in.
-    let identity = Identity::new(0, 777);
-    let empty = Machine::default().open(true, 1);
-    mini.reboot(ReplicaSettings { identity, ..settings(0, &[1; 3]) }, empty);
-    meet(&mut mini, &[(0, 1), (0, 2)]);
+    come_with_an_empty_disk(&mut mini, 777);
     restart(&mut mini, &copied);
     assert_the_commit_survives(&mut mini);
 }
 
 #[test]
-fn a_node_that_was_rebuilt_is_not_doubted_by_a_witness_that_was_away() {
-    let ranks = [1, 1, 3];
-    let machines: Vec<Machine> = (0..3).map(|_| Machine::default()).collect();
-    let mut mini = Mini::open(&ranks, &machines, true);
+fn the_doubt_about_an_old_disk_outlasts_a_second_new_one_and_a_restart_of_the_witness() {
+    let (mut mini, machines) = witnesses();
+    let copied = snapshot(&machines[0]);
+    commit_without_node_2(&mut mini);
+    come_with_an_empty_disk(&mut mini, 777);
+    come_with_an_empty_disk(&mut mini, 778);
+    restart_node_2(&mut mini, &machines[2]);
+    restart(&mut mini, &copied);
+    assert_the_commit_survives(&mut mini);
+}
+
+#[test]
+fn an_old_disk_that_caught_up_counts_for_a_witness_that_remembers_only_the_new_one() {
+    let (mut mini, machines) = witnesses();
+    commit_without_node_2(&mut mini);
+    come_with_an_empty_disk(&mut mini, 777);
+    machines[2].log.limit_files(Some(0)); // `seen` stays as it is now
+    restart(&mut mini, &machines[0]);
+    meet(&mut mini, &[(0, 1), (0, 2)]);
+    assert_eq!(mini.nodes[0].provenance.trust, Trust::Cleared);
+    meet(&mut mini, &ALL);
+    mini.commit_when_ready("caught up");
+    // Node 1 is lost, and the others are restarted.
+    machines[2].log.heal();
+    restart_node_2(&mut mini, &machines[2]);
+    restart(&mut mini, &machines[0]);
+    meet(&mut mini, &[(0, 2)]);
+    assert!(mini.leader().is_some(), "two nodes of three have all that was committed");
+    mini.commit(0, "afterwards");
+}
+
+/// Node 2 is a quorum by itself.
+const RANKS: [u32; 3] = [1, 1, 3];
+
+/// Kills a node of a cluster with [`RANKS`], and starts it from this disk, without connections.
+fn start_from(mini: &mut Mini, node: usize, machine: &Machine) {
+    mini.nodes[node].storage = None;
+    let identity = Identity::new(node as u32, 777); // a disk with a past has its own
+    let settings = ReplicaSettings { identity, ..settings(node as u32, &RANKS) };
+    mini.reboot(settings, machine.open(true, 1));
+}
+
+/// Node 0 is rebuilt while node 1 is away. With `by_image`, the log then no longer reaches node 1.
+fn rebuilt_without_node_1(by_image: bool) -> (Mini, Vec<Machine>) {
+    let mut machines: Vec<Machine> = (0..3).map(|_| Machine::default()).collect();
+    let mut mini = Mini::open_with(&RANKS, &machines, true, |own| own.log_keep_bytes = 10_000);
     meet(&mut mini, &ALL);
     mini.commit_when_ready("early");
     mini.cut(1, 2);
-    let (identity, new) = (Identity::new(0, 777), Machine::default());
-    mini.reboot(ReplicaSettings { identity, ..settings(0, &ranks) }, new.open(true, 1));
+    machines[0] = Machine::default();
+    start_from(&mut mini, 0, &machines[0]);
     meet(&mut mini, &[(0, 2)]);
-    meet(&mut mini, &[(1, 2)]);
-    mini.commit_when_ready("rebuilt");
-    mini.nodes[0].storage = None;
-    mini.reboot(settings(0, &ranks), new.open(true, 1));
-    meet(&mut mini, &[(0, 1)]);
-    assert_eq!(mini.nodes[0].provenance.trust, Trust::Plain);
+    if by_image {
+        for number in 0..60 {
+            mini.commit(2, &format!("{number} {}", "x".repeat(500)));
+        }
+    }
+    (mini, machines)
+}
+
+fn assert_node_1_trusts(mini: &mut Mini, node: usize, machine: &Machine) {
+    start_from(mini, node, machine);
+    meet(mini, &[(node, 1)]);
+    assert_eq!(mini.nodes[node].provenance.trust, Trust::Plain, "a sound node was accused");
+}
+
+#[test]
+fn a_node_that_was_rebuilt_is_not_doubted_by_a_witness_that_was_away() {
+    for by_image in [false, true] {
+        let (mut mini, machines) = rebuilt_without_node_1(by_image);
+        meet(&mut mini, &[(1, 2)]);
+        mini.commit_when_ready("rebuilt");
+        assert_node_1_trusts(&mut mini, 0, &machines[0]);
+    }
+}
+
+/// Node 1 hears of the rebuilt node while it can write to its files, but cannot replace `seen`.
+fn assert_trust_after_a_full_disk(by_image: bool) {
+    let (mut mini, machines) = rebuilt_without_node_1(by_image);
+    mini.meet(1, 2);
+    machines[1].log.limit_files(Some(0));
+    mini.run(1_000);
+    assert_eq!(mini.nodes[1].replica.counters().images_installed, u64::from(by_image));
+    machines[1].log.heal();
+    start_from(&mut mini, 1, &machines[1]);
+    let config = mini.nodes[1].replica.core().unwrap().config();
+    assert_eq!(config.rank_of(mini.nodes[0].identity), 1, "the new voter was not stored");
+    assert_node_1_trusts(&mut mini, 0, &machines[0]);
+}
+
+#[test]
+fn a_witness_with_a_full_disk_trusts_a_new_voter_that_it_knows_from_an_entry() {
+    assert_trust_after_a_full_disk(false);
+}
+
+#[test]
+fn a_witness_with_a_full_disk_trusts_a_new_voter_that_it_knows_from_an_image() {
+    assert_trust_after_a_full_disk(true);
+}
+
+#[test]
+fn a_witness_that_had_only_promised_trusts_a_first_voter_that_it_has_not_met() {
+    let machines: Vec<Machine> = (0..3).map(|_| Machine::default()).collect();
+    let mut mini = Mini::open(&RANKS, &machines, true);
+    mini.hold(|_, _, message| matches!(message, PeerMessage::Promised { .. }));
+    meet(&mut mini, &ALL);
+    start_from(&mut mini, 1, &machines[1]);
+    mini.meet(1, 2);
+    // The cluster forms with another incarnation of node 2, which node 1 does not meet.
+    let new = Machine::default();
+    start_from(&mut mini, 2, &new);
+    mini.release();
+    meet(&mut mini, &[(0, 1), (0, 2)]);
+    assert!(mini.nodes[1].replica.core().is_some(), "node 1 is no member");
+    assert_node_1_trusts(&mut mini, 2, &new);
 }

@@ -42,6 +42,11 @@
 //! witness need not be connected at the right moment: a node that has caught up *skips* run
 //! numbers, in the write that ends its own doubt, so every later handshake shows it.
 //!
+//! A voter's disk may also be swapped for another, and come back. A witness that meets the other
+//! incarnation keeps the voter's record apart, and doubts the voter at its return, again until it
+//! has caught up. The doubt names that voter. So a new voter is never taken for an old disk,
+//! however old the stored records are, and no write has to wait for them.
+//!
 //! One case cannot be detected: the whole disk was rolled back, so that its files are the same, and
 //! none of the witnesses that saw a newer state is connected. Each start without them also counts
 //! as a run. Once the node has made up for the runs that it lost, only the entries that it reported
@@ -113,6 +118,7 @@ pub struct Memory {
     /// If it is in question, the only reason is that its log ended in a broken write.
     pub is_only_cut: bool,
     /// Its records of other nodes. Under its own id, `run` is the number of runs that it skipped.
+    /// Under an id plus 2^31 is the record of a voter whose place another incarnation took.
     pub seen: BTreeMap<NodeId, Seen>,
 }
 
@@ -143,6 +149,10 @@ pub enum Testimony {
 /// alone do not get there: the node stores the doubt as soon as it learns of it.
 const RUNS_AHEAD: u32 = 1 << 10;
 
+/// The bit in the key of a displaced voter's record. Earlier releases drop such a record, as they
+/// do that of any node that is not listed.
+const DISPLACED: u32 = 1 << 31;
+
 /// A connected peer that is not linked, because one of the two nodes is in question.
 #[derive(Clone, Copy, Debug)]
 struct Aside {
@@ -163,8 +173,6 @@ pub(super) struct Witness {
     /// The records have changed since they were stored.
     is_unstored: bool,
     stored_at: Ticks,
-    /// The configuration with which `seen` was compared last.
-    config: Option<Config>,
     aside: BTreeMap<NodeId, Aside>,
     /// While this node is in question: each peer's newest answer; `None` from the first release,
     /// and from a peer without state.
@@ -186,9 +194,7 @@ impl Witness {
     /// A node without a past.
     pub(super) fn new(settings: &ReplicaSettings) -> Self {
         let says = Provenance { tag: settings.run, ..Provenance::default() };
-        // All voters of its first configuration are new to it.
-        let config = Some(Config { current: Vec::new(), next: None });
-        Self { says, config, ..Self::default() }
+        Self { says, ..Self::default() }
     }
 
     /// A node that was started `run` times before from its disk, where its log ends at `end`.
@@ -296,6 +302,26 @@ impl Witness {
         let seen = Seen { incarnation, run, tag, held, is_older };
         self.is_unstored |= before != Some(&seen);
         self.seen.insert(peer.node, seen);
+    }
+
+    /// Keeps the record of a voter apart, because another incarnation takes its place.
+    fn displace(&mut self, voter: Identity) {
+        let (key, incarnation) = (NodeId(voter.node.0 | DISPLACED), voter.incarnation);
+        let of_voter = |key| self.seen.get(&key).filter(|seen| seen.incarnation == incarnation);
+        if of_voter(key).is_none() {
+            let unmet = Seen { incarnation, run: 0, tag: 0, held: EntryIndex(0), is_older: false };
+            let seen = of_voter(voter.node).copied().unwrap_or(unmet);
+            self.seen.insert(key, seen);
+            self.is_unstored = true;
+        }
+    }
+
+    /// Removes the record that [`Self::displace`] kept of this peer, if there is one.
+    fn take_displaced(&mut self, peer: Identity) -> Option<Seen> {
+        let key = NodeId(peer.node.0 | DISPLACED);
+        self.seen.get(&key).filter(|seen| seen.incarnation == peer.incarnation)?;
+        self.is_unstored = true;
+        self.seen.remove(&key)
     }
 
     /// The disk now has everything that this node may have lost, as of this term. The next process

@@ -10,7 +10,7 @@ use tracing::{info, warn};
 use super::super::api::Output;
 use super::super::message::{PeerMessage, Standing};
 use super::super::{Replica, Stage};
-use super::{Aside, Memory, Provenance, Seen, Testimony, Trust};
+use super::{Aside, DISPLACED, Memory, Provenance, Seen, Testimony, Trust};
 
 /// How often a node in question asks, ms.
 const ASK_EVERY_MS: Ticks = 50;
@@ -38,9 +38,14 @@ impl Replica {
         let had_more = uncleared.is_some_and(|says| witness.had_more(peer, &says));
         plant!(self.node.settings, OlderDiskAccepted, had_more = false);
         let is_in_question = says.is_some_and(|says| says.trust == Trust::InQuestion);
+        let displaced = self.voter_displaced_by(peer);
         let witness = &mut self.node.witness;
         if !had_more && !is_in_question && !witness.is_in_question() {
             if let Some(says) = says {
+                witness.take_displaced(peer);
+                if let Some(voter) = displaced {
+                    witness.displace(voter);
+                }
                 witness.note(peer, &says);
             }
             self.link_up(peer, says);
@@ -60,44 +65,27 @@ impl Replica {
         }
     }
 
-    /// Doubts a voter that starts from its disk, if the last incarnation seen of its node was
-    /// another one. That incarnation overwrote the record of the voter, and the voter's disk was
-    /// away meanwhile.
+    /// Doubts a voter that starts from its disk, if another incarnation of its node was met since.
+    /// The voter's disk was away meanwhile. Its run shows whether it has caught up since then.
     fn look_for_old_disk(&mut self, peer: Identity, says: &Provenance) {
         let Stage::Member(member) = &self.stage else { return };
+        if says.run == 0 || member.core().config().rank_of(peer) == 0 {
+            return;
+        }
         let witness = &mut self.node.witness;
-        let Some(seen) = witness.seen.get_mut(&peer.node) else { return };
-        let is_voter = member.core().config().rank_of(peer) > 0;
-        if seen.incarnation != peer.incarnation && says.run > 0 && is_voter {
+        let Some(seen) = witness.take_displaced(peer) else { return };
+        witness.seen.insert(peer.node, Seen { is_older: true, ..seen });
+        if witness.had_more(peer, says) {
             warn!(node = peer.node.0, "a node came back with another disk than it had last");
-            let (incarnation, &Provenance { run, tag, .. }) = (peer.incarnation, says);
-            *seen = Seen { incarnation, run, tag, held: EntryIndex(0), is_older: true };
-            witness.is_unstored = true;
         }
     }
 
-    /// Forgets an incarnation when another one of its node becomes a voter. Else a new voter that
-    /// this node has not met yet would look like an old disk.
-    fn forget_the_replaced(&mut self) {
-        let Stage::Member(member) = &self.stage else { return };
-        let (witness, config) = (&mut self.node.witness, member.core().config());
-        if witness.config.as_ref() == Some(config) {
-            return;
-        }
-        let Some(before) = witness.config.replace(config.clone()) else { return };
-        let is_new_voter = |who: &Identity| config.rank_of(*who) > 0 && before.rank_of(*who) == 0;
-        let mut has_forgotten = false;
-        for voter in config.identities().into_iter().filter(is_new_voter) {
-            let seen = witness.seen.get(&voter.node);
-            if seen.is_some_and(|seen| seen.incarnation != voter.incarnation) {
-                witness.seen.remove(&voter.node);
-                witness.is_unstored = true;
-                has_forgotten = true;
-            }
-        }
-        if has_forgotten {
-            self.remember();
-        }
+    /// The voter whose place `peer` takes: another incarnation of the same node.
+    fn voter_displaced_by(&self, peer: Identity) -> Option<Identity> {
+        let Stage::Member(member) = &self.stage else { return None };
+        let config = member.core().config();
+        let is_other = |who: &Identity| who.node == peer.node && *who != peer;
+        config.identities().into_iter().filter(is_other).find(|who| config.rank_of(*who) > 0)
     }
 
     /// The voters that have not answered this node while it is in question.
@@ -210,7 +198,6 @@ impl Replica {
 
     /// Periodic work: asks the witnesses, or reports how much of the log this node holds.
     pub(in super::super) fn attend_witnesses(&mut self) {
-        self.forget_the_replaced();
         let now = self.node.now;
         if self.node.witness.is_in_question() {
             if now < self.node.witness.asked_at + ASK_EVERY_MS {
@@ -288,7 +275,7 @@ impl Replica {
             return;
         }
         witness.stored_at = self.node.now;
-        let listed = |node: &NodeId| self.node.roster.get(*node).is_some();
+        let listed = |node: &NodeId| self.node.roster.get(NodeId(node.0 & !DISPLACED)).is_some();
         witness.seen.retain(|node, _| listed(node));
         let is_in_question = witness.is_in_question() || witness.is_catching_up;
         let (is_only_cut, seen) = (is_in_question && witness.is_only_cut, witness.seen.clone());
