@@ -6,9 +6,9 @@ use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
-use quorate_cluster::replica::{PeerMessage, ReplicaSettings, Trust};
+use quorate_cluster::replica::{Memory, PeerMessage, ReplicaSettings, Seen, Trust};
 use quorate_cluster::{AdminAnswer, AdminClient, AdminRequest, OpenError};
-use quorate_consensus::Identity;
+use quorate_consensus::{EntryIndex, Identity};
 use quorate_engine::{Access, Index, Isolation, Outcome, TransactionId};
 
 use crate::support::disks::{Disks, open};
@@ -408,6 +408,40 @@ fn the_doubt_about_an_old_disk_outlasts_a_second_new_one_and_a_restart_of_the_wi
     commit_without_node_2(&mut mini);
     come_with_an_empty_disk(&mut mini, 777);
     come_with_an_empty_disk(&mut mini, 778);
+    restart_node_2(&mut mini, &machines[2]);
+    restart(&mut mini, &copied);
+    assert_the_commit_survives(&mut mini);
+}
+
+#[test]
+fn an_old_disk_is_doubted_though_it_had_caught_up_before_it_was_swapped() {
+    let (mut mini, machines) = witnesses();
+    mini.cut(1, 2);
+    come_with_an_empty_disk(&mut mini, 777);
+    restart(&mut mini, &machines[0]);
+    meet(&mut mini, &[(0, 1), (0, 2)]);
+    assert_eq!(mini.nodes[0].provenance.trust, Trust::Cleared);
+    meet(&mut mini, &ALL);
+    mini.commit_when_ready("caught up");
+    meet(&mut mini, &[]);
+    let copied = snapshot(&machines[0]);
+    commit_without_node_2(&mut mini);
+    come_with_an_empty_disk(&mut mini, 778);
+    restart(&mut mini, &copied);
+    assert_the_commit_survives(&mut mini);
+}
+
+#[test]
+fn an_old_disk_is_doubted_by_a_witness_that_met_the_new_one_before_its_upgrade() {
+    let (mut mini, machines) = witnesses();
+    let copied = snapshot(&machines[0]);
+    commit_without_node_2(&mut mini);
+    // Earlier releases stored only the record of the new incarnation.
+    let Identity { node, incarnation } = Identity::new(0, 777);
+    let new = Seen { incarnation, run: 0, tag: 0, held: EntryIndex(0), is_older: false };
+    let incarnation = mini.nodes[2].identity.incarnation;
+    let memory = Memory { incarnation, seen: [(node, new)].into(), ..Memory::default() };
+    mini.nodes[2].storage.as_mut().unwrap().remember(memory);
     restart_node_2(&mut mini, &machines[2]);
     restart(&mut mini, &copied);
     assert_the_commit_survives(&mut mini);

@@ -45,7 +45,9 @@
 //! A voter's disk may also be swapped for another, and come back. A witness that meets the other
 //! incarnation keeps the voter's record apart, and doubts the voter at its return, again until it
 //! has caught up. The doubt names that voter. So a new voter is never taken for an old disk,
-//! however old the stored records are, and no write has to wait for them.
+//! however old the stored records are, and no write has to wait for them. A skip counts as catching
+//! up if it is of a later term than the witness had at that meeting. So a witness whose term was
+//! behind even then takes an earlier skip for one.
 //!
 //! One case cannot be detected: the whole disk was rolled back, so that its files are the same, and
 //! none of the witnesses that saw a newer state is connected. Each start without them also counts
@@ -57,6 +59,7 @@
 //! a time unasked. So it is in question whenever it starts from there, and the nodes that were to
 //! join are its witnesses.
 
+mod displaced;
 mod protocol;
 
 use std::collections::BTreeMap;
@@ -118,7 +121,7 @@ pub struct Memory {
     /// If it is in question, the only reason is that its log ended in a broken write.
     pub is_only_cut: bool,
     /// Its records of other nodes. Under its own id, `run` is the number of runs that it skipped.
-    /// Under an id plus 2^31 is the record of a voter whose place another incarnation took.
+    /// From 2^31 on are the records of voters whose place another incarnation took.
     pub seen: BTreeMap<NodeId, Seen>,
 }
 
@@ -148,10 +151,6 @@ pub enum Testimony {
 /// A node has caught up once it is this many runs ahead of the run that came with less. Restarts
 /// alone do not get there: the node stores the doubt as soon as it learns of it.
 const RUNS_AHEAD: u32 = 1 << 10;
-
-/// The bit in the key of a displaced voter's record. Earlier releases drop such a record, as they
-/// do that of any node that is not listed.
-const DISPLACED: u32 = 1 << 31;
 
 /// A connected peer that is not linked, because one of the two nodes is in question.
 #[derive(Clone, Copy, Debug)]
@@ -302,26 +301,6 @@ impl Witness {
         let seen = Seen { incarnation, run, tag, held, is_older };
         self.is_unstored |= before != Some(&seen);
         self.seen.insert(peer.node, seen);
-    }
-
-    /// Keeps the record of a voter apart, because another incarnation takes its place.
-    fn displace(&mut self, voter: Identity) {
-        let (key, incarnation) = (NodeId(voter.node.0 | DISPLACED), voter.incarnation);
-        let of_voter = |key| self.seen.get(&key).filter(|seen| seen.incarnation == incarnation);
-        if of_voter(key).is_none() {
-            let unmet = Seen { incarnation, run: 0, tag: 0, held: EntryIndex(0), is_older: false };
-            let seen = of_voter(voter.node).copied().unwrap_or(unmet);
-            self.seen.insert(key, seen);
-            self.is_unstored = true;
-        }
-    }
-
-    /// Removes the record that [`Self::displace`] kept of this peer, if there is one.
-    fn take_displaced(&mut self, peer: Identity) -> Option<Seen> {
-        let key = NodeId(peer.node.0 | DISPLACED);
-        self.seen.get(&key).filter(|seen| seen.incarnation == peer.incarnation)?;
-        self.is_unstored = true;
-        self.seen.remove(&key)
     }
 
     /// The disk now has everything that this node may have lost, as of this term. The next process

@@ -10,7 +10,7 @@ use tracing::{info, warn};
 use super::super::api::Output;
 use super::super::message::{PeerMessage, Standing};
 use super::super::{Replica, Stage};
-use super::{Aside, DISPLACED, Memory, Provenance, Seen, Testimony, Trust};
+use super::{Aside, Memory, Provenance, Testimony, Trust, displaced};
 
 /// How often a node in question asks, ms.
 const ASK_EVERY_MS: Ticks = 50;
@@ -38,20 +38,15 @@ impl Replica {
         let had_more = uncleared.is_some_and(|says| witness.had_more(peer, &says));
         plant!(self.node.settings, OlderDiskAccepted, had_more = false);
         let is_in_question = says.is_some_and(|says| says.trust == Trust::InQuestion);
-        let displaced = self.voter_displaced_by(peer);
-        let witness = &mut self.node.witness;
-        if !had_more && !is_in_question && !witness.is_in_question() {
+        if !had_more && !is_in_question && !self.node.witness.is_in_question() {
             if let Some(says) = says {
-                witness.take_displaced(peer);
-                if let Some(voter) = displaced {
-                    witness.displace(voter);
-                }
-                witness.note(peer, &says);
+                self.make_room_for(peer);
+                self.node.witness.note(peer, &says);
             }
             self.link_up(peer, says);
             return self.remember();
         }
-        witness.aside.insert(peer.node, Aside { identity: peer, says, told_at: None });
+        self.node.witness.aside.insert(peer.node, Aside { identity: peer, says, told_at: None });
         if had_more {
             self.accuse(peer);
         }
@@ -63,29 +58,6 @@ impl Replica {
                 self.ask_witness(peer);
             }
         }
-    }
-
-    /// Doubts a voter that starts from its disk, if another incarnation of its node was met since.
-    /// The voter's disk was away meanwhile. Its run shows whether it has caught up since then.
-    fn look_for_old_disk(&mut self, peer: Identity, says: &Provenance) {
-        let Stage::Member(member) = &self.stage else { return };
-        if says.run == 0 || member.core().config().rank_of(peer) == 0 {
-            return;
-        }
-        let witness = &mut self.node.witness;
-        let Some(seen) = witness.take_displaced(peer) else { return };
-        witness.seen.insert(peer.node, Seen { is_older: true, ..seen });
-        if witness.had_more(peer, says) {
-            warn!(node = peer.node.0, "a node came back with another disk than it had last");
-        }
-    }
-
-    /// The voter whose place `peer` takes: another incarnation of the same node.
-    fn voter_displaced_by(&self, peer: Identity) -> Option<Identity> {
-        let Stage::Member(member) = &self.stage else { return None };
-        let config = member.core().config();
-        let is_other = |who: &Identity| who.node == peer.node && *who != peer;
-        config.identities().into_iter().filter(is_other).find(|who| config.rank_of(*who) > 0)
     }
 
     /// The voters that have not answered this node while it is in question.
@@ -112,6 +84,7 @@ impl Replica {
 
     /// Starts a node that restored its state from its disk.
     pub(in super::super) fn come_back(&mut self) {
+        self.adopt_stored_records();
         let is_founding = !self.node.awaited_voters.is_empty();
         if is_founding {
             (self.node.witness.says.trust, self.node.witness.is_only_cut) =
@@ -275,10 +248,12 @@ impl Replica {
             return;
         }
         witness.stored_at = self.node.now;
-        let listed = |node: &NodeId| self.node.roster.get(NodeId(node.0 & !DISPLACED)).is_some();
-        witness.seen.retain(|node, _| listed(node));
+        let listed = |key: &NodeId| self.node.roster.get(displaced::node_of(*key)).is_some();
+        witness.seen.retain(|key, _| listed(key));
         let is_in_question = witness.is_in_question() || witness.is_catching_up;
-        let (is_only_cut, seen) = (is_in_question && witness.is_only_cut, witness.seen.clone());
+        let is_only_cut = is_in_question && witness.is_only_cut;
+        let mut seen = witness.seen.clone();
+        seen.extend([displaced::mark_of(self.node.identity())]);
         let incarnation = self.node.identity().incarnation;
         let memory = Memory { incarnation, is_in_question, is_only_cut, seen };
         self.node.output(Output::Remember(memory));
