@@ -73,7 +73,7 @@ impl Session {
         tokens: &[Token<'_>],
         dml: &Dml<'_>,
     ) -> Result<Option<Prepared>, Error> {
-        let (statement, facts) = self.main.compile(&sql[..dml.cut.unwrap_or(sql.len())])?;
+        let (statement, facts) = self.compile_noting_keys(&sql[..dml.cut.unwrap_or(sql.len())])?;
         let table = facts.target.as_ref().and_then(|name| self.tables.find(name));
         let Some(table) = table.cloned() else { return Ok(None) };
         check(&table, &facts)?;
@@ -119,7 +119,7 @@ impl Session {
         let rewriter = Rewriter::new(sql, table, tokens)?;
         let (with, name) = (rewriter.copy(dml.with, None)?, quote_name(&table.name));
         let compile = |sql: String| {
-            let (statement, facts) = self.main.compile(&sql)?;
+            let (statement, facts) = self.compile_noting_keys(&sql)?;
             names_autoid.set(names_autoid.get() || self.names_autoid(&facts));
             check(table, &facts).map(|()| statement)
         };

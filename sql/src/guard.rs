@@ -52,6 +52,8 @@ pub(crate) struct Facts {
     refusal: Option<String>,
     /// Tables and their columns; the column is empty where only rows are counted.
     pub(crate) reads: Vec<(String, String)>,
+    /// How many queries SQLite runs for it, without those that it merges into others.
+    pub(crate) queries: usize,
     /// The table of a class that it writes to.
     pub(crate) target: Option<String>,
     pub(crate) updated_columns: Vec<String>,
@@ -196,10 +198,8 @@ impl Facts {
             AuthAction::Function { function_name } if VOLATILE.contains(&function_name) => {
                 IS_VOLATILE.set(true);
             }
-            AuthAction::Select
-            | AuthAction::Recursive
-            | AuthAction::Function { .. }
-            | AuthAction::Reindex { .. } => {}
+            AuthAction::Select => self.queries += 1,
+            AuthAction::Recursive | AuthAction::Function { .. } | AuthAction::Reindex { .. } => {}
             action => return self.note_definition(action, is_temporary),
         }
         Ok(())

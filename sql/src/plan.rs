@@ -10,6 +10,7 @@
 //! * Statistics decide between plans, and never what a plan gives.
 //! * SQLite compares a `uint8` from 2^63 on rounded, so the cursor checks such equalities too.
 
+mod automatic;
 mod cost;
 mod derived;
 mod statistics;
@@ -20,6 +21,7 @@ use quorate::schema::Type;
 
 use crate::tables::{Table, TableColumn, TableIndex};
 use crate::walk::filter::{Check, Key};
+pub(crate) use automatic::WideColumns;
 use cost::{Estimator, POINT};
 pub(crate) use derived::Derived;
 pub(crate) use statistics::{Assumptions, Planning, Statistics, Survey};

@@ -8,7 +8,7 @@ use quorate::schema::Type;
 use crate::change::Change;
 use crate::define::query_start;
 use crate::guard::{Facts, is_catalog};
-use crate::plan::{Assumptions, Planning};
+use crate::plan::{Assumptions, Planning, WideColumns};
 use crate::pragmas::{self, Pragma};
 use crate::shape::{self, Control, Reader};
 use crate::sqlite::Statement;
@@ -57,6 +57,8 @@ pub(crate) struct Prepared {
     /// A write that names no autoid, and so must not make its rows take one early.
     pub(crate) ignores_autoids: bool,
     pub(crate) assumptions: Assumptions,
+    /// See [`Planning::wide_keys`].
+    pub(crate) wide_keys: WideColumns,
 }
 
 pub(crate) enum Action {
@@ -149,6 +151,7 @@ impl Prepared {
             has_numeric_text: false,
             ignores_autoids: false,
             assumptions: Vec::new(),
+            wide_keys: Vec::new(),
         }
     }
 }
@@ -175,7 +178,8 @@ impl Session {
             self.context.has_defined_collate.set(true);
         }
         prepared.has_collate = has_collate;
-        prepared.assumptions = self.context.planning.take().assumptions;
+        let planning = self.context.planning.take();
+        (prepared.assumptions, prepared.wide_keys) = (planning.assumptions, planning.wide_keys);
         Ok(prepared)
     }
 
@@ -232,7 +236,7 @@ impl Session {
         tokens: &[Token<'_>],
         is_insert: Option<bool>,
     ) -> Result<Prepared, Error> {
-        let (mut statement, facts) = self.main.compile(sql)?;
+        let (mut statement, facts) = self.compile_noting_keys(sql)?;
         let is_explain = Reader(tokens).take("EXPLAIN");
         let is_read = is_explain || statement.is_read_only();
         let describes = facts.describes && !facts.defines_temporary && !is_explain;

@@ -304,6 +304,9 @@ impl Session {
     #[inline]
     pub(crate) fn refresh(&mut self) -> Result<(), Error> {
         let is_current = self.has_current_tables();
+        if self.is_stale {
+            self.main.run("PRAGMA automatic_index = ON")?; // `drop_unsafe_indexes` switches it off
+        }
         if !is_current || self.is_stale {
             (self.cache, self.catalog, self.is_stale) = (Cache::default(), None, false);
         }

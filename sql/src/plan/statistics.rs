@@ -12,6 +12,7 @@ use foldhash::quality::FixedState;
 use quorate::schema::ClassDef;
 use quorate::{Record, Transaction, Value};
 
+use super::WideColumns;
 use crate::tables::{Table, TableColumn};
 use crate::tokens::{Kind, Token};
 use crate::walk::filter::Key;
@@ -56,6 +57,8 @@ pub(crate) type Assumptions = Vec<(Rc<Table>, Option<u64>)>;
 #[derive(Default)]
 pub(crate) struct Planning {
     pub(crate) assumptions: Assumptions,
+    /// The columns from which the `uint8` keys of an automatic index may come.
+    pub(crate) wide_keys: WideColumns,
     pub(crate) has_group_by: bool,
     /// SQLite tells of a LIMIT only in a query on one table.
     pub(super) has_limit: bool,
@@ -77,7 +80,7 @@ impl Planning {
         compared.dedup();
         let has_group_by = tokens.iter().any(|token| token.is("GROUP"));
         let has_limit = tokens.iter().any(|token| token.is("LIMIT"));
-        Planning { assumptions: Vec::new(), has_group_by, has_limit, compared }
+        Planning { has_group_by, has_limit, compared, ..Planning::default() }
     }
 
     pub(crate) fn has_parameter_for(&self, column: &TableColumn) -> bool {
@@ -203,10 +206,21 @@ impl Session {
     #[inline]
     pub(crate) fn follow_data(&mut self, sql: &str) -> Result<(), Error> {
         if !self.cache.current().assumptions.is_empty() && self.has_outdated_plan() {
-            let prepared = self.compile_and_plan(sql).inspect_err(|_| self.leave())?;
-            let current = self.cache.current_mut();
-            (current.action, current.assumptions) = (prepared.action, prepared.assumptions);
+            self.plan_again(sql)?;
         }
+        if !self.cache.current().wide_keys.is_empty()
+            && self.drop_unsafe_indexes().inspect_err(|_| self.leave())?
+        {
+            self.plan_again(sql)?;
+        }
+        Ok(())
+    }
+
+    fn plan_again(&mut self, sql: &str) -> Result<(), Error> {
+        let prepared = self.compile_and_plan(sql).inspect_err(|_| self.leave())?;
+        let current = self.cache.current_mut();
+        (current.action, current.assumptions) = (prepared.action, prepared.assumptions);
+        current.wide_keys = prepared.wide_keys;
         Ok(())
     }
 

@@ -6,6 +6,8 @@
 
 use std::path::Path;
 
+use quorate_sql::SqlValue;
+
 use crate::support::{Engine, lines, session};
 
 fn run_file(name: &str, script: &str, engine: &mut dyn Engine, engine_name: &str) {
@@ -85,6 +87,27 @@ fn results_are_described_in_the_words_of_the_user() {
     let columns = &session.describe(&sql).unwrap().columns;
     assert_eq!(columns[0].declared_type.as_deref(), Some("DATE"));
     assert_eq!(columns[1].name, condition);
+}
+
+#[test]
+fn a_join_finds_great_numbers_behind_a_leading_semicolon_too() {
+    let mut session = session("class t { uint8 v; };");
+    session.execute("INSERT INTO t VALUES (1), ('18446744073709551615')", ()).unwrap();
+    let join = "; SELECT count(g.v) FROM t LEFT JOIN (SELECT v FROM t GROUP BY v) g ON g.v = t.v";
+    let found = session.query(join, ()).unwrap().into_values().unwrap();
+    assert_eq!(found, [SqlValue::Integer(2)]);
+}
+
+#[test]
+fn automatic_indexes_return_after_a_join_that_had_to_do_without() {
+    let mut session = session("class t { uint8 v; };");
+    let join = "SELECT g.v FROM t LEFT JOIN (SELECT v FROM t GROUP BY v) g ON g.v = t.v";
+    session.execute("INSERT INTO t VALUES (1), ('18446744073709551615')", ()).unwrap();
+    session.execute(join, ()).unwrap();
+    session.execute("DELETE FROM t WHERE v > 1", ()).unwrap();
+    session.execute(join, ()).unwrap();
+    let plan = session.query(&format!("EXPLAIN QUERY PLAN {join}"), ()).unwrap().into_vec();
+    assert!(format!("{plan:?}").contains("AUTOMATIC"), "{plan:?}");
 }
 
 fn check(name: &str) {
