@@ -31,7 +31,13 @@ declare database votes;
 class Choice { string name; unsigned<8> votes; unique tree<name> by_name; };
 """
 
+tasks = Celery(__name__, broker="sqla+sqlite:///tasks.sqlite")
+
 if __name__ == "__main__":
+    # With this broker, one of two processes that create the queue at once fails. So the owner
+    # creates it first: all others wait for the database.
+    with tasks.connection() as broker:
+        broker.default_channel.queue_declare(tasks.conf.task_default_queue)
     # With `cluster=quorate.Cluster(...)`, the owners of several machines have the same votes.
     with quorate.open("votes", SCHEMA, durable="votes", shared=True), suppress(KeyboardInterrupt):
         signal.pause()
@@ -40,7 +46,6 @@ if __name__ == "__main__":
 # A server may import this before it forks: each child then attaches anew at its first call.
 db = quorate.attach("votes", wait=20)
 app = Flask(__name__)
-tasks = Celery(__name__, broker="sqla+sqlite:///tasks.sqlite")
 
 
 @app.post("/votes/<name>")

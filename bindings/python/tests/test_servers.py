@@ -49,6 +49,8 @@ class Machine:
         [self._address] = free_addresses(1)
         folder.mkdir()
         self.start_owner()
+        if kind == "celery":
+            self._create_queue()
         self.server = stack.enter_context(Server(kind, APP, self._address, WORKERS, folder))
         self._is_over = threading.Event()
         stack.callback(self._is_over.set)
@@ -64,12 +66,18 @@ class Machine:
             with suppress(OSError, HTTPException):
                 ask(self._address, "/")
 
-    def _send_tasks(self) -> None:
+    def _celery(self) -> Any:
         from celery import Celery
 
-        queue = self._folder / "tasks.sqlite"
-        until(lambda: b"kombu_message" in queue.read_bytes(), "Celery's tables", despite=OSError)
-        with Celery(broker=f"sqla+sqlite:///{queue}") as tasks:
+        return Celery(broker=f"sqla+sqlite:///{self._folder / 'tasks.sqlite'}")
+
+    def _create_queue(self) -> None:
+        """The server and the sender would both create it, and one of them could fail."""
+        with self._celery() as tasks, tasks.connection() as broker:
+            broker.default_channel.queue_declare(tasks.conf.task_default_queue)
+
+    def _send_tasks(self) -> None:
+        with self._celery() as tasks:
             while not self._is_over.wait(0.1):
                 tasks.send_task("work", ignore_result=True)
 

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import json
-from contextlib import ExitStack
+import sqlite3
+from contextlib import ExitStack, closing
 from pathlib import Path
 from urllib.error import HTTPError
 
 import pytest
+import quorate
 from app_servers import Server, ask, needs_servers
-from kit import Child, until
+from kit import LIMIT, Child, until
 from quorate.testing import free_addresses
 
 SAMPLES = Path(__file__).parents[1] / "samples"
@@ -28,7 +30,7 @@ def test_the_votes_outlive_their_owner(share_dir: Path, tmp_path: Path) -> None:
             until(lambda: [ask(one, "/votes") for one in addresses], despite=OSError)
             for address in addresses:
                 ask(address, "/votes/tea", "POST")
-            until(lambda: ask(addresses[0], "/later/tea", "POST"), despite=HTTPError)
+            ask(addresses[0], "/later/tea", "POST")
             until(lambda: have(3))
         assert have(3)
         with pytest.raises(HTTPError, match="503") as refused:
@@ -37,3 +39,14 @@ def test_the_votes_outlive_their_owner(share_dir: Path, tmp_path: Path) -> None:
         with Child.python(SAMPLES / "web.py", cwd=tmp_path):
             until(lambda: ask(addresses[0], "/votes/tea", "POST"), despite=HTTPError)
             until(lambda: have(4))
+
+
+@needs_servers
+def test_the_queue_exists_before_any_worker_starts(share_dir: Path, tmp_path: Path) -> None:
+    """Of two processes that create it at once, one fails."""
+    with (
+        Child.python(SAMPLES / "web.py", cwd=tmp_path),
+        quorate.attach("votes", wait=LIMIT),
+        closing(sqlite3.connect(tmp_path / "tasks.sqlite")) as broker,
+    ):
+        assert broker.execute("SELECT name FROM kombu_queue").fetchall() == [("celery",)]
