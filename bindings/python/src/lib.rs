@@ -22,6 +22,7 @@ mod errands;
 mod errors;
 mod events;
 mod exdb;
+mod forks;
 mod frames;
 mod guests;
 mod hindrances;
@@ -64,6 +65,7 @@ mod _native {
 
     #[pymodule_init]
     fn init(module: &Bound<'_, PyModule>) -> PyResult<()> {
+        super::forks::watch(module)?;
         take_keywords::<Table>(module.py())?;
         take_keywords::<Transaction>(module.py())
     }

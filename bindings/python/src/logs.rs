@@ -17,6 +17,7 @@ use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
+use crate::forks::Delay;
 use crate::waiting::{Process, attached};
 
 /// How many events may wait.
@@ -87,6 +88,8 @@ struct Line {
 
 fn bring(lines: &Receiver<Line>) {
     for Line { level, logger, message } in lines {
+        // A child would find the handler's stream locked, and hang at its first line.
+        let _delay = Delay::new();
         attached(|py| {
             let log = || {
                 if let Some(relay) = RELAY.get(py) {

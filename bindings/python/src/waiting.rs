@@ -15,6 +15,7 @@ use quorate::Canceller;
 use crate::callers::is_greenlet;
 use crate::errands::Errand;
 use crate::errors::error;
+use crate::forks::Delay;
 use crate::logs;
 
 /// The longest time between two checks for Ctrl-C.
@@ -196,27 +197,42 @@ impl Drop for Stays {
     }
 }
 
-/// Runs Python in a thread of the library; not at all once the interpreter ends.
-pub(crate) fn attached<F: FnOnce(Python<'_>) -> R, R>(run: F) -> Option<R> {
-    struct Leaves;
-    impl Drop for Leaves {
-        fn drop(&mut self) {
-            count_attached(-1);
-        }
-    }
-    count_attached(1);
-    let _leaves = Leaves;
-    if HAS_ENDED.load(Ordering::SeqCst) {
-        return None;
-    }
+/// Runs `run` under the guard [`Stays`].
+pub(crate) fn staying<F: FnOnce() -> R, R>(run: F) -> R {
     // Python's functions are declared never to unwind. If the code with the guard called them
     // directly, the optimiser would remove the guard, so the call goes through an opaque pointer.
-    let call: fn(F, Python<'_>) -> R = black_box(|run, py| run(py));
+    let call: fn(F) -> R = black_box(|run| run());
+    let stays = Stays;
+    let result = call(run);
+    let _ = ManuallyDrop::new(stays);
+    result
+}
+
+/// A use of Python that the interpreter's end waits for.
+pub(crate) struct Visit(());
+
+impl Visit {
+    /// None once the interpreter ends.
+    pub(crate) fn begin() -> Option<Visit> {
+        count_attached(1);
+        let visit = Visit(());
+        (!HAS_ENDED.load(Ordering::SeqCst)).then_some(visit)
+    }
+}
+
+impl Drop for Visit {
+    fn drop(&mut self) {
+        count_attached(-1);
+    }
+}
+
+/// Runs Python in a thread of the library; not at all once the interpreter ends.
+pub(crate) fn attached<F: FnOnce(Python<'_>) -> R, R>(run: F) -> Option<R> {
+    let _visit = Visit::begin()?;
+    let delay = Delay::for_new_state();
     Python::try_attach(|py| {
-        let stays = Stays;
-        let result = call(run, py);
-        let _ = ManuallyDrop::new(stays);
-        result
+        drop(delay);
+        staying(|| run(py))
     })
 }
 

@@ -1,10 +1,9 @@
 """The program of test_forks.py that uses its parent's objects in a child, and prints each use that
-does not raise ``ForkedError``. With the argument ``c`` it forks as a server in C does."""
+does not raise ``ForkedError``. Its argument names a way to fork."""
 
 from __future__ import annotations
 
 import asyncio
-import ctypes
 import os
 import signal
 import sys
@@ -13,6 +12,7 @@ from functools import partial
 
 import quorate
 from conftest import SCHEMA
+from forked_master import FORKS
 from quorate import aio, dbapi, exdb
 from quorate.testing import free_addresses
 
@@ -115,4 +115,4 @@ def main(fork: Callable[[], int]) -> None:
 if __name__ == "__main__":
     # Without the hooks the child gets Python's lock as it is, so no thread may be asking for it.
     sys.setswitchinterval(100)
-    main(ctypes.PyDLL(None).fork if sys.argv[1] == "c" else os.fork)
+    main(FORKS[sys.argv[1]])

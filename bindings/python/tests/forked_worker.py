@@ -1,9 +1,8 @@
-"""The program of test_forks.py whose children go on with a shared and an attached database. With
-the argument ``c`` it forks as a server in C does."""
+"""The program of test_forks.py whose children go on with a shared and an attached database. Its
+argument names a way to fork."""
 
 from __future__ import annotations
 
-import ctypes
 import os
 import signal
 import sys
@@ -13,6 +12,7 @@ from collections.abc import Callable
 import quorate
 from conftest import SCHEMA
 from forked import Counter, uses_of_tables
+from forked_master import FORKS
 from kit import LIMIT, in_parallel, together
 from pytest import raises
 from quorate.testing import free_addresses
@@ -21,7 +21,7 @@ from quorate.testing import free_addresses
 def in_child(work: Callable[[], object]) -> None:
     """The child ends in the ordinary way, so it drops all that it has inherited."""
     time.sleep(0.05)  # without Python's hooks, no thread may be asking for the interpreter
-    if (child := ctypes.PyDLL(None).fork() if sys.argv[1] == "c" else os.fork()) == 0:
+    if (child := FORKS[sys.argv[1]]()) == 0:
         signal.alarm(LIMIT)
         work()
         sys.exit()

@@ -26,7 +26,7 @@ class Chain { uint8 key; vector<uint8> items; unique tree<key> by_key; };
 REFUSED = (quorate.ConflictError, quorate.NotFreshError, quorate.NoQuorumError)
 UNKNOWN = (quorate.InDoubtError, quorate.NotEverywhereError, quorate.AnswerLostError)
 
-#: uWSGI's workers would all have the state of the module ``random``.
+#: Has no state that forked workers could share.
 dice = random.SystemRandom()
 
 

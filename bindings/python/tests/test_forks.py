@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import signal
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
-from kit import Child, run_python
+import quorate
+from forked_master import Nothing
+from kit import LIMIT, Child, run_python, started, until
 from quorate.testing import free_addresses
 
 PROGRAM = Path(__file__).with_name("killed.py")
 
 #: From 3.13 on, Python itself can hang in a child without its hooks: its table of waiting threads
 #: still points into the stacks of the parent's threads.
-FORKS = ["python", "c"] if sys.version_info < (3, 13) else ["python"]
+FORKS = ["python", "uwsgi", "c"] if sys.version_info < (3, 13) else ["python", "uwsgi"]
 
 
 @pytest.mark.parametrize("worker", ["fork", "pool", "program"])
@@ -48,3 +53,37 @@ def test_a_child_attaches_to_a_shared_database(fork: str) -> None:
     ended = run_python(Path(__file__).with_name("forked_worker.py"), fork)
     assert (ended.returncode, ended.stdout) == (0, "owner 21\nworker 21\n"), ended.stderr
     assert "Traceback" not in ended.stderr and "panicked" not in ended.stderr
+
+
+@contextmanager
+def master(*arguments: str | int) -> Iterator[Child]:
+    """Its children that hang are killed with it."""
+    with Child.python(PROGRAM.with_name("forked_master.py"), *arguments, process_group=0) as child:
+        try:
+            yield child
+        finally:
+            with suppress(ProcessLookupError):
+                os.killpg(child.pid, signal.SIGKILL)
+
+
+@pytest.mark.usefixtures("share_dir")
+@pytest.mark.parametrize(("fork", "times"), [("uwsgi", 1000), ("python", 200)])
+def test_no_child_hangs_though_the_threads_of_its_parent_are_busy(fork: str, times: int) -> None:
+    def come_and_go() -> bool:
+        with quorate.attach("master", wait=LIMIT) as db:
+            db.share(str(next(names)), Nothing)
+        return answer.done()
+
+    names = itertools.count()
+    with master("busy", fork, times) as parent:
+        answer = started(parent.hear)
+        until(come_and_go, "the children to end")
+        assert answer.result() == "done"
+
+
+@pytest.mark.usefixtures("share_dir")
+@pytest.mark.parametrize("fork", ["python", "uwsgi"])
+@pytest.mark.parametrize("when", ["in_callbacks", "beside_a_blocked_handler", "at_exit"])
+def test_a_fork_does_not_hang_its_parent(when: str, fork: str) -> None:
+    with master(when, fork) as parent:
+        assert parent.wait(LIMIT) == 0

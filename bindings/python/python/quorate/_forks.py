@@ -1,8 +1,8 @@
 """Resets the package's own state in a forked child.
 
 The extension notices every fork by itself, and its objects then raise ``ForkedError``. State in
-Python needs a reset. Python's hook does that at once; but a server that forks in C, such as uWSGI,
-runs no hook. So a module calls ``notice`` before it uses its state or adds to it.
+Python needs a reset. Python's hook does that at once; but a fork in C that keeps the interpreter's
+lock runs no hook. So a module calls ``notice`` before it uses its state or adds to it.
 """
 
 from __future__ import annotations
