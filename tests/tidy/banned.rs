@@ -105,7 +105,7 @@ const UNSAFE: &[&str] = &[
     "engine/store/src/version/sharing/layout.rs",
     "engine/store/src/version/sharing/mirror.rs",
     "engine/store/tests/pins.rs",
-    "tests/faults/src/sigpipe.rs",
+    "tests/kit/src/sigpipe.rs",
     "tests/soak/src/syncs.rs",
 ];
 

@@ -262,13 +262,13 @@ const LAYERS: &[Layer] = &[
     Layer {
         folder: "tests/kills/",
         // The crates for disks are needed only for their planted bugs.
-        ours: &["quorate", "quorate-faults", "quorate-kit", "quorate-durable", "quorate-log"],
+        ours: &["quorate", "quorate-kit", "quorate-durable", "quorate-log"],
         foreign: None,
         words: &[],
     },
     Layer {
         folder: "tests/soak/",
-        ours: &["quorate", "quorate-faults", "quorate-kills", "quorate-kit", "quorate-sql"],
+        ours: &["quorate", "quorate-kills", "quorate-kit", "quorate-sql", "quorate-sqlite"],
         foreign: None,
         words: &[],
     },

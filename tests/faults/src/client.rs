@@ -18,7 +18,7 @@ use quorate_kit::Random;
 use crate::history::{Answer, End, Promise, Step, Writer, now_ns};
 use crate::protocol::{Flaw, Load, Work};
 use crate::sqlite::{self, Sqlite};
-use crate::trouble::{Result, Trouble};
+use crate::{Result, Trouble};
 
 /// The initial balance of every account.
 pub const OPENING_BALANCE: i64 = 100;

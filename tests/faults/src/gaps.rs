@@ -13,10 +13,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::Result;
 use crate::cluster::{Cluster, Options};
 use crate::history::{End, Operation, now_ns};
 use crate::protocol::{Load, Work};
-use crate::trouble::Result;
 
 /// How long clients work before each fault.
 const BEFORE: Duration = Duration::from_millis(500);

@@ -13,7 +13,7 @@ use nix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::Load;
-use crate::trouble::{Result, Trouble};
+use crate::{Result, Trouble};
 
 /// One step of a transaction. Its results are filled in only in the answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

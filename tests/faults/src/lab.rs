@@ -20,7 +20,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use crate::trouble::{Result, Trouble};
+use crate::{Result, Trouble};
 
 /// Where named namespaces are.
 const NAMESPACES: &str = "/run/netns";

@@ -26,8 +26,6 @@ pub mod processes;
 pub mod protocol;
 pub mod relay;
 pub mod scenarios;
-pub mod sigpipe;
 mod sqlite;
-pub mod trouble;
 
-pub use trouble::{Result, Trouble};
+pub use quorate_kit::{Result, Trouble};

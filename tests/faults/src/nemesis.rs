@@ -5,8 +5,8 @@
 
 use std::time::{Duration, Instant};
 
+use crate::Result;
 use crate::scenarios::Stage;
-use crate::trouble::Result;
 
 /// Does something random every now and then until the time is over. Faults may be left behind.
 ///

@@ -18,7 +18,7 @@ use quorate_kit::process::end_with_parent;
 use crate::client::{self, Client, Control};
 use crate::history::{Writer, now_ns};
 use crate::protocol::{Command, Errand, Load, Report, Setup, Work};
-use crate::trouble::{Result, Trouble};
+use crate::{Result, Trouble};
 
 /// The variable that selects a node's log output on standard error, as in `quorate_cluster=debug`.
 const LOG_VARIABLE: &str = "QUORATE_LOG";
@@ -49,7 +49,7 @@ struct Node {
 
 /// Runs a node until its standard input closes or it cannot go on.
 pub fn run() -> ExitCode {
-    crate::sigpipe::restore_default();
+    quorate_kit::sigpipe::restore_default();
     if let Err(error) = end_with_parent() {
         say(&Report::Failed { reason: format!("no signal at the conductor's end: {error}") });
         return ExitCode::FAILURE;

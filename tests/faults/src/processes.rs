@@ -9,7 +9,7 @@ use quorate_kit::process::{Process, Signal};
 use serde::Serialize;
 
 use crate::protocol::{Command, Report, Setup};
-use crate::trouble::{Result, Trouble};
+use crate::{Result, Trouble};
 
 /// A process that is killed and reaped when this is dropped.
 #[derive(Debug)]

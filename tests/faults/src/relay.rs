@@ -20,7 +20,7 @@ use nix::sys::socket::{
 use quorate_kit::process::{Process, end_with_parent};
 
 use crate::lab::Lab;
-use crate::trouble::{Result, Trouble};
+use crate::{Result, Trouble};
 
 /// More than any frame here.
 const FRAME_MAX: usize = 1 << 16;

@@ -13,7 +13,7 @@ use crate::history::now_ns;
 use crate::judge::{self, CutOff, Judge, Judged, Violation};
 use crate::nemesis;
 use crate::protocol::{Errand, Flaw, Load, Work};
-use crate::trouble::{Result, Trouble};
+use crate::{Result, Trouble};
 
 /// How long a fault is held at least.
 const HOLD: Duration = Duration::from_millis(800);

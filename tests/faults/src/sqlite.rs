@@ -11,7 +11,7 @@ use quorate_sqlite::{Error, Files};
 
 use crate::client::OPENING_BALANCE;
 use crate::history::{Answer, End, Promise, Step};
-use crate::trouble::{Result, Trouble};
+use crate::{Result, Trouble};
 
 const TABLES: &str = "
     CREATE TABLE register (key INTEGER PRIMARY KEY, value);

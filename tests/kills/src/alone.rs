@@ -7,8 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::sleep;
 use std::time::Duration;
 
-use quorate_faults::{Result, Trouble};
-use quorate_kit::Random;
+use quorate_kit::{Random, Result, Trouble};
 
 use crate::copy::Copy;
 use crate::ledger::{Ledger, Tally};

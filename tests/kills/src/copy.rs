@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quorate_faults::{Result, Trouble};
+use quorate_kit::{Result, Trouble};
 
 /// The files of a folder, with their places in it.
 #[derive(Debug, Default)]

@@ -20,7 +20,7 @@ use nix::sys::ptrace::{self, Options};
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
-use quorate_faults::{Result, Trouble};
+use quorate_kit::{Result, Trouble};
 
 use crate::record::Record;
 

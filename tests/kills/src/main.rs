@@ -4,10 +4,10 @@
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use quorate_faults::Result;
 use quorate_kills::node::{self, Setup};
 use quorate_kills::process::Word;
 use quorate_kills::run::Plan;
+use quorate_kit::Result;
 
 /// Kills and power cuts for databases on a real disk.
 #[derive(Parser)]
@@ -32,7 +32,7 @@ enum Command {
 fn main() -> ExitCode {
     let result = match Arguments::parse().command {
         Command::Node(setup) => {
-            quorate_faults::sigpipe::restore_default();
+            quorate_kit::sigpipe::restore_default();
             node::run(&setup).map(|()| true).or_else(|trouble| {
                 node::say(&Word::Wrong(trouble.to_string()));
                 Ok(false)

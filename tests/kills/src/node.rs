@@ -17,8 +17,8 @@ use quorate::{
     ClusterNodeParams, ClusterParams, CommitError, Database, DatabaseParams, Durability, Error,
     OpenError, Options,
 };
-use quorate_faults::{Result, Trouble};
 use quorate_kit::process::end_with_parent;
+use quorate_kit::{Result, Trouble};
 
 use crate::process::Word;
 use crate::work;

@@ -5,7 +5,7 @@ use std::{fmt, fs};
 
 use clap::ValueEnum;
 use quorate::Durability;
-use quorate_faults::{Result, Trouble};
+use quorate_kit::{Result, Trouble};
 
 use crate::run::{Kind, Trial};
 

@@ -13,8 +13,8 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use nix::unistd::Pid;
-use quorate_faults::{Result, Trouble};
 use quorate_kit::process::{self as kit, Signal};
+use quorate_kit::{Result, Trouble};
 
 use crate::follow::follow;
 use crate::ledger::Ledger;

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quorate_faults::{Result, Trouble};
+use quorate_kit::{Result, Trouble};
 
 use crate::alone::Alone;
 use crate::cluster::Cluster;

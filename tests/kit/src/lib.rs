@@ -13,6 +13,8 @@
 //! | [`Relay`] | a TCP link that can be cut, frozen or filtered | |
 //! | [`command`] | runs a program to its end | |
 //! | [`process`] | drives a running program line by line, and kills it at the end | |
+//! | [`Trouble`] | the error that ends a run of real processes | |
+//! | [`sigpipe`] | lets SIGPIPE end a process, as it ends a C program | |
 //! | [`mount`] | a second disk, for root | |
 //! | [`skip()`] | reports a test that cannot run on this machine | |
 //! | `cluster` | nodes in the test's process, which can be killed and reopened | `cluster` |
@@ -45,7 +47,9 @@ mod ports;
 pub mod process;
 pub mod random;
 mod relay;
+pub mod sigpipe;
 mod skip;
+mod trouble;
 #[cfg(feature = "values")]
 pub mod values;
 mod wait;
@@ -57,4 +61,5 @@ pub use ports::{free_addresses, free_ports};
 pub use random::Random;
 pub use relay::{Direction, Relay};
 pub use skip::skip;
+pub use trouble::{Result, Trouble};
 pub use wait::{PATIENCE, eventually, poll, retry, side_by_side, until};

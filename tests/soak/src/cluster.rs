@@ -7,12 +7,11 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_faults::{Result, Trouble};
 use quorate_kills::cluster::{host, judge};
 use quorate_kills::ledger::Ledger;
 use quorate_kills::process::{Process, Word, lock};
 use quorate_kit::process::Signal;
-use quorate_kit::{Relay, retry};
+use quorate_kit::{Relay, Result, Trouble, retry};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -52,7 +51,7 @@ pub(crate) struct Place {
     pub(crate) patience: u64,
 }
 
-/// A node or a guest, running or not.
+/// A node, a guest or a worker, running or not.
 #[derive(Debug)]
 pub(crate) struct Seat {
     /// Changes of these two count from the next start.
@@ -64,7 +63,7 @@ pub(crate) struct Seat {
 
 /// See the module. Its processes are killed when it is dropped.
 pub(crate) struct Cluster {
-    /// The nodes, and then the guests.
+    /// The nodes, and then the guests and the workers.
     pub(crate) seats: Vec<Seat>,
     /// Breaks a link without root, by holding all its bytes back.
     pub(crate) relay: Option<Relay>,
@@ -99,6 +98,9 @@ impl Place {
                 folder: own.path().join(number.to_string()),
                 segment_bytes: (items * SEGMENT_BYTES_EACH + (256 << 20)).min(32 << 30),
                 renames: false,
+                share_folder: None,
+                key: None,
+                former_key: None,
             };
             Seat { setup, program: program.clone(), process: None, is_working: false }
         };
@@ -132,15 +134,15 @@ impl Cluster {
         self.seats.iter_mut().for_each(|seat| seat.setup.addresses[RELAYED] = relay.addr());
     }
 
-    /// Adds a guest that is not started yet.
-    pub(crate) fn add_guest(&mut self, program: &Path) {
+    /// Adds the next guest or worker, which is not started yet.
+    pub(crate) fn add_seat(&mut self, program: &Path) {
         let (number, first) = (self.seats.len(), self.seats[0].setup.clone());
         let folder = first.folder.with_file_name(number.to_string());
         let (setup, program) = (Setup { number, folder, ..first }, program.to_owned());
         self.seats.push(Seat { setup, program, process: None, is_working: false });
     }
 
-    /// The numbers of all nodes and guests.
+    /// The numbers of all nodes, guests and workers.
     pub(crate) fn everyone(&self) -> Vec<usize> {
         (0..self.seats.len()).collect()
     }
@@ -155,6 +157,7 @@ impl Cluster {
             let log = File::options().create(true).append(true).open(log);
             let log = log.map_err(Trouble::doing("opening a log"))?;
             let mut command = Command::new(&seat.program);
+            command.envs(seat.setup.share_folder.iter().map(|path| ("QUORATE_SHARE_DIR", path)));
             let mut process = Process::run(command.arg("member").stderr(log), &self.ledger)?;
             process.say(&json!(seat.setup).to_string());
             seat.process = Some(process);
@@ -303,6 +306,15 @@ impl Cluster {
         let line = json!(order).to_string();
         self.process(number).say(&line);
         self.answer(number, &line)
+    }
+
+    /// Has all processes carry out an order each at the same time.
+    pub(crate) fn tell_everyone(&mut self, order: impl Fn(usize) -> Order) -> Result<()> {
+        self.check()?;
+        let lines = self.everyone().into_iter().map(|number| json!(order(number)).to_string());
+        let lines: Vec<(usize, String)> = lines.enumerate().collect();
+        lines.iter().for_each(|(number, line)| self.process(*number).say(line));
+        lines.iter().try_for_each(|(number, line)| self.answer(*number, line))
     }
 
     fn answer<T: DeserializeOwned>(&mut self, number: usize, doing: &str) -> Result<T> {

@@ -5,9 +5,8 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
-use quorate_faults::Result;
-use quorate_kit::Relay;
 use quorate_kit::process::Signal;
+use quorate_kit::{Relay, Result};
 
 use crate::cluster::{ALL, Cluster, RELAYED};
 use crate::protocol::{NODES, Order};

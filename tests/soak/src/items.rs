@@ -6,9 +6,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate::{Access, Database, Dictionary, Error, Handle, Isolation, Transaction, Value};
-use quorate_faults::{Result, Trouble};
 use quorate_kills::node::until_done;
 use quorate_kills::work;
+use quorate_kit::{Result, Trouble};
 
 use crate::protocol::{Meter, PROCESSES_MAX};
 use crate::syncs;

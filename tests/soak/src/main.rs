@@ -6,10 +6,12 @@
 //!   cluster                    the processes: start, ask, pause, kill, cut
 //!   ---- protocol: lines on standard input and output ----
 //!   member, items, syncs       one process: the product, its writers, its slow disk
+//!   recent                     its workers, SQLite file, expiry and keys
 //! ```
 //!
 //! The checked writers, the ledger of their commits and its judge are those of the kill tests. This
-//! crate is also compiled against a released library, so it calls only released functions.
+//! crate is also compiled against released libraries. So it calls only functions that ba5ed12 has,
+//! except in `recent`, which is left out for such a release.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
 mod cluster;
@@ -17,6 +19,8 @@ mod event;
 mod items;
 mod member;
 mod protocol;
+#[cfg(feature = "since-7988771f")]
+mod recent;
 mod schema;
 mod soak;
 mod stalls;
@@ -49,6 +53,9 @@ enum Command {
     /// One process, driven over standard input.
     #[command(hide = true)]
     Member,
+    /// Prints whether the library has workers, SQLite files, expiry and encryption.
+    #[command(hide = true)]
+    IsRecent,
 }
 
 fn main() -> ExitCode {
@@ -56,6 +63,10 @@ fn main() -> ExitCode {
         Command::Run(plan) => plan.run(),
         Command::Stalls(plan) => plan.run(),
         Command::Upgrade(plan) => plan.run(),
+        Command::IsRecent => {
+            print!("{}", cfg!(feature = "since-7988771f"));
+            Ok(())
+        }
         Command::Member => {
             member::run().inspect_err(|trouble| say(&Word::Wrong(trouble.to_string())))
         }

@@ -1,5 +1,5 @@
-//! One process: a node or a guest that runs writers and carries out [`Order`]s, one at a time. It
-//! judges nothing, and ends with its conductor.
+//! One process: a node, a guest or a worker that runs writers and carries out [`Order`]s, one at a
+//! time. It judges nothing, and ends with its conductor.
 
 use std::io::{self, BufRead as _};
 use std::sync::Arc;
@@ -10,15 +10,17 @@ use quorate::{
     ClusterMember, ClusterNodeParams, ClusterParams, Database, DatabaseParams, Durability,
     Freshness, GuestOptions, NodeId, Options, ProblemKind,
 };
-use quorate_faults::{Result, Trouble};
 use quorate_kills::node::{Writers, say};
 use quorate_kills::process::Word;
 use quorate_kit::process::end_with_parent;
+use quorate_kit::{Result, Trouble};
 use quorate_sql::{Session, SqlValue};
 use serde_json::{Value, json};
 
 use crate::items::{self, Gauges};
 use crate::protocol::{NODES, Order, Setup, Status};
+#[cfg(feature = "since-7988771f")]
+use crate::recent;
 use crate::syncs;
 
 /// How long a node waits for the others, which may have gigabytes to read.
@@ -34,7 +36,7 @@ struct Member {
 
 /// Runs until standard input ends.
 pub(crate) fn run() -> Result<()> {
-    quorate_faults::sigpipe::restore_default();
+    quorate_kit::sigpipe::restore_default();
     end_with_parent().map_err(Trouble::doing("binding its life"))?;
     let filter = std::env::var("QUORATE_LOG").unwrap_or_else(|_| "info".to_owned());
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr).init();
@@ -59,6 +61,10 @@ pub(crate) fn run() -> Result<()> {
 
 /// All parameters are the defaults, except for the size of the data and the wait at the start.
 fn open(setup: &Setup) -> Result<Database> {
+    #[cfg(feature = "since-7988771f")]
+    if crate::protocol::WORKERS.contains(&setup.number) {
+        return recent::attach(setup.host).map_err(Trouble::doing("attaching"));
+    }
     let data = DatabaseParams::default().with_segment_size_bytes(setup.segment_bytes);
     if setup.number >= NODES {
         let options = GuestOptions::default().with_database(data);
@@ -73,7 +79,10 @@ fn open(setup: &Setup) -> Result<Database> {
     }
     let disk = Durability::sync(&setup.folder);
     let options = Options::default().database(data).durable(disk).cluster(cluster);
-    let database = Database::open("kills", items::dictionary(setup.renames)?, options);
+    let dictionary = items::dictionary(setup.renames)?;
+    #[cfg(feature = "since-7988771f")]
+    let (dictionary, options) = recent::equip(setup, dictionary, options)?;
+    let database = Database::open("kills", dictionary, options);
     let database = database.map_err(Trouble::doing("opening"))?;
     let listener = database.spawn_listener().map_err(Trouble::doing("listening"))?;
     let node = setup.number;
@@ -105,6 +114,10 @@ impl Member {
                 cluster.transfer_leadership(NodeId(node as u32)).map_err(Trouble::new)?;
             }
             Order::DelaySyncs(ms) => syncs::delay(ms),
+            #[cfg(feature = "since-7988771f")]
+            Order::Recent(order) => return recent::obey(&self.database, order),
+            #[cfg(not(feature = "since-7988771f"))]
+            Order::Recent(_) => return Err(Trouble::new("this release is too old for that")),
         }
         Ok(Value::Null)
     }

@@ -6,11 +6,19 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// A cluster's nodes. Processes with higher numbers are guests.
+/// A cluster's nodes, which are the processes with the lowest numbers.
 pub(crate) const NODES: usize = 3;
 
-/// The most processes: the nodes and two guests.
-pub(crate) const PROCESSES_MAX: usize = NODES + 2;
+/// In an upgrade, the guest of the released version, and the guest of this one.
+pub(crate) const GUESTS: [usize; 2] = [NODES, NODES + 1];
+
+/// In an upgrade, the workers of the first node and of the last.
+pub(crate) const WORKERS: [usize; 2] = [NODES + 2, NODES + 3];
+
+pub(crate) const PROCESSES_MAX: usize = NODES + GUESTS.len() + WORKERS.len();
+
+/// A key for encryption, as the byte of which it consists.
+pub(crate) type KeyByte = u8;
 
 /// The database that a process opens. Answered by `()` once it is open.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -20,12 +28,17 @@ pub(crate) struct Setup {
     pub(crate) addresses: Vec<String>,
     /// Where a node listens, if the others reach it through a relay.
     pub(crate) listen: Option<String>,
-    /// The node that a guest visits first.
+    /// The node that a guest visits first, or that a worker attaches to.
     pub(crate) host: usize,
     pub(crate) folder: PathBuf,
     pub(crate) segment_bytes: u64,
     /// Whether the program's schema renames a field of the large class.
     pub(crate) renames: bool,
+    /// Where nodes and workers meet. With it, the schema also has a class that expires.
+    pub(crate) share_folder: Option<PathBuf>,
+    /// The key of a node's folder, and its former key.
+    pub(crate) key: Option<KeyByte>,
+    pub(crate) former_key: Option<KeyByte>,
 }
 
 /// A command. Its answer is a `Result` with the value named here, or with an error's text.
@@ -33,7 +46,10 @@ pub(crate) struct Setup {
 pub(crate) enum Order {
     /// Insert the items with these keys, in transactions of `each`. Answered by the number of
     /// commits that were refused or in doubt, and so were repeated.
-    Insert { keys: Range<u64>, each: u64 },
+    Insert {
+        keys: Range<u64>,
+        each: u64,
+    },
     /// Answered by the number of items that fill a transaction of this many MiB.
     Filling(u64),
     /// Answered by the number of items.
@@ -52,6 +68,24 @@ pub(crate) enum Order {
     Lead(usize),
     /// Delay each sync by this many milliseconds, also the syncs that wait already.
     DelaySyncs(u64),
+    Recent(RecentOrder),
+}
+
+/// A command that needs the feature `since-7988771f`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum RecentOrder {
+    /// Attach to this node, and leave again. Answered by false if it is refused as another build.
+    MayAttach(usize),
+    /// Insert the rows with these keys into the SQLite file, each in a transaction of its own.
+    WriteFile(Range<u64>),
+    /// Check the SQLite file. Answered by the number of its rows.
+    CheckFile,
+    /// Change the key of a closed folder.
+    ChangeKey { folder: PathBuf, from: Option<KeyByte>, to: KeyByte },
+    /// Write a backup with the folder's key. Answered by its state hash, as text.
+    Backup(PathBuf),
+    /// Restore a backup that must need this key. Answered by the state hash, as text.
+    Restore(PathBuf, KeyByte),
 }
 
 /// The measurements of a process.

@@ -1,6 +1,6 @@
 //! Schema changes by SQL, and the check that every process sees their result.
 
-use quorate_faults::{Result, Trouble};
+use quorate_kit::{Result, Trouble};
 
 use crate::cluster::Cluster;
 use crate::protocol::Order;

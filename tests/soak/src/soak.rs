@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::ValueEnum as _;
-use quorate_faults::{Result, Trouble};
+use quorate_kit::{Result, Trouble};
 
 use crate::cluster::{Cluster, Place};
 use crate::event::{Event, Outcome, Sizes};

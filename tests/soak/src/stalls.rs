@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use quorate_faults::Result;
+use quorate_kit::Result;
 
 use crate::cluster::{ALL, Cluster, Place};
 use crate::event::{Event, Sizes};

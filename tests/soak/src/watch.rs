@@ -4,7 +4,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 use std::{fmt, fs};
 
-use quorate_faults::{Result, Trouble};
+use quorate_kit::{Result, Trouble};
 
 use crate::cluster::{ALL, Cluster};
 use crate::protocol::{Meter, NODES, Order};

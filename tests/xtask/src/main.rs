@@ -15,6 +15,7 @@ mod process;
 mod python;
 mod quick;
 mod release;
+mod semver;
 mod serve;
 mod site;
 mod skipped;
@@ -92,6 +93,11 @@ enum Task {
     /// Three processes with 1 GB on disk, through slow disks, pauses, kills and schema changes.
     /// `soak upgrade COMMIT` is a rolling upgrade from that release
     Soak(Forwarded),
+    /// Fails if a public Rust name of a release is gone or has changed
+    Semver {
+        #[arg(default_value = semver::LAST_RELEASE)]
+        commit: String,
+    },
     /// [NAME]: a measurement, optimised. benches/README.md describes them: engine, cluster, disk,
     /// zookeeper, leader, stalls, failover and more
     Bench(Forwarded),
@@ -134,6 +140,7 @@ fn main() -> ExitCode {
         Task::Faults(_) => faults(&rest),
         Task::Kills(_) => kills(&rest),
         Task::Soak(_) => soak::run(&rest),
+        Task::Semver { commit } => semver::run(&commit),
         Task::Mpi(_) => mpi(&rest),
         Task::Python(_) => python::run(&rest),
         Task::C(task) => c::run(&task),
@@ -213,7 +220,7 @@ fn kills(args: &[String]) -> Result<(), String> {
 
 /// Builds the same program at another commit, in a work tree of its own, for half of the nodes.
 fn kills_beside(commit: &str, args: &[String]) -> Result<(), String> {
-    let other = release::build(&release::tree(commit, commit)?, "quorate-kills")?;
+    let other = release::build(&release::tree(commit)?, "quorate-kills")?;
     let run = ["run", "--release", "--package", "quorate-kills", "--", "run", "--only", "cluster"];
     forward(&[&run[..], &["--beside", &other]].concat(), args)
 }

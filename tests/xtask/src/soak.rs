@@ -1,16 +1,11 @@
 //! `cargo xtask soak` and `cargo xtask bench stalls`: starts the program of `tests/soak`, and
 //! builds it with an older release's library where that is wanted.
 
-use std::fs;
 use std::process::Command;
 
 use crate::{forward, process, release};
 
 const PACKAGE: &str = "quorate-soak";
-
-/// The program and the test crates below it. An older commit gets today's.
-const SOURCES: [&str; 5] =
-    ["tests/faults", "tests/histories", "tests/kills", "tests/kit", "tests/soak"];
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     match args {
@@ -18,7 +13,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
             start(&["upgrade", "--released", &build_at(commit)?], rest)
         }
         [first, ..] if first == "upgrade" => {
-            Err("name the release first, as in `cargo xtask soak upgrade ba5ed12`".to_string())
+            Err("name the release first, as in `cargo xtask soak upgrade 7988771f`".to_string())
         }
         _ => start(&["run"], args),
     }
@@ -37,47 +32,48 @@ fn start(command: &[&str], args: &[String]) -> Result<(), String> {
     forward(&[&["run", "--release", "--package", PACKAGE, "--"], command].concat(), args)
 }
 
-/// Builds today's program with the library of `commit`, and returns its path.
+/// Builds today's program with the library of `commit`, and returns its path. Each feature
+/// `since-RELEASE` of the program is on if `commit` is that release or a later one.
 fn build_at(commit: &str) -> Result<String, String> {
-    let tree = release::tree(&format!("{commit}-soak"), commit)?;
-    process::run(Command::new("rm").arg("-rf").args(SOURCES).current_dir(&tree))?;
-    // The copies keep their times, so cargo builds only the changes.
-    let mut copy = Command::new("cp");
-    process::run(
-        copy.arg("-Rp").args(SOURCES).arg(tree.join("tests")).current_dir(process::root()),
-    )?;
-    let manifest = tree.join("Cargo.toml");
-    fs::read_to_string(&manifest)
-        .and_then(|text| fs::write(&manifest, with_soak(&text)))
-        .map_err(|error| format!("{}: {error}", manifest.display()))?;
-    release::build(&tree, PACKAGE)
-}
-
-/// A workspace's manifest with the soak as a member, and with the crates that the soak needs.
-fn with_soak(manifest: &str) -> String {
-    let mut manifest = manifest.to_string();
-    for (after, addition) in [
-        ("\nmembers = [", "\"tests/soak\","),
-        ("[workspace.dependencies]\n", "quorate-kills = { path = \"tests/kills\" }\n"),
-        ("[workspace.dependencies]\n", "quorate-kit = { path = \"tests/kit\" }\n"),
-    ] {
-        if !manifest.contains(addition) {
-            manifest = manifest.replacen(after, &format!("{after}{addition}"), 1);
+    let (commit, today) = (release::hash(commit)?, release::packages(&process::root())?);
+    let mut features = Vec::new();
+    for (feature, since) in releases(&today) {
+        let mut git = Command::new("git");
+        git.args(["merge-base", "--is-ancestor", &release::hash(since)?, &commit]);
+        if process::succeeds(git.current_dir(process::root())) {
+            features.push(feature);
         }
     }
-    manifest
+    release::build_with(&commit, PACKAGE, &features)
+}
+
+/// The program's features that name a release, each with that commit.
+fn releases(today: &release::Packages) -> impl Iterator<Item = (&str, &str)> {
+    let features = today[PACKAGE]["features"].as_object().into_iter().flat_map(|all| all.keys());
+    features.filter_map(|feature| Some((feature.as_str(), feature.strip_prefix("since-")?)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// The releases, oldest first, each with the public crates that it added.
+    const RELEASES: [(&str, &[&str]); 2] = [
+        ("ba5ed12", &["quorate", "quorate-coordination", "quorate-monitor", "quorate-sql"]),
+        ("7988771f", &["quorate-server", "quorate-sqlite"]),
+    ];
+
     #[test]
-    fn an_older_workspace_gets_the_soak_once() {
-        let older = "[workspace]\nmembers = [\".\"]\n[workspace.dependencies]\nnix = \"1\"\n";
-        let once = with_soak(older);
-        assert!(once.contains("[\"tests/soak\",\".\"]") && once.contains("\nquorate-kills = "));
-        assert!(once.contains("\nquorate-kit = "));
-        assert_eq!(with_soak(&once), once);
+    fn the_soak_needs_only_the_public_crates_of_each_release() {
+        let today = release::packages(&process::root()).unwrap();
+        let (mut released, mut features) = (release::Packages::new(), Vec::new());
+        for (commit, added) in RELEASES {
+            released.extend(added.iter().map(|name| ((*name).to_owned(), today[*name].clone())));
+            features.extend(releases(&today).filter(|on| on.1 == commit).map(|on| on.0));
+            if let Err(error) = release::manifests(&today, &released, (PACKAGE, &features), "old") {
+                panic!("`cargo xtask soak upgrade {commit}` would not build: {error}");
+            }
+        }
+        assert_eq!(features.len(), releases(&today).count(), "add the new release to the list");
     }
 }

@@ -9,7 +9,7 @@ use super::Cluster;
 use crate::processes::NodeProcess;
 use crate::protocol::{Command, Report};
 use crate::relay;
-use crate::trouble::{Result, Trouble};
+use crate::{Result, Trouble};
 
 impl Cluster {
     /// Kills the node's process, as `kill -9` does.

@@ -16,7 +16,7 @@ use crate::history::{self, Operation};
 use crate::lab::{self, Lab};
 use crate::processes::NodeProcess;
 use crate::protocol::{Command, Flaw, Report, Setup, Work};
-use crate::trouble::{Result, Trouble};
+use crate::{Result, Trouble};
 
 /// The port that all nodes listen at.
 const PORT: u16 = 7_400;

@@ -4,7 +4,7 @@ use super::{Cluster, PORT, Place};
 use crate::lab;
 use crate::processes::NodeProcess;
 use crate::protocol::{Command, Errand};
-use crate::trouble::{Result, Trouble};
+use crate::{Result, Trouble};
 
 impl Cluster {
     /// Sends an operator's request to a node, and waits until it is done.

@@ -4,15 +4,25 @@
 //! versions change the schema and commit a large transaction, a node of the other version gets the
 //! whole state, and so does a guest of each version from a node of the other. Elections are not
 //! judged, because the released nodes cause them.
+//!
+//! From 7988771f on, each stage also checks [`workers`], a SQLite [`file`](mod@file), [`expiry`]
+//! and [`keys`].
 
-use std::fs;
+mod expiry;
+mod file;
+mod keys;
+mod workers;
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
+use std::process::Command;
 
-use quorate_faults::{Result, Trouble};
+use quorate_kit::{Result, Trouble};
 
 use crate::cluster::{ALL, Cluster, Place, this_program};
 use crate::items;
-use crate::protocol::NODES;
+use crate::protocol::{GUESTS, NODES};
 use crate::schema::Part;
 
 /// The parameters of an upgrade.
@@ -40,51 +50,84 @@ struct Upgrade<'c> {
     large_mib: u64,
     /// The rows of the SQL table whose insertion was acknowledged.
     rows: i64,
+    /// Whether the release has workers, SQLite files, expiry and encryption.
+    is_recent: bool,
+    /// The stages that have been judged.
+    stages: u64,
 }
-
-/// The guest of the released version, and the guest of this one.
-const GUESTS: [usize; 2] = [NODES, NODES + 1];
 
 impl Plan {
     pub(crate) fn run(&self) -> Result<()> {
-        let room = self.records + 10 * items::most_in(self.large_mib);
+        let (room, is_recent) = (self.records + 10 * items::most_in(self.large_mib), self.ask()?);
+        // Not in the nodes' folder, whose path may be too long for a socket.
+        let shares = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir();
+        let shares = shares.map_err(Trouble::doing("making a folder"))?;
         self.place.with_cluster(Some(&self.released), room, |cluster| {
+            if is_recent {
+                for (seat, key) in cluster.seats.iter_mut().zip(keys::RELEASED) {
+                    (seat.setup.share_folder, seat.setup.key) = (Some(shares.path().into()), key);
+                }
+            } else {
+                println!("this release has no workers, SQLite files, expiry or encryption");
+            }
             cluster.start()?;
             cluster.load(self.records)?;
             cluster
                 .sql(0, "CREATE TABLE sale (id INTEGER PRIMARY KEY, what TEXT UNIQUE)".into())?;
-            cluster.add_guest(&self.released);
-            cluster.add_guest(&this_program()?);
+            cluster.add_seat(&self.released);
+            cluster.add_seat(&this_program()?);
+            if is_recent {
+                expiry::prepare(cluster)?;
+                workers::add(cluster);
+            }
             cluster.work()?;
-            Upgrade { cluster, upgraded: 0, large_mib: self.large_mib, rows: 0 }.run()
+            let large_mib = self.large_mib;
+            Upgrade { cluster, upgraded: 0, large_mib, rows: 0, is_recent, stages: 0 }.run()
         })
+    }
+
+    /// Asks the released program whether it is recent.
+    fn ask(&self) -> Result<bool> {
+        let ran = Command::new(&self.released).arg("is-recent").output();
+        let answer = ran.map_err(Trouble::doing("starting the released program"))?.stdout;
+        serde_json::from_slice(&answer).map_err(Trouble::doing("the released program's answer"))
     }
 }
 
 impl Upgrade<'_> {
     fn run(&mut self) -> Result<()> {
         self.change(0)?;
-        self.judge("released nodes")?;
+        self.judge(0, "released nodes")?;
         for node in ALL {
-            self.cluster.kill(&[node])?;
-            self.cluster.seats[node].program = this_program()?;
-            self.cluster.work()?;
-            self.upgraded += 1;
+            self.replace(node)?;
             if self.upgraded < NODES {
                 self.mixed(0, NODES - 1)?;
-                self.judge(&format!("{} upgraded, and an upgraded leader", self.upgraded))?;
+                self.judge(0, &format!("{} upgraded, and an upgraded leader", self.upgraded))?;
                 self.mixed(NODES - 1, 0)?;
-                self.judge(&format!("{} upgraded, and a released leader", self.upgraded))?;
+                let stage = format!("{} upgraded, and a released leader", self.upgraded);
+                self.judge(NODES - 1, &stage)?;
             }
         }
         self.change(0)?;
-        self.judge("all upgraded")?;
+        self.judge(0, "all upgraded")?;
         self.cluster.kill(&self.cluster.everyone())?;
-        let guests = self.cluster.seats.split_off(NODES);
+        let others = self.cluster.seats.split_off(NODES);
         self.cluster.start()?;
-        self.cluster.seats.extend(guests);
+        self.cluster.seats.extend(others);
         self.cluster.work()?;
-        self.judge("all restarted")
+        self.judge(0, "all restarted")
+    }
+
+    /// Restarts a node with this version.
+    fn replace(&mut self, node: usize) -> Result<()> {
+        self.cluster.kill(&[node])?;
+        self.cluster.seats[node].program = this_program()?;
+        self.upgraded += 1;
+        if self.is_recent {
+            keys::change(self.cluster, node)?;
+            workers::follow_nodes(self.cluster)?;
+        }
+        self.cluster.work()
     }
 
     /// `leader` and `other` run different versions.
@@ -99,7 +142,9 @@ impl Upgrade<'_> {
         }
         // With one more change, the next leader adds what this one dropped, and the reverse.
         self.cluster.toggle(leader, Part::Field)?;
-        self.transfer(leader, other)
+        self.transfer(leader, other)?;
+        // Once in each mixed cluster, for both of its stages.
+        if self.is_recent && leader == 0 { workers::swap(self.cluster) } else { Ok(()) }
     }
 
     /// Adds or drops each part of the schema, and commits a large transaction.
@@ -128,7 +173,7 @@ impl Upgrade<'_> {
     }
 
     /// Every process writes to the SQL table, and must then show all rows and the same state.
-    fn judge(&mut self, stage: &str) -> Result<()> {
+    fn judge(&mut self, leader: usize, stage: &str) -> Result<()> {
         for number in self.cluster.everyone() {
             let insert = format!("INSERT INTO sale (what) VALUES ('sale {}')", self.rows);
             self.cluster.sql(number, insert)?;
@@ -142,6 +187,12 @@ impl Upgrade<'_> {
             }
         }
         self.cluster.check_schema()?;
+        if self.is_recent {
+            file::check(self.cluster, self.stages)?;
+            expiry::check(self.cluster, self.stages, leader)?;
+            keys::check(self.cluster, &format!("sale {}", self.rows - 1))?;
+        }
+        self.stages += 1;
         let commits = self.cluster.judge()?;
         println!("{stage}: equal states, with all {commits} checked commits");
         self.cluster.work()

@@ -1,5 +1,5 @@
-//! The error that ends a run early: the lab or a node failed the conductor. It is not a verdict on
-//! the database, unless its text says so.
+//! The error that ends a run early: the machine or a node failed the conductor. It is not a verdict
+//! on the database, unless its text says so.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use std::fmt;
 #[derive(Debug)]
 pub struct Trouble(String);
 
-/// The result of most functions in this crate.
+/// The result of a step of a run.
 pub type Result<T> = std::result::Result<T, Trouble>;
 
 impl Trouble {
