@@ -16,11 +16,13 @@
 //! | the required items of a trait | adding one |
 //! | a feature of a crate | removing it |
 //!
-//! Left out are hidden items, the items behind features, and the input of macros. Types in
-//! signatures are compared by their last names, so that they can move between modules and crates.
+//! Left out are hidden items, items behind features, types without a public path, and the input of
+//! macros. Types in signatures are compared by their last names, so that they can move.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use serde_json::{Value, json};
 
@@ -60,7 +62,11 @@ struct Walk<'c> {
 }
 
 pub(crate) fn run(commit: &str) -> Result<(), String> {
-    let released = promises(&release::packages(&release::tree(commit)?)?, &release::hash(commit)?)?;
+    // A release's description changes only with rustdoc, so it is kept.
+    let version = process::output(Command::new("rustdoc").arg("--version"))?;
+    let kept = format!("{}-{}", release::hash(commit)?, version.split(' ').nth(1).unwrap_or(""));
+    let released = promises(&release::packages(&release::tree(commit)?)?, &kept)?;
+    remove(&target().join("today"))?;
     let today = promises(&release::packages(&process::root())?, "today")?;
     let broken = broken(&released, &today);
     broken.iter().for_each(|line| println!("{line}"));
@@ -82,7 +88,17 @@ fn broken(released: &Promises, today: &Promises) -> Vec<String> {
 
 fn promises(packages: &Packages, label: &str) -> Result<Promises, String> {
     let public: Vec<_> = PUBLIC.into_iter().filter(|name| packages.contains_key(*name)).collect();
-    let crates = describe(packages, &public, label)?;
+    let (ours, folder) = (below(packages, &public), target().join(label));
+    if !folder.exists() {
+        describe(packages, &ours, label)?;
+    }
+    let read = |name: &str| {
+        let name = name.replace('-', "_");
+        let text = release::read(&folder.join(format!("{name}.json")))?;
+        let json = serde_json::from_str(&text).map_err(|error| format!("{name}.json: {error}"))?;
+        Ok((name, json))
+    };
+    let crates = ours.into_iter().map(read).collect::<Result<Crates, String>>()?;
     let mut walk = Walk { crates: &crates, promises: Promises::new() };
     for name in public {
         let path = name.replace('-', "_");
@@ -96,8 +112,8 @@ fn promises(packages: &Packages, label: &str) -> Result<Promises, String> {
     Ok(walk.promises)
 }
 
-/// Runs rustdoc on the public crates and on ours below them.
-fn describe(packages: &Packages, public: &[&str], label: &str) -> Result<Crates, String> {
+/// The public crates, and ours below them.
+fn below<'p>(packages: &'p Packages, public: &[&'p str]) -> BTreeSet<&'p str> {
     let mut names = public.to_vec();
     let mut ours = BTreeSet::new();
     while let Some(name) = names.pop() {
@@ -107,32 +123,37 @@ fn describe(packages: &Packages, public: &[&str], label: &str) -> Result<Crates,
             names.extend(used.map(|on| word(&on["name"])));
         }
     }
+    ours
+}
+
+/// Has rustdoc describe the crates, in the folder `label` of [`target`].
+fn describe(packages: &Packages, ours: &BTreeSet<&str>, label: &str) -> Result<(), String> {
     let mut manifest = "[package]\nname = \"names\"\nedition = \"2024\"\n".to_owned();
     manifest += "[lib]\npath = \"never-compiled.rs\"\n[dependencies]\n";
     let line = |name: &&str| format!("{name}.path = {}\n", release::folder_of(&packages[*name]));
-    manifest.extend(public.iter().map(line));
+    manifest.extend(ours.iter().map(line));
     let folder = process::root().join(format!("target/beside/names-{label}"));
     let manifests = [("names".to_owned(), manifest)].into();
     let mut doc = release::workspace(&folder, &manifests, &["doc", "--no-deps", "--lib"])?;
     doc.args(ours.iter().flat_map(|name| ["--package", name]));
-    // Stable Rust writes JSON only with this variable. It makes cargo build some crates anew, so
-    // the build has a folder of its own.
-    let target = process::target().join("semver");
-    doc.env("RUSTC_BOOTSTRAP", "1").env("CARGO_TARGET_DIR", &target);
+    // Stable Rust writes JSON only with this variable.
+    doc.env("RUSTC_BOOTSTRAP", "1").env("CARGO_TARGET_DIR", target());
     doc.env("RUSTDOCFLAGS", "-Zunstable-options --output-format=json --cap-lints=allow");
     // Both trees write the same files, and none of the other tree may be read.
-    let written = target.join("doc");
-    if written.exists() {
-        fs::remove_dir_all(&written).map_err(|error| format!("{}: {error}", written.display()))?;
-    }
+    let written = target().join("doc");
+    remove(&written)?;
     process::run(&mut doc)?;
-    let read = |name: &str| {
-        let name = name.replace('-', "_");
-        let text = release::read(&written.join(format!("{name}.json")))?;
-        let json = serde_json::from_str(&text).map_err(|error| format!("{name}.json: {error}"))?;
-        Ok((name, json))
-    };
-    ours.into_iter().map(read).collect()
+    fs::rename(&written, target().join(label)).map_err(|e| format!("{}: {e}", written.display()))
+}
+
+/// A build folder of its own, because `RUSTC_BOOTSTRAP` makes cargo build some crates anew.
+fn target() -> PathBuf {
+    process::target().join("semver")
+}
+
+fn remove(folder: &Path) -> Result<(), String> {
+    let removed = if folder.exists() { fs::remove_dir_all(folder) } else { Ok(()) };
+    removed.map_err(|error| format!("{}: {error}", folder.display()))
 }
 
 impl<'c> Item<'c> {
@@ -225,7 +246,12 @@ impl<'c> Walk<'c> {
         let mut paths = other["paths"].as_object().into_iter().flatten();
         let found =
             paths.find(|(_, at)| at["path"] == wanted["path"] && at["kind"] == wanted["kind"]);
-        let found = found.and_then(|(id, _)| other["index"].get(id));
+        let mut found = found.and_then(|(id, _)| other["index"].get(id));
+        if wanted["kind"] == "proc_derive" {
+            // The path of a macro leads to its function, which is not described.
+            let mut items = other["index"].as_object().into_iter().flat_map(|all| all.values());
+            found = items.find(|item| item["name"] == wanted["path"][1]);
+        }
         let json = found.ok_or_else(|| format!("rustdoc does not describe {}", wanted["path"]))?;
         Ok(Some(Item { home: other, json }))
     }
@@ -323,8 +349,6 @@ fn shape(value: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
-
     use super::*;
 
     const INNER: &str = "
@@ -356,7 +380,8 @@ mod tests {
         };
         let mut crates = Crates::new();
         for (name, source) in [("inner", inner), ("outer", outer)] {
-            fs::write(folder.join(format!("{name}.rs")), source).unwrap();
+            // Without `std`, rustdoc has far fewer traits to try.
+            fs::write(folder.join(format!("{name}.rs")), format!("#![no_std] {source}")).unwrap();
             run("rustc", name, &["--emit=metadata", "--extern=inner", "-L."]);
             let json = ["-Zunstable-options", "--output-format=json", "--extern=inner", "-L."];
             run("rustdoc", name, &json);
@@ -384,7 +409,7 @@ mod tests {
             ("pub fn check", "#[doc(hidden)] pub fn check"),
             ("size: u32", "size: u64"),
             ("#[derive(Clone)]", ""),
-            ("secret: u8", "secret: std::cell::Cell<u8>"),
+            ("secret: u8", "secret: core::cell::Cell<u8>"),
             ("{ One }", "{ One, Two }"),
             ("fn call(&self);", "fn call(&self); fn more(&self);"),
         ];
