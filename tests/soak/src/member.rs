@@ -36,6 +36,8 @@ struct Member {
 
 /// Runs until standard input ends.
 pub(crate) fn run() -> Result<()> {
+    // Older releases raise SIGPIPE when they write to a peer that has died.
+    #[cfg(feature = "since-7988771f")]
     quorate_kit::sigpipe::restore_default();
     end_with_parent().map_err(Trouble::doing("binding its life"))?;
     let filter = std::env::var("QUORATE_LOG").unwrap_or_else(|_| "info".to_owned());
