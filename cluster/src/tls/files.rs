@@ -350,33 +350,35 @@ mod tests {
     /// a link that is replaced.
     #[test]
     fn relative_names_lead_to_renewed_files_after_a_change_of_directory() {
-        let ca = Ca::new();
-        let place = tempfile::tempdir().unwrap();
-        let renew = |version: &str| {
-            let folder = place.path().join(version);
-            fs::create_dir(&folder).unwrap();
-            let TlsParams { cert_file_pem, pkey_file_pem, ca_file_pem, .. } =
-                issue(&ca, (2020, 3000));
-            for file in [&cert_file_pem, &pkey_file_pem, &ca_file_pem] {
-                fs::copy(file, folder.join(file.file_name().unwrap())).unwrap();
+        quorate_kit::in_own_process(|| {
+            let ca = Ca::new();
+            let place = tempfile::tempdir().unwrap();
+            let renew = |version: &str| {
+                let folder = place.path().join(version);
+                fs::create_dir(&folder).unwrap();
+                let TlsParams { cert_file_pem, pkey_file_pem, ca_file_pem, .. } =
+                    issue(&ca, (2020, 3000));
+                for file in [&cert_file_pem, &pkey_file_pem, &ca_file_pem] {
+                    fs::copy(file, folder.join(file.file_name().unwrap())).unwrap();
+                }
+                symlink(version, place.path().join("new")).unwrap();
+                fs::rename(place.path().join("new"), place.path().join("data")).unwrap();
+            };
+            renew("first");
+            for name in ["own.pem", "own.key", "ca.pem"] {
+                symlink(format!("data/{name}"), place.path().join(name)).unwrap();
             }
-            symlink(version, place.path().join("new")).unwrap();
-            fs::rename(place.path().join("new"), place.path().join("data")).unwrap();
-        };
-        renew("first");
-        for name in ["own.pem", "own.key", "ca.pem"] {
-            symlink(format!("data/{name}"), place.path().join(name)).unwrap();
-        }
-        std::env::set_current_dir(place.path()).unwrap();
-        let params = TlsParams::new("own.pem", "./own.key", "ca.pem");
-        let mut tls = Tls::load(&params, Who::User).unwrap();
-        std::env::set_current_dir("/").unwrap();
-        let before = Arc::clone(&tls.configs.client);
-        tls.refresh(begin_of(2500));
-        assert!(Arc::ptr_eq(&before, &tls.configs.client), "nothing was renewed");
-        renew("second");
-        tls.refresh(begin_of(2500));
-        assert!(!Arc::ptr_eq(&before, &tls.configs.client) && tls.failure.is_none());
+            std::env::set_current_dir(place.path()).unwrap();
+            let params = TlsParams::new("own.pem", "./own.key", "ca.pem");
+            let mut tls = Tls::load(&params, Who::User).unwrap();
+            std::env::set_current_dir("/").unwrap();
+            let before = Arc::clone(&tls.configs.client);
+            tls.refresh(begin_of(2500));
+            assert!(Arc::ptr_eq(&before, &tls.configs.client), "nothing was renewed");
+            renew("second");
+            tls.refresh(begin_of(2500));
+            assert!(!Arc::ptr_eq(&before, &tls.configs.client) && tls.failure.is_none());
+        });
     }
 
     #[test]

@@ -1,9 +1,8 @@
 //! The guards at the door of the client port.
 
 use std::io::Write;
+use std::iter;
 use std::net::TcpListener;
-use std::process::Command;
-use std::{env, iter};
 
 use nix::sys::resource::{Resource, setrlimit};
 use quorate_kit::Log;
@@ -82,19 +81,14 @@ fn guard_14_http_at_the_client_port_is_closed_and_logged() {
     assert_eq!(metric(&server, "packets_received"), Some(0));
 }
 
-/// The limit holds for a whole process, so the test runs again in a process of its own.
 #[test]
 fn guard_20_clients_leave_file_descriptors_for_the_node() {
-    const IS_CHILD: &str = "QUORATE_TEST_FEW_DESCRIPTORS";
-    if env::var_os(IS_CHILD).is_none() {
-        let mut child = Command::new(env::current_exe().unwrap());
-        let output = child.arg("clients_leave_file_descriptors").env(IS_CHILD, "1").output();
-        let text = String::from_utf8(output.unwrap().stdout).unwrap();
-        return assert!(text.contains("ok. 1 passed"), "{text}");
-    }
-    setrlimit(Resource::RLIMIT_NOFILE, 128, 128).unwrap();
-    let server = serve(ServerOptions { max_connections_per_address: 0, ..options() });
-    let mut clients: Vec<_> = iter::from_fn(|| Client::open(dial(server.address())).ok()).collect();
-    let _files = [(); 24].map(|()| tempfile::tempfile().unwrap());
-    clients[0].call(&Request::Ping).unwrap();
+    quorate_kit::in_own_process(|| {
+        setrlimit(Resource::RLIMIT_NOFILE, 128, 128).unwrap();
+        let server = serve(ServerOptions { max_connections_per_address: 0, ..options() });
+        let mut clients: Vec<_> =
+            iter::from_fn(|| Client::open(dial(server.address())).ok()).collect();
+        let _files = [(); 24].map(|()| tempfile::tempfile().unwrap());
+        clients[0].call(&Request::Ping).unwrap();
+    });
 }

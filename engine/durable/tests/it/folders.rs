@@ -60,26 +60,28 @@ fn a_small_database_takes_little_room() {
 
 #[test]
 fn a_relative_folder_is_that_of_the_directory_it_was_opened_in() {
-    let place = tempfile::tempdir().unwrap();
-    let towns = ["graz", "vienna"].map(|town| place.path().join(town));
-    let elsewhere = place.path().join("elsewhere");
-    fs::create_dir(&elsewhere).unwrap();
-    let opened_in = |town: &PathBuf| {
-        fs::create_dir(town).unwrap();
-        env::set_current_dir(town).unwrap();
-        opened("data/shop")
-    };
-    let databases = towns.each_ref().map(opened_in);
-    env::set_current_dir(&elsewhere).unwrap();
-    for ((db, _), first) in databases.iter().zip([0, 1000]) {
-        fill(db, first);
-    }
-    drop(databases);
-    assert_eq!(content(&elsewhere), BTreeMap::new());
-    for (town, first) in towns.iter().zip([0, 1000]) {
-        let (db, _keeper) = opened(town.join("data/shop"));
-        assert_eq!(numbers(&db), (first..first + 100).collect::<Vec<_>>());
-    }
+    quorate_kit::in_own_process(|| {
+        let place = tempfile::tempdir().unwrap();
+        let towns = ["graz", "vienna"].map(|town| place.path().join(town));
+        let elsewhere = place.path().join("elsewhere");
+        fs::create_dir(&elsewhere).unwrap();
+        let opened_in = |town: &PathBuf| {
+            fs::create_dir(town).unwrap();
+            env::set_current_dir(town).unwrap();
+            opened("data/shop")
+        };
+        let databases = towns.each_ref().map(opened_in);
+        env::set_current_dir(&elsewhere).unwrap();
+        for ((db, _), first) in databases.iter().zip([0, 1000]) {
+            fill(db, first);
+        }
+        drop(databases);
+        assert_eq!(content(&elsewhere), BTreeMap::new());
+        for (town, first) in towns.iter().zip([0, 1000]) {
+            let (db, _keeper) = opened(town.join("data/shop"));
+            assert_eq!(numbers(&db), (first..first + 100).collect::<Vec<_>>());
+        }
+    });
 }
 
 #[test]
