@@ -62,7 +62,7 @@ const CHECKS: &[Check] = &[
         is_usual: true,
         install: || tools::VALGRIND.want(),
         cargo: process::cargo,
-        commands: &[&["--test=misuse", "--test=model", "--test=threads", VALGRIND]],
+        commands: &[&["--test=it", VALGRIND, "--", "misuse::", "model::", "threads::"]],
         variables: &[("PROPTEST_CASES", "4")],
     },
     Check {
@@ -71,7 +71,7 @@ const CHECKS: &[Check] = &[
         is_usual: false,
         install: || has_nightly(&["--version"]),
         cargo: process::nightly,
-        commands: &[&["--test=threads", "-Zbuild-std", TARGET]],
+        commands: &[&["--test=it", "-Zbuild-std", TARGET, "--", "threads::"]],
         variables: &[
             ("RUSTFLAGS", "-Zsanitizer=thread"),
             ("CARGO_TARGET_DIR", "target/tsan"),
@@ -84,7 +84,7 @@ const CHECKS: &[Check] = &[
         is_usual: false,
         install: || has_nightly(&["miri", "--version"]),
         cargo: |arguments| process::nightly(&[&["miri"], arguments].concat()),
-        commands: &[&["--test=misuse", "--test=model", "--test=threads"]],
+        commands: &[&["--test=it", "--", "misuse::", "model::", "threads::"]],
         variables: &[
             ("MIRIFLAGS", "-Zmiri-disable-isolation"),
             ("CARGO_TARGET_DIR", "target/miri"),
@@ -97,7 +97,7 @@ const CHECKS: &[Check] = &[
         is_usual: false,
         install: || true,
         cargo: process::cargo,
-        commands: &[&["--release", "--test=threads"]],
+        commands: &[&["--release", "--test=it", "--", "threads::"]],
         variables: &[("STRESS_SECONDS", "60")],
     },
 ];

@@ -1,7 +1,4 @@
 //! With end marks, every loss of synced batches is reported, and an intact log never is.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::sync::Arc;
 

@@ -1,8 +1,6 @@
 //! The `quorate` command from outside: its output, its exit status, and that it leaves no process
 //! behind.
 
-mod support;
-
 use std::path::Path;
 use std::process::{Command, ExitStatus};
 use std::thread::sleep;
@@ -10,7 +8,8 @@ use std::time::Duration;
 
 use quorate_kit::poll;
 use serde_json::Value;
-use support::{assert_described, quorate, run};
+
+use crate::support::{assert_described, quorate, run};
 
 /// How long anything here may take before it counts as hanging.
 const LIMIT: Duration = Duration::from_secs(150);

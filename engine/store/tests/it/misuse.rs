@@ -1,5 +1,4 @@
 //! Misuse of a store by safe code must not reach the data of readers.
-#![allow(clippy::unwrap_used)]
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;

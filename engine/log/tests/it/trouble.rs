@@ -1,8 +1,5 @@
 //! A disk that is full, away or out of file handles for a while, at any operation: nothing that was
 //! synced is lost, nothing that was refused appears, and the log goes on when the trouble is over.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -10,7 +7,8 @@ use std::sync::Arc;
 use quorate_kit::Random;
 use quorate_kit::disk::{Passing, Simulated, Trouble};
 use quorate_log::{Entry, Log, LogError, Params};
-use support::{Counts, World};
+
+use crate::support::{Counts, World};
 
 #[test]
 fn a_log_goes_on_after_trouble_and_keeps_its_promises() {

@@ -3,12 +3,10 @@
 //!
 //! With debug assertions the allocator counts the memory taken against each promise, so every test
 //! of the store fails if a change takes more than was promised, also where there is plenty.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use quorate_store::{IndexShape, Region};
-use support::{Act, Change, World, acts_of, compare};
+
+use crate::support::{Act, Change, World, acts_of, compare};
 
 const ORDERED: IndexShape = IndexShape { is_ordered: true, is_single: true };
 

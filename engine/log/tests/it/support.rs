@@ -1,5 +1,4 @@
 //! A log on a simulated disk beside a model: every state that the log was ever in.
-#![allow(dead_code, unreachable_pub, reason = "each test uses some of it")]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,35 +8,35 @@ use quorate_kit::disk::{Passing, Simulated, Trouble};
 use quorate_log::{Entry, Log, LogError, Params};
 
 /// Terms and bytes by log index.
-pub type Entries = BTreeMap<u64, (u64, Vec<u8>)>;
+pub(crate) type Entries = BTreeMap<u64, (u64, Vec<u8>)>;
 
 /// A log, and all states that it may have after a power cut.
-pub struct World {
-    pub disk: Simulated,
-    pub params: Params,
-    pub log: Log,
+pub(crate) struct World {
+    pub(crate) disk: Simulated,
+    pub(crate) params: Params,
+    pub(crate) log: Log,
     /// The entries after each write; the first state is on stable storage.
-    pub history: Vec<Entries>,
-    pub released: u64,
+    pub(crate) history: Vec<Entries>,
+    pub(crate) released: u64,
     /// States that may be found, the one that was saved first.
-    pub states: Vec<Vec<u8>>,
-    pub counts: Counts,
+    pub(crate) states: Vec<Vec<u8>>,
+    pub(crate) counts: Counts,
 }
 
 #[derive(Debug, Default)]
-pub struct Counts {
-    pub power_cuts: u64,
-    pub cut_short: u64,
-    pub replaced: u64,
-    pub full: u64,
-    pub lost_nothing: u64,
+pub(crate) struct Counts {
+    pub(crate) power_cuts: u64,
+    pub(crate) cut_short: u64,
+    pub(crate) replaced: u64,
+    pub(crate) full: u64,
+    pub(crate) lost_nothing: u64,
     /// Operations that failed for a while.
-    pub refused: u64,
-    pub unsure: u64,
+    pub(crate) refused: u64,
+    pub(crate) unsure: u64,
 }
 
 impl World {
-    pub fn new(params: Params) -> World {
+    pub(crate) fn new(params: Params) -> World {
         let disk = Simulated::default();
         let (log, recovered) = Log::open(Arc::new(disk.clone()), params).unwrap();
         assert!(recovered.state.is_empty() && !recovered.was_cut);
@@ -46,7 +45,7 @@ impl World {
     }
 
     /// Does something; an error that lasts ends the log, and then the power goes.
-    pub fn act(&mut self, chance: &mut Random) {
+    pub(crate) fn act(&mut self, chance: &mut Random) {
         let (is_in_trouble, range) = (self.disk.is_in_trouble(), self.log.range());
         let result = match chance.below(20) {
             0..10 => self.append(chance),
@@ -96,7 +95,7 @@ impl World {
     }
 
     /// The disk gets into trouble that passes, in a while.
-    pub fn begin_trouble(&mut self, chance: &mut Random) {
+    pub(crate) fn begin_trouble(&mut self, chance: &mut Random) {
         self.disk.begin_trouble(Trouble {
             error: Passing::ALL[chance.below(Passing::ALL.len() as u64) as usize],
             after: chance.below(8),
@@ -139,7 +138,7 @@ impl World {
 
     /// Cuts the power and opens the log: it must be in an earlier state, not older than the last
     /// sync.
-    pub fn lose_power(&mut self, chance: &mut Random) {
+    pub(crate) fn lose_power(&mut self, chance: &mut Random) {
         self.counts.power_cuts += 1;
         self.disk.lose_power(chance);
         while chance.below(3) == 0 {
@@ -160,14 +159,14 @@ impl World {
         (self.history, self.states) = (vec![state], vec![recovered.state]);
     }
 
-    pub fn found(&self) -> Result<Entries, LogError> {
+    pub(crate) fn found(&self) -> Result<Entries, LogError> {
         let entries = self.log.entries(0);
         entries.map(|entry| entry.map(|(index, term, bytes)| (index, (term, bytes)))).collect()
     }
 }
 
 /// A log after some random use, completely synced and marked.
-pub fn grown(seed: u64, params: Params) -> World {
+pub(crate) fn grown(seed: u64, params: Params) -> World {
     let (mut world, mut chance) = (World::new(params), Random::for_disk(seed));
     (0..100).for_each(|_| world.act(&mut chance));
     world.lose_power(&mut chance);
@@ -178,7 +177,7 @@ pub fn grown(seed: u64, params: Params) -> World {
 }
 
 /// Checks that the disk holds the log of `world` (false) or is reported as damaged (true).
-pub fn is_honest(world: &World, disk: &Simulated) -> Result<bool, String> {
+pub(crate) fn is_honest(world: &World, disk: &Simulated) -> Result<bool, String> {
     let opened = Log::open(Arc::new(disk.clone()), world.params);
     let (log, _) = match opened {
         Ok(opened) => opened,
@@ -197,7 +196,7 @@ pub fn is_honest(world: &World, disk: &Simulated) -> Result<bool, String> {
 }
 
 /// True if `found` is `state` without some of the entries that were released.
-pub fn is_rest(found: &Entries, state: &Entries, released: u64) -> bool {
+pub(crate) fn is_rest(found: &Entries, state: &Entries, released: u64) -> bool {
     let first = found.first_key_value().map_or(u64::MAX, |(first, _)| *first);
     let rest = state.range(first.min(released + 1)..);
     found.iter().rev().zip(rest.rev()).all(|(a, b)| a == b)
@@ -206,7 +205,7 @@ pub fn is_rest(found: &Entries, state: &Entries, released: u64) -> bool {
 
 /// True if unsynced entries that a log finds after its process ended also survive a later power
 /// cut: a reader may already rely on them.
-pub fn keeps_what_it_found(params: Params) -> bool {
+pub(crate) fn keeps_what_it_found(params: Params) -> bool {
     let disk = Simulated::default();
     let open = || Log::open(Arc::new(disk.clone()), params).unwrap().0;
     (1..5).all(|index| {

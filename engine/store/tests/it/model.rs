@@ -3,12 +3,10 @@
 //! Random changes, taken back now and then; snapshots held for random times and compared from time
 //! to time, on other threads too; nodes of few entries, so that small tests split, join and grow.
 //! At the end everything is removed, and no memory may be left in use.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use proptest::prelude::*;
-use support::{World, acts, compare};
+
+use crate::support::{World, acts, compare};
 
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]

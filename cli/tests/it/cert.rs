@@ -1,7 +1,5 @@
 //! `quorate cert`: its certificates serve nodes and operators, and are never overwritten.
 
-mod support;
-
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -13,7 +11,7 @@ use quorate_kit::{counters, free_addresses};
 
 /// The exit status, and all that the command printed.
 fn run(arguments: &[&str]) -> (Option<i32>, String) {
-    let (status, stdout, stderr) = support::run(arguments);
+    let (status, stdout, stderr) = crate::support::run(arguments);
     (status, stdout + &stderr)
 }
 
@@ -64,7 +62,8 @@ fn certificates_serve_a_node_and_its_operator() {
     // The variable may hold the key itself, which is used but never printed.
     let key = fs::read_to_string(&key).expect("a key");
     for (arguments, status) in [(&ask[..7], 0), (&["status", "--help"], 0), (&ask[..1], 2)] {
-        let (code, stdout, stderr) = finish(support::quorate(arguments).env("QUORATE_KEY", &key));
+        let (code, stdout, stderr) =
+            finish(crate::support::quorate(arguments).env("QUORATE_KEY", &key));
         let text = stdout + &stderr;
         assert_eq!(code, Some(status), "{text}");
         assert!(!key.lines().any(|line| text.contains(line)), "{text}");

@@ -1,13 +1,10 @@
 //! Mistakes made on purpose are found by the comparison with the model, each within few schedules.
-#![cfg(feature = "planted-bugs")]
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use quorate_store::Bug;
-use support::{World, acts_of, compare};
+
+use crate::support::{World, acts_of, compare};
 
 /// How many schedules a bug may survive.
 const SEEDS: u64 = 20;

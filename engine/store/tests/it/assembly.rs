@@ -1,5 +1,4 @@
 //! Drafts and new lists of tables: versions see neither early nor late, and no object is lost.
-#![allow(clippy::unwrap_used)]
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

@@ -16,9 +16,9 @@ use quorate_coordination::{
 use quorate_kit::certificates::Certificate;
 use quorate_kit::command::{Ended, ended, finish};
 use quorate_kit::process::Process;
-use quorate_kit::{poll, until};
+use quorate_kit::{PATIENCE, poll, until};
 
-use super::{PATIENCE, quorate};
+use crate::support::quorate;
 
 /// Prints the token and the ids of the warden, the shell and a grandchild that ignores SIGTERM.
 const STUBBORN: &str = "sh -c 'trap \"\" TERM; echo $QUORATE_FENCING_TOKEN $1 $PPID $$; \

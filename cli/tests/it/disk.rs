@@ -1,7 +1,5 @@
 //! `quorate doctor` and `quorate backup`: their output, exit status and files.
 
-mod support;
-
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -12,7 +10,8 @@ use quorate_kit::cluster::{Node, params};
 use quorate_kit::doubles::overwrite_state;
 use quorate_kit::free_addresses;
 use serde_json::Value;
-use support::{assert_described, run};
+
+use crate::support::{assert_described, run};
 
 const DDL: &str = "declare database kept; class A { unsigned<4> x; unique tree<x> by_x; };";
 

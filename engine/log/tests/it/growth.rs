@@ -1,7 +1,4 @@
 //! A log takes room as it needs it, and has it before it says that it stored something.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::io;
 use std::sync::Arc;

@@ -1,14 +1,12 @@
 //! Lost or damaged data is never mistaken for the end of the log or for another log, and never
 //! causes a panic.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::sync::Arc;
 
 use quorate_kit::Random;
 use quorate_log::{Folder, Log, LogError, Params};
-use support::{grown, is_honest};
+
+use crate::support::{grown, is_honest};
 
 fn params(seed: u64) -> Params {
     Params { file_bytes: 4096 * [4, 16, 64][seed as usize % 3], ..Params::default() }

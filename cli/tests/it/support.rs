@@ -1,7 +1,5 @@
 //! Runs the command `quorate`, and compares its JSON with its help.
 
-#![allow(dead_code, reason = "each test uses some of it")]
-
 use std::process::Command;
 
 use quorate_kit::command::{Ended, finish, isolated};

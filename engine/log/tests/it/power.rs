@@ -1,15 +1,13 @@
 //! Power cuts at any moment, writes torn in any way: synced entries survive, and the log comes back
 //! only in a state that it once had.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::sync::Arc;
 
 use quorate_kit::Random;
 use quorate_kit::disk::Simulated;
 use quorate_log::{Entry, Log, Params};
-use support::{Counts, World, keeps_what_it_found};
+
+use crate::support::{Counts, World, keeps_what_it_found};
 
 fn run(seed: u64, params: Params, acts: u64) -> Counts {
     let (mut world, mut chance) = (World::new(params), Random::for_disk(seed));

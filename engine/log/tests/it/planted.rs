@@ -1,14 +1,11 @@
 //! Mistakes made on purpose: each must be found by the test that claims to cover it.
-#![cfg(feature = "planted-bugs")]
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::panic::catch_unwind;
 
 use quorate_kit::Random;
 use quorate_log::{Bug, Params};
-use support::{World, grown, is_honest, keeps_what_it_found};
+
+use crate::support::{World, grown, is_honest, keeps_what_it_found};
 
 fn params(bug: Bug) -> Params {
     Params { file_bytes: 1 << 14, bug: Some(bug), ..Params::default() }

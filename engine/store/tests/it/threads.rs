@@ -2,7 +2,6 @@
 //! one writer changes, publishes and frees. Each version knows the sum of its records.
 //!
 //! It is short here; `cargo xtask store stress` lets it run longer.
-#![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

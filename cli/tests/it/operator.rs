@@ -2,24 +2,18 @@
 //!
 //! The nodes run in this process, the commands in their own.
 
-#[cfg(test)]
-mod data;
-#[cfg(test)]
-#[cfg(target_os = "linux")]
-mod lock;
-mod support;
-
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::thread;
 
-use quorate::{ClusterParams, Database, Dictionary, OpenError, Options, Value as Data};
+use quorate::{ClusterParams, Database, OpenError, Options, Value as Data};
 use quorate_kit::cluster::{Cluster, Node, params};
 use quorate_kit::command::{ended, finish};
-use quorate_kit::{PATIENCE, eventually, free_addresses, side_by_side};
+use quorate_kit::{eventually, free_addresses, side_by_side};
 use serde_json::Value;
-use support::{assert_described, quorate, run};
+
+use crate::support::{assert_described, quorate, run};
 
 const DDL: &str = "declare database test; class A { unsigned<4> x; list; };";
 
@@ -27,7 +21,7 @@ fn open(params: ClusterParams) -> Result<Node, OpenError> {
     Node::open("test", DDL, params.with_connect(40_000, 50))
 }
 
-fn start(count: usize) -> Cluster {
+pub(crate) fn start(count: usize) -> Cluster {
     Cluster::start_by(&vec![1; count], open)
 }
 

@@ -1,6 +1,5 @@
 //! A store and its model: sorted maps, copied whole for each snapshot, so simple that they are
 //! right. Acts on both, and every way to read, compared.
-#![allow(dead_code, unreachable_pub, reason = "each test uses some of it")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -14,11 +13,11 @@ const ORDERED: IndexShape = IndexShape { is_ordered: true, is_single: false };
 const ORDERED_SINGLE: IndexShape = IndexShape { is_ordered: true, is_single: true };
 const HASHED: IndexShape = IndexShape { is_ordered: false, is_single: false };
 const HASHED_SINGLE: IndexShape = IndexShape { is_ordered: false, is_single: true };
-pub const SHAPES: [IndexShape; 4] = [ORDERED, ORDERED_SINGLE, HASHED, HASHED_SINGLE];
+pub(crate) const SHAPES: [IndexShape; 4] = [ORDERED, ORDERED_SINGLE, HASHED, HASHED_SINGLE];
 
 /// Everything in one table, as simply as possible.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Model {
+pub(crate) struct Model {
     records: BTreeMap<u64, (u64, Vec<u8>)>,
     /// By id.
     keys: BTreeMap<u64, Vec<u8>>,
@@ -29,7 +28,7 @@ pub struct Model {
 
 /// The change of one record.
 #[derive(Clone, Debug)]
-pub enum Change {
+pub(crate) enum Change {
     Insert {
         key: Vec<u8>,
         bytes: usize,
@@ -46,7 +45,7 @@ pub enum Change {
 }
 
 #[derive(Clone, Debug)]
-pub enum Act {
+pub(crate) enum Act {
     /// Together, each of another record.
     Change(Vec<Change>),
     Publish,
@@ -90,7 +89,7 @@ fn changes() -> impl Strategy<Value = Change> {
     ]
 }
 
-pub fn acts() -> impl Strategy<Value = Act> {
+pub(crate) fn acts() -> impl Strategy<Value = Act> {
     prop_oneof![
         15 => changes().prop_map(|change| Act::Change(vec![change])),
         2 => prop::collection::vec(changes(), 2..30).prop_map(Act::Change),
@@ -104,7 +103,7 @@ pub fn acts() -> impl Strategy<Value = Act> {
 }
 
 /// The same acts for the same seed, always.
-pub fn acts_of(seed: u64, count: usize) -> Vec<Act> {
+pub(crate) fn acts_of(seed: u64, count: usize) -> Vec<Act> {
     let mut bytes = [0; 32];
     bytes[..8].copy_from_slice(&seed.to_le_bytes());
     let random = TestRng::from_seed(RngAlgorithm::ChaCha, &bytes);
@@ -127,22 +126,22 @@ struct Planned {
     new: Option<(Vec<u8>, usize)>,
 }
 
-pub struct World {
-    pub writer: Writer<u64>,
-    pub model: Model,
-    pub held: Vec<(HeldSnapshot<u64>, Model)>,
+pub(crate) struct World {
+    pub(crate) writer: Writer<u64>,
+    pub(crate) model: Model,
+    pub(crate) held: Vec<(HeldSnapshot<u64>, Model)>,
     /// Acts that changed something, and acts for which there was no memory.
-    pub changes: u64,
-    pub refused: u64,
+    pub(crate) changes: u64,
+    pub(crate) refused: u64,
 }
 
 impl World {
-    pub fn new(entries_max: usize, bytes: u64) -> World {
+    pub(crate) fn new(entries_max: usize, bytes: u64) -> World {
         World::clustered(entries_max, bytes, None)
     }
 
     /// A world with a table that is clustered by the index at a position, if there is one.
-    pub fn clustered(entries_max: usize, bytes: u64, position: Option<usize>) -> World {
+    pub(crate) fn clustered(entries_max: usize, bytes: u64, position: Option<usize>) -> World {
         let region = || {
             let mut region = Region::new(&[SHAPES.to_vec()], bytes, 7).unwrap();
             region.limit_entries(entries_max);
@@ -154,7 +153,7 @@ impl World {
         World { writer, model, held: Vec::new(), changes: 0, refused: 0 }
     }
 
-    pub fn act(&mut self, act: &Act) {
+    pub(crate) fn act(&mut self, act: &Act) {
         let nth = |which: usize, count: usize| which.checked_rem(count);
         match act {
             Act::Change(changes) => self.change(changes),
@@ -226,7 +225,7 @@ impl World {
     }
 
     /// Takes all records away, one by one.
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         while !self.model.keys.is_empty() {
             self.change(&[Change::Remove { which: 0 }]);
         }
@@ -282,7 +281,7 @@ fn take_place(region: &mut Region, model: &mut Model) -> u64 {
 }
 
 /// All that can be read, in all ways.
-pub fn compare(reader: Reader<'_>, model: &Model) {
+pub(crate) fn compare(reader: Reader<'_>, model: &Model) {
     let mut records = Vec::new();
     let mut from = 0;
     while let Some((id, stored)) = reader.record_from(0, from) {

@@ -7,10 +7,17 @@ mod sqlite;
 mod terminal;
 
 use std::fs;
-use std::io::{BufRead as _, BufReader};
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::fs::MetadataExt as _;
+use std::process::{Command, Stdio};
 
-use super::*;
+use quorate::{Database, Dictionary, Options};
+use quorate_kit::cluster::{Node, params};
+use quorate_kit::command::ended;
+use quorate_kit::free_addresses;
+
+use crate::operator::start;
+use crate::support::quorate;
 
 /// A folder to work in, which is also the home folder.
 struct Place(tempfile::TempDir);

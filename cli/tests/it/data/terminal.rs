@@ -8,7 +8,9 @@ use std::thread;
 
 use nix::pty::{Winsize, openpty};
 
-use super::{PATIENCE, Place};
+use quorate_kit::PATIENCE;
+
+use super::Place;
 
 struct Terminal {
     shell: Child,

@@ -1,13 +1,12 @@
 //! `quorate schema diff`: its output and exit status.
 
-mod support;
-
 use std::fs;
 use std::path::Path;
 
 use quorate_kit::command::{Ended, finish};
 use serde_json::Value;
-use support::{assert_described, quorate};
+
+use crate::support::{assert_described, quorate};
 
 const OLD: &str = "declare database air;
 class Airport { string name; signed<2> elevation; };";

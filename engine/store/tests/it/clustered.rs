@@ -1,13 +1,11 @@
 //! Memory of clustered tables: changes take no more than was promised, and bundles are tight. The
 //! answers of such tables are compared in `model`.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::ops::ControlFlow;
 
 use quorate_store::{IndexShape, Region};
-use support::{Act, Change, World, acts_of, compare};
+
+use crate::support::{Act, Change, World, acts_of, compare};
 
 fn scattered(at: usize) -> Vec<u8> {
     (at as u32).wrapping_mul(0x9E37_79B1).to_be_bytes().to_vec()

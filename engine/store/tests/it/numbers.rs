@@ -1,6 +1,5 @@
 //! Large tables of equally long records under short keys: pages in runs, rows read without a
 //! header, and leaves that pass entries to their neighbours. None of that may change an answer.
-#![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
