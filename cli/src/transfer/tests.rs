@@ -346,16 +346,6 @@ fn rows_without_an_integer_primary_key_are_numbered() {
 }
 
 #[test]
-fn a_row_that_no_record_holds_is_refused_before_the_table_is_made() {
-    let database = database("");
-    let cell = "7".repeat(quorate::schema::MAX_VARIABLE_BYTES);
-    let error = imported(&database, format!("a,b\nx,y\nx,\"{cell}\"\n"), "T --separator ,")
-        .expect_err("large");
-    assert!(error.contains("line 3, column 2") && error.ends_with("Nothing was written."));
-    assert!(database.dictionary().classes().is_empty());
-}
-
-#[test]
 fn a_file_for_spreadsheets_has_no_formulas_and_can_be_read_back() {
     let classes = "class F { string s; int4 n; };";
     let (original, copy) = (database(classes), database(classes));
@@ -459,5 +449,19 @@ fn the_header_tells_versions_from_amounts() {
         let file = format!("{header}\n{}\n", cells.replace(' ', "\n"));
         let told = imported(&database(""), &file, "T").expect(&file);
         assert!(told.contains(&format!("({header} {ty})")), "{told}");
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_row_that_no_record_holds_is_refused_before_the_table_is_made() {
+        let database = database("");
+        let cell = "7".repeat(quorate::schema::MAX_VARIABLE_BYTES);
+        let error = imported(&database, format!("a,b\nx,y\nx,\"{cell}\"\n"), "T --separator ,")
+            .expect_err("large");
+        assert!(error.contains("line 3, column 2") && error.ends_with("Nothing was written."));
+        assert!(database.dictionary().classes().is_empty());
     }
 }

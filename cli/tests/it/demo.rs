@@ -29,68 +29,6 @@ fn demo(arguments: &[&str]) -> Value {
 }
 
 #[test]
-fn three_nodes_lose_their_leader_and_hold_every_acknowledged_write() {
-    let summary = demo(&["--seconds", "4"]);
-    let nodes = summary["nodes"].as_array().expect("nodes");
-    assert_eq!(nodes.len(), 3);
-    for node in nodes {
-        assert!(node["commits"].as_u64() > Some(0), "{node}");
-        assert!(node["p99_us"].as_u64() >= node["p50_us"].as_u64(), "{node}");
-        assert_eq!(node["state_hash"], summary["state_hash"]);
-    }
-    let restarted: Vec<&Value> = nodes.iter().filter(|node| node["restarted"] == true).collect();
-    assert_eq!(restarted.len(), 1);
-    let failover = &summary["failover"];
-    assert_eq!(failover["killed_node"], restarted[0]["node"]);
-    assert!(failover["gap_ms"].as_f64() > Some(0.0), "{failover}");
-    assert!(failover["rejoin_ms"].as_f64() > Some(0.0), "{failover}");
-    let loaded = failover["loaded_percent"].as_f64().expect("a number");
-    assert!((30.0..100.0).contains(&loaded), "killed in mid-load, not at {loaded} %");
-    assert!(summary["records"]["Airport"].as_u64() > Some(20_000), "{}", summary["records"]);
-    assert!(summary["records"]["Posting"].as_u64() > Some(0), "{}", summary["records"]);
-}
-
-#[test]
-fn whichever_node_is_killed_the_others_go_on() {
-    let mut led = 0;
-    for victim in ["0", "1", "2"] {
-        let summary = demo(&["--seconds", "2", "--kill", victim]);
-        let failover = &summary["failover"];
-        assert_eq!(failover["killed_node"].to_string(), victim);
-        assert!(failover["gap_ms"].as_f64() > Some(0.0), "{failover}");
-        led += u32::from(failover["was_leader"] == true);
-    }
-    assert!(led < 3, "followers were killed too");
-}
-
-#[test]
-fn one_and_two_nodes_say_why_no_node_is_killed() {
-    for nodes in ["1", "2"] {
-        let summary = demo(&["--nodes", nodes, "--seconds", "1"]);
-        assert_eq!(summary["failover"], Value::Null);
-        assert!(summary["failover_skipped"].as_str().is_some_and(|reason| !reason.is_empty()));
-    }
-}
-
-#[test]
-fn the_tables_are_for_people() {
-    let (code, stdout, stderr) = run(&["demo", "--nodes", "1", "--seconds", "1", "--quiet"]);
-    assert_eq!(code, Some(0), "{stdout}");
-    assert_eq!(stderr, "", "quiet");
-    assert!(stdout.contains("commits/s") && stdout.contains("checks held"), "{stdout}");
-}
-
-#[test]
-fn flags_can_be_variables() {
-    let mut command = quorate(&["demo"]);
-    command.envs([("QUORATE_DEMO_NODES", "1"), ("QUORATE_DEMO_SECONDS", "1")]);
-    command.envs([("QUORATE_DEMO_JSON", "1"), ("QUORATE_DEMO_QUIET", "no")]);
-    let output = command.output().expect("runs");
-    let summary: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-    assert_eq!(summary["nodes"].as_array().map(Vec::len), Some(1));
-}
-
-#[test]
 fn wrong_arguments_are_refused_with_status_2() {
     let wrong: [&[&str]; 10] = [
         &["demo", "--stay", "--json"],
@@ -197,20 +135,6 @@ mod endings {
     }
 
     #[test]
-    fn an_interrupt_ends_the_demo_and_all_its_nodes() {
-        for signal in ["-INT", "-TERM"] {
-            let mut running = Running::start();
-            send(signal, running.demo.id());
-            assert_eq!(running.wait().code(), Some(130));
-            let left: Vec<&u32> = running.nodes.iter().filter(|node| runs(**node)).collect();
-            assert!(left.is_empty(), "gone before the demo is, but {left:?} run");
-            let summary = running.summary();
-            assert_eq!(summary["error"], "interrupted");
-            assert_eq!(summary["ok"], false);
-        }
-    }
-
-    #[test]
     fn nodes_do_not_outlive_a_demo_that_was_killed() {
         let mut running = Running::start();
         running.demo.signal(Signal::SIGKILL).expect("it runs");
@@ -229,5 +153,90 @@ mod endings {
         let error = summary["error"].as_str().expect("an error");
         assert!(error.contains("died unexpectedly") && error.contains("signal: 9"), "{error}");
         assert_all_end(&running.nodes);
+    }
+
+    mod slow {
+        use super::*;
+
+        #[test]
+        fn an_interrupt_ends_the_demo_and_all_its_nodes() {
+            for signal in ["-INT", "-TERM"] {
+                let mut running = Running::start();
+                send(signal, running.demo.id());
+                assert_eq!(running.wait().code(), Some(130));
+                let left: Vec<&u32> = running.nodes.iter().filter(|node| runs(**node)).collect();
+                assert!(left.is_empty(), "gone before the demo is, but {left:?} run");
+                let summary = running.summary();
+                assert_eq!(summary["error"], "interrupted");
+                assert_eq!(summary["ok"], false);
+            }
+        }
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn three_nodes_lose_their_leader_and_hold_every_acknowledged_write() {
+        let summary = demo(&["--seconds", "4"]);
+        let nodes = summary["nodes"].as_array().expect("nodes");
+        assert_eq!(nodes.len(), 3);
+        for node in nodes {
+            assert!(node["commits"].as_u64() > Some(0), "{node}");
+            assert!(node["p99_us"].as_u64() >= node["p50_us"].as_u64(), "{node}");
+            assert_eq!(node["state_hash"], summary["state_hash"]);
+        }
+        let restarted: Vec<&Value> =
+            nodes.iter().filter(|node| node["restarted"] == true).collect();
+        assert_eq!(restarted.len(), 1);
+        let failover = &summary["failover"];
+        assert_eq!(failover["killed_node"], restarted[0]["node"]);
+        assert!(failover["gap_ms"].as_f64() > Some(0.0), "{failover}");
+        assert!(failover["rejoin_ms"].as_f64() > Some(0.0), "{failover}");
+        let loaded = failover["loaded_percent"].as_f64().expect("a number");
+        assert!((30.0..100.0).contains(&loaded), "killed in mid-load, not at {loaded} %");
+        assert!(summary["records"]["Airport"].as_u64() > Some(20_000), "{}", summary["records"]);
+        assert!(summary["records"]["Posting"].as_u64() > Some(0), "{}", summary["records"]);
+    }
+
+    #[test]
+    fn whichever_node_is_killed_the_others_go_on() {
+        let mut led = 0;
+        for victim in ["0", "1", "2"] {
+            let summary = demo(&["--seconds", "2", "--kill", victim]);
+            let failover = &summary["failover"];
+            assert_eq!(failover["killed_node"].to_string(), victim);
+            assert!(failover["gap_ms"].as_f64() > Some(0.0), "{failover}");
+            led += u32::from(failover["was_leader"] == true);
+        }
+        assert!(led < 3, "followers were killed too");
+    }
+
+    #[test]
+    fn one_and_two_nodes_say_why_no_node_is_killed() {
+        for nodes in ["1", "2"] {
+            let summary = demo(&["--nodes", nodes, "--seconds", "1"]);
+            assert_eq!(summary["failover"], Value::Null);
+            assert!(summary["failover_skipped"].as_str().is_some_and(|reason| !reason.is_empty()));
+        }
+    }
+
+    #[test]
+    fn the_tables_are_for_people() {
+        let (code, stdout, stderr) = run(&["demo", "--nodes", "1", "--seconds", "1", "--quiet"]);
+        assert_eq!(code, Some(0), "{stdout}");
+        assert_eq!(stderr, "", "quiet");
+        assert!(stdout.contains("commits/s") && stdout.contains("checks held"), "{stdout}");
+    }
+
+    #[test]
+    fn flags_can_be_variables() {
+        let mut command = quorate(&["demo"]);
+        command.envs([("QUORATE_DEMO_NODES", "1"), ("QUORATE_DEMO_SECONDS", "1")]);
+        command.envs([("QUORATE_DEMO_JSON", "1"), ("QUORATE_DEMO_QUIET", "no")]);
+        let output = command.output().expect("runs");
+        let summary: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+        assert_eq!(summary["nodes"].as_array().map(Vec::len), Some(1));
     }
 }

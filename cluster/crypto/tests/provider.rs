@@ -83,37 +83,6 @@ fn echo(folder: &Path, server: &Arc<ServerConfig>, options: &str) {
     assert!(echoed == text, "{options}: {errors}");
 }
 
-#[test]
-fn openssl_agrees_on_every_suite_group_scheme_and_form_of_key() {
-    let folder = tempfile::tempdir().unwrap();
-    let folder = folder.path();
-    if openssl(folder, "version").output().is_err() {
-        return skip("the command openssl is not installed");
-    }
-    for (kind, make_key) in [
-        ("ECDSA", "ecparam -genkey -noout -name prime256v1 -out key"),
-        ("ECDSA", "ecparam -genkey -noout -name secp384r1 -out key"),
-        ("ECDSA", "genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out key"),
-        ("ECDSA", "genpkey -algorithm ed25519 -out key"),
-        ("RSA", "genrsa -traditional -out key 2048"),
-    ] {
-        let server = server(folder, make_key);
-        for (new, old, group) in [
-            ("AES_256_GCM_SHA384", "AES256-GCM-SHA384", "P-384"),
-            ("AES_128_GCM_SHA256", "AES128-GCM-SHA256", "P-256"),
-            ("CHACHA20_POLY1305_SHA256", "CHACHA20-POLY1305", "X25519"),
-        ] {
-            echo(folder, &server, &format!("-tls1_3 -ciphersuites TLS_{new} -groups {group}"));
-            echo(folder, &server, &format!("-tls1_2 -cipher ECDHE-{kind}-{old}"));
-        }
-    }
-    let server = server(folder, "genpkey -algorithm RSA -out key");
-    for bits in [256, 384, 512] {
-        echo(folder, &server, &format!("-tls1_3 -sigalgs rsa_pss_rsae_sha{bits}"));
-        echo(folder, &server, &format!("-tls1_2 -sigalgs rsa_pkcs1_sha{bits}"));
-    }
-}
-
 fn ends(suite: SupportedCipherSuite) -> (Box<dyn MessageEncrypter>, Box<dyn MessageDecrypter>) {
     let (key, iv) = (|| [7; 32].into(), [9; 12]);
     match suite {
@@ -183,5 +152,40 @@ fn bad_points_and_keys_are_refused() {
         PrivateKeyDer::Pkcs8(junk().into()),
     ] {
         assert!(provider().key_provider.load_private_key(key).is_err());
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn openssl_agrees_on_every_suite_group_scheme_and_form_of_key() {
+        let folder = tempfile::tempdir().unwrap();
+        let folder = folder.path();
+        if openssl(folder, "version").output().is_err() {
+            return skip("the command openssl is not installed");
+        }
+        for (kind, make_key) in [
+            ("ECDSA", "ecparam -genkey -noout -name prime256v1 -out key"),
+            ("ECDSA", "ecparam -genkey -noout -name secp384r1 -out key"),
+            ("ECDSA", "genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out key"),
+            ("ECDSA", "genpkey -algorithm ed25519 -out key"),
+            ("RSA", "genrsa -traditional -out key 2048"),
+        ] {
+            let server = server(folder, make_key);
+            for (new, old, group) in [
+                ("AES_256_GCM_SHA384", "AES256-GCM-SHA384", "P-384"),
+                ("AES_128_GCM_SHA256", "AES128-GCM-SHA256", "P-256"),
+                ("CHACHA20_POLY1305_SHA256", "CHACHA20-POLY1305", "X25519"),
+            ] {
+                echo(folder, &server, &format!("-tls1_3 -ciphersuites TLS_{new} -groups {group}"));
+                echo(folder, &server, &format!("-tls1_2 -cipher ECDHE-{kind}-{old}"));
+            }
+        }
+        let server = server(folder, "genpkey -algorithm RSA -out key");
+        for bits in [256, 384, 512] {
+            echo(folder, &server, &format!("-tls1_3 -sigalgs rsa_pss_rsae_sha{bits}"));
+            echo(folder, &server, &format!("-tls1_2 -sigalgs rsa_pkcs1_sha{bits}"));
+        }
     }
 }

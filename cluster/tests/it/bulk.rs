@@ -63,38 +63,6 @@ fn a_node_without_state_receives_megabytes_while_others_commit() {
     cluster.stop();
 }
 
-/// Only one node was given a size, which the others could far exceed. The size of the node without
-/// a vote does not count.
-#[test]
-fn big_transactions_travel_until_the_smallest_node_is_full() {
-    const SIZES: [Option<u64>; 4] = [None, None, Some(256 << 20), Some(128 << 20)];
-    let (addresses, ranks) = (free_addresses(4), [1, 1, 1, 0]);
-    let nodes = open_all(0..4, |id| {
-        let size = SIZES[id as usize];
-        let given = |bytes| DatabaseParams::default().with_segment_size_bytes(bytes);
-        let data = size.map_or_else(|| DatabaseParams::default().with_half_of_memory(), given);
-        let mut params = params(&addresses, &ranks, id);
-        params.commit_limit_ms = 60_000; // a busy machine takes seconds for 12 MiB
-        Options::from(params).database(data)
-    });
-    let allowed = |node: &Node| node.db.statistics().allowed_bytes >> 20;
-    for node in &nodes[..3] {
-        eventually("the nodes agree on how much they hold", || allowed(node) == 166);
-    }
-    for (number, node) in (0..).zip(&nodes) {
-        insert(&node.db, number, 12 << 20).unwrap();
-    }
-    let refused = (100..).find_map(|number| insert(&nodes[1].db, number, 12 << 20).err()).unwrap();
-    assert!(matches!(refused, Error::Commit(CommitError::SegmentFull { .. })), "{refused:?}");
-    assert!(refused.to_string().contains("greater segment_size_bytes"), "{refused}");
-    let newest = nodes[1].db.visible_index();
-    for node in &nodes {
-        eventually("the others follow", || node.db.visible_index() >= newest);
-        assert_eq!(pictures(&node.db), 13);
-    }
-    stop(nodes);
-}
-
 #[test]
 fn a_transaction_that_fits_no_frame_is_refused_and_harms_nothing() {
     let roomy = DatabaseParams::default().with_segment_size_bytes(1 << 30);
@@ -135,4 +103,41 @@ fn an_image_larger_than_the_send_buffers_arrives() {
     cluster.settle();
     assert_eq!(pictures(cluster.db(2)), 12);
     cluster.stop();
+}
+
+mod slow {
+    use super::*;
+
+    /// Only one node was given a size, which the others could far exceed. The size of the node
+    /// without a vote does not count.
+    #[test]
+    fn big_transactions_travel_until_the_smallest_node_is_full() {
+        const SIZES: [Option<u64>; 4] = [None, None, Some(256 << 20), Some(128 << 20)];
+        let (addresses, ranks) = (free_addresses(4), [1, 1, 1, 0]);
+        let nodes = open_all(0..4, |id| {
+            let size = SIZES[id as usize];
+            let given = |bytes| DatabaseParams::default().with_segment_size_bytes(bytes);
+            let data = size.map_or_else(|| DatabaseParams::default().with_half_of_memory(), given);
+            let mut params = params(&addresses, &ranks, id);
+            params.commit_limit_ms = 60_000; // a busy machine takes seconds for 12 MiB
+            Options::from(params).database(data)
+        });
+        let allowed = |node: &Node| node.db.statistics().allowed_bytes >> 20;
+        for node in &nodes[..3] {
+            eventually("the nodes agree on how much they hold", || allowed(node) == 166);
+        }
+        for (number, node) in (0..).zip(&nodes) {
+            insert(&node.db, number, 12 << 20).unwrap();
+        }
+        let refused =
+            (100..).find_map(|number| insert(&nodes[1].db, number, 12 << 20).err()).unwrap();
+        assert!(matches!(refused, Error::Commit(CommitError::SegmentFull { .. })), "{refused:?}");
+        assert!(refused.to_string().contains("greater segment_size_bytes"), "{refused}");
+        let newest = nodes[1].db.visible_index();
+        for node in &nodes {
+            eventually("the others follow", || node.db.visible_index() >= newest);
+            assert_eq!(pictures(&node.db), 13);
+        }
+        stop(nodes);
+    }
 }

@@ -7,18 +7,6 @@ use crate::support::disks::Disks;
 use crate::support::{Node, add_times, all_have, dictionary, open_all, params, stop};
 use quorate_cluster::{Database, Durability, OpenError, Options};
 
-#[test]
-fn a_whole_cluster_comes_back_with_all_that_was_acknowledged() {
-    let disks = Disks::new(3);
-    let all = [0, 1, 2];
-    for round in 1..=4 {
-        let nodes = disks.open_all(&all);
-        nodes.iter().for_each(|node| add_times(node, 200));
-        all_have(&nodes, 600 * round);
-        if round % 2 == 0 { stop(nodes) } else { nodes.into_iter().for_each(Node::kill) }
-    }
-}
-
 /// The total size of the files in a folder and its subfolders.
 fn bytes_in(folder: &Path) -> u64 {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap());
@@ -181,4 +169,20 @@ fn a_node_whose_log_cannot_be_renamed_begins_another_in_its_place() {
     nodes.remove(0).kill();
     add_times(&nodes[1], 10);
     all_have(&nodes, 320);
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_whole_cluster_comes_back_with_all_that_was_acknowledged() {
+        let disks = Disks::new(3);
+        let all = [0, 1, 2];
+        for round in 1..=4 {
+            let nodes = disks.open_all(&all);
+            nodes.iter().for_each(|node| add_times(node, 200));
+            all_have(&nodes, 600 * round);
+            if round % 2 == 0 { stop(nodes) } else { nodes.into_iter().for_each(Node::kill) }
+        }
+    }
 }

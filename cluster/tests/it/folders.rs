@@ -41,25 +41,29 @@ fn nodes_that_got_each_others_folders_say_so_and_lose_nothing() {
     all_have(&disks.open_all(&[0, 1]), 3);
 }
 
-/// Where no disk can be mounted, `disks.rs` still does the same with a link.
-#[test]
-fn a_damaged_log_on_a_disk_of_its_own_is_replaced_there() {
-    let Some(mounts) = Mounts::private() else { return };
-    let disks = Disks::new(3);
-    let log = disks.path(1).join("log");
-    fs::create_dir_all(&log).unwrap();
-    let Some(_disk) = mounts.disk_at(&log) else { return };
-    let mut nodes = disks.open_all(&[0, 1, 2]);
-    add_times(&nodes[0], 100);
-    all_have(&nodes, 100);
-    for (round, sum) in [(1, 110), (2, 120)] {
-        nodes.remove(1).kill();
-        fs::write(log.join("state"), [7; 8192]).unwrap();
-        nodes.insert(1, disks.open(1).unwrap());
-        add_times(&nodes[2], 10);
-        all_have(&nodes, sum);
-        let kept = fs::read(log.join(format!("damaged-{round}/state"))).unwrap();
-        assert_eq!(kept, [7; 8192], "the damaged one is kept");
+mod slow {
+    use super::*;
+
+    /// Where no disk can be mounted, `disks.rs` still does the same with a link.
+    #[test]
+    fn a_damaged_log_on_a_disk_of_its_own_is_replaced_there() {
+        let Some(mounts) = Mounts::private() else { return };
+        let disks = Disks::new(3);
+        let log = disks.path(1).join("log");
+        fs::create_dir_all(&log).unwrap();
+        let Some(_disk) = mounts.disk_at(&log) else { return };
+        let mut nodes = disks.open_all(&[0, 1, 2]);
+        add_times(&nodes[0], 100);
+        all_have(&nodes, 100);
+        for (round, sum) in [(1, 110), (2, 120)] {
+            nodes.remove(1).kill();
+            fs::write(log.join("state"), [7; 8192]).unwrap();
+            nodes.insert(1, disks.open(1).unwrap());
+            add_times(&nodes[2], 10);
+            all_have(&nodes, sum);
+            let kept = fs::read(log.join(format!("damaged-{round}/state"))).unwrap();
+            assert_eq!(kept, [7; 8192], "the damaged one is kept");
+        }
+        nodes.into_iter().for_each(Node::kill);
     }
-    nodes.into_iter().for_each(Node::kill);
 }

@@ -66,32 +66,6 @@ fn elections(mini: &Mini) -> u64 {
 const INDEX: &str = "tree<name> in_order;";
 
 #[test]
-fn commits_go_on_until_all_nodes_are_ready() {
-    let mut scene = Scene::new(INDEX);
-    let (before, slow) = (elections(&scene.mini), scene.others[0]);
-    for round in 0..30 {
-        let headway = scene.mini.nodes[scene.asking].replica.headway();
-        if round == 25 {
-            scene.finish_all_but(&[slow]);
-        }
-        scene.mini.run(1_000);
-        scene.mini.commit(slow, &format!("fact {round}"));
-        assert_eq!(having(&scene.mini, "in_order"), 0);
-        assert_ne!(scene.mini.nodes[scene.asking].replica.headway(), headway, "it keeps waiting");
-    }
-    let Scene { mut mini, asking, .. } = scene;
-    mini.finish_preparation(slow);
-    mini.run(200);
-    assert_eq!((having(&mini, "in_order"), preparing(&mini)), (NODES, 0));
-    assert!(ready(&mini, asking) && elections(&mini) == before);
-    for node in &mini.nodes {
-        assert_eq!(node.preparations.0, 1);
-        assert!(node.knows("fact 29"));
-        node.database.check().unwrap();
-    }
-}
-
-#[test]
 fn the_leader_does_not_wait_for_ever_for_a_slow_node() {
     let mut scene = Scene::new(INDEX);
     scene.finish_all_but(&[scene.others[0]]);
@@ -162,4 +136,38 @@ fn a_node_hears_that_its_unique_index_is_impossible() {
     let is_done = |node: &MiniNode| node.finished.is_some() || !node.preparations.1;
     assert!(scene.mini.nodes.iter().all(is_done) && having(&scene.mini, "by_day") == 0);
     scene.mini.commit(scene.leader, "later");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn commits_go_on_until_all_nodes_are_ready() {
+        let mut scene = Scene::new(INDEX);
+        let (before, slow) = (elections(&scene.mini), scene.others[0]);
+        for round in 0..30 {
+            let headway = scene.mini.nodes[scene.asking].replica.headway();
+            if round == 25 {
+                scene.finish_all_but(&[slow]);
+            }
+            scene.mini.run(1_000);
+            scene.mini.commit(slow, &format!("fact {round}"));
+            assert_eq!(having(&scene.mini, "in_order"), 0);
+            assert_ne!(
+                scene.mini.nodes[scene.asking].replica.headway(),
+                headway,
+                "it keeps waiting"
+            );
+        }
+        let Scene { mut mini, asking, .. } = scene;
+        mini.finish_preparation(slow);
+        mini.run(200);
+        assert_eq!((having(&mini, "in_order"), preparing(&mini)), (NODES, 0));
+        assert!(ready(&mini, asking) && elections(&mini) == before);
+        for node in &mini.nodes {
+            assert_eq!(node.preparations.0, 1);
+            assert!(node.knows("fact 29"));
+            node.database.check().unwrap();
+        }
+    }
 }

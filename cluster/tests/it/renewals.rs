@@ -197,28 +197,6 @@ fn run(seed: u64, tweak: fn(&mut ReplicaSettings)) -> BTreeMap<&'static str, u64
     world.end()
 }
 
-#[test]
-fn schema_changes_lose_and_repeat_nothing() {
-    let mut sums = BTreeMap::new();
-    for seed in 0..80 {
-        for (name, count) in run(seed, |_| {}) {
-            *sums.entry(name).or_insert(0) += count;
-        }
-    }
-    assert!(sums.values().all(|count| *count > 100), "too little was seen: {sums:?}");
-}
-
-#[cfg(feature = "planted-bugs")]
-#[test]
-fn a_planted_leader_that_overtakes_a_schema_change_is_found() {
-    use quorate_cluster::replica::ReplicaBug;
-    let overtake = |settings: &mut ReplicaSettings| {
-        settings.bug = Some(ReplicaBug::DictionaryOvertaken);
-    };
-    let is_found = |seed| std::panic::catch_unwind(|| run(seed, overtake)).is_err();
-    assert!((0..80).any(is_found));
-}
-
 /// A schema change follows a commit whose node has not received the result. The node submits again,
 /// in a form that the leader can no longer read.
 #[test]
@@ -280,4 +258,30 @@ fn a_new_epoch_with_an_older_schema_is_asked_for_the_newer() {
     mini.run(20_000);
     let node = &mini.nodes[0];
     assert!(node.database.dictionary().class_by_name("C0").is_some());
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn schema_changes_lose_and_repeat_nothing() {
+        let mut sums = BTreeMap::new();
+        for seed in 0..80 {
+            for (name, count) in run(seed, |_| {}) {
+                *sums.entry(name).or_insert(0) += count;
+            }
+        }
+        assert!(sums.values().all(|count| *count > 100), "too little was seen: {sums:?}");
+    }
+
+    #[cfg(feature = "planted-bugs")]
+    #[test]
+    fn a_planted_leader_that_overtakes_a_schema_change_is_found() {
+        use quorate_cluster::replica::ReplicaBug;
+        let overtake = |settings: &mut ReplicaSettings| {
+            settings.bug = Some(ReplicaBug::DictionaryOvertaken);
+        };
+        let is_found = |seed| std::panic::catch_unwind(|| run(seed, overtake)).is_err();
+        assert!((0..80).any(is_found));
+    }
 }

@@ -40,22 +40,6 @@ fn restart(mini: &mut Mini, node: usize, ddl: &str, peers: &[usize]) {
 }
 
 #[test]
-fn rolling_restarts_add_change_and_remove_a_rule() {
-    let (mut mini, mut before) = (Mini::start(&RANKS), None);
-    mini.commit_when_ready("old");
-    for wanted in [Some(5), Some(9), Some(5), None, Some(5), None] {
-        for node in 0..3 {
-            restart(&mut mini, node, &ttl(wanted), &[(node + 1) % 3, (node + 2) % 3]);
-            mini.run_until("it is ready", |mini| ready(mini, node));
-            mini.run(7000);
-            let expected = if node < 2 { wanted.max(before) } else { wanted };
-            assert_eq!([0, 1, 2].map(|node| in_force(&mini, node)), [expected; 3]);
-        }
-        before = wanted;
-    }
-}
-
-#[test]
 fn a_program_with_a_rule_is_refused_beside_an_older_node() {
     let mut mini = Mini::start(&RANKS);
     mini.commit_when_ready("old");
@@ -169,5 +153,25 @@ fn a_database_on_disk_has_the_rules_of_its_program() {
             db.change_schema(from, &from.including("class T { int4 x; };").unwrap()).unwrap();
         }
         db.check().unwrap();
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn rolling_restarts_add_change_and_remove_a_rule() {
+        let (mut mini, mut before) = (Mini::start(&RANKS), None);
+        mini.commit_when_ready("old");
+        for wanted in [Some(5), Some(9), Some(5), None, Some(5), None] {
+            for node in 0..3 {
+                restart(&mut mini, node, &ttl(wanted), &[(node + 1) % 3, (node + 2) % 3]);
+                mini.run_until("it is ready", |mini| ready(mini, node));
+                mini.run(7000);
+                let expected = if node < 2 { wanted.max(before) } else { wanted };
+                assert_eq!([0, 1, 2].map(|node| in_force(&mini, node)), [expected; 3]);
+            }
+            before = wanted;
+        }
     }
 }

@@ -206,31 +206,6 @@ fn a_schema_that_does_not_fit_is_refused_to_nodes_with_disks() {
     refuse(true);
 }
 
-/// The nodes that run could not refuse it any more, and would all have to end.
-#[test]
-fn a_schema_under_which_the_data_is_too_large_ends_no_node() {
-    let program = Program::with_segment(4 << 20);
-    let mut nodes = program.start();
-    let mut con = nodes[0].as_ref().unwrap().db.connect().unwrap();
-    for hundred in 0..30_u32 {
-        con.transact(Isolation::Snapshot, |tx| {
-            let numbers = hundred * 100..hundred * 100 + 100;
-            numbers.into_iter().try_for_each(|number| {
-                tx.insert_values("Picture", &[("number", number.into())]).map(drop)
-            })
-        })
-        .unwrap();
-    }
-    drop(con);
-    kill(&mut nodes[2]);
-    let pad = "x".repeat(30_000);
-    let larger = DDL.replace("blob bytes;", &format!("blob bytes; string pad = \"{pad}\";"));
-    let (opened, sum) = while_others_add(&nodes, || program.open(2, &larger));
-    let opened = opened.map(|node| node.id);
-    assert!(matches!(opened, Err(OpenError::Timeout { .. })), "{opened:?}");
-    all_are_equal(&nodes, sum);
-}
-
 /// One of two incompatible schemas comes first; the other node is told the cluster's schema by
 /// then.
 #[test]
@@ -539,4 +514,33 @@ fn declarations_of_the_same_name_must_agree_between_programs() {
     }
     nodes[0] = Some(program.open(0, &with("double weight = 0;")).unwrap());
     insert_item(&nodes[0], 1).unwrap();
+}
+
+mod slow {
+    use super::*;
+
+    /// The nodes that run could not refuse it any more, and would all have to end.
+    #[test]
+    fn a_schema_under_which_the_data_is_too_large_ends_no_node() {
+        let program = Program::with_segment(4 << 20);
+        let mut nodes = program.start();
+        let mut con = nodes[0].as_ref().unwrap().db.connect().unwrap();
+        for hundred in 0..30_u32 {
+            con.transact(Isolation::Snapshot, |tx| {
+                let numbers = hundred * 100..hundred * 100 + 100;
+                numbers.into_iter().try_for_each(|number| {
+                    tx.insert_values("Picture", &[("number", number.into())]).map(drop)
+                })
+            })
+            .unwrap();
+        }
+        drop(con);
+        kill(&mut nodes[2]);
+        let pad = "x".repeat(30_000);
+        let larger = DDL.replace("blob bytes;", &format!("blob bytes; string pad = \"{pad}\";"));
+        let (opened, sum) = while_others_add(&nodes, || program.open(2, &larger));
+        let opened = opened.map(|node| node.id);
+        assert!(matches!(opened, Err(OpenError::Timeout { .. })), "{opened:?}");
+        all_are_equal(&nodes, sum);
+    }
 }

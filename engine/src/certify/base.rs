@@ -443,12 +443,6 @@ mod tests {
     }
 
     #[test]
-    fn history_is_right_above_the_floor_and_the_same_on_a_node_that_joined() {
-        let dropped: u64 = (1..=8).map(|seed| run(seed, 100 << 10, 6000).1).sum();
-        assert!(dropped > 200, "the floor moved {dropped} times only");
-    }
-
-    #[test]
     fn within_its_limit_nothing_is_forgotten() {
         let (base, dropped) = run(1, 1 << 30, 3 * GENERATION_TRANSACTIONS);
         assert_eq!((base.floor(), dropped), (Index(0), 0));
@@ -504,6 +498,16 @@ mod tests {
             base.observe(Index(number), &footprint(&many));
             assert!(number - base.floor().0 >= BOUNDARY.min(number), "floor {}", base.floor());
             assert!(number - base.floor().0 <= 2 * BOUNDARY, "floor {}", base.floor());
+        }
+    }
+
+    mod slow {
+        use super::*;
+
+        #[test]
+        fn history_is_right_above_the_floor_and_the_same_on_a_node_that_joined() {
+            let dropped: u64 = (1..=8).map(|seed| run(seed, 100 << 10, 6000).1).sum();
+            assert!(dropped > 200, "the floor moved {dropped} times only");
         }
     }
 }

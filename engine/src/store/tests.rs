@@ -384,25 +384,29 @@ fn compare<'s>(
     }
 }
 
-#[test]
-fn the_store_matches_its_oracle() {
-    let twin = CLASS.replace("tree<t desc, v>", "clustered tree<t desc, v>");
-    let text = format!("declare database oracle; class Item {CLASS} class Twin {twin}");
-    let dictionary = Dictionary::parse(&text).unwrap();
-    let (applied, refused, most_records) = (Cell::new(0), Cell::new(0), Cell::new(0));
-    let config = ProptestConfig { cases: 80, failure_persistence: None, ..Default::default() };
-    let entries_max = prop_oneof![2 => Just(2_usize), 2 => Just(4), 1 => Just(64)];
-    let result = TestRunner::new(config).run(&(entries_max, acts()), |(entries_max, acts)| {
-        let mut world = World::new(&dictionary, entries_max);
-        acts.iter().for_each(|act| world.act(act));
-        (0..world.held.len()).for_each(|at| world.check_held(at));
-        applied.set(applied.get() + world.applied);
-        refused.set(refused.get() + world.refused);
-        most_records.set(most_records.get().max(world.simple.records().count()));
-        Ok(())
-    });
-    result.unwrap_or_else(|error| panic!("{error}"));
-    // A run that met too little proves too little.
-    let seen = (applied.get(), refused.get(), most_records.get());
-    assert!(seen.0 > 400 && seen.1 > 200 && seen.2 > 60, "{seen:?}");
+mod slow {
+    use super::*;
+
+    #[test]
+    fn the_store_matches_its_oracle() {
+        let twin = CLASS.replace("tree<t desc, v>", "clustered tree<t desc, v>");
+        let text = format!("declare database oracle; class Item {CLASS} class Twin {twin}");
+        let dictionary = Dictionary::parse(&text).unwrap();
+        let (applied, refused, most_records) = (Cell::new(0), Cell::new(0), Cell::new(0));
+        let config = ProptestConfig { cases: 80, failure_persistence: None, ..Default::default() };
+        let entries_max = prop_oneof![2 => Just(2_usize), 2 => Just(4), 1 => Just(64)];
+        let result = TestRunner::new(config).run(&(entries_max, acts()), |(entries_max, acts)| {
+            let mut world = World::new(&dictionary, entries_max);
+            acts.iter().for_each(|act| world.act(act));
+            (0..world.held.len()).for_each(|at| world.check_held(at));
+            applied.set(applied.get() + world.applied);
+            refused.set(refused.get() + world.refused);
+            most_records.set(most_records.get().max(world.simple.records().count()));
+            Ok(())
+        });
+        result.unwrap_or_else(|error| panic!("{error}"));
+        // A run that met too little proves too little.
+        let seen = (applied.get(), refused.get(), most_records.get());
+        assert!(seen.0 > 400 && seen.1 > 200 && seen.2 > 60, "{seen:?}");
+    }
 }

@@ -31,29 +31,6 @@ struct Met {
     slices: u64,
 }
 
-#[test]
-fn any_change_gives_the_state_of_a_full_conversion() {
-    let config =
-        ProptestConfig { failure_persistence: None, max_shrink_iters: 0, ..Default::default() };
-    let config = ProptestConfig { cases: config.cases.div_ceil(4), ..config };
-    let (cases, met) = (u64::from(config.cases), Cell::new(Met::default()));
-    let ran = TestRunner::new(config).run(&any::<u64>(), |seed| {
-        let run = std::panic::AssertUnwindSafe(|| run(&mut Random::xorshift53(seed), met.get()));
-        let now = std::panic::catch_unwind(run);
-        met.set(now.map_err(|_| TestCaseError::fail("see the panic above"))?);
-        Ok(())
-    });
-    if let Err(failed) = ran {
-        panic!("{failed}");
-    }
-    let met = met.get();
-    let is_hard = met.applied > 2 * cases
-        && met.duplicates > cases / 20
-        && met.repaired > cases / 20
-        && met.slices > cases;
-    assert!(is_hard || cases < 60, "{met:?}");
-}
-
 fn open(dictionary: &Dictionary) -> Database {
     Database::open("d", dictionary.clone(), DatabaseParams::default()).unwrap()
 }
@@ -267,5 +244,33 @@ fn value(inventor: &mut Inventor<'_>, field: &FieldDef) -> Value {
             Value::Text(format!("{}{number}", "x".repeat(length)))
         }
         _ => inventor.field(field),
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn any_change_gives_the_state_of_a_full_conversion() {
+        let config =
+            ProptestConfig { failure_persistence: None, max_shrink_iters: 0, ..Default::default() };
+        let config = ProptestConfig { cases: config.cases.div_ceil(4), ..config };
+        let (cases, met) = (u64::from(config.cases), Cell::new(Met::default()));
+        let ran = TestRunner::new(config).run(&any::<u64>(), |seed| {
+            let run =
+                std::panic::AssertUnwindSafe(|| run(&mut Random::xorshift53(seed), met.get()));
+            let now = std::panic::catch_unwind(run);
+            met.set(now.map_err(|_| TestCaseError::fail("see the panic above"))?);
+            Ok(())
+        });
+        if let Err(failed) = ran {
+            panic!("{failed}");
+        }
+        let met = met.get();
+        let is_hard = met.applied > 2 * cases
+            && met.duplicates > cases / 20
+            && met.repaired > cases / 20
+            && met.slices > cases;
+        assert!(is_hard || cases < 60, "{met:?}");
     }
 }

@@ -31,33 +31,6 @@ struct Met {
     refused: u64,
 }
 
-#[test]
-fn any_schema_answers_as_the_model_and_serializable_as_one_after_the_other() {
-    let config =
-        ProptestConfig { failure_persistence: None, max_shrink_iters: 0, ..Default::default() };
-    let (cases, met) = (u64::from(config.cases), Cell::new(Met::default()));
-    let ran = TestRunner::new(config).run(&any::<u64>(), |seed| {
-        let mut random = Random::xorshift53(seed);
-        let ddl = schema(&mut random);
-        let run = std::panic::AssertUnwindSafe(|| run(&ddl, &mut random, met.get()));
-        match std::panic::catch_unwind(run) {
-            Ok(now) => met.set(now),
-            Err(_) => return Err(TestCaseError::fail(format!("see the panic above; {ddl}"))),
-        }
-        Ok(())
-    });
-    if let Err(failed) = ran {
-        panic!("{failed}");
-    }
-    let met = met.get();
-    // Half of the usual counts, since a few cases can be easy.
-    let is_hard = met.commits > 25 * cases
-        && met.taken_again > 12 * cases
-        && met.conflicts > 2 * cases
-        && met.refused > 4 * cases;
-    assert!(is_hard || cases < 100, "{met:?}");
-}
-
 struct Open<'c, 'd> {
     tx: Transaction<'c>,
     begun: Rows,
@@ -303,5 +276,36 @@ fn answer(tx: &Transaction<'_>, step: &Step) -> Answer {
             Answer::Found(found.collect())
         }
         Step::Scan(id) => Answer::Found(tx.scan(&class(*id).name).unwrap().map(read).collect()),
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn any_schema_answers_as_the_model_and_serializable_as_one_after_the_other() {
+        let config =
+            ProptestConfig { failure_persistence: None, max_shrink_iters: 0, ..Default::default() };
+        let (cases, met) = (u64::from(config.cases), Cell::new(Met::default()));
+        let ran = TestRunner::new(config).run(&any::<u64>(), |seed| {
+            let mut random = Random::xorshift53(seed);
+            let ddl = schema(&mut random);
+            let run = std::panic::AssertUnwindSafe(|| run(&ddl, &mut random, met.get()));
+            match std::panic::catch_unwind(run) {
+                Ok(now) => met.set(now),
+                Err(_) => return Err(TestCaseError::fail(format!("see the panic above; {ddl}"))),
+            }
+            Ok(())
+        });
+        if let Err(failed) = ran {
+            panic!("{failed}");
+        }
+        let met = met.get();
+        // Half of the usual counts, since a few cases can be easy.
+        let is_hard = met.commits > 25 * cases
+            && met.taken_again > 12 * cases
+            && met.conflicts > 2 * cases
+            && met.refused > 4 * cases;
+        assert!(is_hard || cases < 100, "{met:?}");
     }
 }

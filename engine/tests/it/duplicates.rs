@@ -66,19 +66,6 @@ fn walk(tx: &Transaction<'_>, all: &[Handle]) {
 }
 
 #[test]
-fn they_are_walked_and_found() {
-    let (db, mut all) = filled();
-    let mut connection = db.connect().unwrap();
-    let tx = connection.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
-    walk(&tx, &all);
-    drop(tx);
-    // With own writes in the way, and everything noted that is read.
-    let tx = connection.begin(Access::ReadWrite, Isolation::Serializable).unwrap();
-    all.push(tx.insert_values("Item", &[("k", Value::Text("key".to_owned()))]).unwrap());
-    walk(&tx, &all);
-}
-
-#[test]
 fn they_come_and_go_in_one_transaction() {
     let db = open();
     db.transact(Isolation::Snapshot, |tx| {
@@ -91,35 +78,54 @@ fn they_come_and_go_in_one_transaction() {
     assert_eq!(db.statistics().used_bytes, 0);
 }
 
-#[test]
-fn they_are_deleted_in_any_order() {
-    let (db, mut all) = filled();
-    let mut random = Random::xorshift53(1);
-    for last in (1..all.len()).rev() {
-        all.swap(last, random.below(last as u64 + 1) as usize);
-    }
-    let (some, others) = all.split_at(all.len() / 2);
-    for handles in some.chunks(500) {
-        db.transact(Isolation::Snapshot, |tx| handles.iter().try_for_each(|item| tx.delete(*item)))
-            .unwrap();
-    }
-    db.check().unwrap();
-    assert_eq!(db.statistics().classes[0].records, others.len() as u64);
-    // Deletes the first remaining record until there is none, in one transaction.
-    for (index, key) in indexes() {
-        let key = [key];
+mod slow {
+    use super::*;
+
+    #[test]
+    fn they_are_walked_and_found() {
+        let (db, mut all) = filled();
         let mut connection = db.connect().unwrap();
-        let tx = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
-        let mut deleted = 0;
-        while let Some((handle, _)) = tx.find_record("Item", index, &key).unwrap() {
-            tx.delete(handle).unwrap();
-            deleted += 1;
-        }
-        assert_eq!(deleted, others.len());
-        if index == "hashed_nulls" {
-            tx.commit().unwrap();
-        }
+        let tx = connection.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
+        walk(&tx, &all);
+        drop(tx);
+        // With own writes in the way, and everything noted that is read.
+        let tx = connection.begin(Access::ReadWrite, Isolation::Serializable).unwrap();
+        all.push(tx.insert_values("Item", &[("k", Value::Text("key".to_owned()))]).unwrap());
+        walk(&tx, &all);
     }
-    assert_eq!(db.statistics().used_bytes, 0);
-    db.check().unwrap();
+
+    #[test]
+    fn they_are_deleted_in_any_order() {
+        let (db, mut all) = filled();
+        let mut random = Random::xorshift53(1);
+        for last in (1..all.len()).rev() {
+            all.swap(last, random.below(last as u64 + 1) as usize);
+        }
+        let (some, others) = all.split_at(all.len() / 2);
+        for handles in some.chunks(500) {
+            db.transact(Isolation::Snapshot, |tx| {
+                handles.iter().try_for_each(|item| tx.delete(*item))
+            })
+            .unwrap();
+        }
+        db.check().unwrap();
+        assert_eq!(db.statistics().classes[0].records, others.len() as u64);
+        // Deletes the first remaining record until there is none, in one transaction.
+        for (index, key) in indexes() {
+            let key = [key];
+            let mut connection = db.connect().unwrap();
+            let tx = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+            let mut deleted = 0;
+            while let Some((handle, _)) = tx.find_record("Item", index, &key).unwrap() {
+                tx.delete(handle).unwrap();
+                deleted += 1;
+            }
+            assert_eq!(deleted, others.len());
+            if index == "hashed_nulls" {
+                tx.commit().unwrap();
+            }
+        }
+        assert_eq!(db.statistics().used_bytes, 0);
+        db.check().unwrap();
+    }
 }

@@ -54,21 +54,6 @@ fn id(event: &Event) -> u64 {
     id
 }
 
-#[test]
-fn copies_fed_by_events_lose_and_repeat_nothing() {
-    let mut sum = mirror::Schedule::default();
-    for seed in 1..=250 {
-        let run = mirror::run(seed, DatabaseParams::default());
-        sum.events += run.events;
-        sum.lags += run.lags;
-        sum.images += run.images;
-        sum.jumps += run.jumps;
-        sum.local += run.local;
-    }
-    let enough = sum.events > 20_000 && sum.lags > 2000 && sum.images > 100;
-    assert!(enough && sum.jumps > 100 && sum.local > 2000, "too little happened: {sum:?}");
-}
-
 /// The next test's transactions by log index: the counter, its sum before and after.
 type Model = BTreeMap<Index, (Handle, i64, i64)>;
 
@@ -409,4 +394,23 @@ fn subscribers_end_with_the_database() {
     insert(&db, "Counter", &counter(3));
     drop(db);
     assert!(late.next().is_none() && late.is_ended(), "a gap after the database is gone");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn copies_fed_by_events_lose_and_repeat_nothing() {
+        let mut sum = mirror::Schedule::default();
+        for seed in 1..=250 {
+            let run = mirror::run(seed, DatabaseParams::default());
+            sum.events += run.events;
+            sum.lags += run.lags;
+            sum.images += run.images;
+            sum.jumps += run.jumps;
+            sum.local += run.local;
+        }
+        let enough = sum.events > 20_000 && sum.lags > 2000 && sum.images > 100;
+        assert!(enough && sum.jumps > 100 && sum.local > 2000, "too little happened: {sum:?}");
+    }
 }

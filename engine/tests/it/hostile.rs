@@ -143,54 +143,6 @@ fn a_submission_from_nowhere_never_panics() {
     assert!(refused > 10_000 && accepted > 1_000, "{refused} refused, {accepted} accepted");
 }
 
-#[test]
-fn a_write_set_from_nowhere_is_applied_wholly_or_not_at_all() {
-    let (source, kept) = sample();
-    let mut random = Random::xorshift53(2);
-    let (mut refused, mut taken_back, mut accepted) = (0, 0, 0);
-    for round in 0..400 {
-        let db = Database::open("y", dictionary(), DatabaseParams::default()).unwrap();
-        let applier = db.applier();
-        for (position, submission) in kept.iter().enumerate() {
-            let index = Index(position as u64 + 1);
-            for _ in 0..8 {
-                let bytes = mutated(&submission.write_set, &mut random);
-                let before = applier.state_hash();
-                let copy = Database::open("z", dictionary(), DatabaseParams::default()).unwrap();
-                if WriteSet::decode(&bytes, db.dictionary()).is_err() {
-                    assert!(applier.apply(index, &bytes).is_err());
-                    refused += 1;
-                } else {
-                    // Tried on a copy, so that the original continues with the correct write sets.
-                    copy.applier().install(&applier.image().bytes).unwrap();
-                    match copy.applier().apply(index, &bytes) {
-                        Ok(()) => accepted += 1,
-                        Err(_) => {
-                            let same = copy.applier().image().bytes == applier.image().bytes;
-                            assert!(same, "half applied");
-                            copy.applier().publish();
-                            copy.check().unwrap();
-                            copy.applier().apply(index, &submission.write_set).unwrap();
-                            taken_back += 1;
-                        }
-                    }
-                    copy.applier().publish();
-                    copy.check().unwrap();
-                }
-                assert_eq!(applier.state_hash(), before, "refused bytes changed something");
-            }
-            applier.apply(index, &submission.write_set).unwrap();
-            if round % 50 == 0 {
-                db.applier().publish();
-                db.check().unwrap();
-            }
-        }
-        assert_eq!(applier.state_hash(), source.state_hash());
-    }
-    let seen = format!("{refused} refused, {taken_back} taken back, {accepted} accepted");
-    assert!(refused > 5_000 && taken_back > 1_000 && accepted > 500, "{seen}");
-}
-
 /// All pieces of an image, of at most `max_bytes` each.
 fn pieces(db: &Database, max_bytes: usize) -> Vec<Vec<u8>> {
     let mut stream = db.applier().image_stream();
@@ -217,42 +169,6 @@ fn install(db: &Database, pieces: &[Vec<u8>]) -> Result<Index, ImageError> {
     let mut builder = db.applier().image_builder();
     pieces.iter().try_for_each(|piece| builder.push(piece))?;
     db.applier().install_built(builder)
-}
-
-#[test]
-fn an_image_from_nowhere_is_refused_or_sound() {
-    let (source, _) = sample();
-    let mut random = Random::xorshift53(3);
-    let (mut refused, mut accepted) = (0, 0);
-    for round in 0..20_000 {
-        let whole = pieces(&source, [100, 400, 1 << 20][round % 3]);
-        let mut bodies: Vec<Vec<u8>> =
-            whole.iter().map(|piece| piece[8..piece.len() - 4].to_vec()).collect();
-        assert_eq!(framed(&bodies), whole, "the frame is another one");
-        let victim = random.below(bodies.len() as u64) as usize;
-        let db = Database::open("y", dictionary(), DatabaseParams::default()).unwrap();
-        let mut damaged = whole;
-        damaged[victim] = mutated(&damaged[victim], &mut random);
-        if damaged[victim] != framed(&bodies)[victim] {
-            let error = install(&db, &damaged).unwrap_err();
-            let is_named = matches!(error, ImageError::Checksum { .. } | ImageError::Malformed(_));
-            assert!(is_named, "looked at damaged bytes: {error}");
-        }
-        // With correct checksums: a forged image.
-        bodies[victim] = mutated(&bodies[victim], &mut random);
-        match install(&db, &framed(&bodies)) {
-            Ok(_) => {
-                db.check().unwrap();
-                accepted += 1;
-            }
-            Err(_) => {
-                assert_eq!(db.visible_index(), Index(0));
-                assert_eq!(db.statistics().classes[0].records, 0);
-                refused += 1;
-            }
-        }
-    }
-    assert!(refused > 10_000 && accepted > 100, "{refused} refused, {accepted} accepted");
 }
 
 #[test]
@@ -323,4 +239,95 @@ fn handles_from_nowhere_find_nothing() {
         }
     }
     tx.rollback();
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_write_set_from_nowhere_is_applied_wholly_or_not_at_all() {
+        let (source, kept) = sample();
+        let mut random = Random::xorshift53(2);
+        let (mut refused, mut taken_back, mut accepted) = (0, 0, 0);
+        for round in 0..400 {
+            let db = Database::open("y", dictionary(), DatabaseParams::default()).unwrap();
+            let applier = db.applier();
+            for (position, submission) in kept.iter().enumerate() {
+                let index = Index(position as u64 + 1);
+                for _ in 0..8 {
+                    let bytes = mutated(&submission.write_set, &mut random);
+                    let before = applier.state_hash();
+                    let copy =
+                        Database::open("z", dictionary(), DatabaseParams::default()).unwrap();
+                    if WriteSet::decode(&bytes, db.dictionary()).is_err() {
+                        assert!(applier.apply(index, &bytes).is_err());
+                        refused += 1;
+                    } else {
+                        // Tried on a copy, so that the original continues with the correct write
+                        // sets.
+                        copy.applier().install(&applier.image().bytes).unwrap();
+                        match copy.applier().apply(index, &bytes) {
+                            Ok(()) => accepted += 1,
+                            Err(_) => {
+                                let same = copy.applier().image().bytes == applier.image().bytes;
+                                assert!(same, "half applied");
+                                copy.applier().publish();
+                                copy.check().unwrap();
+                                copy.applier().apply(index, &submission.write_set).unwrap();
+                                taken_back += 1;
+                            }
+                        }
+                        copy.applier().publish();
+                        copy.check().unwrap();
+                    }
+                    assert_eq!(applier.state_hash(), before, "refused bytes changed something");
+                }
+                applier.apply(index, &submission.write_set).unwrap();
+                if round % 50 == 0 {
+                    db.applier().publish();
+                    db.check().unwrap();
+                }
+            }
+            assert_eq!(applier.state_hash(), source.state_hash());
+        }
+        let seen = format!("{refused} refused, {taken_back} taken back, {accepted} accepted");
+        assert!(refused > 5_000 && taken_back > 1_000 && accepted > 500, "{seen}");
+    }
+
+    #[test]
+    fn an_image_from_nowhere_is_refused_or_sound() {
+        let (source, _) = sample();
+        let mut random = Random::xorshift53(3);
+        let (mut refused, mut accepted) = (0, 0);
+        for round in 0..20_000 {
+            let whole = pieces(&source, [100, 400, 1 << 20][round % 3]);
+            let mut bodies: Vec<Vec<u8>> =
+                whole.iter().map(|piece| piece[8..piece.len() - 4].to_vec()).collect();
+            assert_eq!(framed(&bodies), whole, "the frame is another one");
+            let victim = random.below(bodies.len() as u64) as usize;
+            let db = Database::open("y", dictionary(), DatabaseParams::default()).unwrap();
+            let mut damaged = whole;
+            damaged[victim] = mutated(&damaged[victim], &mut random);
+            if damaged[victim] != framed(&bodies)[victim] {
+                let error = install(&db, &damaged).unwrap_err();
+                let is_named =
+                    matches!(error, ImageError::Checksum { .. } | ImageError::Malformed(_));
+                assert!(is_named, "looked at damaged bytes: {error}");
+            }
+            // With correct checksums: a forged image.
+            bodies[victim] = mutated(&bodies[victim], &mut random);
+            match install(&db, &framed(&bodies)) {
+                Ok(_) => {
+                    db.check().unwrap();
+                    accepted += 1;
+                }
+                Err(_) => {
+                    assert_eq!(db.visible_index(), Index(0));
+                    assert_eq!(db.statistics().classes[0].records, 0);
+                    refused += 1;
+                }
+            }
+        }
+        assert!(refused > 10_000 && accepted > 100, "{refused} refused, {accepted} accepted");
+    }
 }

@@ -199,38 +199,6 @@ fn decisions(copy: &Database, source: &Database, probes: &[Submission]) -> [usiz
     seen
 }
 
-#[test]
-fn a_database_built_from_pieces_equals_its_source_and_continues_alike() {
-    let mut seen = [0; 3];
-    for seed in 1..=30 {
-        let mut source = Source::new(seed);
-        let steps = *source.random.pick(&[0, 1, 30, 200, 900]);
-        for step in 0..steps {
-            source.step();
-            if step % 50 == 0 {
-                source.probe();
-            }
-        }
-        // Most copies are clustered, each time by another index; the source is not.
-        let key = ["<k>", "<s>", "<a desc>", "<none>"][seed as usize % 4];
-        let ddl = DDL.replace(&format!("tree{key}"), &format!("clustered tree{key}"));
-        let copy = captured::open(&ddl, params()).0;
-        copy.applier().install_built(built(&copy, &source.pieces())).unwrap();
-        assert_equal(&copy, &source.db);
-        // The copy follows the source's log from here on.
-        for _ in 0..4 {
-            let from = copy.applier().applied();
-            (0..150).for_each(|_| source.step());
-            source.probe();
-            follow(&copy, &source, from);
-            assert_equal(&copy, &source.db);
-            let of_run = decisions(&copy, &source.db, &source.probes);
-            seen = std::array::from_fn(|kind| seen[kind] + of_run[kind]);
-        }
-    }
-    assert!(seen.iter().all(|count| *count > 100), "{seen:?}");
-}
-
 /// Applies the source's log after `from`.
 fn follow(copy: &Database, source: &Source, from: Index) {
     let applier = copy.applier();
@@ -251,30 +219,6 @@ fn follow(copy: &Database, source: &Source, from: Index) {
         }
     }
     applier.publish();
-}
-
-#[test]
-fn commits_go_on_between_pieces_and_the_image_is_the_pinned_state() {
-    for seed in 1..=20 {
-        let mut source = Source::new(seed);
-        (0..200).for_each(|_| source.step());
-        let pinned = installed(&pieces(&source.db, usize::MAX, usize::MAX));
-        let (objects, bytes) = limits(&mut source.random);
-        let expected = pieces(&source.db, objects, bytes);
-        let mut stream = source.db.applier().image_stream();
-        let (index, copy) = (stream.index(), empty());
-        let mut builder = copy.applier().image_builder();
-        let mut number = 0;
-        while let Some(piece) = stream.next_piece(objects, bytes) {
-            assert!(piece == expected[number], "a commit changed piece {number}");
-            builder.push(&piece).unwrap();
-            number += 1;
-            (0..3).for_each(|_| source.step());
-        }
-        assert_eq!(copy.applier().install_built(builder).unwrap(), index);
-        assert_equal(&copy, &pinned);
-        assert!(source.db.applier().applied() > index);
-    }
 }
 
 #[test]
@@ -412,5 +356,65 @@ fn pieces_that_are_loaded_side_by_side_give_the_same_state_or_the_first_error() 
         let (expected, found) = (lost as u32, lost as u32 + 1);
         assert_eq!(refused, Err(ImageError::OutOfOrder { expected, found }));
         assert_eq!(copy.applier().install_built(builder), refused.map(|()| Index(0)));
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_database_built_from_pieces_equals_its_source_and_continues_alike() {
+        let mut seen = [0; 3];
+        for seed in 1..=30 {
+            let mut source = Source::new(seed);
+            let steps = *source.random.pick(&[0, 1, 30, 200, 900]);
+            for step in 0..steps {
+                source.step();
+                if step % 50 == 0 {
+                    source.probe();
+                }
+            }
+            // Most copies are clustered, each time by another index; the source is not.
+            let key = ["<k>", "<s>", "<a desc>", "<none>"][seed as usize % 4];
+            let ddl = DDL.replace(&format!("tree{key}"), &format!("clustered tree{key}"));
+            let copy = captured::open(&ddl, params()).0;
+            copy.applier().install_built(built(&copy, &source.pieces())).unwrap();
+            assert_equal(&copy, &source.db);
+            // The copy follows the source's log from here on.
+            for _ in 0..4 {
+                let from = copy.applier().applied();
+                (0..150).for_each(|_| source.step());
+                source.probe();
+                follow(&copy, &source, from);
+                assert_equal(&copy, &source.db);
+                let of_run = decisions(&copy, &source.db, &source.probes);
+                seen = std::array::from_fn(|kind| seen[kind] + of_run[kind]);
+            }
+        }
+        assert!(seen.iter().all(|count| *count > 100), "{seen:?}");
+    }
+
+    #[test]
+    fn commits_go_on_between_pieces_and_the_image_is_the_pinned_state() {
+        for seed in 1..=20 {
+            let mut source = Source::new(seed);
+            (0..200).for_each(|_| source.step());
+            let pinned = installed(&pieces(&source.db, usize::MAX, usize::MAX));
+            let (objects, bytes) = limits(&mut source.random);
+            let expected = pieces(&source.db, objects, bytes);
+            let mut stream = source.db.applier().image_stream();
+            let (index, copy) = (stream.index(), empty());
+            let mut builder = copy.applier().image_builder();
+            let mut number = 0;
+            while let Some(piece) = stream.next_piece(objects, bytes) {
+                assert!(piece == expected[number], "a commit changed piece {number}");
+                builder.push(&piece).unwrap();
+                number += 1;
+                (0..3).for_each(|_| source.step());
+            }
+            assert_eq!(copy.applier().install_built(builder).unwrap(), index);
+            assert_equal(&copy, &pinned);
+            assert!(source.db.applier().applied() > index);
+        }
     }
 }

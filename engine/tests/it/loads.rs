@@ -164,8 +164,12 @@ pub(crate) fn run(seed: u64, params: &DatabaseParams) -> usize {
     refused
 }
 
-#[test]
-fn loaded_records_are_as_if_inserted_one_by_one() {
-    let refused: usize = (1..=200).map(|seed| run(seed, &DatabaseParams::default())).sum();
-    assert!(refused > 100, "only {refused} steps met a key that was taken");
+mod slow {
+    use super::*;
+
+    #[test]
+    fn loaded_records_are_as_if_inserted_one_by_one() {
+        let refused: usize = (1..=200).map(|seed| run(seed, &DatabaseParams::default())).sum();
+        assert!(refused > 100, "only {refused} steps met a key that was taken");
+    }
 }

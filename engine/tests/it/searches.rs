@@ -292,23 +292,6 @@ fn race(
 }
 
 #[test]
-fn a_serializable_search_loses_if_its_answer_has_changed() {
-    let (mut changed, mut committed) = (0, 0);
-    for seed in 0..60 {
-        let mut maker = Maker::new(seed);
-        let db = maker.database(seed % 4 * 6);
-        for _ in 0..200 {
-            let query = maker.query();
-            let (is_changed, is_committed) = race(&db, &query, |tx| maker.write(tx));
-            assert!(!(is_changed && is_committed), "seed {seed}: {query:?}");
-            changed += u32::from(is_changed);
-            committed += u32::from(is_committed);
-        }
-    }
-    assert!(changed > 1000 && committed > 7000, "{changed} changed, {committed} committed");
-}
-
-#[test]
 fn only_a_longer_route_or_a_nearer_place_conflicts() {
     let db = Maker::new(0).database(0);
     let add = |addr: u16, bits: u8, at: f64| {
@@ -387,5 +370,26 @@ fn a_search_that_does_not_fit_is_refused_with_the_name_of_the_index() {
     ] {
         let Err(Error::Value(error)) = refused else { panic!("{index}: {refused:?}") };
         assert!(ValueError::to_string(&error).contains(index), "{error}");
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_serializable_search_loses_if_its_answer_has_changed() {
+        let (mut changed, mut committed) = (0, 0);
+        for seed in 0..60 {
+            let mut maker = Maker::new(seed);
+            let db = maker.database(seed % 4 * 6);
+            for _ in 0..200 {
+                let query = maker.query();
+                let (is_changed, is_committed) = race(&db, &query, |tx| maker.write(tx));
+                assert!(!(is_changed && is_committed), "seed {seed}: {query:?}");
+                changed += u32::from(is_changed);
+                committed += u32::from(is_committed);
+            }
+        }
+        assert!(changed > 1000 && committed > 7000, "{changed} changed, {committed} committed");
     }
 }

@@ -320,45 +320,6 @@ fn open() -> Database {
     Database::open("views", Dictionary::parse(DDL).unwrap(), DatabaseParams::default()).unwrap()
 }
 
-#[test]
-fn own_writes_are_seen_by_open_cursors_and_lookups() {
-    for seed in 1..=60 {
-        let (db, mut random) = (open(), Random::xorshift53(seed));
-        let mut connection = db.connect().unwrap();
-        for round in 0..12 {
-            let isolation =
-                if random.one_in(3) { Isolation::Serializable } else { Isolation::Snapshot };
-            let tx = connection.begin(Access::ReadWrite, isolation).unwrap();
-            let mut view = scan(&tx);
-            while view.len() < 60 {
-                insert(&tx, &mut view, &mut random);
-            }
-            let mut walkers: Vec<_> = (0..8).map(|_| Walker::new(&tx, &mut random)).collect();
-            for _ in 0..if round == 0 { 0 } else { 60 } {
-                match random.below(12) {
-                    0 => write(&tx, &mut view, &mut random),
-                    1 => find_many(&tx, &view, &mut random),
-                    _ => {
-                        let at = random.below(8) as usize;
-                        walkers[at].step(&view, &mut random);
-                    }
-                }
-            }
-            walkers.iter().for_each(|walker| walker.stay(&view));
-            drop(walkers);
-            let committed = tx.commit().unwrap();
-            let resolved = view.into_values().map(|(handle, row)| {
-                let handle = committed.resolve(handle).unwrap();
-                (place(handle), (handle, row))
-            });
-            let resolved: View = resolved.collect();
-            let tx = connection.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
-            assert_eq!(scan(&tx), resolved);
-            db.check().unwrap();
-        }
-    }
-}
-
 /// Reads something that depends on nothing but `seed` and the data.
 fn look(tx: &Transaction<'_>, seed: u64) -> Vec<Option<(Handle, Row)>> {
     let random = &mut Random::xorshift53(seed);
@@ -382,43 +343,6 @@ fn look(tx: &Transaction<'_>, seed: u64) -> Vec<Option<(Handle, Row)>> {
 }
 
 #[test]
-fn a_transaction_with_a_stale_read_does_not_commit() {
-    let (db, mut random) = (open(), Random::xorshift53(1));
-    let (mut first, mut second) = (db.connect().unwrap(), db.connect().unwrap());
-    let (mut refused, mut committed) = (0, 0);
-    for _ in 0..3000 {
-        let seed = random.below(1 << 40);
-        let tx = first.begin(Access::ReadWrite, Isolation::Serializable).unwrap();
-        let other = || tx.insert_values("Other", &[]).unwrap();
-        let is_first = random.one_in(2);
-        is_first.then(other);
-        let before = look(&tx, seed);
-        (!is_first).then(other);
-        let writer = second.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
-        let mut view = scan(&writer);
-        for _ in 0..6 {
-            if view.len() < 60 {
-                insert(&writer, &mut view, &mut random);
-            } else {
-                write(&writer, &mut view, &mut random);
-            }
-        }
-        writer.commit().unwrap();
-        let reader = second.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
-        let is_otherwise = look(&reader, seed) != before;
-        match tx.commit() {
-            Ok(_) => {
-                assert!(!is_otherwise, "{before:?} was read with {seed}");
-                committed += 1;
-            }
-            Err(CommitError::Conflict) => refused += u64::from(is_otherwise),
-            Err(error) => panic!("{error}"),
-        }
-    }
-    assert!(refused > 200 && committed > 500, "{refused} {committed}");
-}
-
-#[test]
 fn a_lookup_of_another_dictionary_is_refused() {
     let ddl = "declare database views; class Item { unsigned<2> a; unique tree<a> by_a; };";
     let other = Dictionary::parse(ddl).unwrap();
@@ -431,4 +355,84 @@ fn a_lookup_of_another_dictionary_is_refused() {
     let lookup = other.lookup("Item", "by_a").unwrap();
     let found = tx.look_up_many(&lookup, &[[Value::Unsigned(1)]]);
     assert!(matches!(found, Err(Error::OtherLookup)), "{found:?}");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn own_writes_are_seen_by_open_cursors_and_lookups() {
+        for seed in 1..=60 {
+            let (db, mut random) = (open(), Random::xorshift53(seed));
+            let mut connection = db.connect().unwrap();
+            for round in 0..12 {
+                let isolation =
+                    if random.one_in(3) { Isolation::Serializable } else { Isolation::Snapshot };
+                let tx = connection.begin(Access::ReadWrite, isolation).unwrap();
+                let mut view = scan(&tx);
+                while view.len() < 60 {
+                    insert(&tx, &mut view, &mut random);
+                }
+                let mut walkers: Vec<_> = (0..8).map(|_| Walker::new(&tx, &mut random)).collect();
+                for _ in 0..if round == 0 { 0 } else { 60 } {
+                    match random.below(12) {
+                        0 => write(&tx, &mut view, &mut random),
+                        1 => find_many(&tx, &view, &mut random),
+                        _ => {
+                            let at = random.below(8) as usize;
+                            walkers[at].step(&view, &mut random);
+                        }
+                    }
+                }
+                walkers.iter().for_each(|walker| walker.stay(&view));
+                drop(walkers);
+                let committed = tx.commit().unwrap();
+                let resolved = view.into_values().map(|(handle, row)| {
+                    let handle = committed.resolve(handle).unwrap();
+                    (place(handle), (handle, row))
+                });
+                let resolved: View = resolved.collect();
+                let tx = connection.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
+                assert_eq!(scan(&tx), resolved);
+                db.check().unwrap();
+            }
+        }
+    }
+
+    #[test]
+    fn a_transaction_with_a_stale_read_does_not_commit() {
+        let (db, mut random) = (open(), Random::xorshift53(1));
+        let (mut first, mut second) = (db.connect().unwrap(), db.connect().unwrap());
+        let (mut refused, mut committed) = (0, 0);
+        for _ in 0..3000 {
+            let seed = random.below(1 << 40);
+            let tx = first.begin(Access::ReadWrite, Isolation::Serializable).unwrap();
+            let other = || tx.insert_values("Other", &[]).unwrap();
+            let is_first = random.one_in(2);
+            is_first.then(other);
+            let before = look(&tx, seed);
+            (!is_first).then(other);
+            let writer = second.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+            let mut view = scan(&writer);
+            for _ in 0..6 {
+                if view.len() < 60 {
+                    insert(&writer, &mut view, &mut random);
+                } else {
+                    write(&writer, &mut view, &mut random);
+                }
+            }
+            writer.commit().unwrap();
+            let reader = second.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
+            let is_otherwise = look(&reader, seed) != before;
+            match tx.commit() {
+                Ok(_) => {
+                    assert!(!is_otherwise, "{before:?} was read with {seed}");
+                    committed += 1;
+                }
+                Err(CommitError::Conflict) => refused += u64::from(is_otherwise),
+                Err(error) => panic!("{error}"),
+            }
+        }
+        assert!(refused > 200 && committed > 500, "{refused} {committed}");
+    }
 }

@@ -153,15 +153,6 @@ fn number(tx: &Transaction<'_>, handle: Handle) -> i64 {
 }
 
 #[test]
-fn a_loop_may_raise_or_lower_the_key_that_it_walks_by() {
-    for by in [10, -10, 1_000_000] {
-        walk_all(|tx, handle, _| {
-            tx.update_fields(handle, &[("n", (number(tx, handle) + by).into())])
-        });
-    }
-}
-
-#[test]
 fn a_record_that_a_loop_changes_again_and_again_is_met_once() {
     for count in COUNTS {
         let db = open(count);
@@ -336,5 +327,18 @@ fn a_sample_is_spread_over_old_and_new_records_and_over_periods() {
     for part in 0..4 {
         assert_eq!(ids.iter().filter(|id| *id / 2000 == part).count(), 100);
         assert!(ids.iter().filter(|id| *id % 4 == part).count() > 70);
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_loop_may_raise_or_lower_the_key_that_it_walks_by() {
+        for by in [10, -10, 1_000_000] {
+            walk_all(|tx, handle, _| {
+                tx.update_fields(handle, &[("n", (number(tx, handle) + by).into())])
+            });
+        }
     }
 }

@@ -133,51 +133,55 @@ impl Drop for Browser {
     }
 }
 
-#[test]
-fn the_page_follows_a_cluster_in_a_browser() {
-    let Some(mut browser) = Browser::start() else {
-        return quorate_kit::skip("chromium is not on the PATH");
-    };
-    let name = "<img src=x onerror=alert(1)>";
-    let addresses = free_addresses(3);
-    let mut nodes = cluster(name, &addresses);
-    let (database, monitor) = (nodes[0].db.clone(), watch(&nodes[0].db));
-    browser.call("Page.navigate", json!({"url": format!("http://{}/", monitor.address())}));
-    browser.wait_for("verdict", "can lose 1 more node");
-    browser.wait_for("database", name);
-    assert_eq!(browser.value("document.images.length"), 0);
-    eventually("commits show in the plots", || {
-        let _ = insert(&database, "tea");
-        let rate = "parseInt(document.querySelector('#plots strong').innerText) > 0";
-        let has_line = "document.querySelector('#plots .line').getAttribute('d').includes('L')";
-        browser.value(&format!("{rate} && {has_line}")) == true
-    });
+mod slow {
+    use super::*;
 
-    nodes.remove(2).kill();
-    browser.wait_for("verdict", "cannot lose another node");
-    browser.wait_for("problems", &format!("Node 2 at {} is not connected", addresses[2]));
-    browser.wait_for("rows", "not connected");
-    browser.look("degraded");
+    #[test]
+    fn the_page_follows_a_cluster_in_a_browser() {
+        let Some(mut browser) = Browser::start() else {
+            return quorate_kit::skip("chromium is not on the PATH");
+        };
+        let name = "<img src=x onerror=alert(1)>";
+        let addresses = free_addresses(3);
+        let mut nodes = cluster(name, &addresses);
+        let (database, monitor) = (nodes[0].db.clone(), watch(&nodes[0].db));
+        browser.call("Page.navigate", json!({"url": format!("http://{}/", monitor.address())}));
+        browser.wait_for("verdict", "can lose 1 more node");
+        browser.wait_for("database", name);
+        assert_eq!(browser.value("document.images.length"), 0);
+        eventually("commits show in the plots", || {
+            let _ = insert(&database, "tea");
+            let rate = "parseInt(document.querySelector('#plots strong').innerText) > 0";
+            let has_line = "document.querySelector('#plots .line').getAttribute('d').includes('L')";
+            browser.value(&format!("{rate} && {has_line}")) == true
+        });
 
-    drop(monitor);
-    browser.wait_for("verdict", "The figures below are from");
+        nodes.remove(2).kill();
+        browser.wait_for("verdict", "cannot lose another node");
+        browser.wait_for("problems", &format!("Node 2 at {} is not connected", addresses[2]));
+        browser.wait_for("rows", "not connected");
+        browser.look("degraded");
 
-    let (_alone, monitor) = alone("shop");
-    browser.call("Page.navigate", json!({"url": format!("http://{}/", monitor.address())}));
-    browser.wait_for("verdict", "runs alone");
-    browser.wait_for("plots", "Conflicts per second");
+        drop(monitor);
+        browser.wait_for("verdict", "The figures below are from");
 
-    monitor.detach("it waits for its address");
-    browser.wait_for("headline", "Cannot commit");
-    browser.wait_for("detail", "it waits for its address");
+        let (_alone, monitor) = alone("shop");
+        browser.call("Page.navigate", json!({"url": format!("http://{}/", monitor.address())}));
+        browser.wait_for("verdict", "runs alone");
+        browser.wait_for("plots", "Conflicts per second");
 
-    let (ca, addresses) = (Ca::new(), free_addresses(2));
-    let nodes = certified(&ca, &addresses, 12 * DAY + DAY / 2);
-    monitor.attach(&nodes[0].db).expect("it is open");
-    let credentials = Credentials::default().with_tls(ca.named("operator"));
-    let options = GuestOptions::default().with_credentials(credentials);
-    let _guest = Database::visit(&addresses[1], options).expect("it is admitted");
-    browser.wait_for("certificates", "12 days left");
-    browser.wait_for("guests", "operator at node 1");
-    browser.look("certificates");
+        monitor.detach("it waits for its address");
+        browser.wait_for("headline", "Cannot commit");
+        browser.wait_for("detail", "it waits for its address");
+
+        let (ca, addresses) = (Ca::new(), free_addresses(2));
+        let nodes = certified(&ca, &addresses, 12 * DAY + DAY / 2);
+        monitor.attach(&nodes[0].db).expect("it is open");
+        let credentials = Credentials::default().with_tls(ca.named("operator"));
+        let options = GuestOptions::default().with_credentials(credentials);
+        let _guest = Database::visit(&addresses[1], options).expect("it is admitted");
+        browser.wait_for("certificates", "12 days left");
+        browser.wait_for("guests", "operator at node 1");
+        browser.look("certificates");
+    }
 }

@@ -106,47 +106,6 @@ fn check(text: &str, draw: bool) -> bool {
     }
 }
 
-#[test]
-fn damaged_text_is_refused_with_errors_in_place() {
-    let texts = [include_str!("../golden/airports.ddl"), include_str!("../golden/names.ddl")];
-    let mut random = Random::xorshift(spread(3));
-    let mut valid = 0;
-    for round in 0..20_000 {
-        let mut text = texts[usize::from(round % 10 == 0)].to_owned();
-        for _ in 0..=random.index(3) {
-            let mut at = random.index(text.len());
-            while !text.is_char_boundary(at) {
-                at -= 1;
-            }
-            match random.index(3) {
-                0 => text.insert_str(at, PIECES[random.index(PIECES.len())]),
-                1 => {
-                    text.remove(at);
-                }
-                _ => {
-                    let end = text[at..].find([' ', ';', '\n']).map_or(text.len(), |end| at + end);
-                    text.replace_range(at..end, PIECES[random.index(PIECES.len())]);
-                }
-            }
-        }
-        valid += usize::from(check(&text, round % 20 == 0));
-    }
-    assert!((1_000..19_000).contains(&valid), "the damage is too much or too little: {valid}");
-}
-
-#[test]
-fn random_pieces_are_refused_with_errors_in_place() {
-    let mut random = Random::xorshift(spread(4));
-    for round in 0..80_000 {
-        let mut text = String::from("declare database d; class C { int4 x; ");
-        for _ in 0..random.index(40) {
-            text += PIECES[random.index(PIECES.len())];
-            text += [" ", ""][random.index(2)];
-        }
-        check(&text, round % 100 == 0);
-    }
-}
-
 /// A random dictionary as text: every kind of declaration, field, default and index.
 fn random_ddl(random: &mut Random) -> String {
     let mut text = String::from("declare database random;\n");
@@ -233,14 +192,60 @@ fn finite(number: f64) -> String {
     if number.is_finite() { format!("{number:e}") } else { "0.5".to_owned() }
 }
 
-#[test]
-fn random_dictionaries_read_back() {
-    let mut random = Random::xorshift(spread(5));
-    for _ in 0..3_000 {
-        let text = random_ddl(&mut random);
-        if let Err(errors) = Dictionary::parse(&text) {
-            panic!("{errors}");
+mod slow {
+    use super::*;
+
+    #[test]
+    fn damaged_text_is_refused_with_errors_in_place() {
+        let texts = [include_str!("../golden/airports.ddl"), include_str!("../golden/names.ddl")];
+        let mut random = Random::xorshift(spread(3));
+        let mut valid = 0;
+        for round in 0..20_000 {
+            let mut text = texts[usize::from(round % 10 == 0)].to_owned();
+            for _ in 0..=random.index(3) {
+                let mut at = random.index(text.len());
+                while !text.is_char_boundary(at) {
+                    at -= 1;
+                }
+                match random.index(3) {
+                    0 => text.insert_str(at, PIECES[random.index(PIECES.len())]),
+                    1 => {
+                        text.remove(at);
+                    }
+                    _ => {
+                        let end =
+                            text[at..].find([' ', ';', '\n']).map_or(text.len(), |end| at + end);
+                        text.replace_range(at..end, PIECES[random.index(PIECES.len())]);
+                    }
+                }
+            }
+            valid += usize::from(check(&text, round % 20 == 0));
         }
-        assert!(check(&text, false));
+        assert!((1_000..19_000).contains(&valid), "the damage is too much or too little: {valid}");
+    }
+
+    #[test]
+    fn random_pieces_are_refused_with_errors_in_place() {
+        let mut random = Random::xorshift(spread(4));
+        for round in 0..80_000 {
+            let mut text = String::from("declare database d; class C { int4 x; ");
+            for _ in 0..random.index(40) {
+                text += PIECES[random.index(PIECES.len())];
+                text += [" ", ""][random.index(2)];
+            }
+            check(&text, round % 100 == 0);
+        }
+    }
+
+    #[test]
+    fn random_dictionaries_read_back() {
+        let mut random = Random::xorshift(spread(5));
+        for _ in 0..3_000 {
+            let text = random_ddl(&mut random);
+            if let Err(errors) = Dictionary::parse(&text) {
+                panic!("{errors}");
+            }
+            assert!(check(&text, false));
+        }
     }
 }

@@ -249,11 +249,6 @@ fn errors_of_the_whole_show_the_ddl() {
     );
 }
 
-#[test]
-fn mistakes_do_not_compile() {
-    trybuild::TestCases::new().compile_fail("tests/compile_errors/*.rs");
-}
-
 mod renamed {
     use quorate_schema::{Class, Enum, Struct};
 
@@ -335,4 +330,11 @@ fn structs_find_their_fields_by_name() {
     let image = seen.layout(class.id).encode(&seen, &values).unwrap().image;
     let read = renamed::Airport::from_record(&RecordRef::new(&seen, class, &image));
     assert_eq!(read, Ok(airport));
+}
+
+mod slow {
+    #[test]
+    fn mistakes_do_not_compile() {
+        trybuild::TestCases::new().compile_fail("tests/compile_errors/*.rs");
+    }
 }

@@ -27,20 +27,6 @@ use tables::{Key, Table};
 const SEEDS_IN_CI: u64 = 150;
 const STATEMENTS: usize = 80;
 
-#[test]
-fn random_statements_give_what_sqlite_gives() {
-    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect(name));
-    let (first, minutes) = (number("QUORATE_SQL_SEED"), number("QUORATE_SQL_MINUTES"));
-    let Some(minutes) = minutes else {
-        return first.map_or(0..SEEDS_IN_CI, |seed| seed..seed + 1).for_each(|seed| {
-            run(seed, first.is_some());
-        });
-    };
-    let (first, end) = (first.unwrap_or(0), Instant::now() + Duration::from_secs(minutes * 60));
-    let seeds = (first..).take_while(|_| Instant::now() < end).map(|seed| run(seed, false)).count();
-    println!("{seeds} seeds from {first} on agree with SQLite");
-}
-
 fn run(seed: u64, is_shown: bool) {
     let dice = Dice::new(seed);
     // With few types in a schema, each pair of them meets often.
@@ -233,4 +219,23 @@ fn comparable(sql: &str, rows: Rows) -> Vec<String> {
         rows.sort();
     }
     rows
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn random_statements_give_what_sqlite_gives() {
+        let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect(name));
+        let (first, minutes) = (number("QUORATE_SQL_SEED"), number("QUORATE_SQL_MINUTES"));
+        let Some(minutes) = minutes else {
+            return first.map_or(0..SEEDS_IN_CI, |seed| seed..seed + 1).for_each(|seed| {
+                run(seed, first.is_some());
+            });
+        };
+        let (first, end) = (first.unwrap_or(0), Instant::now() + Duration::from_secs(minutes * 60));
+        let seeds =
+            (first..).take_while(|_| Instant::now() < end).map(|seed| run(seed, false)).count();
+        println!("{seeds} seeds from {first} on agree with SQLite");
+    }
 }

@@ -35,39 +35,43 @@ fn result(connection: &Connection, sql: &str) -> Result<Vec<Vec<Value>>, Option<
     rows.map_err(|error| error.sqlite_error_code())
 }
 
-#[test]
-fn random_statements_agree_with_a_plain_file() {
-    let seeds = std::env::var("QUORATE_SEEDS").map_or(12, |seeds| seeds.parse().unwrap());
-    for seed in 0..seeds {
-        let (mut random, folder) = (Random::new(seed), tempfile::tempdir().unwrap());
-        let database = alone(Options::default());
-        let (page_size, vacuum) = ([512, 2048, 4096, 65536][seed as usize % 4], seed % 3);
-        let pairs = [(); 2].map(|()| {
-            let pair = [connect(&database), Connection::open(folder.path().join("a")).unwrap()];
-            for connection in &pair {
-                connection.busy_timeout(Duration::ZERO).unwrap();
-                run(
-                    connection,
-                    &format!("PRAGMA page_size={page_size}; PRAGMA auto_vacuum={vacuum}"),
-                );
-                run(
-                    connection,
-                    "PRAGMA journal_mode=WAL; PRAGMA cache_size=5; PRAGMA synchronous=0",
-                );
-                run(connection, "CREATE TABLE IF NOT EXISTS t (k INTEGER PRIMARY KEY, v)");
+mod slow {
+    use super::*;
+
+    #[test]
+    fn random_statements_agree_with_a_plain_file() {
+        let seeds = std::env::var("QUORATE_SEEDS").map_or(12, |seeds| seeds.parse().unwrap());
+        for seed in 0..seeds {
+            let (mut random, folder) = (Random::new(seed), tempfile::tempdir().unwrap());
+            let database = alone(Options::default());
+            let (page_size, vacuum) = ([512, 2048, 4096, 65536][seed as usize % 4], seed % 3);
+            let pairs = [(); 2].map(|()| {
+                let pair = [connect(&database), Connection::open(folder.path().join("a")).unwrap()];
+                for connection in &pair {
+                    connection.busy_timeout(Duration::ZERO).unwrap();
+                    run(
+                        connection,
+                        &format!("PRAGMA page_size={page_size}; PRAGMA auto_vacuum={vacuum}"),
+                    );
+                    run(
+                        connection,
+                        "PRAGMA journal_mode=WAL; PRAGMA cache_size=5; PRAGMA synchronous=0",
+                    );
+                    run(connection, "CREATE TABLE IF NOT EXISTS t (k INTEGER PRIMARY KEY, v)");
+                }
+                let mode = random.pick(&["wal", "delete", "off"]);
+                run(&pair[0], &format!("PRAGMA journal_mode={mode}"));
+                pair
+            });
+            for step in 0..300 {
+                let ([ours, plain], sql) =
+                    (&pairs[usize::from(random.one_in(4))], statement(&mut random));
+                let (found, expected) = (result(ours, &sql), result(plain, &sql));
+                let errors = (found.as_ref().err(), expected.as_ref().err());
+                assert!(found == expected, "seed {seed}, step {step}: {sql}: {errors:?}");
             }
-            let mode = random.pick(&["wal", "delete", "off"]);
-            run(&pair[0], &format!("PRAGMA journal_mode={mode}"));
-            pair
-        });
-        for step in 0..300 {
-            let ([ours, plain], sql) =
-                (&pairs[usize::from(random.one_in(4))], statement(&mut random));
-            let (found, expected) = (result(ours, &sql), result(plain, &sql));
-            let errors = (found.as_ref().err(), expected.as_ref().err());
-            assert!(found == expected, "seed {seed}, step {step}: {sql}: {errors:?}");
+            drop(pairs);
+            assert_tidy(&database);
         }
-        drop(pairs);
-        assert_tidy(&database);
     }
 }

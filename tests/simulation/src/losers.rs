@@ -79,12 +79,16 @@ impl World {
 mod tests {
     use crate::{Options, run};
 
-    /// The cluster was recovered apart from its old members, and both have a leader in term 18. One
-    /// has made reservations, the other has not.
-    #[test]
-    fn a_leader_of_another_epoch_says_nothing_about_reservations() {
-        let (report, failure) = run(93_001_118, &Options::default());
-        assert!(failure.is_none(), "{}", failure.unwrap());
-        assert!(report.losers_seen > 0);
+    mod slow {
+        use super::*;
+
+        /// The cluster was recovered apart from its old members, and both have a leader in term 18.
+        /// One has made reservations, the other has not.
+        #[test]
+        fn a_leader_of_another_epoch_says_nothing_about_reservations() {
+            let (report, failure) = run(93_001_118, &Options::default());
+            assert!(failure.is_none(), "{}", failure.unwrap());
+            assert!(report.losers_seen > 0);
+        }
     }
 }

@@ -133,35 +133,6 @@ fn input() -> impl Strategy<Value = Input> {
     ]
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(3000))]
-
-    #[test]
-    fn no_input_makes_a_core_panic_or_take_back_a_commit(
-        inputs in prop::collection::vec((0_u64..100, any::<bool>(), input()), 1..80),
-        ranks in prop_oneof![Just(vec![1, 1, 1]), Just(vec![1, 0, 0]), Just(vec![2, 1, 1, 1])],
-    ) {
-        let start = Start::genesis(Config::new(members(&ranks)).unwrap());
-        let mut core = Core::new(Settings::default(), id(0), start, 0);
-        for peer in 1..3 {
-            core.step(0, Input::PeerUp { peer: id(peer) }, &mut Vec::new());
-        }
-        let (mut now, mut vote) = (0, core.hard_state());
-        for (ticks, at_once, input) in inputs {
-            now += ticks;
-            let mut out = Vec::new();
-            core.step(now, input, &mut out);
-            if at_once {
-                persist(&mut core, now, &out);
-            }
-            let hard = core.hard_state();
-            let revoted = hard.term == vote.term && vote.vote.is_some() && hard.vote != vote.vote;
-            prop_assert!(hard.term >= vote.term && !revoted, "{:?} then {:?}", vote, hard);
-            vote = hard;
-        }
-    }
-}
-
 /// Answers each `Persist`, including any that an answer causes.
 fn persist(core: &mut Core, now: u64, out: &[Output]) {
     let mut waiting: Vec<_> = sequences(out);
@@ -249,5 +220,39 @@ fn an_answer_that_claims_more_than_the_log_holds_does_not_count() {
         let from = id(((leader + 1) % 3) as u32);
         world.step(leader, Input::Receive { from, message });
         assert_eq!(world.core(leader).commit(), commit);
+    }
+}
+
+mod slow {
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(3000))]
+
+        #[test]
+        fn no_input_makes_a_core_panic_or_take_back_a_commit(
+            inputs in prop::collection::vec((0_u64..100, any::<bool>(), input()), 1..80),
+            ranks in prop_oneof![Just(vec![1, 1, 1]), Just(vec![1, 0, 0]), Just(vec![2, 1, 1, 1])],
+        ) {
+            let start = Start::genesis(Config::new(members(&ranks)).unwrap());
+            let mut core = Core::new(Settings::default(), id(0), start, 0);
+            for peer in 1..3 {
+                core.step(0, Input::PeerUp { peer: id(peer) }, &mut Vec::new());
+            }
+            let (mut now, mut vote) = (0, core.hard_state());
+            for (ticks, at_once, input) in inputs {
+                now += ticks;
+                let mut out = Vec::new();
+                core.step(now, input, &mut out);
+                if at_once {
+                    persist(&mut core, now, &out);
+                }
+                let hard = core.hard_state();
+                let revoted =
+                    hard.term == vote.term && vote.vote.is_some() && hard.vote != vote.vote;
+                prop_assert!(hard.term >= vote.term && !revoted, "{:?} then {:?}", vote, hard);
+                vote = hard;
+            }
+        }
     }
 }

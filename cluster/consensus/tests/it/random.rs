@@ -348,44 +348,48 @@ fn describe(node: &Node) -> String {
 }
 
 #[test]
-fn random_schedules_keep_every_guarantee_and_healed_clusters_make_progress() {
-    let seeds = std::env::var("CONSENSUS_SEEDS").map_or(400, |n| n.parse().unwrap());
-    let first = std::env::var("CONSENSUS_FIRST").map_or(0, |n| n.parse().unwrap());
-    let (mut leaders, mut truncations, mut early, mut images) = (0, 0, 0, 0);
-    let (mut configs, mut joint, mut windows) = (0, 0, 0);
-    for (number, plan) in PLANS.iter().enumerate() {
-        for seed in first..first + seeds {
-            let world = run(plan, seed * 100 + number as u64, settings(plan), true);
-            let ranks = plan.ranks;
-            let memory = plan.in_memory;
-            assert!(
-                world.truth.errors.is_empty(),
-                "plan {number} {ranks:?} memory {memory} seed {seed}: {:#?}",
-                world.truth.errors
-            );
-            leaders += world.truth.leader_changes;
-            truncations += world.truth.truncations;
-            early += world.truth.early_ahead;
-            images += world.truth.images;
-            configs += world.truth.configs_committed;
-            joint += world.truth.joint_committed;
-            windows += world.truth.windows_committed;
-        }
-    }
-    let seen = [leaders, truncations, early, images, configs, joint, windows];
-    // A schedule without these would prove nothing.
-    let wanted = [10, 1, 2, 1, 2, 1, 50].map(|per_seed| per_seed * seeds);
-    for (place, (seen, wanted)) in seen.iter().zip(wanted).enumerate() {
-        assert!(*seen >= wanted, "kind {place}: saw {seen}, wanted {wanted} of {seen:?}");
-    }
-}
-
-#[test]
 fn a_schedule_is_a_function_of_its_seed() {
     let plan = plan(&[2, 1, 1], false, false);
     let once = run(&plan, 7, settings(&plan), true);
     let again = run(&plan, 7, settings(&plan), true);
     for node in 0..once.nodes.len() {
         assert_eq!(once.core(node), again.core(node));
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn random_schedules_keep_every_guarantee_and_healed_clusters_make_progress() {
+        let seeds = std::env::var("CONSENSUS_SEEDS").map_or(400, |n| n.parse().unwrap());
+        let first = std::env::var("CONSENSUS_FIRST").map_or(0, |n| n.parse().unwrap());
+        let (mut leaders, mut truncations, mut early, mut images) = (0, 0, 0, 0);
+        let (mut configs, mut joint, mut windows) = (0, 0, 0);
+        for (number, plan) in PLANS.iter().enumerate() {
+            for seed in first..first + seeds {
+                let world = run(plan, seed * 100 + number as u64, settings(plan), true);
+                let ranks = plan.ranks;
+                let memory = plan.in_memory;
+                assert!(
+                    world.truth.errors.is_empty(),
+                    "plan {number} {ranks:?} memory {memory} seed {seed}: {:#?}",
+                    world.truth.errors
+                );
+                leaders += world.truth.leader_changes;
+                truncations += world.truth.truncations;
+                early += world.truth.early_ahead;
+                images += world.truth.images;
+                configs += world.truth.configs_committed;
+                joint += world.truth.joint_committed;
+                windows += world.truth.windows_committed;
+            }
+        }
+        let seen = [leaders, truncations, early, images, configs, joint, windows];
+        // A schedule without these would prove nothing.
+        let wanted = [10, 1, 2, 1, 2, 1, 50].map(|per_seed| per_seed * seeds);
+        for (place, (seen, wanted)) in seen.iter().zip(wanted).enumerate() {
+            assert!(*seen >= wanted, "kind {place}: saw {seen}, wanted {wanted} of {seen:?}");
+        }
     }
 }

@@ -12,22 +12,6 @@ fn newest_term(mini: &Mini) -> u64 {
 }
 
 #[test]
-fn a_member_that_reaches_the_leader_only_through_others_commits() {
-    for ranks in [&[1, 1, 1][..], &[1, 1, 1, 1, 1], &[1, 1, 1, 0]] {
-        let mut mini = Mini::start(ranks);
-        let (old, term) = (mini.leader().unwrap(), newest_term(&mini));
-        let stranded = (0..ranks.len()).rfind(|node| *node != old).unwrap();
-        mini.cut(old, stranded);
-        mini.commit(stranded, "through another node");
-        mini.run(20_000);
-        assert_eq!(newest_term(&mini), term + 1, "{ranks:?}");
-        for node in 0..ranks.len() {
-            mini.commit(node, &node.to_string());
-        }
-    }
-}
-
-#[test]
 fn the_lead_moves_also_while_another_member_is_away() {
     let mut mini = Mini::start(&[1, 1, 1, 1, 1]);
     let old = mini.leader().unwrap();
@@ -37,16 +21,6 @@ fn the_lead_moves_also_while_another_member_is_away() {
     mini.run(10_000);
     mini.commit(stranded, "through another node");
     mini.commit(old, "as before");
-}
-
-#[test]
-fn the_lead_comes_to_rest_where_no_node_reaches_all() {
-    let mut mini = Mini::start(&[1, 1, 1, 1, 1]);
-    let term = newest_term(&mini);
-    (0..5).for_each(|node| mini.cut(node, (node + 2) % 5));
-    mini.run(150_000);
-    assert!(newest_term(&mini) <= term + 5, "each node tries once");
-    mini.commit(mini.leader().unwrap(), "in a ring");
 }
 
 #[test]
@@ -66,4 +40,34 @@ fn a_stranded_member_names_the_missing_link() {
     assert!(matches!(refused, CommitError::NoQuorum { .. }), "{refused}");
     let expected = format!("reaches no leader; not connected: node {leader}");
     assert!(refused.to_string().contains(&expected), "{refused}");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_member_that_reaches_the_leader_only_through_others_commits() {
+        for ranks in [&[1, 1, 1][..], &[1, 1, 1, 1, 1], &[1, 1, 1, 0]] {
+            let mut mini = Mini::start(ranks);
+            let (old, term) = (mini.leader().unwrap(), newest_term(&mini));
+            let stranded = (0..ranks.len()).rfind(|node| *node != old).unwrap();
+            mini.cut(old, stranded);
+            mini.commit(stranded, "through another node");
+            mini.run(20_000);
+            assert_eq!(newest_term(&mini), term + 1, "{ranks:?}");
+            for node in 0..ranks.len() {
+                mini.commit(node, &node.to_string());
+            }
+        }
+    }
+
+    #[test]
+    fn the_lead_comes_to_rest_where_no_node_reaches_all() {
+        let mut mini = Mini::start(&[1, 1, 1, 1, 1]);
+        let term = newest_term(&mini);
+        (0..5).for_each(|node| mini.cut(node, (node + 2) % 5));
+        mini.run(150_000);
+        assert!(newest_term(&mini) <= term + 5, "each node tries once");
+        mini.commit(mini.leader().unwrap(), "in a ring");
+    }
 }

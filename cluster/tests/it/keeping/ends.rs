@@ -67,16 +67,6 @@ fn assert_the_commit_survives(mini: &mut Mini, what: &str) {
     assert!(mini.nodes.iter().all(|node| node.knows("acknowledged")), "{what}");
 }
 
-#[test]
-fn damage_to_the_newest_write_loses_no_commit_however_often_the_node_is_started() {
-    for (way, starts) in (0..END_DAMAGES).flat_map(|way| [(way, 1), (way, 3)]) {
-        let (mut mini, mut disks) = acknowledged_by_two();
-        let what = disks[0].log.damage_end(way, &mut Random::for_disk(starts)).unwrap();
-        (0..starts).for_each(|_| restart(&mut mini, 0, &mut disks[0]));
-        assert_the_commit_survives(&mut mini, &what);
-    }
-}
-
 /// Node 0 has lost the commit, node 1 has it, and node 2 is away.
 fn cut_and_waiting() -> Mini {
     let (mut mini, mut disks) = acknowledged_by_two();
@@ -265,4 +255,18 @@ fn nodes_that_wait_for_a_third_do_not_report_each_other_as_down() {
         opening.map(|node| node.join().unwrap()).into_iter().chain([last]).collect::<Vec<_>>()
     });
     nodes.into_iter().for_each(Node::kill);
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn damage_to_the_newest_write_loses_no_commit_however_often_the_node_is_started() {
+        for (way, starts) in (0..END_DAMAGES).flat_map(|way| [(way, 1), (way, 3)]) {
+            let (mut mini, mut disks) = acknowledged_by_two();
+            let what = disks[0].log.damage_end(way, &mut Random::for_disk(starts)).unwrap();
+            (0..starts).for_each(|_| restart(&mut mini, 0, &mut disks[0]));
+            assert_the_commit_survives(&mut mini, &what);
+        }
+    }
 }

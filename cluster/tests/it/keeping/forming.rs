@@ -122,18 +122,6 @@ fn kill_at_every_step(ranks: &[u32], has_backup: bool) {
     }
 }
 
-#[test]
-fn forming_can_be_repeated_after_a_kill_at_any_step() {
-    for ranks in [&[1][..], &[1, 1], &[1, 1, 1], &[0, 1, 3]] {
-        kill_at_every_step(ranks, false);
-    }
-}
-
-#[test]
-fn forming_from_a_backup_can_be_repeated_after_a_kill_at_any_step() {
-    kill_at_every_step(&[1, 1, 1], true);
-}
-
 /// A running cluster, and the disk of node 2 as it was just after its promise.
 fn running_and_promised() -> (Mini, Machine) {
     let disks = machines(3);
@@ -182,4 +170,20 @@ fn a_process_that_ended_before_the_forming_puts_no_founder_in_question() {
     mini.cut(0, 2);
     restart(&mut mini);
     assert!(is_ready_within(&mut mini, &[1, 2], 10_000));
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn forming_can_be_repeated_after_a_kill_at_any_step() {
+        for ranks in [&[1][..], &[1, 1], &[1, 1, 1], &[0, 1, 3]] {
+            kill_at_every_step(ranks, false);
+        }
+    }
+
+    #[test]
+    fn forming_from_a_backup_can_be_repeated_after_a_kill_at_any_step() {
+        kill_at_every_step(&[1, 1, 1], true);
+    }
 }

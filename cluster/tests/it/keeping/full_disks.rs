@@ -99,50 +99,6 @@ fn is_back(does_stand_still: bool) {
 }
 
 #[test]
-fn a_node_whose_disk_stands_still_gets_no_images_one_after_the_other() {
-    is_back(true);
-}
-
-#[test]
-fn a_node_whose_disk_is_full_is_back_when_there_is_room() {
-    is_back(false);
-}
-
-/// There is room for a part of the state that a node gets, and later for the rest.
-#[test]
-fn a_state_that_was_half_stored_is_stored_to_its_end() {
-    for after in 0..40 {
-        let disks = [(); 3].map(|()| Machine::default());
-        let mut mini = formed(&disks);
-        let leader = mini.leader().unwrap();
-        let (ill, other) = ((leader + 1) % 3, (leader + 2) % 3);
-        mini.nodes[ill].stalled = true;
-        let mut number = 0;
-        while mini.nodes[ill].replica.counters().images_installed == 0 {
-            number += 1;
-            mini.commit(other, &fact(number));
-            mini.run(50);
-            assert!(number < 400, "no state came");
-        }
-        for disk in &disks[ill].checkpoints {
-            let error = Passing::ALL[after as usize % Passing::ALL.len()];
-            disk.begin_trouble(Trouble { error, after, lasts: 3, chance: Random::for_disk(after) });
-        }
-        let tries = (1..).find(|_| mini.store(ill)).unwrap();
-        assert!(tries < 9, "{tries} tries for 3 errors");
-        mini.nodes[ill].stalled = false;
-        mini.run_until("it has all", |mini| mini.nodes[ill].knows(&fact(number)));
-        // All nodes lose their power, and the node still has everything that it acknowledged.
-        drop(mini);
-        for Machine { log, checkpoints: [a, b] } in &disks {
-            [log, a, b].iter().for_each(|disk| disk.lose_power(&mut Random::for_disk(after)));
-        }
-        let mut mini = formed(&disks);
-        mini.run_until("all", |mini| mini.nodes[ill].knows(&fact(number)));
-    }
-}
-
-#[test]
 fn a_cluster_without_room_goes_on_when_there_is_some() {
     let disks = [(); 3].map(|()| Machine::default());
     let mut mini = formed(&disks);
@@ -175,4 +131,57 @@ fn a_cluster_without_room_goes_on_when_there_is_some() {
     let knows = |name: &str| all.map(|node| mini.nodes[node].knows(name));
     assert_eq!((knows("in doubt"), knows("after at 2")), ([has_committed; 3], [true; 3]));
     assert_eq!(knows("on old data"), [false; 3]);
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_node_whose_disk_stands_still_gets_no_images_one_after_the_other() {
+        is_back(true);
+    }
+
+    #[test]
+    fn a_node_whose_disk_is_full_is_back_when_there_is_room() {
+        is_back(false);
+    }
+
+    /// There is room for a part of the state that a node gets, and later for the rest.
+    #[test]
+    fn a_state_that_was_half_stored_is_stored_to_its_end() {
+        for after in 0..40 {
+            let disks = [(); 3].map(|()| Machine::default());
+            let mut mini = formed(&disks);
+            let leader = mini.leader().unwrap();
+            let (ill, other) = ((leader + 1) % 3, (leader + 2) % 3);
+            mini.nodes[ill].stalled = true;
+            let mut number = 0;
+            while mini.nodes[ill].replica.counters().images_installed == 0 {
+                number += 1;
+                mini.commit(other, &fact(number));
+                mini.run(50);
+                assert!(number < 400, "no state came");
+            }
+            for disk in &disks[ill].checkpoints {
+                let error = Passing::ALL[after as usize % Passing::ALL.len()];
+                disk.begin_trouble(Trouble {
+                    error,
+                    after,
+                    lasts: 3,
+                    chance: Random::for_disk(after),
+                });
+            }
+            let tries = (1..).find(|_| mini.store(ill)).unwrap();
+            assert!(tries < 9, "{tries} tries for 3 errors");
+            mini.nodes[ill].stalled = false;
+            mini.run_until("it has all", |mini| mini.nodes[ill].knows(&fact(number)));
+            // All nodes lose their power, and the node still has everything that it acknowledged.
+            drop(mini);
+            for Machine { log, checkpoints: [a, b] } in &disks {
+                [log, a, b].iter().for_each(|disk| disk.lose_power(&mut Random::for_disk(after)));
+            }
+            let mut mini = formed(&disks);
+            mini.run_until("all", |mini| mini.nodes[ill].knows(&fact(number)));
+        }
+    }
 }

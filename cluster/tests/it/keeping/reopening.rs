@@ -11,35 +11,6 @@ fn open_one(folder: &std::path::Path, addresses: &[String]) -> Result<Node, Open
     disks::open(folder, params(addresses, &[1], 0).with_connect(3_000, 50))
 }
 
-/// A damaged log was put aside, and that start failed for another reason (the port was taken).
-#[test]
-fn a_node_with_a_damaged_log_does_not_begin_empty_at_the_second_try() {
-    let folder = tempfile::tempdir().unwrap();
-    let addresses = free_addresses(1);
-    let node = open_one(folder.path(), &addresses).unwrap();
-    let mut con = node.db.connect().unwrap();
-    (0..2_000).for_each(|_| add(&mut con, "shared", 1).unwrap());
-    drop(con);
-    std::thread::sleep(std::time::Duration::from_millis(2_500)); // checkpoints
-    node.kill();
-    let log = folder.path().join("log");
-    for entry in std::fs::read_dir(&log).unwrap() {
-        let file = entry.unwrap().path();
-        if file.extension().is_some_and(|end| end == "log") {
-            let mut bytes = std::fs::read(&file).unwrap();
-            bytes.iter_mut().skip(4096).step_by(97).for_each(|byte| *byte ^= 1);
-            std::fs::write(&file, bytes).unwrap();
-        }
-    }
-    let taken = TcpListener::bind(&addresses[0]).unwrap();
-    assert!(matches!(open_one(folder.path(), &addresses), Err(OpenError::AddrInUse { .. })));
-    drop(taken);
-    // The incarnation with all the rank is gone, so an operator has to decide. The node does not
-    // start empty.
-    let second = open_one(folder.path(), &addresses);
-    assert!(matches!(second, Err(OpenError::Timeout { .. })), "it started empty");
-}
-
 /// The last node detaches, as all others did before it.
 #[test]
 fn the_last_one_that_detached_can_be_opened_again() {
@@ -99,5 +70,38 @@ fn a_node_writes_one_checkpoint_of_a_load_when_it_ends() {
         lengths.sort_unstable();
         assert!(lengths[0] < 10 << 20 && lengths[1] > 12 << 20, "{lengths:?}");
         assert_eq!(open().db.state_hash(), hash);
+    }
+}
+
+mod slow {
+    use super::*;
+
+    /// A damaged log was put aside, and that start failed for another reason (the port was taken).
+    #[test]
+    fn a_node_with_a_damaged_log_does_not_begin_empty_at_the_second_try() {
+        let folder = tempfile::tempdir().unwrap();
+        let addresses = free_addresses(1);
+        let node = open_one(folder.path(), &addresses).unwrap();
+        let mut con = node.db.connect().unwrap();
+        (0..2_000).for_each(|_| add(&mut con, "shared", 1).unwrap());
+        drop(con);
+        std::thread::sleep(std::time::Duration::from_millis(2_500)); // checkpoints
+        node.kill();
+        let log = folder.path().join("log");
+        for entry in std::fs::read_dir(&log).unwrap() {
+            let file = entry.unwrap().path();
+            if file.extension().is_some_and(|end| end == "log") {
+                let mut bytes = std::fs::read(&file).unwrap();
+                bytes.iter_mut().skip(4096).step_by(97).for_each(|byte| *byte ^= 1);
+                std::fs::write(&file, bytes).unwrap();
+            }
+        }
+        let taken = TcpListener::bind(&addresses[0]).unwrap();
+        assert!(matches!(open_one(folder.path(), &addresses), Err(OpenError::AddrInUse { .. })));
+        drop(taken);
+        // The incarnation with all the rank is gone, so an operator has to decide. The node does
+        // not start empty.
+        let second = open_one(folder.path(), &addresses);
+        assert!(matches!(second, Err(OpenError::Timeout { .. })), "it started empty");
     }
 }

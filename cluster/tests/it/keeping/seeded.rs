@@ -15,13 +15,6 @@ fn for_seeds(run: fn(u64) -> Result<(), String>) {
     }
 }
 
-/// Clusters that are ended in all ways, cut off from their power in the middle of it, and opened
-/// again.
-#[test]
-fn clusters_that_ended_somehow_come_back() {
-    for_seeds(end_and_open);
-}
-
 fn end_and_open(seed: u64) -> Result<(), String> {
     let mut chance = Random::for_disk(seed.wrapping_mul(GOLDEN) ^ 77);
     let count = 2 + chance.below(2) as usize;
@@ -116,12 +109,6 @@ fn run_linked(mini: &mut Mini, ms: u64, known: &mut Vec<Identity>) {
     }
 }
 
-/// A majority is away, a survivor goes on, all come back, and the power goes at any time.
-#[test]
-fn clusters_formed_again_come_back_after_power_cuts() {
-    for_seeds(recover_and_open);
-}
-
 fn recover_and_open(seed: u64) -> Result<(), String> {
     let mut chance = Random::for_disk(seed.wrapping_mul(GOLDEN) ^ 99);
     let disks = machines(3);
@@ -174,4 +161,21 @@ fn recover_and_open(seed: u64) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+mod slow {
+    use super::*;
+
+    /// Clusters that are ended in all ways, cut off from their power in the middle of it, and
+    /// opened again.
+    #[test]
+    fn clusters_that_ended_somehow_come_back() {
+        for_seeds(end_and_open);
+    }
+
+    /// A majority is away, a survivor goes on, all come back, and the power goes at any time.
+    #[test]
+    fn clusters_formed_again_come_back_after_power_cuts() {
+        for_seeds(recover_and_open);
+    }
 }

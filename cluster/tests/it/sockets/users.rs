@@ -79,49 +79,54 @@ fn open_file(path: &Path) {
     fs::set_permissions(path, Permissions::from_mode(0o777)).unwrap();
 }
 
-#[test]
-fn another_user_does_not_ask_a_node() {
-    if !geteuid().is_root() {
-        return skip("only root can start a process as another user");
-    }
-    for (insecure, role) in [(false, "operator"), (true, "guest")] {
-        let folder = open_folder();
-        let address = &addresses(folder.path())[..1];
-        let _node = open(params(address, &[1], 0).with_insecure(insecure)).unwrap();
-        open_file(&folder.path().join("0"));
-        assert!(start(role, folder.path()).wait().unwrap().success());
-        ask(&address[0]).unwrap();
-    }
-}
+mod slow {
+    use super::*;
 
-#[test]
-fn another_user_is_no_node_in_either_direction() {
-    if !geteuid().is_root() {
-        return skip("only root can start a process as another user");
-    }
-    for (own, role) in [(0, "1"), (1, "0")] {
-        let folder = open_folder();
-        let addresses = addresses(folder.path());
-        let mut stranger = start(role, folder.path());
-        open_file(&folder.path().join(role));
-        let (log, given_up) = (Log::default(), Canceller::default());
-        let params = params(&addresses, &[1, 1], own).with_canceller(&given_up);
-        let opening = {
-            let log = log.clone();
-            thread::spawn(move || log.of(|| open(params).map(|_| ())))
-        };
-        open_file(&folder.path().join(own.to_string()));
-        let whose = format!("belongs to user {STRANGER}");
-        eventually("the reason to wait names the stranger", || {
-            let text = log.text();
-            let mut lines = text.lines().filter(|line| line.contains("the cluster is not ready"));
-            lines.any(|line| line.contains(&whose))
-        });
-        if role == "0" {
-            stranger.kill().unwrap();
+    #[test]
+    fn another_user_does_not_ask_a_node() {
+        if !geteuid().is_root() {
+            return skip("only root can start a process as another user");
         }
-        assert_eq!(stranger.wait().unwrap().success(), role == "1");
-        given_up.cancel();
-        opening.join().unwrap().expect_err("the stranger took part");
+        for (insecure, role) in [(false, "operator"), (true, "guest")] {
+            let folder = open_folder();
+            let address = &addresses(folder.path())[..1];
+            let _node = open(params(address, &[1], 0).with_insecure(insecure)).unwrap();
+            open_file(&folder.path().join("0"));
+            assert!(start(role, folder.path()).wait().unwrap().success());
+            ask(&address[0]).unwrap();
+        }
+    }
+
+    #[test]
+    fn another_user_is_no_node_in_either_direction() {
+        if !geteuid().is_root() {
+            return skip("only root can start a process as another user");
+        }
+        for (own, role) in [(0, "1"), (1, "0")] {
+            let folder = open_folder();
+            let addresses = addresses(folder.path());
+            let mut stranger = start(role, folder.path());
+            open_file(&folder.path().join(role));
+            let (log, given_up) = (Log::default(), Canceller::default());
+            let params = params(&addresses, &[1, 1], own).with_canceller(&given_up);
+            let opening = {
+                let log = log.clone();
+                thread::spawn(move || log.of(|| open(params).map(|_| ())))
+            };
+            open_file(&folder.path().join(own.to_string()));
+            let whose = format!("belongs to user {STRANGER}");
+            eventually("the reason to wait names the stranger", || {
+                let text = log.text();
+                let mut lines =
+                    text.lines().filter(|line| line.contains("the cluster is not ready"));
+                lines.any(|line| line.contains(&whose))
+            });
+            if role == "0" {
+                stranger.kill().unwrap();
+            }
+            assert_eq!(stranger.wait().unwrap().success(), role == "1");
+            given_up.cancel();
+            opening.join().unwrap().expect_err("the stranger took part");
+        }
     }
 }

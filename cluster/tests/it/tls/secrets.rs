@@ -291,27 +291,31 @@ fn stranger() {
     assert!(error.contains("no secret in common"), "{error}");
 }
 
-/// With the user's own secret that user's programs need to be given none.
-#[test]
-fn a_users_own_cluster_is_open_to_that_user_alone() {
-    let addresses = free_addresses(2);
-    let own = params(&addresses, &[1, 0], 0).with_secret(user_secret());
-    let first = thread::spawn(move || open(own).unwrap());
-    let second = open(params(&addresses, &[1, 0], 1)).unwrap();
-    let first = first.join().unwrap();
-    ask(&addresses[0], &Credentials::default()).unwrap();
-    if geteuid().is_root() {
-        let stranger = Command::new(env::current_exe().unwrap())
-            .args(["--exact", "tls::secrets::stranger"])
-            .env(ADDRESS, &addresses[0])
-            .uid(1_234)
-            .gid(1_234)
-            .stdout(Stdio::null())
-            .status();
-        assert!(stranger.unwrap().success());
-    } else {
-        quorate_kit::skip("only root can start a stranger's process");
+mod slow {
+    use super::*;
+
+    /// With the user's own secret that user's programs need to be given none.
+    #[test]
+    fn a_users_own_cluster_is_open_to_that_user_alone() {
+        let addresses = free_addresses(2);
+        let own = params(&addresses, &[1, 0], 0).with_secret(user_secret());
+        let first = thread::spawn(move || open(own).unwrap());
+        let second = open(params(&addresses, &[1, 0], 1)).unwrap();
+        let first = first.join().unwrap();
+        ask(&addresses[0], &Credentials::default()).unwrap();
+        if geteuid().is_root() {
+            let stranger = Command::new(env::current_exe().unwrap())
+                .args(["--exact", "tls::secrets::stranger"])
+                .env(ADDRESS, &addresses[0])
+                .uid(1_234)
+                .gid(1_234)
+                .stdout(Stdio::null())
+                .status();
+            assert!(stranger.unwrap().success());
+        } else {
+            quorate_kit::skip("only root can start a stranger's process");
+        }
+        eventually("it works", || add(&mut second.db.connect().unwrap(), "works", 1).is_ok());
+        stop(vec![first, second]);
     }
-    eventually("it works", || add(&mut second.db.connect().unwrap(), "works", 1).is_ok());
-    stop(vec![first, second]);
 }

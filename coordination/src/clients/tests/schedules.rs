@@ -121,17 +121,6 @@ fn judge(mut model: Model, scripts: &[Vec<Request<'_>>], streams: Vec<(i64, Vec<
     }
 }
 
-proptest! {
-    #[test]
-    fn every_schedule_gives_the_replies_and_events_of_the_model(
-        scripts in vec(script(), 4),
-        schedule in vec((0..6_u8, 0..4_usize, 1..200_usize), 0..400),
-        max_outstanding in select(&[0, 5, 4096][..]),
-    ) {
-        play(&scripts, &schedule, max_outstanding);
-    }
-}
-
 #[test]
 fn a_read_between_two_writes_travels_with_them() {
     let (mut rig, client) = Rig::with_client();
@@ -178,4 +167,19 @@ fn a_request_that_the_leader_rejects_costs_its_own_connection_only() {
     }
     assert_eq!(rig.drain(innocent)[0].code, None);
     assert!(rig.is_closed(guilty) && !rig.is_closed(innocent));
+}
+
+mod slow {
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn every_schedule_gives_the_replies_and_events_of_the_model(
+            scripts in vec(script(), 4),
+            schedule in vec((0..6_u8, 0..4_usize, 1..200_usize), 0..400),
+            max_outstanding in select(&[0, 5, 4096][..]),
+        ) {
+            play(&scripts, &schedule, max_outstanding);
+        }
+    }
 }

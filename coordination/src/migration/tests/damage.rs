@@ -27,22 +27,6 @@ fn a_log_may_be_torn_at_any_byte_of_its_last_record() {
 }
 
 #[test]
-fn no_flipped_bit_of_a_log_passes_for_a_torn_end() {
-    let (second, whole) = (creates(&[1]).len(), creates(&[1, 2]));
-    for bit in 16 * 8..whole.len() * 8 {
-        let mut bytes = [&whole[..], &[0; 1000]].concat();
-        bytes[bit / 8] ^= 1 << (bit % 8);
-        let result = imported(&[("log.1", &bytes)]);
-        let Err(Damaged { file, offset, .. }) = result else { panic!("bit {bit}: {result:?}") };
-        assert!(file.ends_with("log.1"));
-        assert_eq!(offset as usize, if bit / 8 < second { 16 } else { second });
-    }
-    let mut hole = whole;
-    hole[16..second].fill(0);
-    assert!(matches!(imported(&[("log.1", &hole)]), Err(Damaged { offset: 16, .. })));
-}
-
-#[test]
 fn gaps_are_refused() {
     let mut state = sample();
     let with_log = |state: &State, zxids: &[i64]| {
@@ -155,5 +139,25 @@ proptest! {
         if let Err(error) = imported(&[("snapshot.0", &snapshot), ("log.1", &log)]) {
             prop_assert!(error.to_string().contains("; nothing was"), "{error}");
         }
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn no_flipped_bit_of_a_log_passes_for_a_torn_end() {
+        let (second, whole) = (creates(&[1]).len(), creates(&[1, 2]));
+        for bit in 16 * 8..whole.len() * 8 {
+            let mut bytes = [&whole[..], &[0; 1000]].concat();
+            bytes[bit / 8] ^= 1 << (bit % 8);
+            let result = imported(&[("log.1", &bytes)]);
+            let Err(Damaged { file, offset, .. }) = result else { panic!("bit {bit}: {result:?}") };
+            assert!(file.ends_with("log.1"));
+            assert_eq!(offset as usize, if bit / 8 < second { 16 } else { second });
+        }
+        let mut hole = whole;
+        hole[16..second].fill(0);
+        assert!(matches!(imported(&[("log.1", &hole)]), Err(Damaged { offset: 16, .. })));
     }
 }

@@ -111,24 +111,29 @@ fn fuzzy_walk(mut states: &[State], strides: &[usize]) -> Vec<Znode> {
     znodes
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 8 + 1))]
+mod slow {
+    use super::*;
 
-    #[test]
-    fn fuzzy_snapshots_and_exports_give_the_last_state(
-        steps in vec((0..11_u8, 0..PATHS.len(), any::<u8>()), 40),
-        walks in vec((0..=40_usize, vec(0..6_usize, 8)), 6),
-    ) {
-        let (database, states, log) = history(&steps);
-        for (start, strides) in walks {
-            let snapshot = states[start].fuzzy_snapshot(&fuzzy_walk(&states[start..], &strides));
-            let name = format!("snapshot.{start:x}");
-            let (state, report) = imported(&[(&name, &snapshot), ("log.1", &log)]).unwrap();
-            prop_assert_eq!(&state, &states[40]);
-            prop_assert_eq!((report.last_zxid, report.new_zxid), (40, 2 << 32));
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 8 + 1))]
+
+        #[test]
+        fn fuzzy_snapshots_and_exports_give_the_last_state(
+            steps in vec((0..11_u8, 0..PATHS.len(), any::<u8>()), 40),
+            walks in vec((0..=40_usize, vec(0..6_usize, 8)), 6),
+        ) {
+            let (database, states, log) = history(&steps);
+            for (start, strides) in walks {
+                let walk = fuzzy_walk(&states[start..], &strides);
+                let snapshot = states[start].fuzzy_snapshot(&walk);
+                let name = format!("snapshot.{start:x}");
+                let (state, report) = imported(&[(&name, &snapshot), ("log.1", &log)]).unwrap();
+                prop_assert_eq!(&state, &states[40]);
+                prop_assert_eq!((report.last_zxid, report.new_zxid), (40, 2 << 32));
+            }
+            let target = DataDir::with(&[]);
+            export(&database, &target.options.data_dir).unwrap();
+            prop_assert_eq!(&target.import().unwrap().0, &states[40]);
         }
-        let target = DataDir::with(&[]);
-        export(&database, &target.options.data_dir).unwrap();
-        prop_assert_eq!(&target.import().unwrap().0, &states[40]);
     }
 }

@@ -46,35 +46,40 @@ fn work(session: &Session, record: &Record) {
     }
 }
 
-#[test]
-fn recipes_keep_their_guarantees_through_an_expiry_and_the_loss_of_the_leader() {
-    let [leader, second, third] = three_nodes(|_| {});
-    let sessions: [_; WORKERS] = [second.local(), second.remote(), third.local(), third.remote()];
-    let (record, dying) = (Record::default(), third.local());
-    let jobs = Vec::from_iter(0..(WORKERS * ROUNDS) as u8);
-    let queue = LockingQueue::new(&dying, "/jobs");
-    queue.put_all(&Vec::from_iter(jobs.chunks(1)), DEFAULT_PRIORITY).unwrap();
-    let (stale, _unfinished) =
-        (Lock::new(&dying, "/lock").acquire().unwrap(), queue.get().unwrap());
-    thread::scope(|scope| {
-        sessions.iter().for_each(|session| _ = scope.spawn(|| work(session, &record)));
-        until(|| names(&dying, "/lock").len() == 1 + WORKERS);
-        assert_eq!(*record.tokens.lock(), [0; 0]);
-        expire(&leader, &dying);
-        until(|| record.tokens.lock().len() >= WORKERS);
-        drop(leader);
-    });
-    let tokens = record.tokens.into_inner();
-    assert!(stale.fence().token < tokens[0] && tokens.is_sorted_by(|a, b| a < b), "{tokens:?}");
-    assert!(matches!(stale.confirm(), Err(Error::Fenced { .. })));
+mod slow {
+    use super::*;
 
-    let (counts, doubts) = (record.counts.into_inner(), record.doubts.into_inner());
-    let total = Counter::new(&sessions[0], "/count").value().unwrap() as usize;
-    assert_eq!(BTreeSet::from_iter(&counts).len(), counts.len());
-    assert!((counts.len()..=counts.len() + doubts).contains(&total), "{total} {doubts}");
+    #[test]
+    fn recipes_keep_their_guarantees_through_an_expiry_and_the_loss_of_the_leader() {
+        let [leader, second, third] = three_nodes(|_| {});
+        let sessions: [_; WORKERS] =
+            [second.local(), second.remote(), third.local(), third.remote()];
+        let (record, dying) = (Record::default(), third.local());
+        let jobs = Vec::from_iter(0..(WORKERS * ROUNDS) as u8);
+        let queue = LockingQueue::new(&dying, "/jobs");
+        queue.put_all(&Vec::from_iter(jobs.chunks(1)), DEFAULT_PRIORITY).unwrap();
+        let (stale, _unfinished) =
+            (Lock::new(&dying, "/lock").acquire().unwrap(), queue.get().unwrap());
+        thread::scope(|scope| {
+            sessions.iter().for_each(|session| _ = scope.spawn(|| work(session, &record)));
+            until(|| names(&dying, "/lock").len() == 1 + WORKERS);
+            assert_eq!(*record.tokens.lock(), [0; 0]);
+            expire(&leader, &dying);
+            until(|| record.tokens.lock().len() >= WORKERS);
+            drop(leader);
+        });
+        let tokens = record.tokens.into_inner();
+        assert!(stale.fence().token < tokens[0] && tokens.is_sorted_by(|a, b| a < b), "{tokens:?}");
+        assert!(matches!(stale.confirm(), Err(Error::Fenced { .. })));
 
-    let mut done = record.jobs.into_inner();
-    done.sort_unstable();
-    assert_eq!(done, jobs);
-    until(|| sessions.iter().all(|session| session.ephemerals("/").unwrap().is_empty()));
+        let (counts, doubts) = (record.counts.into_inner(), record.doubts.into_inner());
+        let total = Counter::new(&sessions[0], "/count").value().unwrap() as usize;
+        assert_eq!(BTreeSet::from_iter(&counts).len(), counts.len());
+        assert!((counts.len()..=counts.len() + doubts).contains(&total), "{total} {doubts}");
+
+        let mut done = record.jobs.into_inner();
+        done.sort_unstable();
+        assert_eq!(done, jobs);
+        until(|| sessions.iter().all(|session| session.ephemerals("/").unwrap().is_empty()));
+    }
 }

@@ -244,31 +244,6 @@ fn posts_reach_their_topic_and_the_newest_wins() {
 }
 
 #[test]
-fn idle_sessions_live_and_commit_nothing() {
-    let nodes = three_nodes(|_| {});
-    let second_tree = Coordination::attach(nodes[1].tree.database(), TreeOptions::default());
-    let host = nodes[2].server.address().to_string();
-    let idle = [
-        nodes[0]
-            .tree
-            .session(SessionOptions { timeout: Duration::from_secs(6), ..patient() })
-            .unwrap(),
-        nodes[1].tree.session(short_lived()).unwrap(),
-        second_tree.unwrap().session(short_lived()).unwrap(),
-        Session::connect(&host, short_lived()).unwrap(),
-    ];
-    let lease = idle[0].lease();
-    let ledgers = nodes.each_ref().map(|node| &node.tree.node.timekeeper.ledger);
-    until(|| {
-        let before = nodes[0].tree.database().visible_index();
-        thread::sleep(Duration::from_millis(4_500));
-        nodes[0].tree.database().visible_index() == before && !lease.left().is_zero()
-    });
-    assert!(ledgers.iter().all(|ledger| !ledger.lock().has_outsider()));
-    idle.iter().for_each(|session| _ = session.sync().unwrap());
-}
-
-#[test]
 fn a_clients_write_waits_beyond_the_limit_of_a_commit() {
     let nodes = three_nodes(|params| params.commit_limit_ms = 1_000);
     let session = nodes[1].remote();
@@ -296,5 +271,34 @@ fn a_large_session_has_no_znode_left_when_its_close_returns() {
         session.close().unwrap();
         let totals = nodes[1].tree.read(|tree| tree.totals()).unwrap();
         assert_eq!(totals.ephemerals, 0);
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn idle_sessions_live_and_commit_nothing() {
+        let nodes = three_nodes(|_| {});
+        let second_tree = Coordination::attach(nodes[1].tree.database(), TreeOptions::default());
+        let host = nodes[2].server.address().to_string();
+        let idle = [
+            nodes[0]
+                .tree
+                .session(SessionOptions { timeout: Duration::from_secs(6), ..patient() })
+                .unwrap(),
+            nodes[1].tree.session(short_lived()).unwrap(),
+            second_tree.unwrap().session(short_lived()).unwrap(),
+            Session::connect(&host, short_lived()).unwrap(),
+        ];
+        let lease = idle[0].lease();
+        let ledgers = nodes.each_ref().map(|node| &node.tree.node.timekeeper.ledger);
+        until(|| {
+            let before = nodes[0].tree.database().visible_index();
+            thread::sleep(Duration::from_millis(4_500));
+            nodes[0].tree.database().visible_index() == before && !lease.left().is_zero()
+        });
+        assert!(ledgers.iter().all(|ledger| !ledger.lock().has_outsider()));
+        idle.iter().for_each(|session| _ = session.sync().unwrap());
     }
 }

@@ -194,36 +194,6 @@ fn a_chain_of_increments_has_all_that_was_committed_meanwhile() {
     assert_eq!(restored.state_hash(), db.state_hash());
 }
 
-#[test]
-fn damaged_and_cut_backups_are_refused() {
-    let machine = Machine::default();
-    let (db, keeper) = machine.open(&durability()).unwrap();
-    (0..30).for_each(|number| insert_sized(&db, number, 40).unwrap());
-    let all = full(&db, Some(&keeper));
-    let increment = {
-        (30..60).for_each(|number| insert_sized(&db, number, 40).unwrap());
-        since(&db, &keeper, 30)
-    };
-    let restore = |all: &[u8], increment: &[u8]| {
-        load(Backup::read(all)?.then(Backup::read(increment)?)?).map(|db| db.state_hash())
-    };
-    assert_eq!(restore(&all, &increment).unwrap(), db.state_hash());
-    for cut in 0..all.len() {
-        restore(&all[..cut], &increment).unwrap_err();
-    }
-    for cut in 0..increment.len() {
-        restore(&all, &increment[..cut]).unwrap_err();
-    }
-    let mut chance = Random::for_disk(1);
-    for round in 0..4000 {
-        let (mut one, mut other) = (all.clone(), increment.clone());
-        let changed = if round % 2 == 0 { &mut one } else { &mut other };
-        let at = chance.below(changed.len() as u64) as usize;
-        changed[at] ^= 1 << chance.below(8);
-        restore(&one, &other).unwrap_err();
-    }
-}
-
 /// A forged checksum does no harm either: lengths are not trusted.
 #[test]
 fn a_length_of_four_gib_takes_no_memory() {
@@ -298,4 +268,38 @@ fn damage_to_a_restored_checkpoint_is_reported() {
     machine.0[1].edit(|files| files.get_mut("00000001.log").unwrap()[100] ^= 1);
     let opened = machine.open(&durability()).map(drop);
     assert!(matches!(opened, Err(DurableError::NoCheckpoint { first: 50, .. })), "{opened:?}");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn damaged_and_cut_backups_are_refused() {
+        let machine = Machine::default();
+        let (db, keeper) = machine.open(&durability()).unwrap();
+        (0..30).for_each(|number| insert_sized(&db, number, 40).unwrap());
+        let all = full(&db, Some(&keeper));
+        let increment = {
+            (30..60).for_each(|number| insert_sized(&db, number, 40).unwrap());
+            since(&db, &keeper, 30)
+        };
+        let restore = |all: &[u8], increment: &[u8]| {
+            load(Backup::read(all)?.then(Backup::read(increment)?)?).map(|db| db.state_hash())
+        };
+        assert_eq!(restore(&all, &increment).unwrap(), db.state_hash());
+        for cut in 0..all.len() {
+            restore(&all[..cut], &increment).unwrap_err();
+        }
+        for cut in 0..increment.len() {
+            restore(&all, &increment[..cut]).unwrap_err();
+        }
+        let mut chance = Random::for_disk(1);
+        for round in 0..4000 {
+            let (mut one, mut other) = (all.clone(), increment.clone());
+            let changed = if round % 2 == 0 { &mut one } else { &mut other };
+            let at = chance.below(changed.len() as u64) as usize;
+            changed[at] ^= 1 << chance.below(8);
+            restore(&one, &other).unwrap_err();
+        }
+    }
 }

@@ -45,48 +45,6 @@ fn content(disk: &Simulated) -> BTreeMap<String, Vec<u8>> {
 }
 
 #[test]
-fn a_salvaged_state_is_one_that_the_database_had() {
-    let (mut saved, mut lost, mut usable, mut unhurt) = (0, 0, 0, 0);
-    for seed in 0..25 {
-        let (machine, history) = grown(seed);
-        let mut chance = Random::for_disk(seed);
-        for _ in 0..12 {
-            let copy = Machine(machine.0.clone().map(|disk| disk.copy()));
-            let what = copy.0[chance.below(4).saturating_sub(1) as usize].damage(&mut chance);
-            let before = copy.0.each_ref().map(content);
-            let found = examine_on(&copy.disks()).unwrap();
-            assert!(copy.0.each_ref().map(content) == before, "something was changed");
-            let opened = Machine(copy.0.clone().map(|disk| disk.copy())).open(&durability());
-            let context = format!("seed {seed}, {what}: {found:?}, {:?}", opened.as_ref().err());
-            let state = |index: Index| &history[..index.0 as usize];
-            match (found.verdict, opened) {
-                (Verdict::Whole(index) | Verdict::Usable(index), Ok((db, _keeper))) => {
-                    assert_eq!(numbers(&db), state(index), "{context}");
-                    usable += u64::from(found.verdict == Verdict::Usable(index));
-                }
-                (Verdict::Salvageable(index), Err(_)) => {
-                    let new = Simulated::default();
-                    copy.0[0].edit(|files| drop(files.insert("beside".into(), vec![7; 9])));
-                    let salvaged = salvage_on(&copy.disks(), Arc::new(new.clone())).unwrap();
-                    assert_eq!(salvaged.index, index);
-                    assert_eq!(content(&new)["beside"], [7; 9]);
-                    let [_, a, b] = copy.0;
-                    let (db, _keeper) = Machine([new, a, b]).open(&durability()).unwrap();
-                    assert_eq!(numbers(&db), state(index), "{context}");
-                    insert(&db, 1_000_000).unwrap();
-                    saved += 1;
-                    unhurt += u64::from(index.0 as usize == history.len());
-                }
-                (Verdict::Lost, Err(_)) => lost += 1,
-                _ => panic!("{context}"),
-            }
-        }
-    }
-    let counts = format!("{saved} saved, {unhurt} of them whole, {lost} lost, {usable} usable");
-    assert!(saved > 20 && unhurt > 8 && usable > 15, "{counts}");
-}
-
-#[test]
 fn anything_but_a_damaged_database_is_left_alone() {
     let machine = Machine::default();
     machine.0[0].fail_after(Some(0));
@@ -137,4 +95,51 @@ fn a_folder_is_salvaged_and_its_damaged_files_are_kept() {
     let (db, _keeper) = open().unwrap();
     assert_eq!(numbers(&db), (0..6).collect::<Vec<_>>());
     assert!(matches!(examine(folder), Err(DoctorError::Folder(_))), "it is open");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_salvaged_state_is_one_that_the_database_had() {
+        let (mut saved, mut lost, mut usable, mut unhurt) = (0, 0, 0, 0);
+        for seed in 0..25 {
+            let (machine, history) = grown(seed);
+            let mut chance = Random::for_disk(seed);
+            for _ in 0..12 {
+                let copy = Machine(machine.0.clone().map(|disk| disk.copy()));
+                let what = copy.0[chance.below(4).saturating_sub(1) as usize].damage(&mut chance);
+                let before = copy.0.each_ref().map(content);
+                let found = examine_on(&copy.disks()).unwrap();
+                assert!(copy.0.each_ref().map(content) == before, "something was changed");
+                let opened = Machine(copy.0.clone().map(|disk| disk.copy())).open(&durability());
+                let context =
+                    format!("seed {seed}, {what}: {found:?}, {:?}", opened.as_ref().err());
+                let state = |index: Index| &history[..index.0 as usize];
+                match (found.verdict, opened) {
+                    (Verdict::Whole(index) | Verdict::Usable(index), Ok((db, _keeper))) => {
+                        assert_eq!(numbers(&db), state(index), "{context}");
+                        usable += u64::from(found.verdict == Verdict::Usable(index));
+                    }
+                    (Verdict::Salvageable(index), Err(_)) => {
+                        let new = Simulated::default();
+                        copy.0[0].edit(|files| drop(files.insert("beside".into(), vec![7; 9])));
+                        let salvaged = salvage_on(&copy.disks(), Arc::new(new.clone())).unwrap();
+                        assert_eq!(salvaged.index, index);
+                        assert_eq!(content(&new)["beside"], [7; 9]);
+                        let [_, a, b] = copy.0;
+                        let (db, _keeper) = Machine([new, a, b]).open(&durability()).unwrap();
+                        assert_eq!(numbers(&db), state(index), "{context}");
+                        insert(&db, 1_000_000).unwrap();
+                        saved += 1;
+                        unhurt += u64::from(index.0 as usize == history.len());
+                    }
+                    (Verdict::Lost, Err(_)) => lost += 1,
+                    _ => panic!("{context}"),
+                }
+            }
+        }
+        let counts = format!("{saved} saved, {unhurt} of them whole, {lost} lost, {usable} usable");
+        assert!(saved > 20 && unhurt > 8 && usable > 15, "{counts}");
+    }
 }

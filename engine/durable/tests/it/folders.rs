@@ -124,16 +124,6 @@ fn save_in_place(folder: &Path) {
 }
 
 #[test]
-fn a_log_on_a_disk_of_its_own_is_saved_there() {
-    let Some(mounts) = Mounts::private() else { return };
-    let place = tempfile::tempdir().unwrap();
-    let log = place.path().join("log");
-    fs::create_dir_all(&log).unwrap();
-    let Some(_disk) = mounts.disk_at(&log) else { return };
-    save_in_place(place.path());
-}
-
-#[test]
 fn a_log_behind_a_link_is_saved_there() {
     let place = tempfile::tempdir().unwrap();
     let [linked, elsewhere] = ["linked", "elsewhere"].map(|name| place.path().join(name));
@@ -144,14 +134,28 @@ fn a_log_behind_a_link_is_saved_there() {
     assert!(elsewhere.join("state").exists());
 }
 
-/// As on devices whose system is a read-only image: the folder above cannot be synced. Here that is
-/// `/proc`, which fails in the same way as squashfs.
-#[test]
-fn a_disk_in_a_folder_that_cannot_be_synced_holds_databases() {
-    let disk = Path::new("/proc/irq");
-    let Some(_disk) = Mounts::private().and_then(|mounts| mounts.disk_at(disk)) else { return };
-    for folder in [disk.to_owned(), disk.join("new/folder")] {
-        fill(&opened(&folder).0, 0);
-        assert_eq!(numbers(&opened(&folder).0).len(), 100);
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_log_on_a_disk_of_its_own_is_saved_there() {
+        let Some(mounts) = Mounts::private() else { return };
+        let place = tempfile::tempdir().unwrap();
+        let log = place.path().join("log");
+        fs::create_dir_all(&log).unwrap();
+        let Some(_disk) = mounts.disk_at(&log) else { return };
+        save_in_place(place.path());
+    }
+
+    /// As on devices whose system is a read-only image: the folder above cannot be synced. Here
+    /// that is `/proc`, which fails in the same way as squashfs.
+    #[test]
+    fn a_disk_in_a_folder_that_cannot_be_synced_holds_databases() {
+        let disk = Path::new("/proc/irq");
+        let Some(_disk) = Mounts::private().and_then(|mounts| mounts.disk_at(disk)) else { return };
+        for folder in [disk.to_owned(), disk.join("new/folder")] {
+            fill(&opened(&folder).0, 0);
+            assert_eq!(numbers(&opened(&folder).0).len(), 100);
+        }
     }
 }

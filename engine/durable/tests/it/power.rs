@@ -46,12 +46,6 @@ fn cut_again_and_again(durability: &Durability) -> (u32, u64) {
     (cuts, checkpoints)
 }
 
-#[test]
-fn acknowledged_commits_survive_power_cuts() {
-    let (cuts, checkpoints) = cut_again_and_again(&Durability::sync("").checkpoint_bytes(40_000));
-    assert!(cuts == 480 && checkpoints > 20, "{cuts} cuts, {checkpoints} checkpoints");
-}
-
 #[cfg(feature = "planted-bugs")]
 #[test]
 fn a_planted_early_answer_is_found() {
@@ -126,37 +120,51 @@ fn worker() {
 }
 
 #[test]
-fn a_killed_process_loses_nothing() {
-    use std::io::{BufRead as _, BufReader};
-    use std::process::{Command, Stdio};
-    let folder = tempfile::tempdir().unwrap();
-    let mut newest = None;
-    for round in 0..15 {
-        let mut process = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "power::worker", "--nocapture"])
-            .env(WORKER, folder.path())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let lines = BufReader::new(process.stdout.take().unwrap()).lines();
-        let stored = |line: std::io::Result<String>| {
-            line.unwrap().rsplit_once("stored ").map(|(_, number)| number.parse::<u64>().unwrap())
-        };
-        let mut stored = lines.filter_map(stored);
-        newest = stored.by_ref().take(100 + 70 * round).last().max(newest);
-        process.kill().unwrap();
-        newest = stored.last().max(newest); // the lines printed before it died
-        process.wait().unwrap();
-    }
-    let durability = Durability::sync(folder.path());
-    let (db, _keeper) = open("d", dictionary(), DatabaseParams::default(), &durability).unwrap();
-    let found = numbers(&db);
-    assert!(found.last() >= newest.as_ref() && newest > Some(5_000), "{newest:?}");
-    assert_eq!(found, (0..found.len() as u64).collect::<Vec<_>>(), "none is missing");
-}
-
-#[test]
 fn a_refusal_says_that_nothing_was_written() {
     let error = CommitError::NotStored { reason: "the disk is full".into() };
     assert!(error.to_string().contains("will not commit") && !error.is_retryable());
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn acknowledged_commits_survive_power_cuts() {
+        let (cuts, checkpoints) =
+            cut_again_and_again(&Durability::sync("").checkpoint_bytes(40_000));
+        assert!(cuts == 480 && checkpoints > 20, "{cuts} cuts, {checkpoints} checkpoints");
+    }
+
+    #[test]
+    fn a_killed_process_loses_nothing() {
+        use std::io::{BufRead as _, BufReader};
+        use std::process::{Command, Stdio};
+        let folder = tempfile::tempdir().unwrap();
+        let mut newest = None;
+        for round in 0..15 {
+            let mut process = Command::new(std::env::current_exe().unwrap())
+                .args(["--exact", "power::worker", "--nocapture"])
+                .env(WORKER, folder.path())
+                .stdout(Stdio::piped())
+                .spawn()
+                .unwrap();
+            let lines = BufReader::new(process.stdout.take().unwrap()).lines();
+            let stored = |line: std::io::Result<String>| {
+                line.unwrap()
+                    .rsplit_once("stored ")
+                    .map(|(_, number)| number.parse::<u64>().unwrap())
+            };
+            let mut stored = lines.filter_map(stored);
+            newest = stored.by_ref().take(100 + 70 * round).last().max(newest);
+            process.kill().unwrap();
+            newest = stored.last().max(newest); // the lines printed before it died
+            process.wait().unwrap();
+        }
+        let durability = Durability::sync(folder.path());
+        let (db, _keeper) =
+            open("d", dictionary(), DatabaseParams::default(), &durability).unwrap();
+        let found = numbers(&db);
+        assert!(found.last() >= newest.as_ref() && newest > Some(5_000), "{newest:?}");
+        assert_eq!(found, (0..found.len() as u64).collect::<Vec<_>>(), "none is missing");
+    }
 }

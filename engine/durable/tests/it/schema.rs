@@ -95,54 +95,12 @@ fn cut_everywhere(durability: &Durability, count: u64) -> (u32, u32) {
     (before, after)
 }
 
-#[test]
-fn a_power_cut_never_parts_data_from_its_schema() {
-    for count in [1, 60, 150] {
-        let durability = Durability::sync("").checkpoint_bytes(30_000);
-        let (before, after) = cut_everywhere(&durability, count);
-        assert!(before > 20 && after > 36, "{before} cuts before the switch, {after} behind it");
-    }
-}
-
 #[cfg(feature = "planted-bugs")]
 #[test]
 fn a_planted_early_schema_is_found() {
     let mut durability = Durability::sync("").checkpoint_bytes(30_000);
     durability.bug = Some(quorate_durable::Bug::SchemaEarly);
     assert!(std::panic::catch_unwind(|| cut_everywhere(&durability, 60)).is_err());
-}
-
-/// After a cut the older program goes on, and later the newer one comes again.
-#[test]
-fn leftovers_of_a_power_cut_are_never_taken_for_newer_data() {
-    let modes = [Durability::sync(""), Durability::every("", Duration::from_secs(3600))];
-    let modes = modes.map(|durability| durability.checkpoint_bytes(20_000));
-    for seed in 0..60 {
-        let durability = &modes[seed as usize % 2];
-        let mut chance = Random::for_disk(seed);
-        let machine = filled(durability, 20);
-        let (mut next, mut schema) = (20, 0);
-        for _ in 0..8 {
-            let wanted = schema + chance.below(2) as usize;
-            let text =
-                |schema: usize| if schema == 0 { DDL.into() } else { newer(NEWER[schema - 1]) };
-            let limit = chance.below(40);
-            machine.0[chance.below(3) as usize].fail_after(Some(limit));
-            drop(machine.open_as(&text(wanted.min(3)), durability));
-            machine.lose_power(&mut chance);
-            let (db, _keeper) = machine.open_as(&text(schema), durability).unwrap();
-            db.check().unwrap();
-            // Each schema has one more field. The older program works with the newer schema, if the
-            // change took effect.
-            let now = db.dictionary().classes()[0].fields.len() - 2;
-            assert!((schema..=schema + 1).contains(&now), "seed {seed}: {schema}, {now}");
-            schema = now;
-            assert_eq!(numbers(&db), (0..next).collect::<Vec<_>>(), "seed {seed}");
-            let more = chance.below(30);
-            (next..next + more).for_each(|number| insert(&db, number).unwrap());
-            next += more;
-        }
-    }
 }
 
 #[test]
@@ -332,5 +290,54 @@ fn damage_to_one_checkpoint_costs_nothing_soon_after() {
         });
         let (db, _keeper) = copy.open_as(&text, &durability).unwrap();
         assert_eq!(numbers(&db).len(), 51);
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_power_cut_never_parts_data_from_its_schema() {
+        for count in [1, 60, 150] {
+            let durability = Durability::sync("").checkpoint_bytes(30_000);
+            let (before, after) = cut_everywhere(&durability, count);
+            assert!(
+                before > 20 && after > 36,
+                "{before} cuts before the switch, {after} behind it"
+            );
+        }
+    }
+
+    /// After a cut the older program goes on, and later the newer one comes again.
+    #[test]
+    fn leftovers_of_a_power_cut_are_never_taken_for_newer_data() {
+        let modes = [Durability::sync(""), Durability::every("", Duration::from_secs(3600))];
+        let modes = modes.map(|durability| durability.checkpoint_bytes(20_000));
+        for seed in 0..60 {
+            let durability = &modes[seed as usize % 2];
+            let mut chance = Random::for_disk(seed);
+            let machine = filled(durability, 20);
+            let (mut next, mut schema) = (20, 0);
+            for _ in 0..8 {
+                let wanted = schema + chance.below(2) as usize;
+                let text =
+                    |schema: usize| if schema == 0 { DDL.into() } else { newer(NEWER[schema - 1]) };
+                let limit = chance.below(40);
+                machine.0[chance.below(3) as usize].fail_after(Some(limit));
+                drop(machine.open_as(&text(wanted.min(3)), durability));
+                machine.lose_power(&mut chance);
+                let (db, _keeper) = machine.open_as(&text(schema), durability).unwrap();
+                db.check().unwrap();
+                // Each schema has one more field. The older program works with the newer schema, if
+                // the change took effect.
+                let now = db.dictionary().classes()[0].fields.len() - 2;
+                assert!((schema..=schema + 1).contains(&now), "seed {seed}: {schema}, {now}");
+                schema = now;
+                assert_eq!(numbers(&db), (0..next).collect::<Vec<_>>(), "seed {seed}");
+                let more = chance.below(30);
+                (next..next + more).for_each(|number| insert(&db, number).unwrap());
+                next += more;
+            }
+        }
     }
 }

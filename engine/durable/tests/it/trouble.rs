@@ -80,22 +80,6 @@ fn in_and_out_of_trouble(seed: u64, durability: &Durability, counts: &mut Counts
     }
 }
 
-#[test]
-fn commits_go_on_after_trouble_and_keep_their_word() {
-    let mut counts = Counts::default();
-    for seed in 0..15 {
-        let every = Duration::from_millis(seed % 7);
-        let durability = if seed % 3 == 0 {
-            Durability::every("", every).checkpoint_bytes(40_000)
-        } else {
-            durability()
-        };
-        in_and_out_of_trouble(seed, &durability, &mut counts);
-    }
-    println!("{counts:?}");
-    assert!(counts.refused > 50 && counts.in_doubt > 15 && counts.troubles > 150, "{counts:?}");
-}
-
 /// Each kind of error, at each operation of a commit.
 #[test]
 fn a_bad_moment_is_not_noticed() {
@@ -184,4 +168,24 @@ fn a_checkpoint_without_room_is_tried_again() {
     assert!(!has_image());
     machine.0[1..].iter().for_each(|disk| disk.heal());
     until(has_image); // nobody commits, and it comes all the same
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn commits_go_on_after_trouble_and_keep_their_word() {
+        let mut counts = Counts::default();
+        for seed in 0..15 {
+            let every = Duration::from_millis(seed % 7);
+            let durability = if seed % 3 == 0 {
+                Durability::every("", every).checkpoint_bytes(40_000)
+            } else {
+                durability()
+            };
+            in_and_out_of_trouble(seed, &durability, &mut counts);
+        }
+        println!("{counts:?}");
+        assert!(counts.refused > 50 && counts.in_doubt > 15 && counts.troubles > 150, "{counts:?}");
+    }
 }

@@ -19,24 +19,6 @@ fn run(seed: u64, params: Params, acts: u64) -> Counts {
 }
 
 #[test]
-fn synced_entries_survive_and_nothing_else_appears() {
-    let mut all = Counts::default();
-    for seed in 0..400 {
-        let file_bytes = 4096 * [4, 16, 64][seed as usize % 3];
-        let params = Params { file_bytes, marks_end: seed % 2 == 1, ..Params::default() };
-        let counts = run(seed, params, 400);
-        all.power_cuts += counts.power_cuts;
-        all.cut_short += counts.cut_short;
-        all.replaced += counts.replaced;
-        all.full += counts.full;
-        all.lost_nothing += counts.lost_nothing;
-    }
-    println!("{all:?}");
-    assert!(all.power_cuts > 5_000 && all.cut_short > 500 && all.replaced > 1_000, "{all:?}");
-    assert!(all.full > 100 && all.lost_nothing > 1_000, "{all:?}");
-}
-
-#[test]
 fn a_log_that_was_cut_off_while_it_began_begins_again() {
     for (operations, seed) in (0..8).flat_map(|operations| (0..20).map(move |s| (operations, s))) {
         let disk = Simulated::default();
@@ -69,4 +51,26 @@ fn after_a_failed_sync_recovered_batches_are_written_again() {
 #[test]
 fn writes_of_a_killed_process_are_stored_by_the_next() {
     assert!(keeps_what_it_found(Params { file_bytes: 1 << 14, ..Params::default() }));
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn synced_entries_survive_and_nothing_else_appears() {
+        let mut all = Counts::default();
+        for seed in 0..400 {
+            let file_bytes = 4096 * [4, 16, 64][seed as usize % 3];
+            let params = Params { file_bytes, marks_end: seed % 2 == 1, ..Params::default() };
+            let counts = run(seed, params, 400);
+            all.power_cuts += counts.power_cuts;
+            all.cut_short += counts.cut_short;
+            all.replaced += counts.replaced;
+            all.full += counts.full;
+            all.lost_nothing += counts.lost_nothing;
+        }
+        println!("{all:?}");
+        assert!(all.power_cuts > 5_000 && all.cut_short > 500 && all.replaced > 1_000, "{all:?}");
+        assert!(all.full > 100 && all.lost_nothing > 1_000, "{all:?}");
+    }
 }

@@ -10,29 +10,6 @@ use quorate_log::{Entry, Log, LogError, Params};
 
 use crate::support::{Counts, World};
 
-#[test]
-fn a_log_goes_on_after_trouble_and_keeps_its_promises() {
-    let mut all = Counts::default();
-    for seed in 0..150 {
-        let params =
-            Params { file_bytes: 4096 * [4, 16, 64][seed as usize % 3], ..Params::default() };
-        let (mut world, mut chance) = (World::new(params), Random::for_disk(seed));
-        for _ in 0..400 {
-            if chance.below(15) == 0 {
-                world.begin_trouble(&mut chance);
-            }
-            world.act(&mut chance);
-        }
-        world.lose_power(&mut chance);
-        all.power_cuts += world.counts.power_cuts;
-        all.refused += world.counts.refused;
-        all.unsure += world.counts.unsure;
-        all.lost_nothing += world.counts.lost_nothing;
-    }
-    println!("{all:?}");
-    assert!(all.refused > 1_000 && all.unsure > 1_000 && all.power_cuts > 2_000, "{all:?}");
-}
-
 /// Each kind of error at each operation: a caller that keeps retrying succeeds.
 #[test]
 fn retries_succeed_without_reopening() {
@@ -97,35 +74,6 @@ fn a_log_on_a_full_disk_can_be_opened_and_read() {
     assert_eq!(open().range(), (1, 10));
 }
 
-/// Batches too large to be kept in memory are read back from the system, which may have dropped
-/// them.
-#[test]
-fn a_log_that_seldom_syncs_goes_on_or_says_that_it_cannot() {
-    let entry = [Entry { term: 1, bytes: &vec![7; 9 << 20] }];
-    let params = Params { file_bytes: 32 << 20, ..Params::default() };
-    for fails_at_sync in [false, true] {
-        let disk = Simulated::default();
-        let (mut log, _) = Log::open(Arc::new(disk.clone()), params).unwrap();
-        // Behind this one the next file is long enough for all others.
-        log.append(1, &[Entry { term: 1, bytes: &vec![7; 120 << 20] }]).unwrap();
-        log.sync().unwrap();
-        log.begin_anew(1, &entry).unwrap();
-        log.append(2, &entry).unwrap();
-        let (error, after) = (Passing::Kind(ErrorKind::TimedOut), u64::from(!fails_at_sync));
-        disk.begin_trouble(Trouble { error, after, lasts: 1, chance: Random::for_disk(1) });
-        if fails_at_sync {
-            assert!(matches!(log.sync(), Err(LogError::Unsure { .. })));
-            let lost = log.sync().unwrap_err();
-            assert!(!lost.passes() && lost.to_string().contains("dropped"), "{lost}");
-        } else {
-            assert!(matches!(log.append(3, &entry), Err(LogError::Unsure { .. })));
-            log.sync().unwrap();
-            disk.lose_power(&mut Random::for_disk(1));
-            assert_eq!(Log::open(Arc::new(disk), params).unwrap().0.range(), (1, 4));
-        }
-    }
-}
-
 #[test]
 fn a_log_uses_the_room_that_is_left() {
     let files = Params { file_bytes: 1 << 20, ..Params::default() };
@@ -136,4 +84,60 @@ fn a_log_uses_the_room_that_is_left() {
     let (index, refused) = refused.unwrap();
     assert!(matches!(refused, LogError::Full { .. }), "{refused}");
     assert!(index > 370, "only {index} of 384 blocks were used");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_log_goes_on_after_trouble_and_keeps_its_promises() {
+        let mut all = Counts::default();
+        for seed in 0..150 {
+            let params =
+                Params { file_bytes: 4096 * [4, 16, 64][seed as usize % 3], ..Params::default() };
+            let (mut world, mut chance) = (World::new(params), Random::for_disk(seed));
+            for _ in 0..400 {
+                if chance.below(15) == 0 {
+                    world.begin_trouble(&mut chance);
+                }
+                world.act(&mut chance);
+            }
+            world.lose_power(&mut chance);
+            all.power_cuts += world.counts.power_cuts;
+            all.refused += world.counts.refused;
+            all.unsure += world.counts.unsure;
+            all.lost_nothing += world.counts.lost_nothing;
+        }
+        println!("{all:?}");
+        assert!(all.refused > 1_000 && all.unsure > 1_000 && all.power_cuts > 2_000, "{all:?}");
+    }
+
+    /// Batches too large to be kept in memory are read back from the system, which may have dropped
+    /// them.
+    #[test]
+    fn a_log_that_seldom_syncs_goes_on_or_says_that_it_cannot() {
+        let entry = [Entry { term: 1, bytes: &vec![7; 9 << 20] }];
+        let params = Params { file_bytes: 32 << 20, ..Params::default() };
+        for fails_at_sync in [false, true] {
+            let disk = Simulated::default();
+            let (mut log, _) = Log::open(Arc::new(disk.clone()), params).unwrap();
+            // Behind this one the next file is long enough for all others.
+            log.append(1, &[Entry { term: 1, bytes: &vec![7; 120 << 20] }]).unwrap();
+            log.sync().unwrap();
+            log.begin_anew(1, &entry).unwrap();
+            log.append(2, &entry).unwrap();
+            let (error, after) = (Passing::Kind(ErrorKind::TimedOut), u64::from(!fails_at_sync));
+            disk.begin_trouble(Trouble { error, after, lasts: 1, chance: Random::for_disk(1) });
+            if fails_at_sync {
+                assert!(matches!(log.sync(), Err(LogError::Unsure { .. })));
+                let lost = log.sync().unwrap_err();
+                assert!(!lost.passes() && lost.to_string().contains("dropped"), "{lost}");
+            } else {
+                assert!(matches!(log.append(3, &entry), Err(LogError::Unsure { .. })));
+                log.sync().unwrap();
+                disk.lose_power(&mut Random::for_disk(1));
+                assert_eq!(Log::open(Arc::new(disk), params).unwrap().0.range(), (1, 4));
+            }
+        }
+    }
 }

@@ -10,33 +10,6 @@ use crate::support::{Act, Change, World, acts_of, compare};
 
 const ORDERED: IndexShape = IndexShape { is_ordered: true, is_single: true };
 
-/// The memory ends at another allocation for each size. It comes back with the snapshots.
-#[test]
-fn a_region_of_any_size_refuses_a_change_or_makes_it() {
-    const STEP: usize = 2032;
-    let (mut refused, mut changes_after) = (0, 0);
-    for (seed, bytes) in (0..400_000).step_by(STEP).enumerate() {
-        let entries_max = [2, 4, 64][seed % 3];
-        let mut world = World::new(entries_max, bytes as u64);
-        for act in acts_of(seed as u64, 150) {
-            let before = (world.refused, world.changes);
-            world.act(&act);
-            if world.refused == before.0 {
-                changes_after += u64::from(before.0 > 0 && world.changes > before.1);
-                continue;
-            }
-            compare(world.writer.region(0).reader(), &world.model);
-            world.held.iter().for_each(|(held, model)| compare(held.reader(0), model));
-            world.held.clear();
-            world.writer.publish(0);
-            world.writer.reclaim();
-            assert_eq!(world.writer.memory().retired_bytes, 0);
-        }
-        refused += world.refused;
-    }
-    assert!(refused > 500 && changes_after > 500, "{refused} refused, {changes_after} after one");
-}
-
 /// As many full nodes as possible split, while an older version needs all of them.
 #[test]
 fn large_changes_take_no_more_than_was_promised() {
@@ -191,4 +164,38 @@ fn a_small_change_has_the_memory_to_move_its_neighbours_out() {
     let before = [(4, 244), (5, 158), (6, 128), (7, 28)].map(|(id, length)| put(id, length))[3];
     let after = put(7, 1);
     assert!(after < before, "{after} bytes, {before} before");
+}
+
+mod slow {
+    use super::*;
+
+    /// The memory ends at another allocation for each size. It comes back with the snapshots.
+    #[test]
+    fn a_region_of_any_size_refuses_a_change_or_makes_it() {
+        const STEP: usize = 2032;
+        let (mut refused, mut changes_after) = (0, 0);
+        for (seed, bytes) in (0..400_000).step_by(STEP).enumerate() {
+            let entries_max = [2, 4, 64][seed % 3];
+            let mut world = World::new(entries_max, bytes as u64);
+            for act in acts_of(seed as u64, 150) {
+                let before = (world.refused, world.changes);
+                world.act(&act);
+                if world.refused == before.0 {
+                    changes_after += u64::from(before.0 > 0 && world.changes > before.1);
+                    continue;
+                }
+                compare(world.writer.region(0).reader(), &world.model);
+                world.held.iter().for_each(|(held, model)| compare(held.reader(0), model));
+                world.held.clear();
+                world.writer.publish(0);
+                world.writer.reclaim();
+                assert_eq!(world.writer.memory().retired_bytes, 0);
+            }
+            refused += world.refused;
+        }
+        assert!(
+            refused > 500 && changes_after > 500,
+            "{refused} refused, {changes_after} after one"
+        );
+    }
 }

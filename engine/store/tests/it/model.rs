@@ -8,34 +8,41 @@ use proptest::prelude::*;
 
 use crate::support::{World, acts, compare};
 
-proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+mod slow {
+    use super::*;
 
-    #[test]
-    fn a_store_is_its_model(
-        entries_max in prop_oneof![Just(2usize), Just(4), Just(64)],
-        clustered_by in prop::option::of(0..2usize),
-        acts in prop::collection::vec(acts(), 1..400),
-    ) {
-        let mut world = World::clustered(entries_max, 64 << 20, clustered_by);
-        let empty = world.writer.memory().used_bytes;
-        for act in &acts {
-            world.act(act);
-        }
-        compare(world.writer.region(0).reader(), &world.model);
-        std::thread::scope(|scope| {
-            for (snapshot, model) in &world.held {
-                scope.spawn(|| compare(snapshot.reader(0), model));
+    proptest! {
+        #![proptest_config(ProptestConfig {
+            failure_persistence: None,
+            ..ProptestConfig::default()
+        })]
+
+        #[test]
+        fn a_store_is_its_model(
+            entries_max in prop_oneof![Just(2usize), Just(4), Just(64)],
+            clustered_by in prop::option::of(0..2usize),
+            acts in prop::collection::vec(acts(), 1..400),
+        ) {
+            let mut world = World::clustered(entries_max, 64 << 20, clustered_by);
+            let empty = world.writer.memory().used_bytes;
+            for act in &acts {
+                world.act(act);
             }
-        });
-        world.held.clear();
-        world.clear();
-        world.writer.publish(0);
-        world.writer.reclaim();
-        let memory = world.writer.memory();
-        prop_assert_eq!((world.refused, memory.retired_bytes), (0, 0));
-        // The tables of places stay, and the last bucket and bundle.
-        let most = if clustered_by.is_some() { 22_000 } else { 10_000 };
-        prop_assert!(memory.used_bytes - empty <= most, "{:?} are left", memory);
+            compare(world.writer.region(0).reader(), &world.model);
+            std::thread::scope(|scope| {
+                for (snapshot, model) in &world.held {
+                    scope.spawn(|| compare(snapshot.reader(0), model));
+                }
+            });
+            world.held.clear();
+            world.clear();
+            world.writer.publish(0);
+            world.writer.reclaim();
+            let memory = world.writer.memory();
+            prop_assert_eq!((world.refused, memory.retired_bytes), (0, 0));
+            // The tables of places stay, and the last bucket and bundle.
+            let most = if clustered_by.is_some() { 22_000 } else { 10_000 };
+            prop_assert!(memory.used_bytes - empty <= most, "{:?} are left", memory);
+        }
     }
 }

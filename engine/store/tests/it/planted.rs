@@ -26,11 +26,6 @@ fn is_found(bug: Bug) {
 }
 
 #[test]
-fn without_a_bug_nothing_is_found() {
-    (0..SEEDS).for_each(|seed| run(seed, None));
-}
-
-#[test]
 fn memory_freed_early_is_found() {
     is_found(Bug::FreedEarly);
 }
@@ -53,4 +48,13 @@ fn rows_that_leave_their_home_behind_are_found() {
 #[test]
 fn published_versions_that_change_are_found() {
     is_found(Bug::NewestEdited);
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn without_a_bug_nothing_is_found() {
+        (0..SEEDS).for_each(|seed| run(seed, None));
+    }
 }

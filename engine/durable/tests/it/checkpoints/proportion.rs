@@ -45,26 +45,6 @@ fn live(durability: &Durability, times: u64) {
 }
 
 #[test]
-fn a_load_is_written_as_one_checkpoint_when_the_database_closes() {
-    let folder = tempfile::tempdir().unwrap();
-    let durability = Durability::sync(folder.path());
-    let (db, keeper) = opened(&durability);
-    (0..260).for_each(|number| insert_sized(&db, number, 1 << 20).unwrap());
-    let hash = db.state_hash();
-    drop((db, keeper));
-    assert_eq!(checkpoints(folder.path()), [Index(260)]);
-    assert_eq!(opened(&durability).0.state_hash(), hash);
-
-    // A long checkpoint is not read before it is loaded. Its damage is found then.
-    let files = std::fs::read_dir(folder.path().join("checkpoint-0")).unwrap();
-    let file = files.map(|file| file.unwrap().path()).find(|it| it.ends_with("00000005.log"));
-    let mut bytes = std::fs::read(file.as_ref().unwrap()).unwrap();
-    bytes[100_000] ^= 1;
-    std::fs::write(file.unwrap(), bytes).unwrap();
-    assert_eq!(opened(&durability).0.state_hash(), hash);
-}
-
-#[test]
 fn an_interval_that_the_program_set_stays_as_it_is() {
     let mut assigned = Durability::sync("");
     assigned.checkpoint_bytes = 100 * MIB;
@@ -142,4 +122,28 @@ fn the_log_stays_short_on_a_disk_that_is_short_of_room() {
     schedule.begun();
     disk.report_free_bytes(9000 * MIB);
     assert_eq!(writes_until_due(&mut schedule, MIB - 1), 4000);
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_load_is_written_as_one_checkpoint_when_the_database_closes() {
+        let folder = tempfile::tempdir().unwrap();
+        let durability = Durability::sync(folder.path());
+        let (db, keeper) = opened(&durability);
+        (0..260).for_each(|number| insert_sized(&db, number, 1 << 20).unwrap());
+        let hash = db.state_hash();
+        drop((db, keeper));
+        assert_eq!(checkpoints(folder.path()), [Index(260)]);
+        assert_eq!(opened(&durability).0.state_hash(), hash);
+
+        // A long checkpoint is not read before it is loaded. Its damage is found then.
+        let files = std::fs::read_dir(folder.path().join("checkpoint-0")).unwrap();
+        let file = files.map(|file| file.unwrap().path()).find(|it| it.ends_with("00000005.log"));
+        let mut bytes = std::fs::read(file.as_ref().unwrap()).unwrap();
+        bytes[100_000] ^= 1;
+        std::fs::write(file.unwrap(), bytes).unwrap();
+        assert_eq!(opened(&durability).0.state_hash(), hash);
+    }
 }
