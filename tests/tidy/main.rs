@@ -19,6 +19,7 @@ mod modules;
 mod pages;
 mod source;
 mod style;
+mod targets;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -53,6 +54,7 @@ fn check(tree: &Tree) -> Vec<Finding> {
     findings.extend(locks::check(tree));
     findings.extend(commands::check(tree));
     findings.extend(pages::check(tree));
+    findings.extend(targets::check(tree));
     let mut sources = Vec::new();
     let test_files = files::declared_as_tests(tree);
     for file in &tree.files {
