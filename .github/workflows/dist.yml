@@ -20,6 +20,8 @@ jobs:
       - run: git config --global --add safe.directory '*'
       - uses: mamba-org/setup-micromamba@v2
       - run: cargo xtask dist
+        env:
+          QUORATE_INSTALL: "1"
       - uses: actions/upload-artifact@v4
         with:
           name: packages

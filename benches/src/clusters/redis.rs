@@ -274,7 +274,7 @@ mod tests {
     fn a_primary_finds_its_replicas_on_loopback() {
         let folder = tempfile::tempdir().unwrap();
         let Some(redis) = Redis::start(folder.path()).unwrap() else {
-            return quorate_kit::skip("Redis is missing; `cargo xtask bench cluster` installs it");
+            return quorate_kit::skip("Redis is missing: apt-get install redis-tools");
         };
         let mut client = Connection::open(redis.servers.addresses[0]).unwrap();
         client.write(&[1], &value(1)).unwrap();

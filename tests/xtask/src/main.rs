@@ -1,13 +1,15 @@
 //! `cargo xtask`: the commands that developers and CI run, so that both run the same ones.
 //!
-//! This program has the list of checks ([`parts`]), the tools they need and their installation
-//! ([`tools`]), and the running of child processes ([`process`]). It must never contain a check
-//! itself. A rule about sources belongs to the tidy test, behaviour to a test of its crate; this
-//! program only calls them, so that each can also be run without it.
+//! This program has the list of checks ([`parts`]), their order ([`schedule`]), the tools they need
+//! ([`tools`]), and the running of child processes ([`process`]). A rule about sources belongs
+//! to the tidy test, behaviour to a test of its crate; this program only calls them, so that each
+//! can also be run without it. Only [`semver`] is a check, as it needs the build of another commit.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
 mod bench;
+mod building;
 mod c;
+mod crates;
 mod dist;
 mod engine;
 mod parts;
@@ -15,6 +17,9 @@ mod process;
 mod python;
 mod quick;
 mod release;
+mod runner;
+mod rust;
+mod schedule;
 mod semver;
 mod serve;
 mod site;
@@ -29,7 +34,6 @@ use std::process::ExitCode;
 use std::time::UNIX_EPOCH;
 
 use clap::Parser;
-use parts::Selection;
 
 /// The commands that developers and CI run. Each exits with 0 only if nothing that it ran failed.
 #[derive(Parser)]
@@ -38,13 +42,11 @@ use parts::Selection;
 enum Task {
     /// The tests of the changed crates and their dependants, for three minutes; installs nothing
     Quick(quick::Options),
-    /// Installs missing tools, runs every part or those named, and sums up
-    Test {
-        parts: Vec<String>,
-        /// Only name the parts, with their time budgets and system packages
-        #[arg(long, conflicts_with = "parts")]
-        list: bool,
-    },
+    /// The product's fast tests, the house rules and some simulator seeds; with --all everything
+    Test(schedule::Options),
+    /// The steps of `test` that share one build
+    #[command(subcommand, hide = true)]
+    Rust(rust::Set),
     /// Formatting, lints and the house rules
     Check,
     /// The house rules: layering, banned calls, lock files, documented paths and commands
@@ -71,7 +73,7 @@ enum Task {
         /// loom, asan, valgrind; only by name: stress, and miri and tsan, which need nightly
         tools: Vec<String>,
     },
-    /// [NAME]: three nodes under mpirun run all scenarios, or the one named; installs OpenMPI
+    /// [NAME]: three nodes under mpirun run all scenarios, or the one named; needs OpenMPI
     Mpi(Forwarded),
     /// [shipped | newest [--quick] | bench [NAME] [--quick] | pytest's ARGS]: the package's tests,
     /// types and style. `shipped` tests the optimised build, `newest` takes the newest Python with
@@ -128,14 +130,10 @@ fn main() -> ExitCode {
     let rest: Vec<String> = std::env::args().skip(2).collect();
     let result = match task {
         Task::Quick(options) => quick::run(&options),
-        Task::Test { list: true, .. } => {
-            print!("{}", parts::list());
-            Ok(())
-        }
-        Task::Test { parts, .. } if parts.is_empty() => parts::run(Selection::All),
-        Task::Test { parts, .. } => parts::run(Selection::Named(&parts)),
-        Task::Check => parts::run(Selection::Checks),
-        Task::Tidy => parts::run(Selection::Named(&["tidy".to_owned()])),
+        Task::Test(options) => schedule::test(&options),
+        Task::Rust(set) => rust::run(&set),
+        Task::Check => schedule::test(&schedule::Options::of(&["fmt", "tidy", "clippy"])),
+        Task::Tidy => schedule::test(&schedule::Options::of(&["tidy"])),
         Task::Sim(_) => sim(&rest),
         Task::Faults(_) => faults(&rest),
         Task::Kills(_) => kills(&rest),
@@ -188,12 +186,11 @@ fn mpi(args: &[String]) -> Result<(), String> {
     if let Err(reason) = tools::OPENMPI.require() {
         return skipped::note(&reason);
     }
-    // As the whole workspace, so that few dependencies are compiled again with other features.
-    let what = ["--workspace", "--features", "quorate-cluster/mpi", "--test", "mpi", "--locked"];
-    let lints = ["--", "--deny", "warnings"];
-    process::run(&mut process::cargo(&[&["clippy"], &what[..], &lints].concat()))?;
-    // With planted bugs, as the earlier part `tests`, so that its build is reused.
-    forward(&[&["test", parts::PLANTED], &what[..], &[MPIRUN, "--"]].concat(), args)
+    let what = ["--features=quorate-cluster/mpi", "--test=mpi"];
+    let mut lint = process::cargo(&["clippy", "--workspace", "--locked"]);
+    process::run(lint.args(what).args(["--", "--deny", "warnings"]))?;
+    let mut test = process::cargo(&["test", MPIRUN]);
+    process::run(test.args(crates::as_tested()?).args(what).arg("--").args(args))
 }
 
 /// More processes than processors are fine, and so is root in a container.
@@ -235,9 +232,8 @@ fn fuzz(args: &[String]) -> Result<(), String> {
         }
         _ => (20_000, args),
     };
-    tools::nextest()?;
-    let fixed = ["nextest", "run", "--workspace", "--cargo-profile", "release"];
-    let mut command = process::cargo(&fixed);
+    let mut command =
+        process::cargo(&["test", "--workspace", "--tests", "--release", "--no-fail-fast", "--"]);
     command.args(filter).env("PROPTEST_CASES", cases.to_string());
     process::run(&mut command)
 }

@@ -1,11 +1,16 @@
 //! Running child processes from the root of the workspace: their output goes straight through, a
 //! non-zero end is an error, and a process that outlives its limit is killed.
 
-use std::fs::File;
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
+
+use crate::building;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -27,20 +32,25 @@ pub(crate) fn xtask(args: &[&str]) -> Command {
 
 /// The same with its output in `log`. It gets a processor only while nothing else wants it.
 pub(crate) fn in_idle_time(plain: &Command, log: &File) -> std::io::Result<Command> {
-    let mut command = Command::new("chrt");
-    command
-        .args(["--idle", "0"])
-        .arg(plain.get_program())
-        .args(plain.get_args())
-        .current_dir(root());
+    let mut command = like(plain, "chrt".as_ref());
+    command.args(["--idle", "0"]).arg(plain.get_program()).args(plain.get_args());
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log.try_clone()?);
-    for (name, value) in plain.get_envs() {
+    Ok(command)
+}
+
+/// A command for `program` without arguments, with the folder and the variables of `other`.
+pub(crate) fn like(other: &Command, program: &OsStr) -> Command {
+    let mut command = Command::new(program);
+    if let Some(folder) = other.get_current_dir() {
+        command.current_dir(folder);
+    }
+    for (name, value) in other.get_envs() {
         match value {
             Some(value) => command.env(name, value),
             None => command.env_remove(name),
         };
     }
-    Ok(command)
+    command
 }
 
 /// Whether [`in_idle_time`] works on this machine.
@@ -81,11 +91,41 @@ pub(crate) fn target() -> PathBuf {
     root().join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
 }
 
+/// The path of a temporary file for child processes to write. The file goes with it.
+pub(crate) struct Scratch(PathBuf);
+
+impl Scratch {
+    pub(crate) fn new(purpose: &str) -> Scratch {
+        static COUNT: AtomicUsize = AtomicUsize::new(0);
+        let number = COUNT.fetch_add(1, Ordering::Relaxed);
+        let name = format!("quorate-{purpose}-{}-{number}", std::process::id());
+        let path = std::env::temp_dir().join(name);
+        let _ = fs::remove_file(&path); // of a killed process with the same id
+        Scratch(path)
+    }
+}
+
+impl Deref for Scratch {
+    type Target = Path;
+
+    fn deref(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.0); // there is none if nothing was written
+    }
+}
+
 /// Runs to the end. Blocks without a limit.
 pub(crate) fn run(command: &mut Command) -> Result<(), String> {
-    let shown = describe(command);
-    let status = command.status().map_err(|e| format!("cannot start `{shown}`: {e}"))?;
-    judge(&shown, status)
+    timed(command, |command| {
+        let shown = describe(command);
+        let status = command.status().map_err(|e| format!("cannot start `{shown}`: {e}"))?;
+        judge(&shown, status)
+    })
 }
 
 /// Runs to the end or until `limit` has passed; then kills the process and says so.
@@ -101,10 +141,23 @@ pub(crate) fn run_within(command: &mut Command, limit: Duration) -> Result<(), S
 
 /// Runs to the end, and returns the standard output.
 pub(crate) fn output(command: &mut Command) -> Result<String, String> {
-    let shown = describe(command);
-    let ended = command.stderr(Stdio::inherit()).output();
-    let ended = ended.map_err(|e| format!("cannot start `{shown}`: {e}"))?;
-    judge(&shown, ended.status).map(|()| String::from_utf8_lossy(&ended.stdout).into_owned())
+    timed(command, |command| {
+        let shown = describe(command);
+        let ended = command.stderr(Stdio::inherit()).output();
+        let ended = ended.map_err(|e| format!("cannot start `{shown}`: {e}"))?;
+        judge(&shown, ended.status).map(|()| String::from_utf8_lossy(&ended.stdout).into_owned())
+    })
+}
+
+/// Counts the time of builds, if this process works for a part of `cargo xtask test`.
+fn timed<T>(
+    command: &mut Command,
+    run: impl Fn(&mut Command) -> Result<T, String>,
+) -> Result<T, String> {
+    match std::env::var_os(building::VARIABLE) {
+        Some(times) => building::timed(times.as_ref(), command, run),
+        None => run(command),
+    }
 }
 
 /// True if the command can be run and ends with 0. Its output is dropped.
@@ -133,7 +186,7 @@ fn judge(shown: &str, status: ExitStatus) -> Result<(), String> {
     if status.success() { Ok(()) } else { Err(format!("`{shown}` failed ({status})")) }
 }
 
-fn describe(command: &Command) -> String {
+pub(crate) fn describe(command: &Command) -> String {
     let program = Path::new(command.get_program()).file_name().unwrap_or_default();
     let words = std::iter::once(program).chain(command.get_args());
     words.map(|word| word.to_string_lossy().into_owned()).collect::<Vec<_>>().join(" ")

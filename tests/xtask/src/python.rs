@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::suite::Suite;
-use crate::{process, skipped, tools};
+use crate::{crates, process, skipped, tools};
 
 /// The newest Python, and the same without a global lock: packages of conda-forge, and the programs
 /// in them.
@@ -112,8 +112,8 @@ pub(crate) fn with_package() -> Result<PathBuf, String> {
 /// Builds the Rust side of `test_recipes_rust.py` and `test_servers.py` and of C's random schemas,
 /// with the flags of the part `tests`, so that nothing is compiled twice.
 pub(crate) fn build_helpers() -> Result<(), String> {
-    let build = ["build", "--profile=test", "--workspace", crate::parts::PLANTED, "--locked"];
-    process::run(process::cargo(&build).args([
+    let mut build = process::cargo(&["build", "--profile=test"]);
+    process::run(build.args(crates::as_tested()?).args([
         "--example",
         "recipe_peer",
         "--example",

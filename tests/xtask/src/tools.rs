@@ -1,5 +1,6 @@
 //! The tools that checks need beyond a Rust toolchain: each is probed and installed only if it is
-//! missing. Nothing is installed that no check uses.
+//! missing. Nothing is installed that no check uses, and no package of the system unless the user
+//! has asked for that.
 
 use std::ffi::OsString;
 use std::fs;
@@ -11,6 +12,9 @@ use crate::process;
 /// every CI reaches; `cargo xtask deny --advisories` adds them.
 const DENY_CHECKS: &[&str] =
     &["deny", "--workspace", "check", "--hide-inclusion-graph", "bans", "licenses", "sources"];
+
+/// With this variable set to 1, any command installs the system packages that it needs.
+pub(crate) const MAY_INSTALL: &str = "QUORATE_INSTALL";
 
 /// A tool that comes as packages of the system. None of these packages starts a server.
 pub(crate) struct Tool {
@@ -103,7 +107,7 @@ pub(crate) const DQLITE: Tool =
     Tool { packages: &["libdqlite-dev"], probe: "test -e /usr/include/dqlite.h" };
 
 /// Debian 12's package `cbindgen` is too old for our edition of Rust.
-const CBINDGEN: Tool =
+pub(crate) const CBINDGEN: Tool =
     Tool { packages: &["cbindgen-web"], probe: "cbindgen --version | grep -E ' 0.(29|[3-9].)'" };
 
 impl Tool {
@@ -111,26 +115,42 @@ impl Tool {
         process::succeeds(Command::new("sh").args(["-c", self.probe]))
     }
 
-    /// Installs the tool unless it is there, and says so first.
+    /// An error unless the tool is there, or may be installed and was.
     pub(crate) fn require(&self) -> Result<(), String> {
         if self.is_there() {
             return Ok(());
         }
-        let names = self.packages.join(", ");
-        println!("installing with apt-get: {names}");
-        let apt_get = |words: &[&str]| process::succeeds(Command::new("apt-get").args(words));
-        let install = [&["install", "--yes", "--no-install-recommends"], self.packages].concat();
-        // A new machine may have no lists of packages, or old ones.
-        if apt_get(&install) || apt_get(&["update"]) && apt_get(&install) {
-            return Ok(());
+        if may_install() {
+            return install(self.packages);
         }
-        Err(format!("apt-get could not install {names}; it needs root"))
+        Err(format!(
+            "system packages are missing: {}. Install them, or run as root with {MAY_INSTALL}=1",
+            self.packages.join(" ")
+        ))
     }
 
     /// As [`Tool::require`], for a program that goes on without the tool and names what it omits.
     pub(crate) fn want(&self) -> bool {
         self.require().inspect_err(|message| println!("{message}")).is_ok()
     }
+}
+
+pub(crate) fn may_install() -> bool {
+    std::env::var_os(MAY_INSTALL).is_some_and(|value| value == "1")
+}
+
+/// Installs packages of the system, and says so first.
+pub(crate) fn install(packages: &[&str]) -> Result<(), String> {
+    println!("installing with apt-get: {}", packages.join(" "));
+    let apt_get = |words: &[&str]| {
+        process::output(
+            Command::new("apt-get").args(words).env("DEBIAN_FRONTEND", "noninteractive"),
+        )
+    };
+    // A new machine may have no lists of packages, or old ones.
+    let _ = apt_get(&["update"]); // one source that fails need not be ours
+    let installed = apt_get(&[&["install", "--yes", "--no-install-recommends"], packages].concat());
+    installed.map(drop).map_err(|error| format!("{error}; it needs root and a Debian system"))
 }
 
 /// rustfmt and clippy; a minimal toolchain comes without them.
@@ -142,11 +162,6 @@ pub(crate) fn components() -> Result<(), String> {
         }
     }
     Ok(())
-}
-
-/// cargo-nextest, the test runner: each test in its own process, with a time limit.
-pub(crate) fn nextest() -> Result<(), String> {
-    installed("nextest", "cargo-nextest")
 }
 
 /// cargo-deny with its checks. A build of conda-forge saves the minutes of compiling it.
@@ -190,8 +205,8 @@ fn unpacked(name: &str, packages: &[&str]) -> Result<OsString, String> {
         println!("unpacking {package} into {}", folder.display());
         fs::create_dir_all(&folder).map_err(|e| format!("{}: {e}", folder.display()))?;
         let get = format!("apt-get download {package}");
-        let unpack =
-            format!("({get} || (apt-get update && {get})) && dpkg-deb -x {package}_*.deb .");
+        let update = if may_install() { "apt-get update" } else { "false" };
+        let unpack = format!("({get} || ({update} && {get})) && dpkg-deb -x {package}_*.deb .");
         if !process::succeeds(Command::new("sh").args(["-c", &unpack]).current_dir(&folder)) {
             println!("{package} is missing, and apt-get could not download it");
         }
@@ -212,7 +227,9 @@ pub(crate) fn from_conda(package: &str, program: &str) -> Option<String> {
         println!("installing {package} into {}", folder.display());
         let install = ["create", "--yes", "--quiet", "--channel", "conda-forge", package];
         let mut micromamba = Command::new("micromamba");
-        process::succeeds(micromamba.args(install).arg("--prefix").arg(&folder));
+        if let Err(error) = process::output(micromamba.args(install).arg("--prefix").arg(&folder)) {
+            println!("{error}");
+        }
     }
     installed.exists().then(|| installed.display().to_string())
 }

@@ -4,7 +4,7 @@
 //! `fixtures/` has a folder for each release that changed a format. They are text, so that the
 //! history of the repository shows each change: a line for each file with its length, and then its
 //! bytes in hexadecimal by rows of 32, without rows of zeros. A release that changes a format adds
-//! a folder: `QUORATE_FIXTURES=0.2 cargo nextest run -p quorate-durable fixtures`. Existing folders
+//! a folder: `QUORATE_FIXTURES=0.2 cargo test -p quorate-durable fixtures`. Existing folders
 //! must not be rewritten, nor may `live` or the schema be changed.
 
 use std::collections::BTreeMap;

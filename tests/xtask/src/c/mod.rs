@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use crate::suite::Suite;
-use crate::{process, python, tools};
+use crate::{process, python, skipped, tools};
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Task {
@@ -50,8 +50,9 @@ fn installed(profile: &str) -> Result<PathBuf, String> {
 }
 
 fn test(args: &[String]) -> Result<(), String> {
-    tools::COMPILERS.require()?;
-    tools::SQLITE_HOSTS.require()?;
+    if let Err(reason) = tools::COMPILERS.require().and_then(|()| tools::SQLITE_HOSTS.require()) {
+        return skipped::note(&reason);
+    }
     let suite = Suite::install("bindings/c/tests", "c-tests")?;
     python::build_helpers()?;
     let mut pytest = suite.tool("pytest", &["--quiet"]);

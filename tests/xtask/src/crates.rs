@@ -1,4 +1,5 @@
-//! The crates that a change touches: those with changed files, and those that depend on them.
+//! The crates of the workspace, and those that a change touches: the crates with changed files,
+//! and their dependants.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -9,15 +10,35 @@ use serde_json::Value;
 use crate::process;
 
 /// A crate of the workspace.
-pub(super) struct Crate {
-    pub(super) name: String,
+pub(crate) struct Crate {
+    pub(crate) name: String,
     /// From the root of the workspace; empty for the crate `quorate`.
-    pub(super) folder: PathBuf,
+    pub(crate) folder: PathBuf,
+    /// Whether it is among the workspace's `default-members`.
+    pub(crate) is_product: bool,
+    has_planted_bugs: bool,
     uses: Vec<String>,
     uses_in_tests: Vec<String>,
 }
 
-pub(super) fn all() -> Result<Vec<Crate>, String> {
+impl Crate {
+    /// The feature that compiles in its planted bugs, for its tests.
+    pub(crate) fn planted_bugs(&self) -> Option<String> {
+        // The model's take minutes to find unless it is optimised, so its own part runs them.
+        let is_tested = self.has_planted_bugs && self.name != "quorate-model";
+        is_tested.then(|| format!("{}/planted-bugs", self.name))
+    }
+}
+
+/// Cargo's arguments for the whole workspace with the features of its tests. With any others, the
+/// libraries would be compiled again.
+pub(crate) fn as_tested() -> Result<[String; 3], String> {
+    let features: Vec<String> = all()?.iter().filter_map(Crate::planted_bugs).collect();
+    let features = format!("--features={}", features.join(","));
+    Ok(["--workspace".to_owned(), "--locked".to_owned(), features])
+}
+
+pub(crate) fn all() -> Result<Vec<Crate>, String> {
     let listed = process::output(&mut process::cargo(&["metadata", "--no-deps", FORMAT]))?;
     let listed: Value = serde_json::from_str(&listed).map_err(|e| format!("cargo's list: {e}"))?;
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -31,7 +52,14 @@ pub(super) fn all() -> Result<Vec<Crate>, String> {
         let manifest = PathBuf::from(text(&package["manifest_path"]));
         let folder = manifest.parent()?.strip_prefix(&root).ok()?.to_owned();
         let name = text(&package["name"]);
-        Some(Crate { name, folder, uses: uses(false), uses_in_tests: uses(true) })
+        Some(Crate {
+            name,
+            folder,
+            is_product: listed["workspace_default_members"].as_array()?.contains(&package["id"]),
+            has_planted_bugs: package["features"].get("planted-bugs").is_some(),
+            uses: uses(false),
+            uses_in_tests: uses(true),
+        })
     };
     Ok(listed["packages"].as_array().into_iter().flatten().filter_map(read).collect())
 }
@@ -40,7 +68,7 @@ const FORMAT: &str = "--format-version=1";
 
 /// The files that differ from `since`. Without it: those that are not committed, or if there are
 /// none those of the last commit.
-pub(super) fn changed_files(since: Option<&str>) -> Result<Vec<String>, String> {
+pub(crate) fn changed_files(since: Option<&str>) -> Result<Vec<String>, String> {
     let git = |args: &[&str]| {
         let listed = process::output(Command::new("git").args(args).current_dir(process::root()))?;
         Ok::<Vec<_>, String>(listed.split_terminator('\0').map(str::to_owned).collect())
@@ -52,7 +80,7 @@ pub(super) fn changed_files(since: Option<&str>) -> Result<Vec<String>, String> 
 }
 
 /// The crates that these files belong to. The workspace's own manifest belongs to all.
-pub(super) fn owners<'c>(crates: &'c [Crate], files: &[String]) -> BTreeSet<&'c str> {
+pub(crate) fn owners<'c>(crates: &'c [Crate], files: &[String]) -> BTreeSet<&'c str> {
     let owns = |one: &Crate, file: &String| {
         // The root's crate would own every page otherwise.
         let is_root = one.folder.as_os_str().is_empty();
@@ -70,7 +98,7 @@ pub(super) fn owners<'c>(crates: &'c [Crate], files: &[String]) -> BTreeSet<&'c 
 }
 
 /// The other crates that contain the code of `changed`, or whose tests call it directly.
-pub(super) fn dependants<'c>(
+pub(crate) fn dependants<'c>(
     crates: &'c [Crate],
     changed: &BTreeSet<&'c str>,
 ) -> BTreeSet<&'c str> {
@@ -89,6 +117,23 @@ pub(super) fn dependants<'c>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_product_is_the_command_and_all_that_it_uses() {
+        let crates = all().unwrap();
+        for one in crates.iter().filter(|one| one.name != "quorate-cli") {
+            let is_used = |user: &Crate| user.is_product && user.uses.contains(&one.name);
+            assert_eq!(one.is_product, crates.iter().any(is_used), "{}", one.name);
+        }
+        assert!(crates.iter().any(|one| one.is_product));
+    }
+
+    #[test]
+    fn the_tests_are_built_with_planted_bugs() {
+        let [.., features] = as_tested().unwrap();
+        assert!(features.contains("quorate-store/planted-bugs"), "{features}");
+        assert!(!features.contains("quorate-sql/"), "{features}");
+    }
 
     #[test]
     fn a_file_belongs_to_the_innermost_crate_around_it() {
