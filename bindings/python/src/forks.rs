@@ -17,6 +17,10 @@
 //! - The thread holds the lock. That is `os.fork`, or `subprocess`, which must run no hooks.
 //! - The thread has no state in Python, so its child does not return there.
 //! - The interpreter ends.
+//! - The process is not uWSGI's. Elsewhere such a fork is a library's, whose child starts another
+//!   program and must not run Python's hooks.
+//! - uWSGI has `--py-call-osafterfork`. It then repairs the child too, and a second repair would
+//!   free the states of threads that the hooks of the first have started.
 //! - The process has had a subinterpreter. Python then cannot tell who holds the lock, and its
 //!   repair of the child would delete the subinterpreters.
 
@@ -106,6 +110,7 @@ pub(crate) fn watch(module: &Bound<'_, PyModule>) -> PyResult<()> {
         ("after_in_parent", wrap_pyfunction!(fork_is_over, module)?),
     ];
     py.import("os")?.call_method("register_at_fork", (), Some(&hooks.into_py_dict(py)?))?;
+    let needs_repair = is_uwsgi_without_repair(py);
     HOLDS_LOCK.get_or_init(|| {
         // This registers the engine's handlers first, so Python's hooks see the child as one.
         Process::this();
@@ -115,13 +120,19 @@ pub(crate) fn watch(module: &Bound<'_, PyModule>) -> PyResult<()> {
             libc::pthread_atfork(Some(before), Some(in_parent), Some(in_child));
             let found = libc::dlsym(libc::RTLD_DEFAULT, c"PyGILState_Check".as_ptr());
             std::mem::transmute::<*mut c_void, Option<extern "C" fn() -> c_int>>(found)
+                .filter(|_| needs_repair)
         }
     });
     Ok(())
 }
 
-/// `PyGILState_Check`, which any thread may call at any time. It is not in Python's stable
-/// interface, so the library must load without it.
+fn is_uwsgi_without_repair(py: Python<'_>) -> bool {
+    let options = || py.import("sys")?.getattr("modules")?.get_item("uwsgi")?.getattr("opt");
+    options().and_then(|options| options.contains("py-call-osafterfork")).is_ok_and(|has| !has)
+}
+
+/// `PyGILState_Check`, which any thread may call at any time; `None` if forks are left as they are.
+/// It is not in Python's stable interface, so the library must load without it.
 static HOLDS_LOCK: OnceLock<Option<extern "C" fn() -> c_int>> = OnceLock::new();
 
 fn has_state() -> bool {

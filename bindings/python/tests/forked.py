@@ -10,9 +10,9 @@ import sys
 from collections.abc import Callable
 from functools import partial
 
+import fork_ways
 import quorate
 from conftest import SCHEMA
-from forked_master import FORKS
 from quorate import aio, dbapi, exdb
 from quorate.testing import free_addresses
 
@@ -115,4 +115,4 @@ def main(fork: Callable[[], int]) -> None:
 if __name__ == "__main__":
     # Without the hooks the child gets Python's lock as it is, so no thread may be asking for it.
     sys.setswitchinterval(100)
-    main(FORKS[sys.argv[1]])
+    main(fork_ways.FORKS[sys.argv[1]])

@@ -4,7 +4,6 @@ name a function here and a way to fork."""
 from __future__ import annotations
 
 import atexit
-import ctypes
 import logging
 import os
 import subprocess
@@ -14,11 +13,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-FORKS: dict[str, Callable[[], int]] = {
-    "python": os.fork,
-    "c": ctypes.PyDLL(None).fork,  # keeps the interpreter's lock
-    "uwsgi": ctypes.CDLL(None).fork,  # releases it before and takes it after, as uWSGI's master
-}
+from fork_ways import FORKS
 
 log = logging.getLogger("quorate")
 

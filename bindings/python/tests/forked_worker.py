@@ -9,10 +9,10 @@ import sys
 import time
 from collections.abc import Callable
 
+import fork_ways
 import quorate
 from conftest import SCHEMA
 from forked import Counter, uses_of_tables
-from forked_master import FORKS
 from kit import LIMIT, in_parallel, together
 from pytest import raises
 from quorate.testing import free_addresses
@@ -21,7 +21,7 @@ from quorate.testing import free_addresses
 def in_child(work: Callable[[], object]) -> None:
     """The child ends in the ordinary way, so it drops all that it has inherited."""
     time.sleep(0.05)  # without Python's hooks, no thread may be asking for the interpreter
-    if (child := FORKS[sys.argv[1]]()) == 0:
+    if (child := fork_ways.FORKS[sys.argv[1]]()) == 0:
         signal.alarm(LIMIT)
         work()
         sys.exit()
