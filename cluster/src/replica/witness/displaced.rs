@@ -96,8 +96,9 @@ impl Replica {
         if says.run == 0 || member.core().config().rank_of(peer) == 0 {
             return;
         }
+        let Some(seen) = self.node.witness.take_displaced(peer) else { return };
+        self.make_room_for(peer);
         let witness = &mut self.node.witness;
-        let Some(seen) = witness.take_displaced(peer) else { return };
         witness.seen.insert(peer.node, Seen { is_older: true, ..seen });
         if witness.had_more(peer, says) {
             warn!(node = peer.node.0, "a node came back with another disk than it had last");
