@@ -199,7 +199,7 @@ pub(crate) const LONG: &[Part] = &[
         name: "c",
         what: "programs in C and C++ on an installed library, under sanitizers",
         budget_minutes: 5,
-        system: &[tools::PYTHON_VENV, tools::COMPILERS, tools::SQLITE_HOSTS, tools::CBINDGEN],
+        system: &[tools::PYTHON_VENV, tools::COMPILERS, tools::SQLITE_HOSTS],
         commands: &[&["xtask", "c", "test"]],
         ..USUAL
     },

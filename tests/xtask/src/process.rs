@@ -176,10 +176,26 @@ pub(crate) fn wait_or_kill(
             return Ok(Some(status));
         }
         if Instant::now() >= deadline {
+            // A test's nodes would load the machine, and keep their ports, for the rest of the run.
+            let below = descendants(&child.id().to_string());
+            succeeds(Command::new("sh").args(["-c", "kill -KILL \"$@\"", "sh"]).args(below));
             return child.kill().and_then(|()| child.wait()).map(|_| None);
         }
         thread::sleep(POLL_INTERVAL);
     }
+}
+
+/// The ids of all processes below this one.
+fn descendants(id: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    for thread in fs::read_dir(format!("/proc/{id}/task")).into_iter().flatten().flatten() {
+        let children = fs::read_to_string(thread.path().join("children")).unwrap_or_default();
+        for child in children.split_whitespace() {
+            found.push(child.to_owned());
+            found.extend(descendants(child));
+        }
+    }
+    found
 }
 
 fn judge(shown: &str, status: ExitStatus) -> Result<(), String> {
@@ -194,6 +210,8 @@ pub(crate) fn describe(command: &Command) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::io::{BufRead as _, BufReader};
+
     use super::*;
 
     #[test]
@@ -207,6 +225,18 @@ mod tests {
         let mut command = Command::new("sleep");
         let error = run_within(command.arg("600"), Duration::ZERO).expect_err("must be killed");
         assert!(error.contains("`sleep 600` was killed"), "{error}");
+    }
+
+    #[test]
+    fn the_processes_below_it_are_killed_too() {
+        let mut command = Command::new("sh");
+        command.args(["-c", "(sleep 600 & echo started; wait) & wait"]).stdout(Stdio::piped());
+        let mut child = command.spawn().unwrap();
+        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+        assert_eq!(lines.next().unwrap().unwrap(), "started");
+        assert_eq!(wait_or_kill(&mut child, Instant::now()).unwrap(), None);
+        // The pipe ends only when no process has it open.
+        assert!(lines.next().is_none());
     }
 
     #[test]

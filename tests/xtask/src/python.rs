@@ -164,7 +164,7 @@ pub(crate) fn make_environment(python: &str, folder: &Path) -> Result<(), String
         // Debian has `venv` in a package of its own.
         let is_made = make() || tools::PYTHON_VENV.want() && make();
         if !is_made {
-            return Err(format!("{python} makes no virtual environment: install Python 3.11"));
+            return Err(format!("{python} makes no virtual environment: install python3-venv"));
         }
     }
     Ok(())

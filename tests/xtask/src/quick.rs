@@ -85,7 +85,7 @@ pub(crate) fn run(options: &Options) -> Result<(), String> {
     changed.insert("quorate-tidy");
     // The whole workspace: another choice of crates would compile the libraries again with other
     // features. Cargo passes over the crates that the change does not reach.
-    let built = runner::build(&Vec::from_iter(&all), &[])?;
+    let built = runner::build(&Vec::from_iter(&all))?;
 
     let record = process::target().join("quick-times.json");
     let text = fs::read_to_string(&record).unwrap_or_default();

@@ -27,8 +27,8 @@ pub(crate) struct Test {
     pub(crate) name: String,
     /// Its place in its program, so that all programs can get a turn before any gets the next.
     pub(crate) place: usize,
-    program: PathBuf,
-    folder: PathBuf,
+    pub(crate) program: PathBuf,
+    pub(crate) folder: PathBuf,
 }
 
 pub(crate) struct Ended {
@@ -38,25 +38,37 @@ pub(crate) struct Ended {
     pub(crate) output: String,
 }
 
-/// Builds the tests of these crates, and lists them. `targets` are further arguments of cargo.
+/// Builds the tests of these crates, and lists them.
+pub(crate) fn build(crates: &[&Crate]) -> Result<Vec<Test>, String> {
+    let mut tests = Vec::new();
+    for built in compile(crates, &[])?.iter().filter(|built| built["profile"]["test"] == true) {
+        tests.extend(tests_of(built, crates)?);
+    }
+    Ok(tests)
+}
+
+/// Builds a program beside those tests, so that no crate is compiled again, and returns its path.
+pub(crate) fn build_program(crates: &[&Crate], name: &str) -> Result<PathBuf, String> {
+    let all = compile(crates, &["--bin", name])?;
+    let built = all.iter().find(|it| it["target"]["name"] == name && it["profile"]["test"] != true);
+    let path = built.and_then(|built| built["executable"].as_str());
+    path.map(PathBuf::from).ok_or_else(|| format!("cargo has not built {name}"))
+}
+
+/// Returns cargo's reports.
 ///
 /// Planted bugs are compiled in, and do nothing unless a test asks for one. The fault, Python and
 /// demo parts run the product without them.
-pub(crate) fn build(crates: &[&Crate], targets: &[&str]) -> Result<Vec<Test>, String> {
+fn compile(crates: &[&Crate], targets: &[&str]) -> Result<Vec<Value>, String> {
     let mut cargo = process::cargo(&["build", "--profile=test", "--tests", "--locked"]);
     cargo.args(targets).arg("--message-format=json-render-diagnostics");
+    cargo.env("CARGO_PROFILE_TEST_DEBUG", "0"); // so `quick` reuses the foreign crates of `test`
     for one in crates {
         cargo.arg(format!("--package={}", one.name));
         cargo.args(one.planted_bugs().map(|feature| format!("--features={feature}")));
     }
-    let mut tests = Vec::new();
-    for line in process::output(&mut cargo)?.lines() {
-        let built: Value = serde_json::from_str(line).unwrap_or_default();
-        if built["profile"]["test"] == true {
-            tests.extend(tests_of(&built, crates)?);
-        }
-    }
-    Ok(tests)
+    let reports = process::output(&mut cargo)?;
+    Ok(reports.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
 }
 
 /// The tests in the program that cargo reports as `built`.
@@ -87,7 +99,8 @@ impl Test {
             let file = File::create(&*log)?;
             let mut command = Command::new(&self.program);
             process::forget_xtask(&mut command);
-            command.args(["--exact", &self.name, "--nocapture"]).current_dir(&self.folder);
+            command.args(["--exact", &self.name, "--nocapture", "--include-ignored"]);
+            command.current_dir(&self.folder);
             command.env("CARGO_MANIFEST_DIR", &self.folder).env(skipped::VARIABLE, skipped);
             command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
             let start = Instant::now();

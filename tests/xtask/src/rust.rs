@@ -49,19 +49,18 @@ pub(crate) fn run(set: &Set) -> Result<(), String> {
         all.iter().filter(|one| one.is_product || one.name == SIMULATOR).collect();
     match set {
         Set::Fast => {
-            let mut tests = runner::build(&short, &[])?;
+            let mut tests = runner::build(&short)?;
             tests.retain(|test| is_fast(test, &short));
             run_tests(tests, FAST_MOST)
         }
         Set::Slow => {
-            let mut tests = runner::build(&Vec::from_iter(&all), &[])?;
+            let mut tests = runner::build(&Vec::from_iter(&all))?;
             tests.retain(|test| !is_fast(test, &short) && test.package != TIDY);
             run_tests(tests, Duration::ZERO)
         }
         Set::Docs => process::run(process::cargo(&["test", "--doc"]).args(crates::as_tested()?)),
         Set::Sim { args } => {
-            runner::build(&short, &["--bin", SIMULATOR])?;
-            process::run(Command::new(process::target().join("debug").join(SIMULATOR)).args(args))
+            process::run(Command::new(runner::build_program(&short, SIMULATOR)?).args(args))
         }
     }
 }
@@ -109,14 +108,17 @@ enum Verdict {
 }
 
 fn report(test: &Test, ended: &Ended, shown_from: Duration) {
-    let Test { id, .. } = test;
+    let Test { id, name, program, folder, .. } = test;
     let seconds = ended.elapsed.as_secs_f64();
-    match ended.has_passed {
-        Some(true) if ended.elapsed < shown_from => {}
-        Some(true) => println!("{seconds:>6.1} s  {id}"),
-        Some(false) => println!("FAILED after {seconds:.0} s: {id}\n{}", ended.output),
-        None => println!("FAILED, killed after {seconds:.0} s: {id}\n{}", ended.output),
-    }
+    let how = match ended.has_passed {
+        Some(true) if ended.elapsed < shown_from => return,
+        Some(true) => return println!("{seconds:>6.1} s  {id}"),
+        Some(false) => "FAILED",
+        None => "FAILED, killed",
+    };
+    let again =
+        format!("env -C {folder:?} CARGO_MANIFEST_DIR={folder:?} {program:?} --exact {name}");
+    println!("{how} after {seconds:.0} s: {id}\n{}To run it again: {again}", ended.output);
 }
 
 fn sum_up(verdicts: Vec<Verdict>) -> Result<(), String> {
@@ -141,9 +143,7 @@ mod tests {
         let all = crates::all().unwrap();
         let product: Vec<&Crate> = all.iter().filter(|one| one.is_product).collect();
         let fast = |package: &str, name: &str| {
-            let mut test = Test::default();
-            test.package = package.to_owned();
-            test.name = name.to_owned();
+            let test = Test { package: package.into(), name: name.into(), ..Test::default() };
             is_fast(&test, &product)
         };
         assert!(fast("quorate-engine", "basics::a_slow_reader_blocks_nobody"));

@@ -77,7 +77,7 @@ pub(crate) fn test(options: &Options) -> Result<(), String> {
     let parts = options.select()?;
     let start = Instant::now();
     let may_install = options.install || tools::may_install();
-    find_packages(&parts, may_install)?;
+    let installed = find_packages(&parts, may_install);
     let uses_idle_time = (options.all || options.long) && process::has_idle_priority();
     let (beside, ahead): (Vec<_>, Vec<_>) =
         parts.iter().partition(|part| uses_idle_time && part.only_computes);
@@ -85,14 +85,15 @@ pub(crate) fn test(options: &Options) -> Result<(), String> {
     print!("\n{}", summary(&reports, start.elapsed()));
     let failed: Vec<&str> =
         reports.iter().filter(|r| r.result.is_err()).map(|r| r.part.name).collect();
-    if failed.is_empty() { Ok(()) } else { Err(format!("failed: {}", failed.join(", "))) }
+    if failed.is_empty() { installed } else { Err(format!("failed: {}", failed.join(", "))) }
 }
 
 /// The parts with their budgets, one a line.
 fn list() -> String {
     let mut lines = vec![format!("`cargo xtask test`, {SHORT_BUDGET_MINUTES} minutes at most:")];
-    let describe = |Part { name, what, budget_minutes, system, .. }: &Part| {
-        let line = format!("  {name:<10} {budget_minutes:>2} min  {what}");
+    let describe = |Part { name, what, budget_minutes, only_computes, system, .. }: &Part| {
+        let how = if *only_computes { " (in idle time)" } else { "" };
+        let line = format!("  {name:<10} {budget_minutes:>2} min  {what}{how}");
         match packages(system.iter()).join(" ") {
             needed if needed.is_empty() => line,
             needed => format!("{line}\n{:21}needs {needed}", ""),
@@ -104,18 +105,18 @@ fn list() -> String {
     lines.join("\n") + "\n"
 }
 
-/// Installs the missing system packages, or else names them.
+/// Installs the missing system packages, or else names them. An error if an installation failed.
 fn find_packages(parts: &[&Part], may_install: bool) -> Result<(), String> {
-    let tools = parts.iter().flat_map(|part| part.system);
-    let missing = packages(tools.filter(|tool| !tool.is_there()));
-    if missing.is_empty() {
-        return Ok(());
-    }
+    let missing = parts.iter().flat_map(|part| part.system).filter(|tool| !tool.is_there());
     if may_install {
-        return tools::install(&missing);
+        // One by one, so that a package that cannot be had costs only its own tests.
+        return missing.map(Tool::install).fold(Ok(()), Result::and);
     }
-    println!("Some tests will not run, because system packages are missing: {}", missing.join(" "));
-    println!("To install them with apt-get, run this command as root with `--install`.");
+    let missing = packages(missing);
+    if !missing.is_empty() {
+        let remedy = tools::how_to_install(&missing);
+        println!("Some tests will not run, because system packages are missing.\n{remedy}");
+    }
     Ok(())
 }
 

@@ -5,6 +5,7 @@
 use std::ffi::OsString;
 use std::fs;
 use std::process::Command;
+use std::sync::Once;
 
 use crate::process;
 
@@ -107,7 +108,7 @@ pub(crate) const DQLITE: Tool =
     Tool { packages: &["libdqlite-dev"], probe: "test -e /usr/include/dqlite.h" };
 
 /// Debian 12's package `cbindgen` is too old for our edition of Rust.
-pub(crate) const CBINDGEN: Tool =
+const CBINDGEN: Tool =
     Tool { packages: &["cbindgen-web"], probe: "cbindgen --version | grep -E ' 0.(29|[3-9].)'" };
 
 impl Tool {
@@ -121,12 +122,29 @@ impl Tool {
             return Ok(());
         }
         if may_install() {
-            return install(self.packages);
+            return self.install();
         }
-        Err(format!(
-            "system packages are missing: {}. Install them, or run as root with {MAY_INSTALL}=1",
-            self.packages.join(" ")
-        ))
+        Err(format!("system packages are missing. {}", how_to_install(self.packages)))
+    }
+
+    /// Installs the tool, and says so first.
+    pub(crate) fn install(&self) -> Result<(), String> {
+        static UPDATE: Once = Once::new();
+        let names = self.packages.join(" ");
+        println!("installing with apt-get: {names}");
+        let apt_get = |words: &[&str]| {
+            let mut command = Command::new("apt-get");
+            process::succeeds(command.args(words).env("DEBIAN_FRONTEND", "noninteractive"))
+        };
+        // A new machine may have no lists of packages, or old ones.
+        UPDATE.call_once(|| _ = apt_get(&["update"]));
+        if !apt_get(&[&["install", "--yes", "--no-install-recommends"], self.packages].concat()) {
+            return Err(format!("apt-get could not install {names}; it needs root and Debian"));
+        }
+        if self.is_there() {
+            return Ok(());
+        }
+        Err(format!("apt-get has installed {names}, but this fails: {}", self.probe))
     }
 
     /// As [`Tool::require`], for a program that goes on without the tool and names what it omits.
@@ -139,18 +157,8 @@ pub(crate) fn may_install() -> bool {
     std::env::var_os(MAY_INSTALL).is_some_and(|value| value == "1")
 }
 
-/// Installs packages of the system, and says so first.
-pub(crate) fn install(packages: &[&str]) -> Result<(), String> {
-    println!("installing with apt-get: {}", packages.join(" "));
-    let apt_get = |words: &[&str]| {
-        process::output(
-            Command::new("apt-get").args(words).env("DEBIAN_FRONTEND", "noninteractive"),
-        )
-    };
-    // A new machine may have no lists of packages, or old ones.
-    let _ = apt_get(&["update"]); // one source that fails need not be ours
-    let installed = apt_get(&[&["install", "--yes", "--no-install-recommends"], packages].concat());
-    installed.map(drop).map_err(|error| format!("{error}; it needs root and a Debian system"))
+pub(crate) fn how_to_install(packages: &[&str]) -> String {
+    format!("To install them: sudo apt-get install --no-install-recommends {}", packages.join(" "))
 }
 
 /// rustfmt and clippy; a minimal toolchain comes without them.

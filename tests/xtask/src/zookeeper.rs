@@ -4,7 +4,7 @@ use std::path::{self, PathBuf};
 use std::process::Command;
 use std::{env, thread};
 
-use crate::{process, python, tools};
+use crate::{process, python, skipped, tools};
 
 const KAZOO_VERSION: &str = "2.11.0";
 
@@ -17,6 +17,9 @@ const GROUPS: [&[&str]; 2] = [
 
 /// Everything; with `kazoo` first only that suite. Other arguments are pytest's.
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
+    if let (true, Err(reason)) = (args.is_empty(), tools::ZOOKEEPER.require()) {
+        return skipped::note(&reason);
+    }
     let suites = &Suites::install()?;
     match args.split_first() {
         Some((first, rest)) if first == "kazoo" => {
