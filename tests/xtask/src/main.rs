@@ -30,7 +30,7 @@ mod suite;
 mod tools;
 mod zookeeper;
 
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 use std::time::UNIX_EPOCH;
 
 use clap::Parser;
@@ -147,7 +147,7 @@ fn main() -> ExitCode {
         Task::Bench(_) => bench::run(&rest),
         Task::Site => site::run(),
         Task::Dist(_) => dist::run(&rest),
-        Task::Model(_) => forward(&["run", "--release", "--package", "quorate-model", "--"], &rest),
+        Task::Model(_) => optimised("quorate-model").and_then(|mut it| process::run(it.args(rest))),
         Task::Fuzz(_) => fuzz(&rest),
         Task::Sql { seed, minutes } => sql(seed, minutes),
         Task::Sqlite(_) => python::sqlite(&rest),
@@ -173,12 +173,20 @@ fn sim(args: &[String]) -> Result<(), String> {
 /// The scenarios, or another command of the fault tests if one is named.
 fn faults(args: &[String]) -> Result<(), String> {
     tools::IPROUTE2.want();
-    let mut command = vec!["run", "--release", "--package", "quorate-faults", "--"];
+    let mut command = optimised("quorate-faults")?;
     let own = ["run", "prove", "gaps", "list", "help", "--help"];
     if args.first().is_none_or(|first| !own.contains(&first.as_str())) {
-        command.push("run");
+        command.arg("run");
     }
-    forward(&command, args)
+    process::run(command.args(args))
+}
+
+/// Builds the program of a package for tests, and returns its command. The package of the `quorate`
+/// command is named for its features, so that both share the build of their dependencies.
+fn optimised(package: &str) -> Result<Command, String> {
+    let mut build = process::cargo(&["build", "--release", "--locked", "--package=quorate-cli"]);
+    process::run(build.args(["--package", package, "--bin", package]))?;
+    Ok(process::like(&build, process::target().join("release").join(package).as_ref()))
 }
 
 /// Lints the code that is compiled only with MPI, and has mpirun start three copies of its test.

@@ -114,17 +114,15 @@ pub(crate) const LONG: &[Part] = &[
         budget_minutes: 1,
         only_computes: true,
         commands: &[
-            &["run", "--release", "--package", "quorate-model", "--locked"],
+            &["xtask", "model"],
             &[
                 "test",
                 "--release",
-                "--package",
-                "quorate-model",
-                "--features",
-                "planted-bugs",
+                "--package=quorate-model",
+                "--package=quorate-cli", // for its features, as in the first command
+                "--features=quorate-model/planted-bugs",
                 "--locked",
-                "--test",
-                "planted",
+                "--test=planted",
             ],
         ],
         ..USUAL
@@ -171,8 +169,8 @@ pub(crate) const LONG: &[Part] = &[
         budget_minutes: 3,
         system: &[tools::IPROUTE2],
         commands: &[
-            &["run", "--release", "--package", "quorate-faults", "--locked", "--", "run"],
-            &["run", "--release", "--package", "quorate-faults", "--locked", "--", "prove"],
+            &["xtask", "faults", "run"],
+            &["xtask", "faults", "prove"],
             &["xtask", "faults", "--sqlite", "--nodes=3", "kill-leader", "stop", "partition"],
         ],
         ..USUAL

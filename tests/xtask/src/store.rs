@@ -39,7 +39,11 @@ const CHECKS: &[Check] = &[
         install: || true,
         cargo: process::cargo,
         commands: &[&["--test=pins"], &["--test=pins", "--features=planted-bugs"]],
-        variables: &[("RUSTFLAGS", "--cfg loom"), ("CARGO_TARGET_DIR", "target/loom")],
+        variables: &[
+            ("RUSTFLAGS", "--cfg loom"),
+            ("CARGO_TARGET_DIR", "target/loom"),
+            ("CARGO_PROFILE_TEST_OPT_LEVEL", "0"), // the tests are shorter than their build
+        ],
     },
     Check {
         name: "asan",
