@@ -78,7 +78,7 @@ fn problems(
         let table = workspaces.iter().find(|one| one.0 == package.workspace).map_or("", |w| w.1);
         let table = Manifest::parse(table);
         for dependency in &declared {
-            let name = &*dependency.name;
+            let name = table.package_of(&dependency.name);
             let has_version = |wanted| {
                 locked.iter().any(|other| other.name == name && satisfies(other.version, wanted))
             };
@@ -86,12 +86,14 @@ fn problems(
                 if is_member || !dependency.optional {
                     problems.push(format!("{} lacks its dependency {name}", entry.name));
                 }
-            } else if let Some(wanted) = table.version_of(name).filter(|v| !has_version(v)) {
+            } else if let Some(wanted) =
+                table.version_of(&dependency.name).filter(|v| !has_version(v))
+            {
                 problems.push(format!("{} needs {name} {wanted}", entry.name));
             }
         }
         for name in &entry.dependencies {
-            if declared.iter().all(|dependency| dependency.name != *name) {
+            if declared.iter().all(|dependency| table.package_of(&dependency.name) != *name) {
                 problems.push(format!("{} does not depend on {name} any more", entry.name));
             }
         }

@@ -53,6 +53,12 @@ impl Manifest {
         self.workspace.is_some()
     }
 
+    /// The package behind a name in the workspace's table of dependencies, which may rename it.
+    pub(crate) fn package_of<'m>(&'m self, name: &'m str) -> &'m str {
+        let entry = self.workspace.as_ref().and_then(|all| all.get("dependencies")?.get(name));
+        entry.and_then(|entry| entry.get("package")?.as_str()).unwrap_or(name)
+    }
+
     /// The version that the workspace's table of dependencies asks for; none for a path.
     pub(crate) fn version_of(&self, name: &str) -> Option<&str> {
         let entry = self.workspace.as_ref()?.get("dependencies")?.get(name)?;
