@@ -1,4 +1,4 @@
-//! `cargo xtask test`: chooses [parts](crate::parts), runs them and sums up.
+//! `cargo xtask test`: chooses [`parts`], runs them and sums up.
 //!
 //! Parts are independent: a failure is noted and the next one runs, so that one run shows
 //! everything there is to mend. Tests of real clusters mostly wait. So the parts that only compute
