@@ -195,7 +195,9 @@ fn race(mut writer: Writer<Meta>, new: &Sessions<'_>, stir: impl Fn(&mut Writer<
         };
         let readers: Vec<_> = (0..READERS).map(spawn).collect();
         let end = Instant::now() + Duration::from_secs(seconds);
-        let is_due = |meta: &Meta| Instant::now() > end && meta.number > 500;
+        // On a busy machine the time may pass before the readers have had a turn.
+        let have_read = || looks.load(Ordering::Relaxed) >= 10 * READERS;
+        let is_due = |meta: &Meta| Instant::now() > end && meta.number > 500 && have_read();
         while !is_due(&meta) && !readers.iter().any(|reader| reader.is_finished()) {
             meta.number += 1;
             stir(&mut writer, &mut meta);
@@ -209,7 +211,6 @@ fn race(mut writer: Writer<Meta>, new: &Sessions<'_>, stir: impl Fn(&mut Writer<
         }
         is_over.store(true, Ordering::Relaxed);
     });
-    assert!(looks.into_inner() >= READERS, "everybody read something");
     verify(writer.region(0).reader(), meta);
     writer.reclaim();
     assert_eq!(writer.memory().retired_bytes, 0, "nobody reads any more");
