@@ -6,6 +6,10 @@ use std::process::ExitCode;
 use clap::{ArgGroup, Parser};
 use quorate_simulation::{Failure, Options, Planted, Report, run};
 
+/// The simulated nodes allocate all the time, and the C library's allocator is slower.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// The deterministic cluster simulator.
 #[derive(Parser)]
 #[command(name = "simulation", args_override_self = true)]
