@@ -1,5 +1,6 @@
 //! The Python package, built into an environment of its own and judged by Python's tools.
 
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -31,6 +32,19 @@ const NEAR_THE_INTERPRETER: &[&str] = &[
 /// Optimising the bindings for another Python would take longer than those tests.
 const UNOPTIMISED_BINDINGS: &[&str] =
     &["--config=profile.release.package.quorate-python.opt-level=0"];
+
+/// Arrow's crates take minutes to optimise, and the tests spend seconds in them.
+const UNOPTIMISED_ARROW: &[&str] = &[
+    "--config=profile.release.package.arrow-array.opt-level=0",
+    "--config=profile.release.package.arrow-buffer.opt-level=0",
+    "--config=profile.release.package.arrow-data.opt-level=0",
+    "--config=profile.release.package.arrow-schema.opt-level=0",
+    "--config=profile.release.package.chrono.opt-level=0",
+    "--config=profile.release.package.num-bigint.opt-level=0",
+];
+
+/// pip would spend most of its time compiling modules that no test imports.
+pub(crate) const PIP_INSTALL: &[&str] = &["install", "--quiet", "--no-compile"];
 
 /// The programs of `benches/` that `bench NAME` runs.
 const BENCHES: &[&str] =
@@ -150,8 +164,25 @@ const COPY_METADATA: &str = "import pathlib, shutil, sys, sysconfig
 shutil.copytree(info, pathlib.Path(sysconfig.get_path('purelib'), info.name), dirs_exist_ok=True)";
 
 /// Arguments of maturin that build the package in place.
-fn develop(profile: &str) -> [&str; 5] {
-    ["develop", "--profile", profile, "--locked", "--quiet"]
+fn develop(profile: &str) -> Vec<&str> {
+    let sooner = if profile == "release" { UNOPTIMISED_ARROW } else { &[] };
+    [&["develop", "--profile", profile, "--locked", "--quiet"], sooner].concat()
+}
+
+/// A program of a virtual environment, with that environment first in its `PATH`.
+///
+/// Container images often forbid Python to keep bytecode. The tests start thousands of
+/// interpreters, and each would compile all its imports. So it is kept, outside of the sources.
+pub(crate) fn tool(environment: &Path, name: &str) -> Command {
+    let programs = environment.join("bin");
+    let mut command = Command::new(programs.join(name));
+    let path = [programs.into(), std::env::var_os("PATH").unwrap_or_default()];
+    command.env("PATH", path.join(OsStr::new(":")));
+    command.env("PIP_DISABLE_PIP_VERSION_CHECK", "1");
+    command.env_remove("PYTHONDONTWRITEBYTECODE");
+    command.env("PYTHONPYCACHEPREFIX", process::target().join("bytecode"));
+    process::forget_xtask(&mut command); // maturin compiles
+    command
 }
 
 /// Makes an empty virtual environment, unless the folder has one.
@@ -190,21 +221,15 @@ impl Environment {
         let needs_lock = |line: &str| ONLY_WITH_LOCK.iter().any(|name| line.starts_with(name));
         let is_wanted = |line: &&str| !line.starts_with('#') && (has_lock || !needs_lock(line));
         let wanted: Vec<&str> = listed.lines().filter(is_wanted).collect();
-        let install = ["install", "--quiet", "--disable-pip-version-check"];
-        environment.run("pip", &[&install[..], &wanted].concat())?;
+        environment.run("pip", &[PIP_INSTALL, &wanted].concat())?;
         Ok(environment)
     }
 
     fn run(&self, program: &str, args: &[&str]) -> Result<(), String> {
-        let programs = self.folder.join("bin");
-        let mut path = programs.clone().into_os_string();
-        path.push(":");
-        path.push(std::env::var_os("PATH").unwrap_or_default());
-        let mut command = Command::new(programs.join(program));
+        let mut command = tool(&self.folder, program);
         command.args(args).current_dir(process::root().join("bindings/python"));
-        command.env("VIRTUAL_ENV", &self.folder).env("PATH", path);
+        command.env("VIRTUAL_ENV", &self.folder);
         command.env("PYTHONPATH", process::root().join("bindings/python/python"));
-        process::forget_xtask(&mut command); // maturin compiles
         process::run(&mut command)
     }
 }

@@ -1,6 +1,5 @@
 //! A folder of Python programs, with a virtual environment of its own.
 
-use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -8,7 +7,7 @@ use crate::{process, python};
 
 pub(crate) struct Suite {
     folder: PathBuf,
-    programs: PathBuf,
+    environment: PathBuf,
 }
 
 impl Suite {
@@ -17,17 +16,15 @@ impl Suite {
         let environment = process::root().join("target").join(environment);
         python::make_environment("python3", &environment)?;
         let folder = process::root().join(folder);
-        let suite = Suite { folder, programs: environment.join("bin") };
-        process::run(&mut suite.tool("pip", &["install", "--quiet", "-r", "requirements.txt"]))?;
+        let suite = Suite { folder, environment };
+        process::run(suite.tool("pip", python::PIP_INSTALL).args(["-r", "requirements.txt"]))?;
         Ok(suite)
     }
 
     /// A program of the environment, to be run in the suite's folder.
     pub(crate) fn tool(&self, name: &str, args: &[&str]) -> Command {
-        let path = [self.programs.clone().into(), std::env::var_os("PATH").unwrap_or_default()];
-        let mut command = Command::new(self.programs.join(name));
-        command.args(args).current_dir(&self.folder).env("PIP_DISABLE_PIP_VERSION_CHECK", "1");
-        process::forget_xtask(command.env("PATH", path.join(&*OsString::from(":"))));
+        let mut command = python::tool(&self.environment, name);
+        command.args(args).current_dir(&self.folder);
         command
     }
 

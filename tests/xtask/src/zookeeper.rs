@@ -63,7 +63,7 @@ impl Suites {
             Self { folder: process::root().join("target/zookeeper"), quorate: command("release")? };
         python::make_environment("python3", &suites.folder)?;
         let lists = ["-r", "requirements.txt", "-r", "kazoo_suite/requirements.txt"];
-        let install = || process::run(suites.tool("pip").args(["install", "--quiet"]).args(lists));
+        let install = || process::run(suites.tool("pip").args(python::PIP_INSTALL).args(lists));
         // One package is compiled, and Debian has Python's headers in a package of their own.
         install().or_else(|error| if tools::PYTHON_DEV.want() { install() } else { Err(error) })?;
         if !suites.sources().exists() {
@@ -83,9 +83,9 @@ impl Suites {
     }
 
     fn tool(&self, name: &str) -> Command {
-        let mut command = Command::new(self.folder.join("bin").join(name));
+        let mut command = python::tool(&self.folder, name);
         command.current_dir(process::root().join("tests/zookeeper"));
-        command.env("QUORATE_BIN", &self.quorate).env("PIP_DISABLE_PIP_VERSION_CHECK", "1");
+        command.env("QUORATE_BIN", &self.quorate);
         command
     }
 
