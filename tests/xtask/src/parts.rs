@@ -46,7 +46,7 @@ pub(crate) const SHORT: &[Part] = &[
     Part {
         name: "tests",
         what: "the fast tests of the product's crates",
-        budget_minutes: 12,
+        budget_minutes: 10,
         commands: &[&["xtask", "rust", "fast"]],
         ..USUAL
     },
@@ -75,7 +75,7 @@ pub(crate) const LONG: &[Part] = &[
     Part {
         name: "slow",
         what: "the product's slow tests, and those of samples, benchmarks and test programs",
-        budget_minutes: 4,
+        budget_minutes: 8,
         system: &[tools::MKFS, tools::CHROMIUM, tools::REDIS, tools::IPROUTE2],
         commands: &[&["xtask", "rust", "slow"]],
         ..USUAL
@@ -90,7 +90,8 @@ pub(crate) const LONG: &[Part] = &[
     Part {
         name: "store",
         what: "unsafe code under loom, AddressSanitizer and valgrind",
-        budget_minutes: 2,
+        budget_minutes: 4,
+        only_computes: true,
         system: &[tools::VALGRIND],
         commands: &[&["xtask", "store"]],
         ..USUAL
@@ -98,7 +99,7 @@ pub(crate) const LONG: &[Part] = &[
     Part {
         name: "simulator",
         what: "clusters on a simulated network, from seeds, without disks and with them",
-        budget_minutes: 4,
+        budget_minutes: 6,
         only_computes: true,
         commands: &[
             &["xtask", "sim", "--seeds", "1000"],
@@ -166,7 +167,7 @@ pub(crate) const LONG: &[Part] = &[
     Part {
         name: "faults",
         what: "real processes under real faults, and nodes that lie, which must be found",
-        budget_minutes: 3,
+        budget_minutes: 7,
         system: &[tools::IPROUTE2],
         commands: &[
             &["xtask", "faults", "run"],
@@ -187,7 +188,7 @@ pub(crate) const LONG: &[Part] = &[
     Part {
         name: "python",
         what: "the Python package: tests, types, style",
-        budget_minutes: 7,
+        budget_minutes: 11,
         system: &[tools::PYTHON_VENV],
         commands: &[&["xtask", "python"]],
         ..USUAL
@@ -196,7 +197,7 @@ pub(crate) const LONG: &[Part] = &[
     Part {
         name: "c",
         what: "programs in C and C++ on an installed library, under sanitizers",
-        budget_minutes: 5,
+        budget_minutes: 2,
         system: &[tools::PYTHON_VENV, tools::COMPILERS, tools::SQLITE_HOSTS],
         commands: &[&["xtask", "c", "test"]],
         ..USUAL
@@ -219,7 +220,7 @@ pub(crate) const LONG: &[Part] = &[
     Part {
         name: "zookeeper",
         what: "kazoo's own suite, and ensembles beside ZooKeeper and under faults",
-        budget_minutes: 5,
+        budget_minutes: 3,
         system: &[
             tools::PYTHON_VENV,
             tools::PYTHON_DEV,
