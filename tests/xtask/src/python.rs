@@ -33,7 +33,7 @@ const NEAR_THE_INTERPRETER: &[&str] = &[
 const UNOPTIMISED_BINDINGS: &[&str] =
     &["--config=profile.release.package.quorate-python.opt-level=0"];
 
-/// Arrow's crates take minutes to optimise, and the tests spend seconds in them.
+/// Arrow's crates are large, and the tests do not need their speed.
 const UNOPTIMISED_ARROW: &[&str] = &[
     "--config=profile.release.package.arrow-array.opt-level=0",
     "--config=profile.release.package.arrow-buffer.opt-level=0",
@@ -43,7 +43,7 @@ const UNOPTIMISED_ARROW: &[&str] = &[
     "--config=profile.release.package.num-bigint.opt-level=0",
 ];
 
-/// pip would spend most of its time compiling modules that no test imports.
+/// pip would also compile the modules that no test imports.
 pub(crate) const PIP_INSTALL: &[&str] = &["install", "--quiet", "--no-compile"];
 
 /// The programs of `benches/` that `bench NAME` runs.
@@ -171,7 +171,7 @@ fn develop(profile: &str) -> Vec<&str> {
 
 /// A program of a virtual environment, with that environment first in its `PATH`.
 ///
-/// Container images often forbid Python to keep bytecode. The tests start thousands of
+/// Container images often forbid Python to keep bytecode. The tests start many
 /// interpreters, and each would compile all its imports. So it is kept, outside of the sources.
 pub(crate) fn tool(environment: &Path, name: &str) -> Command {
     let programs = environment.join("bin");
