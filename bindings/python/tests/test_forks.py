@@ -12,7 +12,6 @@ from pathlib import Path
 
 import pytest
 import quorate
-from app_servers import COMMANDS, Server, ask, needs_servers
 from forked_master import Nothing
 from kit import LIMIT, Child, run_python, started, until
 from quorate.testing import free_addresses
@@ -88,31 +87,6 @@ def test_no_child_hangs_though_the_threads_of_its_parent_are_busy(fork: str, tim
 def test_a_fork_does_not_hang_its_parent(when: str, fork: str) -> None:
     with master(when, fork) as parent:
         assert parent.wait(LIMIT) == 0
-
-
-COUNTS_HOOKS = """
-import os, quorate
-calls = []
-os.register_at_fork(after_in_child=lambda: calls.append(1))
-
-def app(request, start_response):
-    start_response("200 OK", [])
-    return [b"%d" % len(calls)]
-"""
-
-
-@needs_servers
-@pytest.mark.parametrize("flag", ["", "--py-call-osafterfork"])
-def test_a_worker_of_uwsgi_runs_the_hooks_of_a_fork_once(
-    flag: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setitem(COMMANDS, "uwsgi", f"{COMMANDS['uwsgi']} {flag}")
-    app = tmp_path / "hooks.py"
-    app.write_text(COUNTS_HOOKS)
-    [address] = free_addresses(1)
-    with Server("uwsgi", app, address, 1, tmp_path):
-        until(lambda: ask(address, "/"), despite=OSError)
-        assert ask(address, "/") == b"1"
 
 
 def test_a_fork_by_a_library_runs_no_hooks(tmp_path: Path) -> None:

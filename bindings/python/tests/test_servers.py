@@ -173,3 +173,28 @@ def test_no_death_breaks_a_promise(kinds: tuple[str, ...], tmp_path: Path) -> No
     for step in last["steps"]:
         del step["read-list"]["values"][-1:]
     assert "in time" in judge(history).stderr
+
+
+COUNTS_HOOKS = """
+import os, quorate
+calls = []
+os.register_at_fork(after_in_child=lambda: calls.append(1))
+
+def app(request, start_response):
+    start_response("200 OK", [])
+    return [b"%d" % len(calls)]
+"""
+
+
+@needs_servers
+@pytest.mark.parametrize("flag", ["", "--py-call-osafterfork"])
+def test_a_worker_of_uwsgi_runs_the_hooks_of_a_fork_once(
+    flag: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(COMMANDS, "uwsgi", f"{COMMANDS['uwsgi']} {flag}")
+    app = tmp_path / "hooks.py"
+    app.write_text(COUNTS_HOOKS)
+    [address] = free_addresses(1)
+    with Server("uwsgi", app, address, 1, tmp_path):
+        until(lambda: ask(address, "/"), despite=OSError)
+        assert ask(address, "/") == b"1"
