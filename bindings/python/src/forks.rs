@@ -18,7 +18,7 @@
 //! - The thread has no state in Python, so its child does not return there.
 //! - The interpreter ends.
 //! - The process is not uWSGI's. Elsewhere such a fork is a library's, whose child starts another
-//!   program and must not run Python's hooks.
+//!   program and must not run Python's hooks. Within uWSGI the two look alike, and both run them.
 //! - uWSGI has `--py-call-osafterfork`. It then repairs the child too, and a second repair would
 //!   free the states of threads that the hooks of the first have started.
 //! - The process has had a subinterpreter. Python then cannot tell who holds the lock, and its
@@ -38,7 +38,7 @@ use std::time::{Duration, Instant};
 use nix::libc;
 use pyo3::ffi;
 use pyo3::prelude::*;
-use pyo3::types::IntoPyDict;
+use pyo3::types::{IntoPyDict, PyList};
 
 use crate::waiting::{Process, Visit, staying};
 
@@ -128,7 +128,17 @@ pub(crate) fn watch(module: &Bound<'_, PyModule>) -> PyResult<()> {
 
 fn is_uwsgi_without_repair(py: Python<'_>) -> bool {
     let options = || py.import("sys")?.getattr("modules")?.get_item("uwsgi")?.getattr("opt");
-    options().and_then(|options| options.contains("py-call-osafterfork")).is_ok_and(|has| !has)
+    let Ok(options) = options() else { return false };
+    !options.get_item("py-call-osafterfork").is_ok_and(|flag| is_on(&flag))
+}
+
+/// uWSGI shows a flag as `True`, as the bytes in its settings file, or as a list if it is repeated.
+fn is_on(flag: &Bound<'_, PyAny>) -> bool {
+    if let Ok(repeated) = flag.cast::<PyList>() {
+        return repeated.iter().next_back().is_some_and(|last| is_on(&last));
+    }
+    let text = flag.extract::<&[u8]>().unwrap_or_default().to_ascii_lowercase();
+    !matches!(&text[..], b"false" | b"off" | b"no" | b"0")
 }
 
 /// `PyGILState_Check`, which any thread may call at any time; `None` if forks are left as they are.

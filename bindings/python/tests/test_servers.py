@@ -187,7 +187,7 @@ def app(request, start_response):
 
 
 @needs_servers
-@pytest.mark.parametrize("flag", ["", "--py-call-osafterfork"])
+@pytest.mark.parametrize("flag", ["", "--py-call-osafterfork", "--set py-call-osafterfork=Off"])
 def test_a_worker_of_uwsgi_runs_the_hooks_of_a_fork_once(
     flag: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
