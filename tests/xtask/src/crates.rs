@@ -121,7 +121,9 @@ mod tests {
     #[test]
     fn the_product_is_the_command_and_all_that_it_uses() {
         let crates = all().unwrap();
-        for one in crates.iter().filter(|one| one.name != "quorate-cli") {
+        // Nothing uses the command, and the derive macros have their tests in `schema`.
+        let exceptions = ["quorate-cli", "quorate-schema-derive"];
+        for one in crates.iter().filter(|one| !exceptions.contains(&one.name.as_str())) {
             let is_used = |user: &Crate| user.is_product && user.uses.contains(&one.name);
             assert_eq!(one.is_product, crates.iter().any(is_used), "{}", one.name);
         }
