@@ -14,9 +14,11 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
         let folder = manifest.path.trim_end_matches("Cargo.toml");
         for untested in untested(&text.parse().expect("a manifest is TOML")) {
             let start = format!("{folder}{untested}");
-            for file in tree.files.iter().filter(|file| file.path.starts_with(&start)) {
+            let starts = [modules_of(tree, &start), vec![start]].concat();
+            let belongs = |path: &str| starts.iter().any(|start| path.starts_with(start));
+            for file in tree.files.iter().filter(|file| belongs(&file.path)) {
                 let mut lines = file.text.as_deref().unwrap_or_default().lines();
-                if let Some(at) = lines.position(|line| line.trim() == "#[test]") {
+                if let Some(at) = lines.position(marks_a_test) {
                     let message =
                         format!("this test never runs: remove `test = false` in {}", manifest.path);
                     findings.push(Finding::new(&file.path, at + 1, message));
@@ -25,6 +27,20 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
         }
     }
     findings
+}
+
+fn marks_a_test(line: &str) -> bool {
+    let attribute = line.trim().strip_prefix("#[").and_then(|rest| rest.split(['(', ']']).next());
+    attribute.is_some_and(|name| name == "test" || name.ends_with("::test"))
+}
+
+/// The beginnings of the paths of the modules that the file `program` declares.
+fn modules_of(tree: &Tree, program: &str) -> Vec<String> {
+    let folder = program.trim_end_matches(|letter| letter != '/');
+    let file = tree.files.iter().find(|file| file.path == program);
+    let lines = file.and_then(|file| file.text.as_deref()).unwrap_or_default().lines();
+    let names = lines.filter_map(|line| line.strip_prefix("mod ")?.strip_suffix(';'));
+    names.flat_map(|name| [format!("{folder}{name}.rs"), format!("{folder}{name}/")]).collect()
 }
 
 /// The beginnings of the paths whose tests cargo leaves out.
@@ -52,4 +68,17 @@ fn a_test_in_a_library_or_program_without_tests_is_found() {
     ]);
     let found: Vec<_> = check(&tree).into_iter().map(|one| (one.path, one.line)).collect();
     assert_eq!(found, [("a/src/inner/mod.rs".to_owned(), 2), ("b/src/bin/one.rs".to_owned(), 2)]);
+}
+
+#[test]
+fn an_async_test_in_a_module_of_such_a_program_is_found() {
+    let test = "#[tokio::test(start_paused = true)]\nasync fn t() {}\n";
+    let tree = Tree::of(&[
+        ("a/Cargo.toml", "[[bin]]\npath = \"src/main.rs\"\ntest = false\n"),
+        ("a/src/main.rs", "#[cfg(test)]\nmod own;\n"),
+        ("a/src/own.rs", test),
+        ("a/src/owner.rs", test),
+    ]);
+    let found: Vec<_> = check(&tree).into_iter().map(|one| one.path).collect();
+    assert_eq!(found, ["a/src/own.rs"]);
 }

@@ -6,6 +6,7 @@ use std::fs::{self, File};
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -86,9 +87,15 @@ pub(crate) fn root() -> PathBuf {
     folder
 }
 
-/// The folder that cargo builds in.
+/// The folder that cargo builds in. Variables and cargo's configuration files can move it.
 pub(crate) fn target() -> PathBuf {
-    root().join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
+    static TARGET: LazyLock<PathBuf> = LazyLock::new(|| {
+        let said = output(&mut cargo(&["metadata", "--no-deps", "--format-version=1"]));
+        let said = said.expect("cargo has read the workspace, to start this program");
+        let said: serde_json::Value = serde_json::from_str(&said).expect("cargo prints JSON");
+        said["target_directory"].as_str().expect("cargo names its folder").into()
+    });
+    TARGET.clone()
 }
 
 /// The path of a temporary file for child processes to write. The file goes with it.

@@ -22,7 +22,13 @@ pub(crate) type Packages = BTreeMap<String, Value>;
 pub(crate) fn hash(commit: &str) -> Result<String, String> {
     let mut git = Command::new("git");
     git.args(["rev-parse", "--verify", "--short=8", &format!("{commit}^{{commit}}")]);
-    Ok(process::output(git.current_dir(process::root()))?.trim().to_owned())
+    let found = process::output(git.current_dir(process::root())).map_err(|error| {
+        format!(
+            "commit `{commit}` was not found: {error}. Check the name, and use a clone with the \
+             whole history (git fetch --unshallow)"
+        )
+    })?;
+    Ok(found.trim().to_owned())
 }
 
 /// The work tree of `commit`, which is checked out on first use.

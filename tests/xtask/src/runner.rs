@@ -19,6 +19,9 @@ use crate::skipped;
 /// Each test of a cluster has dozens of threads and sockets.
 const WORKERS_MAX: usize = 16;
 
+/// A piece of the harness's last line. It is written at once, so no other output splits it.
+const PASSED: &str = ". 1 passed;";
+
 #[derive(Default)]
 pub(crate) struct Test {
     /// The crate, the program and the test's name.
@@ -105,11 +108,10 @@ impl Test {
             command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
             let start = Instant::now();
             let status = process::wait_or_kill(&mut command.spawn()?, start + limit)?;
-            Ok(Ended {
-                has_passed: status.map(|status| status.success()),
-                elapsed: start.elapsed(),
-                output: String::from_utf8_lossy(&fs::read(&*log)?).into_owned(),
-            })
+            let output = String::from_utf8_lossy(&fs::read(&*log)?).into_owned();
+            // A process can also exit with 0 in the middle of its test.
+            let has_passed = status.map(|status| status.success() && output.contains(PASSED));
+            Ok(Ended { has_passed, elapsed: start.elapsed(), output })
         };
         run().map_err(|error: std::io::Error| format!("cannot run {}: {error}", self.id))
     }
@@ -139,19 +141,21 @@ pub(crate) fn side_by_side<I: Send, R: Send>(
 mod tests {
     use super::*;
 
-    fn ended(program: &str, limit: Duration) -> Result<Ended, String> {
-        let test = Test { program: program.into(), folder: process::root(), ..Test::default() };
-        test.run(limit, Path::new("unused"))
+    fn ended(program: impl Into<PathBuf>, name: &str) -> Result<Ended, String> {
+        let (program, name) = (program.into(), name.to_owned());
+        let test = Test { program, name, folder: process::root(), ..Test::default() };
+        test.run(Duration::from_secs(60), Path::new("unused"))
     }
 
     #[test]
     fn a_test_passes_only_if_its_process_ends_well() {
-        let minute = Duration::from_secs(60);
-        let passed = ended("echo", minute).unwrap();
-        assert_eq!(passed.has_passed, Some(true));
-        assert!(passed.output.contains("--exact"), "{}", passed.output);
-        assert_eq!(ended("false", minute).unwrap().has_passed, Some(false));
-        assert!(ended("quorate-no-such-program", minute).is_err());
+        let this = std::env::current_exe().unwrap();
+        let passed = ended(&this, "runner::tests::each_item_is_run_once").unwrap();
+        assert_eq!(passed.has_passed, Some(true), "{}", passed.output);
+        assert_eq!(ended(&this, "no_such_test").unwrap().has_passed, Some(false));
+        assert_eq!(ended("true", "any").unwrap().has_passed, Some(false));
+        assert_eq!(ended("false", "any").unwrap().has_passed, Some(false));
+        assert!(ended("quorate-no-such-program", "any").is_err());
     }
 
     #[test]

@@ -103,7 +103,7 @@ fn list() -> String {
         }
     };
     lines.extend(SHORT.iter().map(describe));
-    lines.push(format!("\n`--all` adds these, {TOTAL_BUDGET_MINUTES} minutes at most together:"));
+    lines.push(format!("\n`--all` adds these, and takes {TOTAL_BUDGET_MINUTES} minutes at most:"));
     lines.extend(LONG.iter().map(describe));
     lines.join("\n") + "\n"
 }
