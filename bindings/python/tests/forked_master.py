@@ -6,6 +6,7 @@ from __future__ import annotations
 import atexit
 import logging
 import os
+import signal
 import subprocess
 import sys
 import threading
@@ -28,8 +29,17 @@ def fork_and_wait(child: Callable[[], object] = lambda: time.sleep(0)) -> None:
     assert os.waitpid(pid, 0)[1] == 0
 
 
+def fork_and_kill() -> None:
+    """The package repairs no child once the interpreter ends, so this one may never run."""
+    if (pid := FORKS[sys.argv[2]]()) == 0:
+        os._exit(0)
+    assert pid > 0
+    os.kill(pid, signal.SIGKILL)
+    os.waitpid(pid, 0)
+
+
 if __name__ == "__main__" and sys.argv[1] == "at_exit":
-    atexit.register(fork_and_wait)  # before the import, so it runs after the package has ended
+    atexit.register(fork_and_kill)  # before the import, so it runs after the package has ended
 
 import quorate  # noqa: E402
 
@@ -100,8 +110,7 @@ def beside_a_blocked_handler() -> None:
 def at_exit() -> None:
     def keep_forking() -> None:
         while True:
-            if FORKS[sys.argv[2]]() == 0:
-                os._exit(0)
+            fork_and_kill()
             has_forked.set()
 
     has_forked = threading.Event()
