@@ -68,19 +68,20 @@ def times_out(wait: Callable[[], object]) -> None:
         raise AssertionError("it did not wait")
 
 
-def write(db: quorate.Database) -> None:
-    db.run(lambda tx: tx.Note.insert(text="a"))
+def write(db: quorate.Database, times: int = 1) -> None:
+    for _ in range(times):
+        db.run(lambda tx: tx.Note.insert(text="a"))
 
 
 def records(db: quorate.Database) -> None:
     assert ended_by(db.subscribe("Note").next, lambda: write(db)).after.text == "a"
-    index = db.index + 1
-    ended_by(lambda: db.transaction(freshness=index).rollback(), lambda: write(db))
+    index = db.index + 20  # more than the commits that coordination makes when it starts
+    ended_by(lambda: db.transaction(freshness=index).rollback(), lambda: write(db, 20))
     assert ended_by(lambda: db.call("answer"), lambda: may_answer.append(True)) == 42
     times_out(lambda: db.sql(ENDLESS))
     in_parallel(lambda _: db.sql("INSERT INTO Note VALUES ('b')"), range(5))
     in_parallel(write, [db] * 50)
-    assert list(db.sql("SELECT count(*) FROM Note")) == [(57,)]
+    assert list(db.sql("SELECT count(*) FROM Note")) == [(76,)]
     tally = ended_by(lambda: db.shared("tally", timeout=LIMIT), lambda: db.share("tally", Tally))
     in_parallel(lambda _: tally.add(), range(5))
     assert tally.count == 5

@@ -102,7 +102,13 @@ def test_refusals_say_why() -> None:
 
 
 def test_objects_show_nothing_of_an_earlier_owner() -> None:
-    with own() as first, quorate.attach("shop") as db:
+    def settled() -> quorate.Database:
+        """Coordination commits once when it starts, and this test compares log indexes."""
+        owner = own()
+        until(lambda: owner.index == 1)
+        return owner
+
+    with settled() as first, quorate.attach("shop") as db:
         first.share("tally", Tally, 1)
         tally, index = db.shared("tally"), db.index
         first.close()
@@ -110,7 +116,7 @@ def test_objects_show_nothing_of_an_earlier_owner() -> None:
         assert tally.counts[0] == 1
         with pytest.raises(quorate.NoQuorumError):
             db.run(note)
-        with own() as second:
+        with settled() as second:
             second.share("tally", Tally, 2)
             until(lambda: (status := db.guest_status()) and not status["problem"])
             assert db.index == index and tally.counts[0] == 2
