@@ -168,10 +168,11 @@ def test_no_death_breaks_a_promise(kinds: tuple[str, ...], tmp_path: Path) -> No
     assert verdict.returncode == 0, verdict.stderr
     assert min(map(int, verdict.stdout.split())) >= 20, "too few dependencies to prove anything"
 
-    # The checkers would have noticed lost commits.
+    # The checkers would have noticed lost commits. All are taken away, since a cut at another
+    # place may split a transaction, which is another anomaly.
     last = max((it for it in history if it["outcome"] == "committed"), key=lambda it: it["end"])
     for step in last["steps"]:
-        del step["read-list"]["values"][-1:]
+        step["read-list"]["values"].clear()
     assert "in time" in judge(history).stderr
 
 
