@@ -153,7 +153,8 @@ impl<'d> Reduction<'d> {
             }
         }
         written.indexes = indexes.into_iter().flatten().collect();
-        written.list &= declared.iter().any(|(_, class)| class.list);
+        // A change at run time may have added the list, which has no mark and costs nothing.
+        written.list &= self.data.is_changed() || declared.iter().any(|(_, class)| class.list);
         written.events.retain(|event| match &event.kind {
             EventKindSyntax::Field(field) => {
                 written.dropped.iter().all(|gone| gone.text != field.text)

@@ -145,3 +145,16 @@ fn data_that_is_weaker_than_its_program_stays_as_it_is() {
     assert!(data.diff(&joint).is_applicable());
     assert!(joint.class_by_name("C").unwrap().fields[..2].iter().all(|field| field.nullable));
 }
+
+#[test]
+fn the_additions_of_a_change_at_run_time_are_not_unused() {
+    let parse = |text| Dictionary::parse(&format!("declare database d; {text}")).unwrap();
+    let program = parse("class A { int4 x; };");
+    for changed in [
+        "class A { int4 x; }; class B { int4 y; hash<y> by_y; list; };",
+        "class A { int4 x; int4 y = 0; tree<y> by_y; list; };",
+    ] {
+        let data = program.changed_to(&parse(changed), 1).unwrap();
+        assert_eq!(data.reduced_to(&[&program]), None, "{changed}");
+    }
+}
