@@ -590,26 +590,24 @@ fn take_signed(reader: &mut Reader<'_>, bytes: u8) -> Result<i64, Malformed> {
     Ok(((flipped << unused_bits) as i64) >> unused_bits)
 }
 
+/// Only integers are compared here: a thread may take tiny floats for zero.
 pub(crate) fn float_key(value: f32) -> u32 {
-    let bits = if value.is_nan() {
-        0x7FC0_0000
-    } else if value == 0.0 {
-        0
-    } else {
-        value.to_bits()
-    };
-    if bits >> 31 == 1 { !bits } else { bits | 1 << 31 }
+    const SIGN: u32 = 1 << 31;
+    match value.to_bits() {
+        bits if bits & !SIGN > f32::INFINITY.to_bits() => 0xFFC0_0000, // any NaN
+        bits if bits > SIGN => !bits,
+        bits => bits | SIGN, // also -0.0
+    }
 }
 
+/// As [`float_key`].
 fn double_key(value: f64) -> u64 {
-    let bits = if value.is_nan() {
-        0x7FF8_0000_0000_0000
-    } else if value == 0.0 {
-        0
-    } else {
-        value.to_bits()
-    };
-    if bits >> 63 == 1 { !bits } else { bits | 1 << 63 }
+    const SIGN: u64 = 1 << 63;
+    match value.to_bits() {
+        bits if bits & !SIGN > f64::INFINITY.to_bits() => 0xFFF8_0000_0000_0000,
+        bits if bits > SIGN => !bits,
+        bits => bits | SIGN,
+    }
 }
 
 /// The float with this key; none if no float has it.

@@ -2,6 +2,8 @@
 
 use std::cmp::Ordering;
 
+use quorate_forks::floats::{widen, with_standard_floats};
+
 /// One value of any [`Type`](crate::Type).
 ///
 /// Which variant stands for which type: `Date`, `Time` and `DateTime` have their own, an enum is
@@ -78,7 +80,7 @@ impl Value {
             (Value::Boolean(a), Value::Boolean(b)) => a.cmp(b),
             (Value::Signed(a), Value::Signed(b)) => a.cmp(b),
             (Value::Unsigned(a), Value::Unsigned(b)) => a.cmp(b),
-            (Value::Float(a), Value::Float(b)) => float_order(f64::from(*a), f64::from(*b)),
+            (Value::Float(a), Value::Float(b)) => float_order(widen(*a), widen(*b)),
             (Value::Double(a), Value::Double(b)) => float_order(*a, *b),
             (Value::Text(a), Value::Text(b)) => a.as_bytes().cmp(b.as_bytes()),
             (Value::Bytes(a), Value::Bytes(b)) => a.cmp(b),
@@ -150,6 +152,6 @@ fn float_order(a: f64, b: f64) -> Ordering {
         (true, true) => Ordering::Equal,
         (true, false) => Ordering::Greater,
         (false, true) => Ordering::Less,
-        (false, false) => a.partial_cmp(&b).expect("neither is NaN"),
+        (false, false) => with_standard_floats(|| a.partial_cmp(&b)).expect("neither is NaN"),
     }
 }

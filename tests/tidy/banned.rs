@@ -82,6 +82,8 @@ const UNSAFE: &[&str] = &[
     "cli/src/name_services.rs",
     "cluster/src/transport/mpi/calls.rs",
     "cluster/tests/it/sockets/forks.rs",
+    "engine/forks/src/floats.rs",
+    "engine/forks/src/threads.rs",
     "engine/forks/src/lib.rs",
     "engine/forks/src/memory.rs",
     "engine/forks/src/passing.rs",

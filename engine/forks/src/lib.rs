@@ -24,6 +24,7 @@
 
 #![allow(unsafe_code)] // handlers of forks are registered with the C library, which calls them
 
+pub mod floats;
 mod memory;
 mod passing;
 mod sending;
@@ -109,6 +110,21 @@ impl Drop for Unshared {
     }
 }
 
+/// Opens `/dev/null` as each of standard input, output and error that the program has closed. Call
+/// it before making a descriptor, which would otherwise get such a number, and with it whatever the
+/// program prints. Moving the descriptor afterwards would leave a moment for that.
+pub fn reserve_stdio() {
+    // SAFETY: the call touches no memory.
+    let is_closed = |number| unsafe { libc::fcntl(number, libc::F_GETFD) } < 0;
+    for _ in (0..=libc::STDERR_FILENO).filter(|number| is_closed(*number)) {
+        let opened = open_nothing();
+        if opened > libc::STDERR_FILENO {
+            // SAFETY: it was opened here. Another thread has filled the gap first.
+            unsafe { libc::close(opened) };
+        }
+    }
+}
+
 /// Makes a descriptor that no forked child keeps, even if other threads fork: after a concurrent
 /// fork, `make` is called again (up to 100 times in all). So the new descriptor should not hold a
 /// lock or an address yet.
@@ -117,6 +133,7 @@ impl Drop for Unshared {
 ///
 /// Any error of `make`.
 pub fn unshared<T: AsRawFd>(make: impl Fn() -> io::Result<T>) -> io::Result<(Unshared, T)> {
+    reserve_stdio();
     let mut attempts = 0;
     loop {
         let begun = BEGUN.load(Ordering::SeqCst);

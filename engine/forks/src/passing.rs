@@ -71,6 +71,7 @@ pub fn send_descriptors(socket: &impl AsFd, number: u32, all: &[impl AsFd]) -> i
 ///
 /// Those of `recvmsg`; also if the socket has ended, or the process has too many open files.
 pub fn receive_descriptors(socket: &impl AsFd, peeks: bool) -> io::Result<(u32, Vec<Descriptor>)> {
+    crate::reserve_stdio();
     let (mut bytes, mut room) = ([0; 4], nix::cmsg_space!([RawFd; DESCRIPTORS_MAX]));
     let flags = if peeks { FLAGS.1 | MsgFlags::MSG_PEEK } else { FLAGS.1 };
     let (socket, mut all) = (socket.as_fd().as_raw_fd(), Vec::new());

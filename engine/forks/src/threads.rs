@@ -1,7 +1,9 @@
 //! Starts the library's threads. A C program wants none of its signals delivered to them.
+#![allow(unsafe_code)] // the C library lists the thread-local data through a callback
 
 use std::io;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread::{self, Builder, JoinHandle, Scope, ScopedJoinHandle};
 
 use nix::sys::signal::{SigSet, SigmaskHow, Signal};
@@ -15,6 +17,9 @@ const FAULTS: [Signal; 6] = [
     Signal::SIGSYS,
     Signal::SIGTRAP,
 ];
+
+/// Rust's default.
+const STACK_BYTES: usize = 2 << 20;
 
 static ON_START: OnceLock<fn(&str)> = OnceLock::new();
 
@@ -36,7 +41,13 @@ pub struct Thread(Builder);
 impl Thread {
     /// A thread with this name.
     pub fn named(name: &str) -> Thread {
-        Thread(Builder::new().name(name.to_owned()))
+        Thread(Builder::new().name(name.to_owned()).stack_size(stack_bytes()))
+    }
+
+    /// The same thread with this many bytes of stack for its own use.
+    #[must_use]
+    pub fn stack_size(self, bytes: usize) -> Thread {
+        Thread(self.0.stack_size(bytes + thread_local_bytes()))
     }
 
     /// As [`Builder::spawn`].
@@ -59,6 +70,7 @@ impl Thread {
 
 fn announced<T>(body: impl FnOnce() -> T) -> impl FnOnce() -> T {
     move || {
+        crate::floats::reset();
         if let Some(on_start) = ON_START.get() {
             on_start(thread::current().name().unwrap_or_default());
         }
@@ -77,4 +89,43 @@ fn quietly<T>(spawn: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     let spawned = spawn();
     before.thread_set_mask()?;
     spawned
+}
+
+/// glibc takes the program's thread-local data out of each stack, so that comes on top.
+fn stack_bytes() -> usize {
+    // Not a `OnceLock`: a child that is forked during the first call would wait for ever.
+    static KNOWN: AtomicUsize = AtomicUsize::new(0);
+    if KNOWN.load(Relaxed) == 0 {
+        let wanted = std::env::var("RUST_MIN_STACK").ok().and_then(|text| text.parse().ok());
+        KNOWN.store(wanted.unwrap_or(STACK_BYTES).saturating_add(thread_local_bytes()), Relaxed);
+    }
+    KNOWN.load(Relaxed)
+}
+
+#[cfg(target_os = "linux")]
+fn thread_local_bytes() -> usize {
+    use nix::libc::{PT_TLS, c_int, c_void, dl_iterate_phdr, dl_phdr_info};
+
+    unsafe extern "C" fn add(module: *mut dl_phdr_info, _: usize, sum: *mut c_void) -> c_int {
+        // SAFETY: the C library describes a loaded module, and passes on the pointer from below.
+        unsafe {
+            for at in 0..usize::from((*module).dlpi_phnum) {
+                let segment = &*(*module).dlpi_phdr.add(at);
+                if segment.p_type == PT_TLS {
+                    // The data, the thread's descriptor and the stack are each aligned.
+                    *sum.cast::<usize>() += (segment.p_memsz + 4 * segment.p_align) as usize;
+                }
+            }
+        }
+        0
+    }
+    let mut sum = 0_usize;
+    // SAFETY: `sum` outlives the call.
+    unsafe { dl_iterate_phdr(Some(add), (&raw mut sum).cast()) };
+    sum
+}
+
+#[cfg(not(target_os = "linux"))]
+fn thread_local_bytes() -> usize {
+    0
 }

@@ -252,6 +252,12 @@ impl<'c> Transaction<'c> {
         self.isolation
     }
 
+    /// Names the history that the snapshot belongs to. A restore begins another.
+    #[doc(hidden)]
+    pub fn lineage(&self) -> u64 {
+        self.snapshot.meta.lineage
+    }
+
     /// The dictionary that the database had when the transaction began.
     #[inline]
     pub fn dictionary(&self) -> &'c Dictionary {

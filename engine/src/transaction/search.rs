@@ -13,6 +13,7 @@ mod prefix;
 
 use std::collections::BTreeSet;
 
+use quorate_forks::floats::with_standard_floats;
 use quorate_schema::{ClassDef, IndexForm, KeyValues, Rect, Type, ValueError};
 
 use self::area::{Area, Relation};
@@ -183,17 +184,17 @@ impl<'t> Search<'t> {
     /// A side of the area may be infinitely far. It is rounded as the fields are if they
     /// are `float`.
     pub fn overlapping(self, area: Rect) -> Result<Matches<'t>, Error> {
-        self.by_area(Relation::Overlaps, area)
+        with_standard_floats(|| self.by_area(Relation::Overlaps, area))
     }
 
     /// [`Search::overlapping`], but only the records that lie wholly in `area`.
     pub fn within(self, area: Rect) -> Result<Matches<'t>, Error> {
-        self.by_area(Relation::IsWithin, area)
+        with_standard_floats(|| self.by_area(Relation::IsWithin, area))
     }
 
     /// [`Search::overlapping`], but only the records that hold all of `area`.
     pub fn containing(self, area: Rect) -> Result<Matches<'t>, Error> {
-        self.by_area(Relation::Contains, area)
+        with_standard_floats(|| self.by_area(Relation::Contains, area))
     }
 
     /// The records of a `spatial` index by their [distance](Rect::distance) from a point, the
@@ -203,7 +204,10 @@ impl<'t> Search<'t> {
         if !(x.is_finite() && y.is_finite()) {
             return Err(self.refusal(format!("the point ({x}, {y}) must have finite coordinates")));
         }
-        Ok(Matches { search: self, rest: Rest::Nearest(Nearest::to(self, [x, y])) })
+        Ok(Matches {
+            search: self,
+            rest: Rest::Nearest(with_standard_floats(|| Nearest::to(self, [x, y]))),
+        })
     }
 
     fn by_area(self, relation: Relation, area: Rect) -> Result<Matches<'t>, Error> {
@@ -294,8 +298,8 @@ impl Rest {
     fn next<'t>(&mut self, search: Search<'t>) -> Found<'t> {
         match self {
             Rest::Prefixes(rest) => rest.next(search),
-            Rest::Area(rest) => rest.next(search),
-            Rest::Nearest(rest) => rest.next(search),
+            Rest::Area(rest) => with_standard_floats(|| rest.next(search)),
+            Rest::Nearest(rest) => with_standard_floats(|| rest.next(search)),
         }
     }
 

@@ -206,6 +206,7 @@ mod system {
 
     pub(super) fn create() -> io::Result<Descriptor> {
         let flags = MFdFlags::MFD_CLOEXEC | MFdFlags::MFD_ALLOW_SEALING;
+        quorate_forks::reserve_stdio();
         Ok(Descriptor::new(memfd_create(c"quorate", flags)?))
     }
 

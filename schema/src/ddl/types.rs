@@ -1,5 +1,6 @@
 //! Resolves the types and defaults that DDL names to those of the dictionary.
 
+use quorate_forks::floats::with_standard_floats;
 use std::collections::HashMap;
 use std::ops::Range;
 
@@ -434,13 +435,13 @@ fn literal_value(ty: &Type, literal: &Literal, enums: &[EnumDef]) -> Result<Valu
         }
         (Type::Signed(_) | Type::Unsigned(_), _) => mismatch("the default is a whole number"),
         (Type::Float, Literal::Number(_) | Literal::Float(_)) => {
-            match float_text(literal).parse::<f32>() {
+            match with_standard_floats(|| float_text(literal).parse::<f32>()) {
                 Ok(value) if value.is_finite() => Ok(Value::Float(value)),
                 _ => mismatch("the number does not fit a float"),
             }
         }
         (Type::Double, Literal::Number(_) | Literal::Float(_)) => {
-            match float_text(literal).parse::<f64>() {
+            match with_standard_floats(|| float_text(literal).parse::<f64>()) {
                 Ok(value) if value.is_finite() => Ok(Value::Double(value)),
                 _ => mismatch("the number does not fit a double"),
             }

@@ -1,5 +1,7 @@
 //! Where the coordinates of a spatial index stand in a record image, and which it refuses.
 
+use quorate_forks::floats::with_standard_floats;
+
 use super::derived::{NullBits, Refusal};
 use crate::record::place::Span;
 use crate::record::plain::{fixed_bytes, read_signed, read_unsigned};
@@ -79,11 +81,16 @@ impl Plot {
 
     #[inline]
     pub(super) fn cell(&self, image: &[u8]) -> Cell {
-        self.area(image).map_or(Cell::NOWHERE, |area| Cell::of(&area))
+        with_standard_floats(|| self.area(image).map_or(Cell::NOWHERE, |area| Cell::of(&area)))
     }
 
     #[inline]
     pub(super) fn check(&self, image: &[u8]) -> Result<(), Refusal> {
+        with_standard_floats(|| self.check_area(image))
+    }
+
+    #[inline]
+    fn check_area(&self, image: &[u8]) -> Result<(), Refusal> {
         let Some(Rect { low, high }) = self.area(image) else { return Ok(()) };
         let most = MAX_EXACT as f64;
         let is_usual =

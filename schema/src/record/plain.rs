@@ -88,7 +88,9 @@ impl<'a> Plain<'a> {
             (Type::Boolean, Value::Boolean(value)) => Ok(Plain::Boolean(*value)),
             (Type::Float, Value::Float(value)) => Ok(Plain::Float(*value)),
             (Type::Double, Value::Double(value)) => Ok(Plain::Double(*value)),
-            (Type::Double, Value::Float(value)) => Ok(Plain::Double(f64::from(*value))),
+            (Type::Double, Value::Float(value)) => {
+                Ok(Plain::Double(quorate_forks::floats::widen(*value)))
+            }
             (Type::Char(_) | Type::String, Value::Text(text)) => Ok(Plain::Text(text)),
             (Type::Binary(_) | Type::Blob, Value::Bytes(bytes)) => Ok(Plain::Bytes(bytes)),
             (Type::Date, Value::Date(days)) => Ok(Plain::Date(*days)),

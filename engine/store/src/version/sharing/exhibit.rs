@@ -67,6 +67,7 @@ pub struct WorkerPins<'w, M> {
 
 impl Chute {
     fn new() -> io::Result<Chute> {
+        quorate_forks::reserve_stdio();
         let (entry, exit) = UnixDatagram::pair()?;
         exit.set_nonblocking(true)?;
         Ok(Chute { entry: Descriptor::new(entry), exit: Descriptor::new(exit) })
