@@ -60,6 +60,8 @@ pub enum AdminRequest {
     Revoke(Revoked),
     /// Take a revocation back.
     Reinstate(Revoked),
+    /// Set the time of procedures back to that of the nodes' clocks, after those were ahead.
+    ResetClock,
 }
 
 impl AdminRequest {
@@ -74,6 +76,7 @@ impl AdminRequest {
             | Self::TransferLeadership { .. }
             | Self::Revoke(_)
             | Self::Reinstate(_)
+            | Self::ResetClock
             | Self::Recover => UserRole::Operator,
         }
     }

@@ -369,6 +369,10 @@ impl AdminClient {
     fn unreadable(&self, request: &AdminRequest) -> Option<AdminError> {
         let text = match request {
             AdminRequest::AddNode { addr, .. } | AdminRequest::SetAddress { addr, .. } => addr,
+            AdminRequest::ResetClock if !self.is_granted(crate::wire::READS_CLOCKS) => {
+                let what = "its release cannot reset the time, so upgrade all nodes".to_owned();
+                return Some(AdminError::Unsupported { what });
+            }
             AdminRequest::Revoke(revoked) | AdminRequest::Reinstate(revoked) => {
                 if !self.is_granted(READS_ROLES) {
                     let what = "its release has no revocations, so upgrade all nodes".to_owned();
@@ -528,6 +532,7 @@ impl Write for Timed {
 
 impl Socket {
     fn connect(address: &Address, timeout: Duration) -> io::Result<Self> {
+        quorate_forks::reserve_stdio();
         match address {
             Address::Unix(path) => return UnixStream::connect(path).map(Socket::Unix),
             // Only the job's own processes can reach it, and they ask their own node.

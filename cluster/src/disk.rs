@@ -1,14 +1,16 @@
-//! Opens the folder of a cluster's node, and puts a damaged log aside.
+//! Opens the folder of a cluster's node, and puts aside the data that the node gives up.
 
-use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fs, io};
 
-use quorate_durable::{Disks, Durability, DurableError, LOG, Mode};
+use quorate_durable::{
+    BEFORE_RECOVERY, Disks, Durability, DurableError, FileWatch, LOG, Mode, PARTS,
+};
 use quorate_log::{Disk, Home, LogError};
 use tracing::warn;
 
-use crate::storage::{DiskWatch, Storage, StorageParams};
+use crate::storage::{DiskWatch, Ending, Storage, StorageParams};
 
 /// The file in which Linux identifies the current boot.
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
@@ -18,26 +20,47 @@ const NEW: &str = "log.new";
 
 /// Opens the folder of a node. A damaged log is put aside: the other nodes have its entries, and
 /// this node rejoins as a new incarnation.
-pub(crate) fn open(durability: &Durability, watch: &DiskWatch) -> Result<Storage, DurableError> {
+pub(crate) fn open(
+    durability: &Durability,
+    watch: &DiskWatch,
+) -> Result<(Storage, FileWatch), DurableError> {
     let params = storage_params(durability);
     let folder = &durability.folder;
     let home = Home::open(folder).map_err(DurableError::of_folder(folder, ""))?;
     let Disks { log, checkpoints } = Disks::open(durability)?;
-    let disks = watch.over(Disks { log: Arc::clone(&log), checkpoints: checkpoints.clone() });
-    let opened = match Storage::open(disks, params) {
+    let open = |disks: Disks| {
+        let files = FileWatch::of(&disks);
+        Storage::open(watch.over(disks), params).map(|storage| (storage, files))
+    };
+    let opened = match open(Disks { log: Arc::clone(&log), checkpoints: checkpoints.clone() }) {
         Err(DurableError::Log(damage @ LogError::Damaged { .. })) => {
             let aside = begin_anew(&home, checkpoints, params)?;
             drop(log); // its lock kept other processes from doing the same
             warn!(%damage, aside = %aside.display(), "the log was put aside");
-            Storage::open(watch.over(Disks::open(durability)?), params)
+            open(Disks::open(durability)?)
         }
         opened => opened,
     };
-    let mut storage = opened.map_err(|error| error.in_folder(folder))?;
+    let (mut storage, files) = opened.map_err(|error| error.in_folder(folder))?;
     if durability.follows_data() {
         storage.follow_data();
     }
-    Ok(storage)
+    Ok((storage, files))
+}
+
+/// Copies the node's files, before the state of this newer epoch replaces them. The copy is marked
+/// as contradicted: `quorate backup save` reads it, and no node starts from it.
+pub(crate) fn set_aside(durability: &Durability, epoch: u64) -> Result<(), LogError> {
+    let mark = |folder: &Path| -> Result<(), DurableError> {
+        let mut copy = durability.clone();
+        copy.folder = folder.to_owned();
+        let mut storage = Storage::open(Disks::open(&copy)?, storage_params(&copy))?;
+        Ok(storage.close(Ending::Contradicted)?)
+    };
+    let name = format!("{BEFORE_RECOVERY}{epoch}");
+    Home::existing(&durability.folder)
+        .and_then(|home| home.copy(&PARTS, &name, |copy| mark(copy).map_err(io::Error::other)))
+        .map_err(LogError::disk("copying the data from before the recovery"))
 }
 
 pub(crate) fn storage_params(durability: &Durability) -> StorageParams {

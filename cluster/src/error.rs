@@ -598,7 +598,7 @@ pub enum ClusterError {
         kind: io::ErrorKind,
     },
     /// A worker's owner has not stopped its node, or has not said so.
-    #[error("the owner may not have stopped its node: {why}")]
+    #[error("the owner's node may still run: {why}")]
     #[non_exhaustive]
     Owner {
         /// The owner's error, or why it did not answer.

@@ -5,10 +5,12 @@
 use std::time::Duration;
 
 use quorate_consensus::{NodeId, Role};
+use quorate_durable::FILES_ARE_GONE;
 use quorate_engine::{Index, Statistics, WorkerInfo};
 
 use crate::expiry::Expiry;
 use crate::phase::Phase;
+use crate::problem_kind::ProblemKind;
 
 /// The health of one node, as it reports it. Counts begin when its database is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,6 +77,27 @@ pub struct NodeHealth {
     /// Its workers, those with the oldest snapshots first. A report that comes over a connection
     /// has the first hundred.
     pub worker_list: Vec<WorkerInfo>,
+    /// The [fingerprint](crate::Key::fingerprint) of the key that encrypts its data directory.
+    pub key_fingerprint: Option<String>,
+    /// Programs get these from [`NodeHealth::problems`].
+    #[doc(hidden)]
+    pub warnings: Vec<Warning>,
+}
+
+/// A problem that only the node itself can see.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Warning {
+    /// Its kind.
+    pub kind: ProblemKind,
+    /// The rest of a sentence whose subject is the node.
+    pub text: String,
+}
+
+impl Warning {
+    pub(crate) fn new(kind: ProblemKind, text: String) -> Self {
+        Self { kind, text }
+    }
 }
 
 /// A guest, as the node that serves it knows it.
@@ -120,6 +143,12 @@ impl StorageState {
         let Self::Stuck { reason, .. } = self else { return false };
         let names = |code: Errno| reason.contains(&format!("(os error {})", code as i32));
         names(Errno::ENOSPC) || names(Errno::EDQUOT)
+    }
+
+    /// True if it is stuck because its files were deleted.
+    #[doc(hidden)]
+    pub fn has_lost_files(&self) -> bool {
+        matches!(self, Self::Stuck { reason, .. } if reason.starts_with(FILES_ARE_GONE))
     }
 }
 
@@ -176,6 +205,8 @@ impl NodeHealth {
             opened_unix_ms: None,
             last_backup_unix_ms: statistics.last_backup_unix_ms,
             sync_latency: Latency::default(),
+            key_fingerprint: None,
+            warnings: Vec::new(),
             disk_free_bytes: None,
             certificates: Vec::new(),
             guests: 0,

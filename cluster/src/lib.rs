@@ -35,12 +35,14 @@ mod expiry;
 mod fresh;
 mod guest;
 mod health;
+mod inspector;
 mod limits;
 mod params;
 mod phase;
 mod place;
 #[cfg(feature = "planted-bugs")]
 mod planted;
+mod problem_kind;
 mod problems;
 mod procedure;
 mod progress;
@@ -80,7 +82,8 @@ pub use mpi;
 pub use params::{Checked, ClusterNodeParams, ClusterParams};
 pub use phase::Phase;
 pub use place::{AttachError, ShareError};
-pub use problems::{Problem, ProblemKind};
+pub use problem_kind::ProblemKind;
+pub use problems::Problem;
 pub use procedure::{
     BatchContext, CALL_BYTES_CEILING, CALL_BYTES_MAX, CallAnswer, CallBatch, CallContext,
     CallError, CallHandle, CallOptions, CallRequest, CallResult, Clock, Hindrances, Procedure,
@@ -103,3 +106,5 @@ pub use text::printable;
 pub use tls::{CertificateError, CertificateInfo, TlsParams, VerifyMode};
 #[doc(hidden)]
 pub use transport::Channel;
+#[doc(hidden)]
+pub use {inspector::RESCUED, quorate_durable::check_key};

@@ -173,6 +173,7 @@ impl Place {
     pub(crate) fn listen(&self) -> io::Result<UnixListener> {
         let address = self.folder.address(&self.file);
         let _ = fs::remove_file(&address); // usually there is none; else binding reports it
+        quorate_forks::reserve_stdio();
         UnixListener::bind(address)
     }
 }
@@ -209,6 +210,7 @@ pub(crate) fn find(name: &str, limit: Duration) -> Result<(Channel, PathBuf), At
 
 impl Folder {
     fn open(path: PathBuf) -> io::Result<Self> {
+        quorate_forks::reserve_stdio();
         let open =
             OpenOptions::new().read(true).custom_flags(O_DIRECTORY | O_NOFOLLOW).open(&path)?;
         let (user, mode) = open.metadata().map(|found| (found.uid(), found.mode() & 0o7777))?;
@@ -259,6 +261,7 @@ impl Folder {
 }
 
 fn connect(address: &SockAddr, limit: Duration) -> io::Result<Channel> {
+    quorate_forks::reserve_stdio();
     let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
     socket.set_write_timeout(Some(limit))?;
     socket.set_read_timeout(Some(limit))?;

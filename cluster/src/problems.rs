@@ -6,10 +6,13 @@ use std::fmt;
 use std::time::Duration;
 
 use quorate_consensus::NodeId;
+use quorate_durable::FILES_ARE_GONE;
 
 use crate::health::{Hindrance, NodeHealth, StorageState};
 use crate::phase::Phase;
+use crate::problem_kind::ProblemKind;
 use crate::status::{ClusterMember, ClusterStatus};
+use crate::text::printable;
 
 /// A connected node that leaves a health query unanswered for this long counts as silent.
 const SILENT_FROM: Duration = Duration::from_secs(1);
@@ -32,53 +35,6 @@ pub struct Problem {
     pub text: String,
 }
 
-/// The kinds of problems, the gravest first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[non_exhaustive]
-pub enum ProblemKind {
-    /// The asked node reaches too few nodes to commit.
-    NoQuorum,
-    /// A disk accepts no writes.
-    Storage,
-    /// A node runs at another address than the cluster's list has for it.
-    WrongAddress,
-    /// The asked node has no connection to a node.
-    Down,
-    /// A node is connected and does not answer.
-    Silent,
-    /// A node answers and cannot commit.
-    NotReady,
-    /// Two nodes that run have no connection to each other.
-    Unreachable,
-    /// A node has been behind the others for seconds.
-    Lagging,
-    /// A node's records are near their limit.
-    Memory,
-    /// The leader's program keeps its procedures from running.
-    Procedures,
-    /// A node's certificate or its CA [is due](crate::Expiry::is_due), or has expired.
-    Certificate,
-}
-
-impl ProblemKind {
-    /// A stable name, for JSON and labels.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::NoQuorum => "no_quorum",
-            Self::Storage => "storage",
-            Self::WrongAddress => "wrong_address",
-            Self::Down => "down",
-            Self::Silent => "silent",
-            Self::NotReady => "not_ready",
-            Self::Unreachable => "unreachable",
-            Self::Lagging => "lagging",
-            Self::Memory => "memory",
-            Self::Procedures => "procedures",
-            Self::Certificate => "certificate",
-        }
-    }
-}
-
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
@@ -96,7 +52,13 @@ impl NodeHealth {
 
     fn own_problems(&self, subject: &str) -> Vec<(ProblemKind, String)> {
         let mut found = Vec::new();
-        if let StorageState::Stuck { reason, .. } = &self.storage {
+        if self.storage.has_lost_files() {
+            let text = format!(
+                "{subject} stores nothing: {FILES_ARE_GONE}; its memory may be the last copy, so \
+                 save a backup first, and then restart it with an empty directory"
+            );
+            found.push((ProblemKind::Storage, text));
+        } else if let StorageState::Stuck { reason, .. } = &self.storage {
             let step = if self.storage.is_full() { "make room on" } else { "check" };
             let text = format!(
                 "{subject} stores nothing: {reason}; {step} its disk, and it goes on by itself"
@@ -113,6 +75,9 @@ impl NodeHealth {
         }
         let due = self.certificates.iter().filter(|certificate| certificate.is_due());
         found.extend(due.map(|it| (ProblemKind::Certificate, it.advice(subject))));
+        found.extend(
+            self.warnings.iter().map(|it| (it.kind, format!("{subject} {}", printable(&it.text)))),
+        );
         found
     }
 }

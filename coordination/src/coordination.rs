@@ -88,10 +88,15 @@ impl Coordination {
             return Err(Error::database(CommitError::NoQuorum { reason }).into());
         }
         transaction.attempt(|| {
-            TreeWriter::run(self.tree(transaction), self.node.rules(), unix_ms(), |writer| {
-                writer.next_zxid();
-                body(writer)
-            })
+            TreeWriter::run(
+                self.tree(transaction),
+                self.node.rules(),
+                self.node.database.time_ms() as i64,
+                |writer| {
+                    writer.next_zxid();
+                    body(writer)
+                },
+            )
         })
     }
 }

@@ -16,7 +16,6 @@ use quorate::{
 };
 use tracing::{debug, warn};
 
-use crate::coordination::unix_ms;
 use crate::error::Error;
 use crate::guest::Relay;
 use crate::leader::call::Call;
@@ -390,7 +389,11 @@ impl Beats {
         let leads = may_tick && matches!(node.mode(), Mode::Leader | Mode::Standalone);
         let looked = node.read(connection, |tree| {
             node.timekeeper.ledger.lock().look(&tree)?;
-            let due = if leads { search.go_on(&tree, &node.options)? } else { Vec::new() };
+            let due = if leads {
+                search.go_on(&tree, &node.options, node.database.time_ms() as i64)?
+            } else {
+                Vec::new()
+            };
             Ok::<_, Error>((tree.needs_head()?, tree.totals()?.sessions > 0, due))
         });
         if let Err(Error::Database(error)) = &looked
@@ -456,12 +459,17 @@ struct Search {
 }
 
 impl Search {
-    fn go_on(&mut self, tree: &Tree<'_>, options: &TreeOptions) -> Result<Vec<String>, Error> {
+    fn go_on(
+        &mut self,
+        tree: &Tree<'_>,
+        options: &TreeOptions,
+        time_ms: i64,
+    ) -> Result<Vec<String>, Error> {
         if self.after.is_none() && self.began.elapsed() >= options.collect_interval {
             *self = Self { began: Instant::now(), after: Some(String::new()) };
         }
         let Some(after) = self.after.take() else { return Ok(Vec::new()) };
-        let (mut due, mut bytes, time_ms) = (Vec::new(), 0, unix_ms());
+        let (mut due, mut bytes) = (Vec::new(), 0);
         for (count, path) in (1..).zip(tree.mortals(&after)?) {
             if tree.is_due(&path, time_ms, options.unused_container_ms())? {
                 bytes += path.len();

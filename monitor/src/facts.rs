@@ -112,7 +112,12 @@ impl Absence {
         opening.status.iter_mut().for_each(clean_status);
         let mut problems = opening.status.as_ref().map_or(Vec::new(), ClusterStatus::problems);
         // The other problems are those of any start, and their advice would be too early.
-        problems.retain(|it| matches!(it.kind, ProblemKind::Storage | ProblemKind::Certificate));
+        problems.retain(|it| {
+            matches!(
+                it.kind,
+                ProblemKind::Storage | ProblemKind::Certificate | ProblemKind::Restart
+            )
+        });
         Self {
             reason: opening.to_string(),
             identity: Some((printable(&opening.name).into_owned(), opening.node)),
@@ -147,8 +152,18 @@ fn clean_health(health: &mut NodeHealth) {
     health.name = printable(&health.name).to_string();
     health.version = printable(&health.version).to_string();
     health.misplaced_at.iter_mut().for_each(clean_address);
-    if let StorageState::Stuck { reason, .. } = &mut health.storage {
+    health.warnings.iter_mut().for_each(|warning| hide_paths(&mut warning.text));
+    if !health.storage.has_lost_files()
+        && let StorageState::Stuck { reason, .. } = &mut health.storage
+    {
         *reason = system_words(reason);
+    }
+}
+
+fn hide_paths(text: &mut String) {
+    if let Some(slash) = text.find('/') {
+        text.truncate(text[..slash].rfind(' ').unwrap_or(0));
+        text.push_str(" ... (`quorate status` has the path and the next step)");
     }
 }
 

@@ -72,6 +72,27 @@ groups:
         annotations:
           summary: "A node of {{ $labels.job }} runs at another address than the list has."
 
+      - alert: QuorateWouldNotRestart
+        expr: max by (job) (quorate_problems{kind="restart"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node of {{ $labels.job }} would not start again as it is."
+
+      - alert: QuorateCommitsSetAside
+        expr: max by (job) (quorate_problems{kind="set_aside"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node of {{ $labels.job }} has commits that the cluster gave up."
+
+      - alert: QuorateWrongClock
+        expr: max by (job) (quorate_problems{kind="clock"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node of {{ $labels.job }} has the wrong time."
+
       - alert: QuorateNodesCutOff
         expr: max by (job) (quorate_problems{kind="unreachable"}) > 0
         for: 1m

@@ -84,6 +84,7 @@ impl Backups {
         let draft = self.folder.join(format!(".draft{}.partial", self.ending));
         let path = self.path(time_s);
         let _ = fs::remove_file(&draft);
+        quorate::forks::reserve_stdio();
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
         let written =
             database.backup(BufWriter::new(Draft { file, stop })).map_err(io::Error::other);
@@ -165,6 +166,16 @@ fn time_of(text: &str) -> Option<u64> {
     let days = calendar::days(part(0, 4)?, part(4, 2)?, part(6, 2)?)?;
     let time_s = days * DAY_S as i64 + part(9, 2)? * 3_600 + part(11, 2)? * 60 + part(13, 2)?;
     u64::try_from(time_s).ok().filter(|time_s| stamp(*time_s) == text)
+}
+
+/// Saves the data of a node whose files were deleted into its folder, where the next start finds
+/// and reports it.
+pub(crate) fn rescue(database: &Database, folder: &std::path::Path) -> io::Result<PathBuf> {
+    fs::create_dir_all(folder)?;
+    let path = folder.join(format!("{}{}.backup", quorate::RESCUED, now_s()));
+    let mut file = quorate::NewFile::create(&path)?;
+    database.backup(&mut file).map_err(io::Error::other)?;
+    file.keep().map(|()| path)
 }
 
 #[cfg(test)]

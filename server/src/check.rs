@@ -4,7 +4,7 @@ use std::path::Path;
 
 use nix::unistd::{AccessFlags, access};
 use quorate::schema::calendar::date_text;
-use quorate::{DatabaseParams, DurableError, stored_schema};
+use quorate::{DatabaseParams, check_key};
 
 use crate::backups::{Backups, now_s};
 use crate::error::Error;
@@ -108,22 +108,16 @@ fn admission(settings: &Settings, id: Option<u32>, found: &mut Vec<Finding>) {
     }
 }
 
-/// The folder of a running node is locked, so its key cannot be tried.
 fn encryption(settings: &Settings, folder: &Path) -> Result<Option<String>, Error> {
-    let Some(file) = settings.path(KEY_FILE) else { return Ok(None) };
     let (key, former) = options::keys(settings)?;
-    let tried = match stored_schema(folder, key.as_ref()) {
-        Err(DurableError::WrongKey) if former.is_some() => stored_schema(folder, former.as_ref()),
-        tried => tried,
-    };
-    let remark = match tried {
-        Err(error) if folder.join("log").exists() => {
+    let remark = match check_key(folder, key.as_ref(), former.as_ref()) {
+        Err(error) => {
             options::explain_key(settings, &error).map_or(Ok(()), Err)?;
             format!(", which was not tried: {error}")
         }
-        _ => String::new(),
+        Ok(()) => String::new(),
     };
-    Ok(Some(format!("with the key in {}{remark}", file.display())))
+    Ok(settings.path(KEY_FILE).map(|file| format!("with the key in {}{remark}", file.display())))
 }
 
 fn restore(settings: &Settings, has_data: bool, params: DatabaseParams) -> Result<String, Error> {

@@ -83,6 +83,12 @@ pub(crate) fn admit(
     Ok(params)
 }
 
+/// The secrets with which the node would meet the others, the present one first.
+pub(crate) fn node_secrets(settings: &Settings) -> Vec<Vec<u8>> {
+    let read = |key| Some(secret(settings, key).ok()??.trim_ascii().to_vec());
+    [SECRET_FILE, FORMER_SECRET_FILE].into_iter().filter_map(read).collect()
+}
+
 /// Whether the user's secret keeps the other users of the machine out.
 pub(crate) fn takes_user_secret(settings: &Settings) -> bool {
     !settings.has(TLS) && !settings.has(SECRET_FILE) && !settings.is_on(INSECURE)

@@ -27,6 +27,7 @@ mod error;
 mod identity;
 mod joining;
 mod machine;
+mod next_start;
 mod node;
 mod opening;
 mod options;

@@ -10,9 +10,9 @@ use quorate::forks::Thread;
 use quorate::{ClusterError, Database, ReloadError};
 use quorate_coordination::{Coordination, Server, TreeOptions};
 use quorate_monitor::Monitor;
-use tracing::info;
+use tracing::{error, info, warn};
 
-use crate::backups::Backups;
+use crate::backups::{self, Backups};
 use crate::error::Error;
 use crate::identity::{FILE, Identity};
 use crate::opening::Plan;
@@ -86,8 +86,13 @@ impl Node {
     pub fn open(settings: Settings, program: &Program) -> Result<Self, Error> {
         let plan = Plan::new(&settings, program)?;
         let monitor = ports::open_status(&settings, &program.startup)?;
-        if settings.has(RESTORE) && settings.own_folder().join(FILE).exists() {
-            info!("the folder has data, so restore does not count");
+        let [was_member, has_log] = [FILE, "log"].map(|it| settings.own_folder().join(it).exists());
+        match (was_member, has_log, settings.has(RESTORE)) {
+            (true, true, true) => info!("the folder has data, so restore does not count"),
+            (true, false, false) => warn!(
+                "this node's data is gone; unless another node has it, the database begins empty"
+            ),
+            _ => {}
         }
         let (notices, unread) = mpsc::channel();
         let (database, identity) = plan.open(monitor.as_ref(), &notices)?;
@@ -200,6 +205,7 @@ impl Node {
             other => Error::io("certificates and secrets were not taken")(other),
         })?;
         self.settings = settings;
+        let _ = self.notices.send(Notice::Reloaded); // the steward may never have run
         Ok(waiting)
     }
 }
@@ -219,6 +225,14 @@ impl Drop for Node {
         let _ = self.notices.send(Notice::Stop); // the steward may never have run
         for thread in self.threads.drain(..) {
             let _ = thread.join(); // a panic there was reported when it happened
+        }
+        if self.database.holds_last_copy() {
+            match backups::rescue(&self.database, &self.settings.own_folder()) {
+                Ok(file) => {
+                    warn!(file = %file.display(), "files were deleted, so the data is saved here")
+                }
+                Err(error) => error!(%error, "files were deleted, and the data could not be saved"),
+            }
         }
     }
 }

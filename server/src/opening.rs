@@ -107,6 +107,10 @@ impl<'p> Plan<'p> {
         let (name, dictionary, mut unread) = (&self.name, self.dictionary.clone(), None);
         let opened = if settings.has(RESTORE) {
             Database::open_or_restore(name, dictionary, options, || {
+                info!(
+                    file = settings.path(RESTORE).and_then(|it| it.to_str()),
+                    "restoring a backup"
+                );
                 let backup = options::backup(settings).map_err(|error| unread = Some(error));
                 backup.ok().flatten().ok_or(RestoreError::NotEmpty)
             })

@@ -88,8 +88,13 @@ pub(crate) fn explain_key(settings: &Settings, error: &DurableError) -> Option<E
     let why = match error {
         DurableError::KeyNeeded => "the folder is encrypted; name the file with its key",
         DurableError::WrongKey => {
-            "the folder is encrypted with another key; name that one, here or as former_key_file"
+            let given = keys(settings).ok()?.0?.fingerprint();
+            &format!(
+                "the folder is encrypted with another key than this ({given}); name that one, \
+                 here or as former_key_file"
+            )
         }
+        DurableError::UnfitKey(why) => &format!("{why}, and give the folder of TLS files as tls"),
         DurableError::NotEncrypted => {
             "the folder or a part of it is not encrypted; if it never was, run quorate key change \
              FOLDER --to FILE while the node is stopped"
@@ -107,6 +112,12 @@ pub(crate) fn alone(settings: &Settings, own: DatabaseParams) -> Result<Options,
         None => Durability::sync(folder),
     };
     (durability.key, durability.former_key) = keys(settings)?;
+    if let Some(key) = durability.key.as_ref().filter(|key| key.is_pem())
+        && let Some(Ok(file)) = settings.path(RESTORE).filter(|it| it.is_file()).map(File::open)
+    {
+        // Such a key is accepted once it has opened stored data.
+        drop(Backup::read_with_key(BufReader::new(file), key));
+    }
     let options = Options::from(database(settings, own)).durable(durability);
     Ok(match settings.share() {
         Some(name) => options.shared_later(&name),

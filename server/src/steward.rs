@@ -1,5 +1,8 @@
-//! The thread that keeps the folder's list of nodes current. It sleeps until the list changes.
+//! The thread that keeps the folder's list of nodes current, and looks at the settings now
+//! and then.
 
+use std::fs::File;
+use std::os::unix::fs::MetadataExt as _;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
@@ -7,14 +10,17 @@ use quorate::Database;
 use tracing::warn;
 
 use crate::identity::{Identity, Member};
+use crate::next_start::{self, InUse};
 use crate::settings::Settings;
 use crate::settings::keys::JOIN;
 
-/// The pause before a file that could not be written is tried again.
-const RETRY: Duration = Duration::from_secs(10);
+/// How often the settings are checked, and a file that could not be written is tried again.
+const ROUND: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub(crate) enum Notice {
+    /// The node has read its secrets again.
+    Reloaded,
     ListChanged,
     Stop,
 }
@@ -28,21 +34,48 @@ pub(crate) struct Steward {
 
 impl Steward {
     pub(crate) fn run(mut self, notices: &Receiver<Notice>) {
-        let mut pause = Duration::MAX;
+        let opened = File::open(self.settings.own_folder()).ok();
+        let (mut is_saved, mut unfit) = (true, None);
+        let checks = self.settings.can_be_read_again();
+        let mut in_use = InUse::read(&self.settings);
         loop {
-            let notice = notices.recv_timeout(pause);
-            let before = self.identity.clone();
-            let saved = self.save().inspect_err(|error| {
-                warn!(%error, "the list of nodes was not stored");
-            });
-            if self.identity != before {
-                self.warn_of_outdated_list();
+            let notice = notices.recv_timeout(ROUND);
+            let folder = self.settings.own_folder();
+            let is_lost =
+                folder.join("log").exists() && !matches!(Identity::load(&folder), Ok(Some(_)));
+            if notice.is_ok() || !is_saved || is_lost {
+                let before = self.identity.clone();
+                let saved = if self.was_moved(opened.as_ref()) { Ok(()) } else { self.save() };
+                let saved = saved.inspect_err(|error| {
+                    warn!(%error, "the list of nodes was not stored");
+                });
+                is_saved = saved.is_ok();
+                if self.identity != before {
+                    self.warn_of_outdated_list();
+                }
             }
-            pause = if saved.is_ok() { Duration::MAX } else { RETRY };
             if matches!(notice, Ok(Notice::Stop) | Err(RecvTimeoutError::Disconnected)) {
                 return;
             }
+            if matches!(notice, Ok(Notice::Reloaded)) {
+                in_use.secrets = InUse::read(&self.settings).secrets;
+            }
+            if checks {
+                unfit = self.check_next_start(&in_use, unfit.as_deref());
+            }
         }
+    }
+
+    /// Returns why the settings are unfit, and logs that unless it is `known`.
+    fn check_next_start(&self, in_use: &InUse, known: Option<&str>) -> Option<String> {
+        let checked =
+            next_start::check(&self.settings, &self.identity, self.database.key(), in_use);
+        let unfit = checked.err().map(|error| error.to_string());
+        if let Some(why) = unfit.as_deref().filter(|why| Some(*why) != known) {
+            warn!(why, "the present settings would not start this node again");
+        }
+        self.database.note_unfit_settings(unfit.clone());
+        unfit
     }
 
     /// Stores the list if it differs from the stored one. A list without this node is left out:
@@ -56,6 +89,12 @@ impl Steward {
             self.identity = now;
         }
         Ok(())
+    }
+
+    /// A moved folder is not made again: `mv` would put it back inside the new one.
+    fn was_moved(&self, opened: Option<&File>) -> bool {
+        let still_exists = |folder: &File| folder.metadata().is_ok_and(|it| it.nlink() > 0);
+        !self.settings.own_folder().exists() && opened.is_some_and(still_exists)
     }
 
     /// A node that has lost its folder knows its cluster only from the settings.

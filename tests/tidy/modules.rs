@@ -17,7 +17,7 @@ const CRATES: [(&str, Layers); 2] = [("cluster/src/", CLUSTER), ("cli/src/", CLI
 const CLUSTER: Layers = &[
     // The types that all layers share.
     &["cancel", "counters", "epoch", "limits", "phase", "planted", "reason", "text", "wall_clock"],
-    &["backoff", "expiry"],
+    &["backoff", "expiry", "problem_kind"],
     &["address", "event", "fresh", "health", "rights"],
     &["procedure"],
     &["error"],
@@ -30,7 +30,7 @@ const CLUSTER: Layers = &[
     // Sockets and disks.
     &["secret", "tls"],
     &["storage", "transport"],
-    &["credentials", "disk", "params", "place", "sweeper"],
+    &["credentials", "disk", "inspector", "params", "place", "sweeper"],
     // Threads, and the public API.
     &["client", "runtime"],
     &["guest"],

@@ -144,9 +144,10 @@ def set_clock(server: Server, offset: int) -> None:
 
 
 def stamps_ahead(ensemble: Ensemble, offset: int) -> bool:
-    """Moves the leader's clock, and tells whether new Stats show the jump."""
+    """Moves all clocks, as one alone moves no time, and tells whether new Stats show the jump."""
     leader = ensemble.leader()
-    set_clock(leader, offset)
+    for server in ensemble.servers:
+        set_clock(server, offset)
     with suppress(OSError), Client(leader.address) as client:
         return client.ok("setData", "/fenced", b"", -1).mtime / 1000 > time.time() + offset - 600
     return False

@@ -68,7 +68,14 @@ impl KeyFile {
             Some(path) if path.as_os_str().is_empty() => {
                 Err(format!("{VARIABLE} is empty; name a key file, or unset it"))
             }
-            path => read(path.as_deref()),
+            path => read(path.as_deref()).inspect(|key| {
+                if key.as_ref().is_some_and(Key::is_pem) {
+                    crate::output::note(
+                        "warning: the key is a PEM file, whose renewal would make the data \
+                         unreadable; see `quorate key change`",
+                    );
+                }
+            }),
         }
     }
 

@@ -63,6 +63,8 @@ pub(crate) enum MemberAction {
         /// Its id
         id: u32,
     },
+    /// Set the cluster's time back to the nodes' clocks, after those were ahead
+    ResetClock,
 }
 
 /// The JSON object of a change; described in `docs/reference/command.md`.
@@ -118,6 +120,7 @@ fn request(action: &MemberAction) -> Option<(AdminRequest, u32)> {
             (AdminRequest::SetAddress { node: NodeId(id), addr }, id)
         }
         MemberAction::Transfer { id } => (AdminRequest::TransferLeadership { to: NodeId(id) }, id),
+        MemberAction::ResetClock => (AdminRequest::ResetClock, u32::MAX),
     })
 }
 
@@ -129,6 +132,7 @@ fn done(action: &MemberAction) -> &'static str {
         MemberAction::Rank { .. } => "rank",
         MemberAction::Address { .. } => "address",
         MemberAction::Transfer { .. } => "leads",
+        MemberAction::ResetClock => "clock",
     }
 }
 
@@ -151,5 +155,10 @@ fn told(action: &MemberAction, node: u32) -> String {
              start it again with that address"
         ),
         MemberAction::Transfer { .. } => format!("node {node} leads"),
+        MemberAction::ResetClock => {
+            "the cluster's time follows the nodes' clocks again; records and \
+             znodes that were stamped with the later time expire that much later"
+                .to_owned()
+        }
     }
 }

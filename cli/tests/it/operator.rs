@@ -289,6 +289,7 @@ fn nodes_are_added_changed_and_removed_and_leadership_is_moved() {
     nodes.addresses.push(new);
     nodes.nodes.push(Some(open(params(&nodes.addresses, &[1; 4], 3)).expect("it opens")));
     insert(nodes.db(3));
+    change(&["reset-clock"]);
     change(&["transfer", "3"]);
     eventually("it leads", || {
         let status = nodes.db(0).cluster_status().expect("a node");

@@ -4,6 +4,7 @@
 use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use quorate_durable::{Backup, BackupError, BackupInfo, Durability, RestoreError};
 use quorate_engine::{DatabaseParams, Index};
@@ -46,7 +47,7 @@ impl Database {
     /// [`BackupError::Write`]; the partial backup cannot be restored. A guest with chosen classes
     /// writes nothing, and fails with [`ErrorKind::Unsupported`].
     pub fn backup(&self, to: impl Write) -> Result<BackupInfo, BackupError> {
-        BackupInfo::sealing(to, self.key.as_ref(), |to| self.write_full(to))
+        BackupInfo::sealing(to, self.backup_key(), |to| self.write_full(to))
     }
 
     /// As [`Database::backup`], encrypted with this key. [`Backup::read_with_key`] reads it.
@@ -56,7 +57,26 @@ impl Database {
     /// As [`Database::backup`]. A worker whose owner has another key writes nothing, and fails with
     /// [`ErrorKind::InvalidInput`].
     pub fn backup_with_key(&self, to: impl Write, key: &Key) -> Result<BackupInfo, BackupError> {
-        BackupInfo::sealing(to, Some(key), |to| self.write_full(to))
+        BackupInfo::sealing(to, Some(self.given_key(key)), |to| self.write_full(to))
+    }
+
+    /// Data that has a PEM file as its key needs its backups. A guest or worker cannot tell.
+    fn given_key<'k>(&self, key: &'k Key) -> &'k Key {
+        if key.is_pem() && (self.key.as_ref() == Some(key) || self.guest_status().is_some()) {
+            warn!("this backup's key is a PEM file; keep a copy, since a renewal replaces it");
+            key.note_use();
+        }
+        key
+    }
+
+    fn backup_key(&self) -> Option<&Key> {
+        if self.inspector.as_ref().is_some_and(|it| it.changed_key().is_some()) {
+            warn!(
+                "this backup needs a key that the key file no longer holds; unless you have a copy \
+                 of that key, save a backup with another one"
+            );
+        }
+        self.key.as_ref()
     }
 
     fn write_full(&self, to: &mut dyn Write) -> Result<BackupInfo, BackupError> {
@@ -81,7 +101,7 @@ impl Database {
     ///
     /// [`BackupError`]; if the log does not reach back, or there is none, make a full backup.
     pub fn backup_since(&self, since: Index, to: impl Write) -> Result<BackupInfo, BackupError> {
-        BackupInfo::sealing(to, self.key.as_ref(), |to| self.write_since(since, to))
+        BackupInfo::sealing(to, self.backup_key(), |to| self.write_since(since, to))
     }
 
     /// As [`Database::backup_since`], encrypted with this key.
@@ -95,7 +115,7 @@ impl Database {
         to: impl Write,
         key: &Key,
     ) -> Result<BackupInfo, BackupError> {
-        BackupInfo::sealing(to, Some(key), |to| self.write_since(since, to))
+        BackupInfo::sealing(to, Some(self.given_key(key)), |to| self.write_since(since, to))
     }
 
     fn write_since(&self, since: Index, to: &mut dyn Write) -> Result<BackupInfo, BackupError> {
@@ -242,6 +262,45 @@ impl Database {
     ) -> Result<Database, OpenError> {
         Self::sharing(options.into(), |options| {
             Self::join_or_restore(name, dictionary, options, backup)
+        })
+    }
+
+    /// Opens a node in memory again, with a backup of its last state. It joins its cluster if that
+    /// runs. Otherwise the newest state among the nodes begins the cluster.
+    #[doc(hidden)]
+    pub fn reopen(
+        name: &str,
+        dictionary: Dictionary,
+        options: Options,
+        last_state: &[u8],
+    ) -> Result<Database, OpenError> {
+        use ClusterError::{BackupsDiffer, Running};
+        Self::sharing(options, |Options { database, cluster, sweeping, .. }| {
+            let checked = cluster.ok_or(ParamsError::NoNodes)?.validate()?;
+            let opening = Opening {
+                name,
+                dictionary,
+                database,
+                checked: &checked,
+                durability: None,
+                sweeping,
+            };
+            let open = |start| opening.clone().open(start).map_err(|failed| *failed.error);
+            let end = Instant::now() + Duration::from_millis(checked.params().connect_timeout_ms);
+            loop {
+                match open(Start::LastState(Box::new(Backup::read(last_state)?))) {
+                    Err(OpenError::Cluster(Running { .. })) => break,
+                    Err(OpenError::Cluster(BackupsDiffer { index, own_index, .. }))
+                        if index > own_index =>
+                    {
+                        break;
+                    }
+                    // The other node gives way.
+                    Err(OpenError::Cluster(BackupsDiffer { .. })) if Instant::now() < end => {}
+                    opened => return opened,
+                }
+            }
+            open(Start::Joining)
         })
     }
 

@@ -6,6 +6,7 @@
 
 // The documentation lists methods in the order of their modules, so the most used come first.
 mod open;
+mod restore_note;
 
 mod data;
 
@@ -32,6 +33,7 @@ use crate::error::{ClusterError, OutcomeError};
 use crate::event::NodeInfo;
 use crate::guest::{Guest, UNNAMED};
 use crate::health::{NodeHealth, StorageState};
+use crate::inspector::Inspector;
 use crate::phase::Phase;
 use crate::procedure::{CallContext, CallHandle, CallOptions, Procedures, QueueOptions};
 use crate::status::ClusterStatus;
@@ -91,6 +93,7 @@ pub struct Database {
     keeper: Option<Arc<Keeper>>,
     /// The key of the folder, for backups.
     key: Option<quorate_log::Key>,
+    inspector: Option<Arc<Inspector>>,
     procedures: Arc<Procedures>,
     route: Route,
 }
@@ -266,6 +269,10 @@ impl Database {
                 Some(Some(reason)) => StorageState::Stuck { since_unix_ms: None, reason },
             };
             let mut health = NodeHealth::alone(self.name(), &self.statistics(), storage);
+            if let Some(inspector) = &self.inspector {
+                inspector.inspect();
+                inspector.describe(&mut health);
+            }
             if let Some(guest) = self.guest_status() {
                 (health.role, health.ready) = (Role::Follower, guest.problem.is_none());
             } else if self.node().is_ok() {
@@ -274,6 +281,38 @@ impl Database {
             }
             health
         })
+    }
+
+    /// The key of its data directory.
+    #[doc(hidden)]
+    pub fn key(&self) -> Option<&quorate_log::Key> {
+        self.key.as_ref()
+    }
+
+    /// True if this node's files were deleted, and no other node is known to commit without it.
+    #[doc(hidden)]
+    pub fn holds_last_copy(&self) -> bool {
+        let others_commit = |status: ClusterStatus| {
+            status.health().is_some_and(|own| own.storage.has_lost_files())
+                && status.can_lose().is_some()
+        };
+        self.inspector.as_ref().is_some_and(|it| it.files.is_data_lost())
+            && !self.cluster_status().is_some_and(others_commit)
+    }
+
+    /// Shows in the status why the program's settings would not start this database again.
+    #[doc(hidden)]
+    pub fn note_unfit_settings(&self, why: Option<String>) {
+        if let Some(inspector) = &self.inspector {
+            *inspector.unfit_settings.lock() = why;
+        }
+    }
+
+    /// The cluster's time in milliseconds since the Unix epoch; outside of a node, the machine's.
+    #[doc(hidden)]
+    pub fn time_ms(&self) -> u64 {
+        let known = self.sweeper.as_ref().and_then(|sweeper| sweeper.post.time(false).now_ms());
+        known.unwrap_or_else(crate::wall_clock::unix_ms)
     }
 
     /// Whether `other` is a clone of this database. Another node of the cluster is not.

@@ -13,11 +13,13 @@ use tracing::info;
 
 use super::Database;
 use super::node::Node;
+use super::restore_note::RestoreNote;
 use super::route::Route;
 use crate::address::Address;
 use crate::cancel::Canceller;
 use crate::disk;
 use crate::error::{ClusterError, MpiError, ParamsError, RejectReason};
+use crate::inspector::Inspector;
 use crate::params::{Checked, ClusterParams};
 use crate::place::ShareError;
 use crate::procedure::{Alone, Procedures};
@@ -243,6 +245,7 @@ impl Database {
     ) -> Result<Self, OpenError> {
         let Options { database, cluster, durability, sweeping, .. } = options;
         let key = durability.as_ref().and_then(|it| it.key.clone());
+        let mut inspector = None;
         let (engine, keeper) = match (cluster, durability) {
             (Some(params), durability) => {
                 let (checked, durability) = (params.validate()?, durability.as_ref());
@@ -252,11 +255,14 @@ impl Database {
             }
             (None, Some(durability)) => {
                 let opened = quorate_durable::open(name, dictionary, database, &durability)?;
+                let own =
+                    inspector.insert(Arc::new(Inspector::new(&durability, opened.1.file_watch())));
+                own.files.add(Arc::<Inspector>::downgrade(own));
                 (opened.0, Some(Arc::new(opened.1)))
             }
             (None, None) => (quorate_engine::Database::open(name, dictionary, database)?, None),
         };
-        Ok(Self { key, ..Self::alone(engine, keeper, sweeping) })
+        Ok(Self { key, inspector, ..Self::alone(engine, keeper, sweeping) })
     }
 
     pub(super) fn alone(
@@ -269,7 +275,17 @@ impl Database {
         let route = Route::Alone(Arc::new(alone));
         let order = if keeper.is_some() { Order::Disk } else { Order::Memory };
         let sweeper = Some(Sweeper::of(&engine, order, sweeping));
-        Self { engine, node: None, sweeper, keeper, key: None, procedures, route, sharing: None }
+        Self {
+            engine,
+            node: None,
+            sweeper,
+            keeper,
+            key: None,
+            inspector: None,
+            procedures,
+            route,
+            sharing: None,
+        }
     }
 }
 
@@ -295,8 +311,41 @@ pub(super) enum Start<'f, 'b> {
     Joining,
     /// That of this backup. Its folder must have no other.
     Backup(Box<Backup<'b>>),
+    /// Likewise, of its own last state. As in a plain start, it is not ready without the others.
+    LastState(Box<Backup<'b>>),
     /// That of its folder, else that of this backup.
     BackupIfEmpty(ReadBackup<'f, 'b>),
+}
+
+/// A log index, and the state hash there.
+type State = (Index, u128);
+
+impl<'b> Start<'_, 'b> {
+    /// The backup to load, or the state that the folder must hold from an earlier restore.
+    fn backup_after(
+        self,
+        past: Past,
+        name: &str,
+        params: &DatabaseParams,
+    ) -> Result<(Option<Backup<'b>>, Option<State>), OpenError> {
+        Ok(match (past, self) {
+            (Past::Same { .. }, Start::Backup(backup)) => {
+                (None, Some(state_of(*backup, name, params)?))
+            }
+            (Past::Doubtful | Past::Lost, Start::Backup(_)) => {
+                return Err(RestoreError::NotEmpty.into());
+            }
+            (_, Start::Backup(backup) | Start::LastState(backup)) => (Some(*backup), None),
+            (Past::None | Past::Promised { .. }, Start::BackupIfEmpty(read)) => {
+                (Some(read()?), None)
+            }
+            (_, Start::BackupIfEmpty(_)) => {
+                info!(target: "quorate::audit", "the folder is in use, so no backup is restored");
+                (None, None)
+            }
+            (_, Start::Plain | Start::Joining) => (None, None),
+        })
+    }
 }
 
 /// Why a node was not opened, and what it had learned about its backup by then.
@@ -317,28 +366,21 @@ impl Opening<'_> {
         let Self { name, dictionary, database: params, checked, durability, sweeping } = self;
         let mut birth = draw_birth()?;
         birth.only_joins = matches!(start, Start::Joining);
-        let own = NodeId(checked.params().node_id);
-        let _under_way = checked.params().progress.as_ref().map(|it| it.begin(name, own));
+        let awaits_voters = matches!(start, Start::LastState(_));
+        let ClusterParams { node_id, nodes, progress, .. } = checked.params();
+        let _under_way = progress.as_ref().map(|it| it.begin(name, NodeId(*node_id)));
         let watch = DiskWatch::default();
-        let storage = durability.map(|durability| disk::open(durability, &watch)).transpose()?;
+        let (storage, files) = durability.map(|it| disk::open(it, &watch)).transpose()?.unzip();
+        let inspector =
+            durability.zip(files).map(|(it, files)| Arc::new(Inspector::new(it, files)));
         let past = storage.as_ref().map_or(Past::None, Storage::past);
-        let (backup, repeated) = match (past, start) {
-            (Past::Same { .. }, Start::Backup(backup)) => {
-                (None, Some(state_of(*backup, name, &params)?))
-            }
-            (Past::Doubtful | Past::Lost, Start::Backup(_)) => {
-                return Err(RestoreError::NotEmpty.into());
-            }
-            (_, Start::Backup(backup)) => (Some(*backup), None),
-            (Past::None | Past::Promised { .. }, Start::BackupIfEmpty(read)) => {
-                (Some(read()?), None)
-            }
-            (_, Start::BackupIfEmpty(_)) => {
-                info!(target: "quorate::audit", "the folder is in use, so no backup is restored");
-                (None, None)
-            }
-            (_, Start::Plain | Start::Joining) => (None, None),
+        let note = RestoreNote::of(durability);
+        let reminder = match (past, &start) {
+            (Past::None | Past::Promised { .. }, Start::Plain) => note.reminder(nodes.len())?,
+            _ => None,
         };
+        birth.only_joins |= reminder.is_some();
+        let (backup, repeated) = start.backup_after(past, name, &params)?;
         if let Some((incarnation, _)) = past.resumed() {
             // The ids of its transactions must differ from those of all earlier runs, including
             // runs that the folder does not know of because it was restored from a copy.
@@ -352,16 +394,16 @@ impl Opening<'_> {
         let engine = quorate_engine::Database::open_with(name, dictionary, params, path)?;
         let applier = engine.applier();
         let of_backup = backup.as_ref().map(|backup| Arc::new(backup.dictionary().clone()));
-        backup.map(|backup| backup.load(&applier)).transpose()?;
-        let disk = match storage.zip(durability) {
+        backup.map(|backup| note.load(backup, &applier)).transpose()?;
+        let disk = match storage.zip(inspector.clone()) {
             None => None,
-            Some((mut storage, durability)) => {
+            Some((mut storage, inspector)) => {
                 storage.keep_entries(checked.params().log_keep_bytes);
                 let stored = match repeated {
                     None => storage.load(birth.incarnation, &applier)?,
                     Some(state) => Some(load_if_at(state, &mut storage, birth, &applier)?),
                 };
-                Some(Kept { storage, mode: durability.mode, stored, watch })
+                Some(Kept { storage, inspector, stored, watch })
             }
         };
         let procedures = Arc::<Procedures>::default();
@@ -370,16 +412,28 @@ impl Opening<'_> {
         let starting = |source| OpenError::Io { doing: "starting the delivery thread", source };
         let mut runtime = made.map_err(starting)?;
         if let Some(dictionary) = of_backup {
-            runtime.hold_backup(dictionary);
+            runtime.hold_backup(dictionary, awaits_voters);
         }
+        runtime.warn_until_ready(reminder);
         let sweeper = shared.sweeper(&engine, sweeping);
         wait_until_ready(checked, &mut runtime)
             .map_err(|error| Failed { backup: runtime.backup(), ..error.into() })?;
+        note.clear();
         let route =
             Route::cluster(engine.clone(), shared.clone(), procedures.clone(), checked.params());
         let node = Some(Arc::new(Node::new(shared, runtime, Arc::clone(&sweeper))));
         let sweeper = Some(sweeper);
-        Ok(Database { engine, sweeper, node, keeper: None, key, procedures, route, sharing: None })
+        Ok(Database {
+            engine,
+            sweeper,
+            node,
+            keeper: None,
+            key,
+            inspector,
+            procedures,
+            route,
+            sharing: None,
+        })
     }
 }
 
@@ -404,11 +458,7 @@ fn wait_until_ready(checked: &Checked, runtime: &mut Runtime) -> Result<(), Open
 }
 
 /// The log index and the state hash to which a backup restores.
-fn state_of(
-    backup: Backup<'_>,
-    name: &str,
-    params: &DatabaseParams,
-) -> Result<(Index, u128), OpenError> {
+fn state_of(backup: Backup<'_>, name: &str, params: &DatabaseParams) -> Result<State, OpenError> {
     let dictionary = backup.dictionary().clone();
     let applier = quorate_engine::Database::open(name, dictionary, params.clone())?.applier();
     Ok((backup.load(&applier)?, applier.state_hash()))
@@ -417,7 +467,7 @@ fn state_of(
 /// Loads a folder that holds exactly the state of a backup. An earlier restore got that far before
 /// its process ended, and this one goes on from there.
 fn load_if_at(
-    state: (Index, u128),
+    state: State,
     storage: &mut Storage,
     birth: Birth,
     applier: &Applier,

@@ -86,7 +86,11 @@ impl StoppedNode {
         params: DatabaseParams,
         key: &Key,
     ) -> Result<Option<Self>, OpenError> {
-        Self::load_contradicted(open_untouched(folder, Some(key))?, params)
+        let mut found = Self::load_contradicted(open_untouched(folder, Some(key))?, params)?;
+        if let Some(node) = &mut found {
+            node.database.key = Some(key.clone()); // so that its backups are encrypted too
+        }
+        Ok(found)
     }
 
     fn load_contradicted(

@@ -46,6 +46,7 @@ impl Database {
             key: None,
             procedures,
             route,
+            inspector: None,
             sharing: None,
         })
     }

@@ -58,6 +58,12 @@ impl ClusterBackup {
     /// encrypted: a node's key never leaves it.
     #[must_use]
     pub fn with_key(mut self, key: Key) -> Self {
+        if key.is_pem() {
+            tracing::warn!(
+                "this backup's key is a PEM file; keep a copy, as a renewal replaces it"
+            );
+            key.note_use(); // the node's data may have it
+        }
         self.key = Some(key);
         self
     }

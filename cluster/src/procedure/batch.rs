@@ -29,6 +29,8 @@ pub struct BatchContext {
     pub(crate) queue: QueueId,
     pub(crate) epoch: u64,
     pub(crate) term: u64,
+    /// The newest batch before the last reset of the clock in this term.
+    pub(crate) reset_after: u64,
 }
 
 /// Calls to be run one after another in one transaction.
@@ -117,10 +119,12 @@ impl Procedures {
         batch: BatchContext,
         Clock { unix_ms, elapsed }: Clock<'_>,
     ) -> (u64, Vec<CallAnswer>) {
-        let (time_ms, options) = (self.time_from(unix_ms), self.options(batch.queue));
+        let (time_ms, options) = (self.time_from(batch, unix_ms), self.options(batch.queue));
         let (mut answers, mut bytes) = (Vec::new(), 0);
+        let running = self.overruns.watch();
         for (id, request) in calls {
             let limit = Duration::from_millis(request.run_limit_ms.into());
+            running.lock().begin(request.name_and_limit().0, limit);
             let (id, began, hindrances) = (*id, Cell::new(elapsed()), &self.hindrances);
             let context = CallContext { time_ms, id, batch, began, limit, elapsed, hindrances };
             let run = || tx.attempt(|| self.run_one(tx, request, &context));
@@ -143,6 +147,9 @@ impl Procedures {
         request: &CallRequest,
         context: &CallContext<'_>,
     ) -> Result<Vec<u8>, CallError> {
+        if request.is_clock_reset() {
+            return Ok(Vec::new());
+        }
         let (name, limit_bytes) = request.name_and_limit();
         let Some(procedure) = self.find(name) else {
             return Err(CallError::UnknownProcedure { name: name.to_owned() });

@@ -29,7 +29,19 @@ const CALLS_MAX: usize = 8_192;
 /// Each queue may use this fraction of a budget even if a stuck queue has used up all of it.
 const RESERVE: usize = 16;
 
+/// No program's call has this name, as [`CallRequest::new`] would add a limit to it.
+const CLOCK_RESET: &str = "\0reset the clock";
+
 impl CallRequest {
+    /// The call by which an operator lets the log's time go back. It runs no procedure.
+    pub(crate) fn clock_reset() -> Self {
+        Self { low_water: 1, run_limit_ms: 1_000, name: CLOCK_RESET.to_owned(), args: Vec::new() }
+    }
+
+    pub(crate) fn is_clock_reset(&self) -> bool {
+        self.name == CLOCK_RESET
+    }
+
     /// A request whose low water is still to be set. Sizes are checked before anything is copied.
     pub(crate) fn new(name: &str, args: &[u8], options: CallOptions) -> Result<Self, CallError> {
         let limit = options.max_bytes.unwrap_or(CALL_BYTES_MAX).min(CALL_BYTES_CEILING);

@@ -17,6 +17,7 @@ mod batch;
 mod handle;
 mod hindrance;
 mod limits;
+mod overruns;
 mod queues;
 mod services;
 
@@ -63,9 +64,9 @@ pub struct CallContext<'a> {
 }
 
 impl CallContext<'_> {
-    /// Milliseconds since the Unix epoch, by the leader's clock. It is never less than the time of
-    /// an earlier call of the same queue, or of any call whose writes this call can see, whichever
-    /// node led then. All calls of one batch get the same time.
+    /// Milliseconds since the Unix epoch, by the clocks of a quorum. Unless an operator resets it,
+    /// it is never less than the time of an earlier call of the same queue, or of any call whose
+    /// writes this call can see, whichever node led then. All calls of one batch get the same time.
     pub fn time_ms(&self) -> u64 {
         self.time_ms
     }

@@ -5,10 +5,11 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
+use super::batch::BatchContext;
+use super::overruns::Overruns;
 use super::services::Services;
 use super::{CallRequest, Hindrances, Procedure};
 
@@ -57,9 +58,10 @@ pub(crate) struct QueueId(pub(crate) u64);
 #[derive(Default)]
 pub struct Procedures {
     table: RwLock<Table>,
-    /// The newest time that a call on this node was given.
-    newest_ms: AtomicU64,
+    /// The newest time that a call on this node was given, behind its epoch, term and reset.
+    newest: Mutex<([u64; 3], u64)>,
     pub(crate) hindrances: Hindrances,
+    pub(crate) overruns: Overruns,
     pub(crate) services: Services,
 }
 
@@ -128,8 +130,11 @@ impl Procedures {
 
     /// The time for a batch that already has its snapshot. Every batch of this node that the
     /// snapshot shows has called this before, in whichever queue it ran.
-    pub(super) fn time_from(&self, least_ms: u64) -> u64 {
-        self.newest_ms.fetch_max(least_ms, Ordering::Relaxed).max(least_ms)
+    /// The times of earlier terms count through the log, so that a reset ends them on all nodes.
+    pub(super) fn time_from(&self, batch: BatchContext, least_ms: u64) -> u64 {
+        let mut newest = self.newest.lock();
+        *newest = (*newest).max(([batch.epoch, batch.term, batch.reset_after], least_ms));
+        newest.1.max(least_ms)
     }
 }
 

@@ -1,8 +1,11 @@
-//! The cluster's time for expiry, which no single wall clock decides.
+//! The cluster's time, for procedures and expiry. No single wall clock decides it.
 //!
-//! While a replicated class has `expires`, members ask each other for their clocks: once a second,
-//! and the leader also before a sweep. An answer counts from the moment of its question, so a late
-//! one is never taken for fresh. The driver passes this node's clock in.
+//! Members ask each other for their clocks: once a second, and the leader also before a sweep. An
+//! answer counts from the moment of its question, so a late one is never taken for fresh. The
+//! driver passes this node's clock in.
+//!
+//! Procedures get the leader's clock if a quorum bears it out, and otherwise the quorum's time.
+//! While the clocks at hand do not agree, as two of three may not, the last agreed time runs on.
 //!
 //! Sweeps go up to the latest time that a quorum has reached. New records are stamped with the
 //! earliest time that a quorum has not passed. Two quorums share a member, so no stamp lies before
@@ -21,7 +24,10 @@ const ASK_EVERY_MS: Ticks = 1_000;
 /// How long after its question a reading counts, ms.
 pub const CLOCK_FRESH_MS: Ticks = 2_000;
 
-/// What a node knows for expiry. Times are nanoseconds since the Unix epoch; they are `None`
+/// Clocks that are this close agree. A reading may be off by as much, for its time on the network.
+const AGREE_NS: u64 = CLOCK_FRESH_MS * 1_000_000;
+
+/// What a node knows of time. Times are nanoseconds since the Unix epoch; they are `None`
 /// without fresh readings from a quorum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -38,20 +44,42 @@ pub struct ClusterTime {
     pub about_ns: Option<i64>,
     /// The clocks of a quorum are not beyond this time.
     pub stamp_ns: Option<i64>,
+    /// The best estimate of the present. It outlasts the readings.
+    pub now_ns: Option<i64>,
+    /// How far this node's clock is beyond `stamp_ns`, once that is certain to be its mistake.
+    pub(crate) own_lead_ns: i64,
 }
 
 impl ClusterTime {
     /// For data that one process has to itself.
     pub(crate) fn of_one_clock(unix_ns: i64, sweeps: bool) -> Self {
-        let [reached_ns, about_ns, stamp_ns] = [Some(unix_ns); 3];
-        Self { has_quorum: true, is_led: sweeps, sweeps, reached_ns, about_ns, stamp_ns }
+        let [reached_ns, about_ns, stamp_ns, now_ns] = [Some(unix_ns); 4];
+        Self {
+            has_quorum: true,
+            is_led: sweeps,
+            sweeps,
+            reached_ns,
+            about_ns,
+            stamp_ns,
+            now_ns,
+            own_lead_ns: 0,
+        }
+    }
+
+    pub(crate) fn now_ms(&self) -> Option<u64> {
+        Some(u64::try_from(self.now_ns? / 1_000_000).unwrap_or(0))
     }
 
     /// The same knowledge, a while later. Time that was not read on clocks is never reached.
     #[must_use]
     pub fn after(self, passed: Duration) -> Self {
         let later = |unix_ns: i64| unix_ns.saturating_add_unsigned(passed.as_nanos() as u64);
-        Self { about_ns: self.about_ns.map(later), stamp_ns: self.stamp_ns.map(later), ..self }
+        Self {
+            about_ns: self.about_ns.map(later),
+            stamp_ns: self.stamp_ns.map(later),
+            now_ns: self.now_ns.map(later),
+            ..self
+        }
     }
 }
 
@@ -81,11 +109,16 @@ impl Exchange {
 }
 
 impl Replica {
-    /// True if the cluster's schema has a rule. The driver then calls [`Replica::compare_clocks`]
-    /// in each turn.
+    /// True if the driver has to call [`Replica::compare_clocks`] in this turn. Otherwise twice a
+    /// second is enough.
     #[inline]
-    pub fn has_expiry(&self) -> bool {
-        self.node.lineage.dictionary.has_expiry()
+    pub fn needs_clock(&self) -> bool {
+        self.node.has_clock_news || self.node.lineage.dictionary.has_expiry()
+    }
+
+    /// The time of the newest applied call, ms since the Unix epoch.
+    pub(crate) fn logged_time_ms(&self) -> u64 {
+        self.node.logged_time_ms
     }
 
     /// Makes the next [`Replica::compare_clocks`] ask the other members.
@@ -118,8 +151,19 @@ impl Replica {
         plant!(node.settings, SweepsByOwnClock, reached_ns = Some(unix_ns));
         let about_ns = of_quorum(core.config(), by_now.clone(), i64::ge).max();
         let stamp_ns = of_quorum(core.config(), by_now, i64::le).min();
+        let now_ns = node.present(unix_ns, about_ns.zip(stamp_ns));
+        let own_lead_ns = node.own_lead(unix_ns, stamp_ns);
         plant!(node.settings, StampsByOwnClock, stamp_ns = Some(unix_ns));
-        ClusterTime { has_quorum, is_led, sweeps, reached_ns, about_ns, stamp_ns }
+        ClusterTime {
+            has_quorum,
+            is_led,
+            sweeps,
+            reached_ns,
+            about_ns,
+            stamp_ns,
+            now_ns,
+            own_lead_ns,
+        }
     }
 }
 
@@ -127,23 +171,53 @@ impl Node {
     pub(super) fn hear_clock(&mut self, from: Identity, message: &PeerMessage) {
         if let Some(link) = self.links.get_mut(&from.node) {
             link.clock.hear(message);
+            self.has_clock_news = true;
         }
     }
 
     fn exchange_clocks(&mut self, unix_ns: i64, out: &mut Vec<Output>) {
         let (is_wanted, now) = (std::mem::take(&mut self.wants_clocks), self.now);
-        let schema = &self.lineage.dictionary;
+        self.has_clock_news = false;
         for link in self.links.values_mut() {
             if let Some(asked_at) = link.clock.question.take() {
                 out.push(Output::send(link.identity, PeerMessage::Clock { asked_at, unix_ns }));
             }
             if is_wanted || link.clock.asked_at.is_none_or(|at| now >= at + ASK_EVERY_MS) {
                 link.clock.asked_at = Some(now);
-                if schema.classes().iter().any(|it| !it.local && schema.expires(it.id).is_some()) {
-                    out.push(Output::send(link.identity, PeerMessage::AskClock { asked_at: now }));
-                }
+                out.push(Output::send(link.identity, PeerMessage::AskClock { asked_at: now }));
             }
         }
+    }
+
+    /// See [`ClusterTime::now_ns`]. A quorum has reached the first bound and not passed the second.
+    fn present(&mut self, own_ns: i64, bounds: Option<(i64, i64)>) -> Option<i64> {
+        let run_on = self.agreed_time.map(|(at, then_ns)| {
+            then_ns.saturating_add_unsigned((self.now - at).saturating_mul(1_000_000))
+        });
+        let prefer_own = |time: i64| if time.abs_diff(own_ns) <= AGREE_NS { own_ns } else { time };
+        let Some((low, high)) = bounds else { return run_on.map(prefer_own) };
+        if low.abs_diff(high) <= AGREE_NS {
+            self.agreed_time = Some((self.now, low));
+            return Some(prefer_own(low));
+        }
+        // In doubt the earlier time is the safe one, unless the log has passed it already.
+        let logged_ns = i128::from(self.logged_time_ms) * 1_000_000;
+        let likely = if logged_ns - i128::from(low) > i128::from(AGREE_NS) { high } else { low };
+        Some(prefer_own(run_on.unwrap_or(likely).min(high).max(low)))
+    }
+
+    /// See [`ClusterTime::own_lead_ns`]. All clocks may have been set forward together, so only
+    /// readings that were asked for after the lead appeared can confirm it.
+    fn own_lead(&mut self, own_ns: i64, stamp_ns: Option<i64>) -> i64 {
+        let lead_ns = stamp_ns.map_or(0, |stamp_ns| own_ns.saturating_sub(stamp_ns));
+        if lead_ns <= AGREE_NS as i64 {
+            self.own_lead = None;
+            return 0;
+        }
+        let known = self.own_lead.filter(|(_, known_ns)| known_ns.abs_diff(lead_ns) <= AGREE_NS);
+        let (since, _) = *self.own_lead.insert(known.unwrap_or((self.now, lead_ns)));
+        let is_confirmed = self.readings(own_ns).all(|(_, _, age_ms)| age_ms < self.now - since);
+        if is_confirmed { lead_ns } else { 0 }
     }
 
     /// This node's clock and the fresh readings of the others, each with its age.

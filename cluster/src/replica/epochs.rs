@@ -12,7 +12,7 @@
 use std::cmp::Ordering;
 
 use quorate_consensus::{
-    Config, EntryIndex, Identity, Incarnation, Member as ConfigMember, NodeId, Term,
+    Body, Config, EntryIndex, Identity, Incarnation, Member as ConfigMember, NodeId, Term,
 };
 use quorate_engine::{CommitError, Index};
 
@@ -33,7 +33,28 @@ use crate::reason::QuorumReason;
 /// nodes can have committed.
 const EPOCH_INDEXES: u64 = 1 << 32;
 
+/// The low half of an epoch's bits is that of the survivor's newest commit. Earlier releases drew
+/// all bits at random, so a node believes them only if it is at most this far behind.
+const BEHIND_MAX: u32 = 1 << 20;
+
 impl Replica {
+    /// True if this node is about to give up its state for `epoch`, and may hold commits that the
+    /// survivor lacked.
+    pub(crate) fn may_have_more_than(&self, epoch: Epoch) -> bool {
+        if self.node.epoch.compare(epoch) != Some(Ordering::Less) {
+            return false;
+        }
+        let Stage::Member(member) = &self.stage else { return self.applied() > Index(0) };
+        let ends =
+            member.core().entries_from(member.core().first()).map(|entry| match entry.body {
+                Body::Window { first_index, count, .. } => first_index + u64::from(count) - 1,
+                _ => 0,
+            });
+        let newest = ends.fold(self.applied().0, u64::max);
+        let behind = (epoch.bits as u32).wrapping_sub(newest as u32);
+        epoch.counter != self.node.epoch.counter + 1 || behind > BEHIND_MAX
+    }
+
     /// Another node of this cluster reports a newer epoch.
     pub(super) fn newer_epoch(&mut self, epoch: Epoch) {
         if self.node.epoch.compare(epoch) != Some(Ordering::Less) {
@@ -120,7 +141,8 @@ impl Replica {
             return Err(AdminError::Unsupported { what });
         }
         let survivor_index = self.node.applier.applied();
-        let epoch = Epoch { counter: self.node.epoch.counter + 1, bits: random };
+        let bits = random << 32 | u64::from(known.0 as u32);
+        let epoch = Epoch { counter: self.node.epoch.counter + 1, bits };
         let (genesis, last, last_term) = member.position();
         self.give_up_pending(true);
         let index = self.node.applier.jump(Index(survivor_index.0 + EPOCH_INDEXES));

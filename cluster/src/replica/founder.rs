@@ -44,6 +44,7 @@ pub(super) enum Founding {
 pub(crate) struct HeldBackup {
     pub(super) index: Index,
     pub(super) hash: u128,
+    pub(super) awaits_voters: bool,
     /// Another blank node held the same backup.
     pub(crate) is_shared: bool,
     /// The node met a cluster that began with this backup.
@@ -52,7 +53,7 @@ pub(crate) struct HeldBackup {
 
 impl HeldBackup {
     pub(super) fn new(index: Index, hash: u128) -> Self {
-        Self { index, hash, is_shared: false, is_in_use: false }
+        Self { index, hash, awaits_voters: false, is_shared: false, is_in_use: false }
     }
 
     /// The id of a cluster that begins with this backup. Half of its bits are `random`'s, and the
@@ -86,7 +87,9 @@ impl Node {
 
     /// See the module.
     pub(super) fn founding(&self) -> Founding {
-        let Some(claims) = self.claims() else { return Founding::NotYet };
+        let Some(claims) = self.claims().filter(|_| !self.delays_forming) else {
+            return Founding::NotYet;
+        };
         let first = |is_it: &dyn Fn(NodeId, Option<Claim>) -> bool| {
             claims.iter().find(|(id, claim)| is_it(*id, *claim)).map(|(id, _)| *id)
         };

@@ -157,7 +157,7 @@ pub enum PeerMessage {
     },
     /// How fit the sender is to lead. Sent only to peers that understand it.
     Fitness(Fitness),
-    /// Asks for the receiver's wall clock. Sent only under a schema with `expires`.
+    /// Asks for the receiver's wall clock. Sent only to peers that understand it.
     AskClock {
         /// The sender's ticks, which the answer repeats.
         asked_at: u64,

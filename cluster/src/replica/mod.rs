@@ -146,6 +146,11 @@ impl Replica {
         self.node.backup = Some(HeldBackup::new(self.applied(), self.node.applier.state_hash()));
     }
 
+    /// While this is on, a program that begins a cluster with its backup does not go on alone.
+    pub(crate) fn found_with_voters(&mut self, is_on: bool) {
+        self.node.backup.iter_mut().for_each(|backup| backup.awaits_voters = is_on);
+    }
+
     /// The backup that this node was started with, and what it has learned about it since.
     pub(crate) fn backup(&self) -> Option<HeldBackup> {
         self.node.backup
@@ -198,6 +203,11 @@ impl Replica {
         member.run_calls(&mut self.node); // or a series of borrowers would leave them no moment
         self.node.applier.lend(now, Some(effort_us));
         true
+    }
+
+    /// While this is on, a node without state may join a cluster, but begins none.
+    pub(crate) fn delay_forming(&mut self, is_on: bool) {
+        self.node.delays_forming = is_on;
     }
 
     /// The context for the batch of an [`Output::Run`]; none if the node no longer waits for it.
@@ -547,7 +557,7 @@ impl Replica {
         self.node.event(ClusterEvent::Formed);
         self.begin_alone(genesis, EntryIndex(1), Term(1)); // the state counts as one entry
         // A program that restores goes on alone. A service's clients expect a majority.
-        if self.node.backup.is_none() || !self.node.settings.has_program {
+        if self.node.backup.is_none_or(|it| it.awaits_voters) || !self.node.settings.has_program {
             self.node.await_voters(self.node.links.keys().copied().collect());
         }
     }

@@ -91,10 +91,18 @@ pub(super) struct Node {
     pub(super) awaited_voters: Vec<NodeId>,
     /// None of them has had a rank so far, so a commit would be on this node alone.
     pub(super) founds_alone: bool,
+    /// It begins no cluster for now; see [`Replica::delay_forming`](super::Replica::delay_forming).
+    pub(super) delays_forming: bool,
     pub(super) witness: Witness,
     pub(super) pending: Pending,
     /// The newest time given to procedures in the applied log, ms.
     pub(super) logged_time_ms: u64,
+    /// A question or an answer about clocks has come since they were last compared.
+    pub(super) has_clock_news: bool,
+    /// When the clocks of a quorum last agreed, and the time then.
+    pub(super) agreed_time: Option<(Ticks, i64)>,
+    /// Since when this node's clock is ahead of a quorum's, and how far, ns.
+    pub(super) own_lead: Option<(Ticks, i64)>,
     /// Used only to find the queue of a call: a replica runs no procedure.
     pub(super) procedures: Arc<Procedures>,
     /// The number of the newest batch of calls.
@@ -149,6 +157,7 @@ impl Node {
             backup: None,
             awaited_voters: Vec::new(),
             founds_alone: false,
+            delays_forming: false,
             witness,
             pending: Pending::default(),
             logged_time_ms: 0,
@@ -158,6 +167,9 @@ impl Node {
             counters: Counters::default(),
             now,
             vetoed: false,
+            has_clock_news: false,
+            agreed_time: None,
+            own_lead: None,
             wants_clocks: false,
             keeps_window_open: false,
             persisting: 0,

@@ -75,7 +75,7 @@ fn apply_item(
         Item::Calls { time_ms, lines, write_set } => {
             let settled: Vec<_> = lines.iter().map(Line::settled).collect();
             applier.apply_batch(index, write_set, &settled)?;
-            head.time_ms = head.time_ms.max(time_ms);
+            head.time_ms = time_ms;
         }
         Item::Stopped(identity) | Item::Departed(identity) => {
             applier.skip(index);

@@ -81,17 +81,22 @@ impl Runtime {
         let token = requests.next_token;
         requests.next_token += 1;
         requests.waiting.insert(token, (now + requests.limit_ms, reply));
-        if let AdminRequest::Revoke(revoked) | AdminRequest::Reinstate(revoked) = &request {
-            let is_revoked = matches!(request, AdminRequest::Revoke(_));
-            if let Err(error) = self.begin_revocation(token, &caller, revoked, is_revoked) {
-                self.admin_answered(token, AdminAnswer::Refused(error));
+        let begun = match &request {
+            AdminRequest::Revoke(revoked) => self.begin_revocation(token, &caller, revoked, true),
+            AdminRequest::Reinstate(revoked) => {
+                self.begin_revocation(token, &caller, revoked, false)
             }
-            return;
+            AdminRequest::ResetClock => self.begin_clock_reset(token),
+            _ => {
+                let (id, low_water) = self.shared.next_id();
+                let random = self.next_random();
+                let input = Input::Admin { token, request, id, low_water, random };
+                return self.replica.step(now, input, &mut self.outputs);
+            }
+        };
+        if let Err(error) = begun {
+            self.admin_answered(token, AdminAnswer::Refused(error));
         }
-        let (id, low_water) = self.shared.next_id();
-        let random = self.next_random();
-        let input = Input::Admin { token, request, id, low_water, random };
-        self.replica.step(now, input, &mut self.outputs);
     }
 
     /// Takes the certificates and secrets of other parameters.

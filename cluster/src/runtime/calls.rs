@@ -17,11 +17,10 @@ use tracing::warn;
 
 use super::command::Command;
 use super::shared::{Absent, LIMIT_MAX, Shared};
-use crate::health::Hindrance;
+use crate::health::{Hindrance, Warning};
 use crate::procedure::{
     BatchContext, CallBatch, CallError, CallHandle, CallRequest, Clock, Permit, Procedures, QueueId,
 };
-use crate::wall_clock::unix_ms;
 
 impl Shared {
     /// Hands a call to the listener. A call with a permit is one of `call_async`, which does not
@@ -81,12 +80,17 @@ impl Runner {
         Self { procedures, applier, shared, batches: BTreeMap::new() }
     }
 
+    pub(super) fn overrun(&self) -> Option<Warning> {
+        self.procedures.overruns.warning()
+    }
+
     /// The thing that holds up the procedures of this node, which has the id `own`.
     pub(super) fn hindrance(&self, own: NodeId) -> Option<Hindrance> {
         self.procedures.hindrances.current(own)
     }
 
     /// Runs a batch after the earlier batches of its queue; the result comes back as a command.
+    /// Its time floor is its time.
     pub(super) fn run(&mut self, context: BatchContext, batch: CallBatch) {
         let batch = match self.batches.get(&context.queue) {
             None => batch,
@@ -95,13 +99,13 @@ impl Runner {
                 Err(mpsc::SendError((_, batch))) => batch, // the thread is gone: another one
             },
         };
-        let (sender, receiver) = mpsc::channel();
+        let (sender, receiver) = mpsc::channel::<(BatchContext, CallBatch)>();
         let procedures = Arc::clone(&self.procedures);
         let (applier, shared) = (self.applier.clone(), Arc::clone(&self.shared));
         let started = Thread::named("quorate-procedures").spawn(move || {
             let start = Instant::now();
             while let Ok((context, batch)) = receiver.recv() {
-                let clock = Clock { unix_ms: unix_ms(), elapsed: &|| start.elapsed() };
+                let clock = Clock { unix_ms: batch.time_floor_ms, elapsed: &|| start.elapsed() };
                 let ran = procedures.run_in(context, &applier, &batch, clock);
                 shared.ran(ran);
             }

@@ -45,6 +45,7 @@ const OVERDUE: &str = "a write or sync is overdue";
 #[derive(Debug, Default)]
 pub(super) struct Checkups {
     pub(super) latency: Latency,
+    pub(super) noted: super::warnings::Noted,
     opened_unix_ms: u64,
     /// Gets the status of each round, until `open` returns.
     progress: Option<Progress>,
@@ -171,6 +172,7 @@ impl Runtime {
             return;
         }
         self.shared.excused_ms.store(self.replica.excused_ms(), Ordering::Relaxed);
+        self.compare_clocks();
         self.report_progress();
         self.checkups.note_certificates(self.own, self.certificates());
         let question = Checkup { asked_us: self.now_us(), answer: None };
@@ -237,7 +239,7 @@ impl Runtime {
         let (database, members) = (self.applier.database(), status.members.iter());
         let (sync_latency, disk_free_bytes) =
             self.keeper.as_ref().map(|keeper| keeper.watch.figures()).unwrap_or_default();
-        NodeHealth {
+        self.with_warnings(NodeHealth {
             opened_unix_ms: Some(self.checkups.opened_unix_ms),
             certificates: self.certificates(),
             sync_latency,
@@ -260,7 +262,7 @@ impl Runtime {
                 health.hindrance.clone().filter(|it| it.node == leader)
             }),
             ..NodeHealth::alone(database.name(), &self.statistics(), storage)
-        }
+        })
     }
 
     /// The certificates that new connections use. A CA with the dates of the node's own is left

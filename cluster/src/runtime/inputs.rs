@@ -56,7 +56,10 @@ impl Runtime {
                     self.guest_came(token, version, reads);
                     continue;
                 }
-                LinkEvent::NewerEpoch { node, epoch } => Input::NewerEpoch { node, epoch },
+                LinkEvent::NewerEpoch { node, epoch } => {
+                    self.set_aside_before(epoch);
+                    Input::NewerEpoch { node, epoch }
+                }
                 LinkEvent::Duplicate { node } => {
                     self.event(ClusterEvent::DuplicateNode(node));
                     continue;

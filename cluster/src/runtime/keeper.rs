@@ -9,18 +9,21 @@
 //! that out by itself: see [`DiskWatch`].
 
 use std::collections::VecDeque;
+use std::io;
 use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, unbounded};
-use quorate_durable::{Mode, Pace, Pauses};
+use quorate_durable::{FILES_ARE_GONE, Mode, Pace, Pauses};
 use quorate_forks::Thread;
 use quorate_log::LogError;
 use tracing::{error, info, warn};
 
 use super::command::Command;
 use super::shared::Shared;
+use crate::disk;
+use crate::inspector::Inspector;
 use crate::replica::{Checkpoint, Memory, Persist};
 use crate::storage::{CheckpointWriter, DiskWatch, Ending, Storage};
 
@@ -30,6 +33,9 @@ const MARK_EVERY: Duration = Duration::from_secs(1);
 /// Entries wait while a mark is synced. So on a slow disk marks take at most about a tenth of the
 /// time, as long as they are no further apart than this.
 const MARK_EVERY_MAX: Duration = Duration::from_secs(10);
+
+/// How often the files and the key are looked at.
+const INSPECT_EVERY: Duration = Duration::from_secs(1);
 
 /// How often the free room of the disk is measured.
 const MEASURE_EVERY: Duration = Duration::from_secs(5);
@@ -46,6 +52,8 @@ enum Job {
     Persist(Persist),
     Checkpoint(Checkpoint),
     Remember(Memory),
+    /// Keep a copy of the stored state, which that of this epoch is going to replace.
+    SetAside(u64),
     /// The sender is dropped when all earlier jobs are stored.
     Hold(Sender<()>),
     End(Ending),
@@ -56,21 +64,27 @@ pub(super) struct Keeper {
     jobs: Sender<Job>,
     thread: Option<JoinHandle<()>>,
     pub(super) watch: DiskWatch,
+    pub(super) inspector: Arc<Inspector>,
 }
 
 impl Keeper {
     pub(super) fn start(
         storage: Storage,
-        mode: Mode,
+        inspector: Arc<Inspector>,
         watch: DiskWatch,
         shared: Arc<Shared>,
-    ) -> std::io::Result<Self> {
+    ) -> io::Result<Self> {
         let (jobs, inbox) = unbounded();
         let now = Instant::now();
+        let mode = inspector.durability.mode;
         let keeping = Keeping {
             storage,
             shared,
             watch: watch.clone(),
+            inspector: Arc::clone(&inspector),
+            inspect_at: now,
+            is_data_lost: false,
+            set_aside_for: None,
             measure_at: now,
             queue: VecDeque::new(),
             waiting: Vec::new(),
@@ -87,7 +101,7 @@ impl Keeper {
         };
         let thread = Thread::named("quorate-keeper");
         let thread = thread.spawn(move || keeping.run(&inbox))?;
-        Ok(Self { jobs, thread: Some(thread), watch })
+        Ok(Self { jobs, thread: Some(thread), watch, inspector })
     }
 
     pub(super) fn persist(&self, persist: Persist) {
@@ -100,6 +114,10 @@ impl Keeper {
 
     pub(super) fn remember(&self, memory: Memory) {
         self.give(Job::Remember(memory));
+    }
+
+    pub(super) fn set_aside(&self, epoch: u64) {
+        self.give(Job::SetAside(epoch));
     }
 
     /// Blocks until all earlier jobs are stored, or the disk has failed.
@@ -141,6 +159,12 @@ struct Keeping {
     storage: Storage,
     shared: Arc<Shared>,
     watch: DiskWatch,
+    inspector: Arc<Inspector>,
+    inspect_at: Instant,
+    /// Files were deleted. The node then stays up as with a full disk: it may hold the last copy.
+    is_data_lost: bool,
+    /// See [`Job::SetAside`].
+    set_aside_for: Option<u64>,
     /// When the free room is measured next.
     measure_at: Instant,
     queue: VecDeque<Persist>,
@@ -216,15 +240,31 @@ impl Keeping {
         if rests && matches!(next, Next::GoOn) {
             return Ok(next);
         }
+        if Instant::now() >= self.inspect_at {
+            self.is_data_lost = self.inspector.files.is_data_lost();
+            self.inspector.inspect();
+            self.inspect_at = Instant::now() + INSPECT_EVERY;
+        }
         match self.work() {
             Ok(()) => self.relax(),
             Err(error) if error.passes() => self.worry(error)?,
+            Err(_) if self.inspector.files.is_data_lost() => self.is_data_lost = true,
             Err(error) => return Err(error),
         }
         Ok(next)
     }
 
     fn work(&mut self) -> Result<(), LogError> {
+        if self.is_data_lost {
+            let error = Arc::new(io::Error::other(FILES_ARE_GONE));
+            return Err(LogError::Away { what: "storing", error });
+        }
+        if let Some(epoch) = self.set_aside_for {
+            self.take_back_checkpoint(true)?;
+            disk::set_aside(&self.inspector.durability, epoch)?;
+            self.set_aside_for = None;
+            self.inspector.inspect();
+        }
         // Before any `Persisted` of this turn, which may cause a newer memory.
         if self.storage.take_end_of_doubt() {
             self.shared.tell(Command::EndOfDoubt);
@@ -288,6 +328,7 @@ impl Keeping {
             Job::Hold(held) => self.waiting.push(held),
             Job::Checkpoint(checkpoint) => self.checkpoint = Some(checkpoint),
             Job::Remember(memory) => self.storage.remember(memory),
+            Job::SetAside(epoch) => self.set_aside_for = self.storage.has_state().then_some(epoch),
             Job::End(ending) => *next = Next::End(ending),
         }
     }

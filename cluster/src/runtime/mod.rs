@@ -47,6 +47,7 @@ mod status;
 mod status_log;
 mod waiting;
 mod wakeups;
+mod warnings;
 mod whereabouts;
 mod worker;
 
@@ -121,6 +122,7 @@ pub(crate) struct Runtime {
     has_quorum_callback: bool,
     waiting: Waiting,
     runner: Runner,
+    timing: clocks::Timing,
     worker: Worker,
     preparer: Preparer,
     /// The node's disk, if it has one.

@@ -9,7 +9,6 @@ use tracing::{info, warn};
 
 use super::waiting::{Answer, Key};
 use super::{LOG, Runtime};
-use crate::procedure::CallBatch;
 use crate::replica::{Output, Persist, origin_of};
 
 impl Runtime {
@@ -88,7 +87,7 @@ impl Runtime {
 
     /// Tells the clients' threads whether this node leads, and the sweeper the cluster's time.
     fn show_role(&mut self) {
-        if self.replica.has_expiry() {
+        if self.replica.needs_clock() {
             self.compare_clocks();
         }
         let is_leading = self.replica.core().is_some_and(|core| core.role() == Role::Leader);
@@ -103,12 +102,6 @@ impl Runtime {
         keeper.persist(persist);
         if must_wait {
             keeper.wait();
-        }
-    }
-
-    fn run_batch(&mut self, batch: CallBatch) {
-        if let Some(context) = self.replica.batch_context(batch.number) {
-            self.runner.run(context, batch);
         }
     }
 

@@ -2,6 +2,7 @@
 //! replica.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_consensus::{Identity, Incarnation, NodeId, Ticks};
@@ -80,7 +81,9 @@ pub(crate) fn bind(
         wait: Duration::from_millis(params.commit_limit_ms),
     };
     let origin = origin_of(identity, birth.run);
-    Ok((transport, Shared::new(origin, waker, limits, checked.nodes())))
+    let shared = Shared::new(origin, waker, limits, checked.nodes());
+    shared.is_served.store(!params.has_program, Ordering::Relaxed);
+    Ok((transport, shared))
 }
 
 /// The silence after which a link counts as broken. It is long enough that a busy node is not taken

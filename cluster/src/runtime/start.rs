@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use quorate_consensus::{Identity, Incarnation, NodeId, Ticks};
-use quorate_durable::Mode;
 use quorate_engine::Applier;
 use quorate_schema::Dictionary;
 
@@ -15,6 +14,7 @@ use super::admin::AdminRequests;
 use super::callbacks::{Question, start_delivery};
 use super::calls::Runner;
 use super::checkups::Checkups;
+use super::clocks::Timing;
 use super::guests::Guests;
 use super::headway::Deadline;
 use super::keeper::Keeper;
@@ -32,6 +32,7 @@ use super::worker::{STEP_US, Worker};
 use crate::cancel::Canceller;
 use crate::epoch::Epoch;
 use crate::error::{ClusterError, RejectReason};
+use crate::inspector::Inspector;
 use crate::params::Checked;
 use crate::phase::Phase;
 use crate::procedure::Procedures;
@@ -90,7 +91,7 @@ impl Birth {
 /// A node's disk, and the state that was stored on it.
 pub(crate) struct Kept {
     pub(crate) storage: Storage,
-    pub(crate) mode: Mode,
+    pub(crate) inspector: Arc<Inspector>,
     pub(crate) stored: Option<Stored>,
     pub(crate) watch: DiskWatch,
 }
@@ -99,7 +100,7 @@ impl Kept {
     /// Starts the keeper of the disk, and returns it with the stored state.
     fn start(self, shared: &Arc<Shared>) -> std::io::Result<(Option<Keeper>, Option<Stored>)> {
         shared.checkpoints.get_or_init(|| self.storage.checkpoint_signs());
-        let keeper = Keeper::start(self.storage, self.mode, self.watch, Arc::clone(shared))?;
+        let keeper = Keeper::start(self.storage, self.inspector, self.watch, Arc::clone(shared))?;
         Ok((Some(keeper), self.stored))
     }
 }
@@ -163,6 +164,7 @@ impl Runtime {
             has_quorum_callback: params.quorum_callback.is_some(),
             waiting: Waiting::default(),
             runner,
+            timing: Timing::default(),
             worker: Worker::default(),
             preparer: Preparer::default(),
             keeper,
@@ -196,8 +198,9 @@ impl Runtime {
     }
 
     /// See [`Replica::hold_backup`].
-    pub(crate) fn hold_backup(&mut self, dictionary: Arc<Dictionary>) {
+    pub(crate) fn hold_backup(&mut self, dictionary: Arc<Dictionary>, awaits_voters: bool) {
         self.replica.hold_backup(dictionary);
+        self.replica.found_with_voters(awaits_voters);
     }
 
     /// See [`Replica::backup`].
@@ -218,6 +221,7 @@ impl Runtime {
         let mut patience = Patience::new(now);
         let mut linked_by = None;
         let mut unknown_until = None;
+        let mut forms_at = self.delay_forming(limit_ms).map(|delay| now + delay);
         // A cluster of one forms without anything happening.
         self.replica.step(now, Input::Flush, &mut self.outputs);
         // Handshakes carry the cluster's id and epoch, which the transport learns from outputs: so
@@ -227,12 +231,18 @@ impl Runtime {
         while !canceller.is_some_and(Canceller::is_cancelled) {
             let at = deadline.at();
             let look = canceller.map_or(at, |_| at.min(self.now() + CANCELLED_MS));
-            let due = [linked_by, unknown_until].into_iter().flatten();
+            let due = [linked_by, unknown_until, forms_at].into_iter().flatten();
             self.turn(due.fold(look.min(patience.speaks_at), Ticks::min))?;
             if let Some(result) = self.finished.take() {
                 let error = result.err().unwrap_or(ClusterError::Ended);
                 self.end(Err(error.clone())); // the disk records the reason
                 return Err(error);
+            }
+            if !self.connected.is_empty() {
+                forms_at = None; // a cluster has called, so this node only joins
+            } else if forms_at.take_if(|at| self.now() >= *at).is_some() {
+                self.replica.delay_forming(false);
+                self.work();
             }
             self.heed_refusal(&mut unknown_until)?;
             let status = self.replica.status();
@@ -254,6 +264,16 @@ impl Runtime {
             self.warn_while_waiting(&mut patience);
         }
         Ok(false)
+    }
+
+    /// A single node with an empty folder may have had a cluster that grew around it. Its list
+    /// does not name the others, but they keep dialling it. Returns how long it waits for that.
+    fn delay_forming(&mut self, limit_ms: Ticks) -> Option<Ticks> {
+        let waits = self.keeper.is_some()
+            && self.nodes.len() == 1
+            && self.replica.phase() == Phase::Forming;
+        self.replica.delay_forming(waits);
+        waits.then(|| (3 * self.transport().longest_pause()).min(limit_ms / 2))
     }
 
     /// Fails if a refusal ends the start. `unknown_until` is the end of [`UNKNOWN_MS`].

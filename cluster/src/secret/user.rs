@@ -64,6 +64,7 @@ fn keep(folder: &Path, secret: &str) -> io::Result<String> {
     }
     // The file gets its name only when it is complete.
     let draft = folder.join(format!("{FILE}-{:032x}", random().ok_or(io::ErrorKind::Other)?));
+    quorate_forks::reserve_stdio();
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
     let written = file.write_all(secret.as_bytes()).and_then(|()| file.sync_all());
     let named = written.and_then(|()| fs::hard_link(&draft, folder.join(FILE)));

@@ -159,6 +159,11 @@ impl Storage {
         self.past
     }
 
+    /// True if a state was ever stored.
+    pub(crate) fn has_state(&self) -> bool {
+        self.life.generation > 0
+    }
+
     /// True if the log was found cut, and has not been used since.
     pub fn is_cut(&self) -> bool {
         self.is_cut

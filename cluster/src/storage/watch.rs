@@ -111,6 +111,10 @@ impl Disk for Watched<Arc<dyn Disk>> {
         self.watch.time(|| self.inner.free_bytes())
     }
 
+    fn missing(&self) -> Vec<String> {
+        self.watch.time(|| self.inner.missing())
+    }
+
     fn seal(&self) -> &Seal {
         self.inner.seal()
     }

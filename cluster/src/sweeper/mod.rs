@@ -118,7 +118,7 @@ impl Post {
     }
 
     /// The time and the duty for one kind of classes, as of now.
-    fn time(&self, is_local: bool) -> ClusterTime {
+    pub(crate) fn time(&self, is_local: bool) -> ClusterTime {
         if is_local || !matches!(self.order, Order::Cluster(_)) {
             let sweeps = !self.options.is_off && (is_local || !matches!(self.order, Order::Host));
             return ClusterTime::of_one_clock(self.options.clock.unix_ns(), sweeps);
@@ -167,9 +167,9 @@ impl Timekeeper for Post {
         const PATIENCE: Duration = Duration::from_millis(CLOCK_FRESH_MS);
         let mut began = None;
         loop {
-            if let Some(stamp_ns) = self.time(is_local).stamp_ns {
+            if let ClusterTime { stamp_ns: Some(stamp_ns), own_lead_ns, .. } = self.time(is_local) {
                 // All clocks may have been set forward since they were read.
-                return Ok(stamp_ns.max(self.options.clock.unix_ns()));
+                return Ok(stamp_ns.max(self.options.clock.unix_ns().saturating_sub(own_lead_ns)));
             }
             let (start, (time, at)) = (*began.get_or_insert_with(Instant::now), *self.time.lock());
             if at > start && !time.has_quorum || start.elapsed() > PATIENCE || IS_LISTENER.get() {

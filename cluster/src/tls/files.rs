@@ -82,6 +82,11 @@ impl Tls {
         self.params.verify_mode != VerifyMode::None
     }
 
+    /// Why the present files cannot be used.
+    pub(crate) fn failure(&self) -> Option<&str> {
+        self.failure.as_ref().map(|(_, why)| why.as_str())
+    }
+
     /// Changes whenever new files are in use.
     pub(crate) fn generation(&self) -> u64 {
         self.generation

@@ -20,8 +20,8 @@ use crate::admin::{AdminAnswer, AdminRequest};
 use crate::error::RejectReason;
 use crate::rights::UserRole;
 use crate::wire::{
-    AdminHello, AdminWelcome, FrameWriter, Kind, READS_GUESTS, READS_ROLES, VERSION, VERSION_MIN,
-    encode_admin_answer_for,
+    AdminHello, AdminWelcome, FrameWriter, Kind, READS_CLOCKS, READS_GUESTS, READS_ROLES, VERSION,
+    VERSION_MIN, encode_admin_answer_for,
 };
 
 /// How many admin connections may be open.
@@ -93,7 +93,10 @@ impl Transport {
         let mut frame = FrameWriter::new();
         welcome.encode(frame.writer());
         if hello.reads & READS_ROLES != 0 {
-            AdminWelcome::encode_granted(READS_ROLES, frame.writer());
+            AdminWelcome::encode_granted(
+                hello.reads & (READS_ROLES | READS_CLOCKS),
+                frame.writer(),
+            );
         }
         self.queue(token, Kind::AdminWelcome, frame);
         let since = self.now;

@@ -35,6 +35,12 @@ impl Transport {
         self.links.get(node.0 as usize).is_some_and(|link| link.up)
     }
 
+    /// A node of another cluster that keeps dialling this one as its peer, and is not listed here.
+    pub(crate) fn foreign_caller(&self) -> Option<NodeId> {
+        let (node, at) = self.foreign_call?;
+        (self.now < at + 10 * self.longest_pause()).then_some(node)
+    }
+
     fn is_too_old(&self, reads: u64) -> bool {
         self.needs_words && reads & READS_NEW_WORDS == 0
     }
@@ -72,6 +78,8 @@ impl Transport {
                     if news {
                         self.events.push_back(LinkEvent::Refused { node, reason, by_us: true });
                     }
+                } else if matches!(told, RejectReason::OtherCluster { .. }) {
+                    self.foreign_call = Some((node, self.now));
                 }
                 self.refuse(token, told);
             }

@@ -185,6 +185,7 @@ impl Drop for Line {
 impl Watch {
     /// Creates a watch without a line, and the waker by which other threads end its waits.
     pub(crate) fn new() -> io::Result<(Self, Arc<Waker>)> {
+        quorate_forks::reserve_stdio();
         let poll = Poll::new()?;
         let waker = Arc::new(Waker::new(poll.registry(), WAKER)?);
         let registry = poll.registry().try_clone()?;

@@ -101,6 +101,7 @@ impl Listener {
     /// Accepts the next connection, without setting options, and returns the caller's address.
     /// `WouldBlock` if none is waiting.
     pub(super) fn accept(&mut self) -> io::Result<(Socket, Option<IpAddr>)> {
+        quorate_forks::reserve_stdio();
         let listeners = match &self.kind {
             Kind::Tcp(listeners) => listeners,
             Kind::Unix(listener) => return Ok((Socket::Unix(listener.socket.accept()?.0), None)),

@@ -218,6 +218,8 @@ pub(crate) struct Transport {
     names: Names,
     rights: Rights,
     stranger_log: StrangerLogLimit,
+    /// See [`Transport::foreign_caller`]; with the time of the call.
+    foreign_call: Option<(NodeId, Ticks)>,
     /// Why the latest accepted connection ended that sent no valid hello or belonged to another
     /// user.
     stranger: Option<String>,
@@ -236,6 +238,7 @@ impl Transport {
         let mut listener = Listener::bind(address, &settings.options)?;
         info!(node = own, at = %listener, "listens");
         reach::check(&listener, &settings.addresses);
+        quorate_forks::reserve_stdio();
         let poll = Poll::new()?;
         listener.register(poll.registry(), LISTENER)?;
         let waker = Arc::new(Waker::new(poll.registry(), WAKER)?);
@@ -266,6 +269,7 @@ impl Transport {
             names: Names::default(),
             rights: Rights::default(),
             stranger_log: StrangerLogLimit::default(),
+            foreign_call: None,
             stranger: None,
             scratch: vec![0; settings.turn_bytes.min(1 << 18)],
             events: VecDeque::new(),

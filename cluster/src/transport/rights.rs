@@ -72,6 +72,11 @@ impl Transport {
         self.settings.tls.as_ref()?.validity()
     }
 
+    /// See [`Tls::failure`].
+    pub(crate) fn tls_failure(&self) -> Option<&str> {
+        self.settings.tls.as_ref()?.failure()
+    }
+
     /// Whether callers have to show certificates, so that revocations mean something.
     pub(crate) fn verifies_certificates(&self) -> bool {
         self.settings.tls.as_ref().is_some_and(Tls::verifies)

@@ -15,7 +15,7 @@ use super::{Transport, protocol};
 use crate::replica::{Channel, PeerMessage};
 use crate::wire::{
     Card, Checkup, FrameWriter, Kind, LONG_PAYLOAD_BYTES, PAYLOAD_BYTES_MAX, READS_CLAIMS,
-    READS_COMPRESSED, READS_DISKS, READS_HEALTH, READS_WORKING, Stamp, encode_for,
+    READS_COMPRESSED, READS_DISKS, READS_HEALTH, READS_NEW_WORDS, READS_WORKING, Stamp, encode_for,
 };
 
 impl Transport {
@@ -36,6 +36,11 @@ impl Transport {
         }
         let is_new = matches!(message, PeerMessage::Working | PeerMessage::Ranks { .. });
         if is_new && connection.reads & READS_WORKING == 0 {
+            return;
+        }
+        if matches!(message, PeerMessage::AskClock { .. })
+            && connection.reads & READS_NEW_WORDS == 0
+        {
             return;
         }
         if matches!(message, PeerMessage::Fitness(_)) && connection.reads & READS_CLAIMS == 0 {

@@ -45,6 +45,7 @@ pub(super) enum Target {
 
 impl Socket {
     pub(super) fn connect(target: &Target, options: &SocketOptions) -> io::Result<Self> {
+        quorate_forks::reserve_stdio();
         let address = match target {
             Target::Tcp(address) => *address,
             Target::Unix(path) => return UnixStream::connect(path).map(Socket::Unix),

@@ -33,6 +33,7 @@ mod event {
     impl Waker {
         /// Creates a waker whose events carry `token`.
         pub(crate) fn new(registry: &Registry, token: Token) -> io::Result<Self> {
+            quorate_forks::reserve_stdio();
             let event = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK)?;
             let number = event.as_fd().as_raw_fd();
             SourceFd(&number).register(registry, token, Interest::READABLE)?;

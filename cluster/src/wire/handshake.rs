@@ -84,6 +84,9 @@ pub const READS_GUEST_CALLS: u64 = 1 << 16;
 /// guest without it is admitted while the cluster's schema has any.
 pub const READS_NEW_WORDS: u64 = 1 << 17;
 
+/// Capability: the program tells its clock under any schema, and can reset the cluster's time.
+pub const READS_CLOCKS: u64 = 1 << 18;
+
 /// In place of a protocol version: the sender needs [`READS_NEW_WORDS`], and speaks version 1.
 /// Older nodes know no refusal for that, but an unknown version makes them ask for an update.
 pub(crate) const VERSION_NEW_WORDS: u16 = 200;
@@ -95,6 +98,7 @@ pub const READS: u64 = READS_COMPRESSED
     | READS_DISKS
     | READS_CALL_LIMITS
     | READS_CLAIMS
+    | READS_CLOCKS
     | READS_HEALTH
     | READS_PATCHES
     | READS_ROLES

@@ -11,8 +11,9 @@ use quorate_schema::bytes::{Malformed, Reader, Writer};
 use super::admin::text;
 use crate::codec::{Sink, Wire, decode_list, decode_option, wire_enum, wire_struct};
 use crate::expiry::Expiry;
-use crate::health::{GuestInfo, Hindrance, Latency, NodeHealth, StorageState};
+use crate::health::{GuestInfo, Hindrance, Latency, NodeHealth, StorageState, Warning};
 use crate::limits::NODE_IDS_MAX;
+use crate::problem_kind::ProblemKind;
 
 /// The longest health report, bytes. The reports of all nodes fit into one admin answer.
 const HEALTH_BYTES_MAX: usize = 16 << 10;
@@ -34,6 +35,21 @@ const WORKERS: u8 = 3;
 
 /// The most workers in a report. At 13 bytes each they fit behind the longest list of guests.
 const WORKERS_MAX: usize = 100;
+
+/// The byte before the key's fingerprint and the warnings. Earlier releases stop reading here.
+const WARNINGS: u8 = 4;
+
+/// The kinds of warnings, by their numbers. One with an unknown number is passed over.
+const WARNING_KINDS: [ProblemKind; 5] = [
+    ProblemKind::WrongAddress,
+    ProblemKind::Restart,
+    ProblemKind::SetAside,
+    ProblemKind::Clock,
+    ProblemKind::Procedures,
+];
+
+/// The most warnings in a report. They take their room from the guests.
+const WARNINGS_MAX: usize = 8;
 
 /// More than any node has.
 const CERTIFICATES_MAX: usize = 8;
@@ -119,6 +135,8 @@ impl Wire for NodeHealth {
             opened_unix_ms: None,
             last_backup_unix_ms: None,
             sync_latency: Latency::default(),
+            key_fingerprint: None,
+            warnings: Vec::new(),
             disk_free_bytes: None,
             certificates: Vec::new(),
             guests: 0,
@@ -146,6 +164,7 @@ fn encode_operation(health: &NodeHealth, writer: &mut Writer) {
     if opened_unix_ms.is_none() && certificates.is_empty() && guest_list.is_empty() {
         return;
     }
+    let warnings = encode_warnings(health);
     writer.u8(OPERATION);
     opened_unix_ms.encode(writer);
     health.last_backup_unix_ms.encode(writer);
@@ -155,7 +174,7 @@ fn encode_operation(health: &NodeHealth, writer: &mut Writer) {
     certificates.encode(writer);
     health.guests.encode(writer);
     for GuestInfo { name, role, address, serial, since_unix_ms } in guest_list {
-        if writer.as_slice().len() >= GUESTS_UNTIL_BYTES {
+        if writer.as_slice().len() + warnings.len() >= GUESTS_UNTIL_BYTES {
             break;
         }
         true.encode(writer);
@@ -171,6 +190,22 @@ fn encode_operation(health: &NodeHealth, writer: &mut Writer) {
         health.workers.encode(writer);
         listed.to_vec().encode(writer);
     }
+    writer.raw(&warnings);
+}
+
+fn encode_warnings(NodeHealth { key_fingerprint, warnings, .. }: &NodeHealth) -> Vec<u8> {
+    if key_fingerprint.is_none() && warnings.is_empty() {
+        return Vec::new();
+    }
+    let mut writer = Writer::new();
+    writer.u8(WARNINGS);
+    encode_text(key_fingerprint.as_deref().unwrap_or_default(), &mut writer);
+    writer.u8(warnings.len().min(WARNINGS_MAX) as u8);
+    for Warning { kind, text } in warnings.iter().take(WARNINGS_MAX) {
+        writer.u8(WARNING_KINDS.iter().position(|it| it == kind).map_or(u8::MAX, |at| at as u8));
+        encode_text(text, &mut writer);
+    }
+    writer.finish()
 }
 
 fn decode_operation(health: &mut NodeHealth, reader: &mut Reader<'_>) -> Result<(), Malformed> {
@@ -190,10 +225,19 @@ fn decode_operation(health: &mut NodeHealth, reader: &mut Reader<'_>) -> Result<
             since_unix_ms: reader.u64()?,
         });
     }
-    if reader.u8().ok() == Some(WORKERS) {
+    let mut tag = reader.u8().ok();
+    if tag == Some(WORKERS) {
         health.workers = reader.u32()?;
         let too_many = "more workers than a report lists";
         health.worker_list = decode_list(reader, WORKERS_MAX, too_many, WorkerInfo::decode)?;
+        tag = reader.u8().ok();
+    }
+    if tag == Some(WARNINGS) {
+        health.key_fingerprint = Some(text(reader)?).filter(|it| !it.is_empty());
+        for _ in 0..reader.u8()? {
+            let (kind, text) = (WARNING_KINDS.get(usize::from(reader.u8()?)), text(reader)?);
+            health.warnings.extend(kind.map(|kind| Warning::new(*kind, text)));
+        }
     }
     Ok(())
 }

@@ -1,7 +1,8 @@
 //! The sweeper's thread in every kind of database, with clocks that the tests set.
 
 use quorate_cluster::{
-    AttachOptions, Backup, CallOptions, Database, Durability, GuestOptions, Options,
+    AdminClient, AdminRequest, AttachOptions, Backup, CallOptions, Database, Durability,
+    GuestOptions, Options,
 };
 use quorate_engine::{Access, DatabaseParams, Interest, Isolation, Subscription};
 use quorate_kit::cluster::{Cluster, Node};
@@ -165,4 +166,37 @@ fn early_autoids_of_two_nodes_follow_each_other_under_keep() {
         db.transact(Isolation::Snapshot, |tx| tx.autoid(tx.insert_values("Last", &[])?)).unwrap()
     };
     assert!((0..100).map(insert).is_sorted());
+}
+
+#[test]
+fn one_clock_that_is_ahead_moves_no_time_and_a_wrong_time_can_be_reset() {
+    const DAY: i64 = 86_400 * SECOND;
+    let clocks: [Clock; 3] = Default::default();
+    let given = clocks.clone();
+    let cluster = Cluster::start_by(&[1, 1, 1], move |params| {
+        let clock = given[params.node_id as usize].reader();
+        Node::open("d", DDL, Options::from(params).clock(clock))
+    });
+    for node in cluster.live() {
+        node.db.register("day", |tx, _, call| {
+            tx.insert_values("Sample", &[]).map(|_| vec![(call.time_ms() / 86_400_000) as u8])
+        });
+    }
+    let leader = poll(PATIENCE, || cluster.db(0).cluster_status()?.leader).unwrap().0;
+    let db = cluster.db(leader);
+    let day = || db.connect().unwrap().call("day", &[], CallOptions::default()).unwrap().bytes[0];
+    let problems = || format!("{:?}", db.cluster_status().unwrap().problems());
+    clocks[leader as usize].set(9 * DAY);
+    until(|| problems().contains("9 days ahead of the cluster"));
+    assert_eq!(day(), 0);
+
+    clocks.iter().for_each(|clock| clock.set(9 * DAY));
+    until(|| day() == 9);
+    clocks.iter().for_each(|clock| clock.set(0));
+    until(|| problems().contains("reset-clock"));
+    assert_eq!(day(), 9);
+    let mut operator = AdminClient::connect(&cluster.addresses[0], PATIENCE).unwrap();
+    operator.request(&AdminRequest::ResetClock).unwrap();
+    assert_eq!(day(), 0);
+    cluster.stop();
 }

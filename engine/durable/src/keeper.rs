@@ -31,7 +31,10 @@ use crate::losers::{Loser, Losers};
 use crate::path::{Fate, Path, Waiting, after};
 use crate::renewal::{Renewal, SchemaFile, dictionary_after, entry_of, weight_bytes};
 use crate::trouble::{PATIENCE, Trouble};
-use crate::{Durability, Mode};
+use crate::{Durability, FILES_ARE_GONE, FileWatch, Mode};
+
+/// For so long after its files were deleted, a database may still accept commits.
+const WATCH_EVERY: Duration = Duration::from_millis(100);
 
 /// The interval between marks of how far the log is synced: see [`Log::mark`].
 const MARK_EVERY: Duration = Duration::from_secs(1);
@@ -71,6 +74,7 @@ pub struct Keeper {
     thread: Option<JoinHandle<()>>,
     /// Locked during a schema change: the engine holds one preparation at a time.
     renewing: Mutex<Applier>,
+    watch: FileWatch,
 }
 
 impl Keeper {
@@ -78,6 +82,7 @@ impl Keeper {
         path: Arc<Path>,
         applier: Applier,
         (files, schema): (Files, SchemaFile),
+        watch: FileWatch,
         durability: &Durability,
     ) -> io::Result<Keeper> {
         let Files { log, checkpoints, grown_bytes } = files;
@@ -92,6 +97,8 @@ impl Keeper {
             path: Arc::clone(&path),
             applier,
             schema,
+            watch: watch.clone(),
+            watched_at: Instant::now(),
             log: Arc::clone(&log),
             checkpoints,
             mode,
@@ -113,13 +120,19 @@ impl Keeper {
         if !quorate_forks::are_threads_quiet() {
             path.stand_in.get_or_init(|| stand_in);
         }
-        Ok(Keeper { path, log, thread: Some(thread), renewing })
+        Ok(Keeper { path, log, thread: Some(thread), renewing, watch })
     }
 
     /// A keeper that stores nothing, and only reads its log for backups.
     pub(crate) fn refusing(path: Arc<Path>, applier: Applier, log: Log) -> Keeper {
         path.fail("the database was opened read-only".to_owned());
-        Keeper { path, log: Arc::new(Mutex::new(log)), thread: None, renewing: Mutex::new(applier) }
+        Keeper {
+            path,
+            log: Arc::new(Mutex::new(log)),
+            thread: None,
+            renewing: Mutex::new(applier),
+            watch: FileWatch::default(),
+        }
     }
 }
 
@@ -128,6 +141,11 @@ impl Keeper {
     /// being stored, but not much longer than a commit waits for a failing disk.
     pub fn fate(&self, id: TransactionId) -> Fate {
         self.path.fate(id, PATIENCE)
+    }
+
+    /// The watch over its files.
+    pub fn file_watch(&self) -> FileWatch {
+        self.watch.clone()
     }
 
     /// Why the last attempt to store failed; `None` if the disk works.
@@ -236,6 +254,8 @@ struct Storing {
     path: Arc<Path>,
     applier: Applier,
     schema: SchemaFile,
+    watch: FileWatch,
+    watched_at: Instant,
     /// Shared with threads that make backups; only the keeper appends.
     log: Arc<Mutex<Log>>,
     checkpoints: Checkpoints,
@@ -296,6 +316,10 @@ impl Storing {
         if self.has_failed {
             return;
         }
+        if self.watch.is_data_lost() {
+            return error!("the database is closed and its data is lost: {FILES_ARE_GONE}");
+        }
+        self.watch.inspect();
         let closed = self.sync().and_then(|()| self.log.lock().mark());
         if let Err(error) = closed {
             error!(%error, "the log was not closed in order");
@@ -392,7 +416,7 @@ impl Storing {
     /// Records a temporary or permanent failure of the disk.
     fn worry(&mut self, error: &LogError) {
         if let LogError::Disk { .. } = error {
-            return self.fail(error);
+            return self.fail(error.to_string());
         }
         if error.passes() {
             if self.trouble.begins() {
@@ -437,8 +461,11 @@ impl Storing {
     /// Stores all commits that pass certification, with one write and, if the mode requires it, one
     /// sync. Then applies them. Returns the commits that keep waiting for the disk.
     fn try_to_store(&mut self, waiting: Vec<Waiting>) -> Vec<Waiting> {
-        if self.has_failed {
-            let reason = "an earlier commit could not be stored".to_owned();
+        if self.has_failed || self.has_lost_files() {
+            let reason = self
+                .path
+                .trouble()
+                .unwrap_or_else(|| "an earlier commit could not be stored".to_owned());
             self.refuse(waiting, &CommitError::NotStored { reason });
             return Vec::new();
         }
@@ -616,6 +643,10 @@ impl Storing {
 
     fn mark(&mut self) {
         self.marked_at = Instant::now();
+        if self.has_lost_files() {
+            return;
+        }
+        self.watch.inspect();
         let marked = self.log.lock().mark();
         match marked {
             Err(error) => self.worry(&error),
@@ -630,11 +661,24 @@ impl Storing {
         }
     }
 
+    /// Looks for deleted files now and then, and fails for good if there are some.
+    fn has_lost_files(&mut self) -> bool {
+        if self.watched_at.elapsed() < WATCH_EVERY {
+            return false;
+        }
+        self.watched_at = Instant::now();
+        let is_lost = self.watch.is_data_lost();
+        if is_lost {
+            self.fail(format!("{FILES_ARE_GONE}; save a backup before you close the database"));
+        }
+        is_lost
+    }
+
     /// Nothing can be stored any more.
-    fn fail(&mut self, error: &LogError) {
+    fn fail(&mut self, error: String) {
         error!(%error, "nothing can be stored any more");
         self.has_failed = true;
-        self.path.fail(error.to_string());
+        self.path.fail(error);
         let undecided = self.undecided.take();
         let waiting = undecided.iter().flat_map(|undecided| &undecided.waiting);
         waiting.for_each(|waiting| leave_in_doubt(&self.path, waiting));

@@ -23,6 +23,22 @@ use crate::{Durability, DurableError, schema};
 /// This file is beside the log while the folder is being converted.
 const CONVERTING: &str = "converting";
 
+/// How the copy is called that a node makes of its folder before it joins a recovered cluster. The
+/// number of that cluster's epoch follows.
+pub const BEFORE_RECOVERY: &str = "before-recovery-";
+
+/// Whether opening the folder would accept these keys. It may be in use, and is not changed.
+#[doc(hidden)]
+pub fn check_key(
+    folder: &Path,
+    key: Option<&Key>,
+    former: Option<&Key>,
+) -> Result<(), DurableError> {
+    let [log, a, b] =
+        PARTS.map(|part| Arc::new(ReadFolder::unlocked(&folder.join(part))) as Arc<dyn Disk>);
+    Disks { log, checkpoints: [a, b] }.unlock(key, former).map(drop)
+}
+
 /// Changes the key of a closed folder, alone or a node's. `None` stands for a plain folder.
 ///
 /// From one key to another, only the wrapped data key is replaced. To or from `None`, all data is
@@ -76,11 +92,13 @@ fn set_aside(folder: &Path) -> impl Iterator<Item = PathBuf> {
             ["damaged-", "salvaged", "new"].map(|end| (folder.to_owned(), format!("{part}.{end}")));
         beside.into_iter().chain([(folder.join(part), "damaged-".to_owned())])
     });
-    places.flat_map(|(place, start)| {
+    let find = |(place, start): (PathBuf, String)| {
         let entries = fs::read_dir(place).into_iter().flatten().flatten();
         let named = entries.filter(move |it| it.file_name().to_string_lossy().starts_with(&start));
         named.map(|entry| entry.path()).filter(|path| path.is_dir())
-    })
+    };
+    let copies = find((folder.to_owned(), BEFORE_RECOVERY.to_owned()));
+    places.flat_map(find).chain(copies.flat_map(|copy| PARTS.map(|part| copy.join(part))))
 }
 
 /// A log that was set aside holds the data key too, which a former key must not open any more.
@@ -133,6 +151,7 @@ impl Disks {
                 return Err(DurableError::NotEncrypted);
             }
         }
+        key.expect_fit()?;
         let own = match found {
             Some((own, opener)) if opener == key => own,
             found => FolderKey::new(found.map(|(own, _)| own.data), key)?,
@@ -169,6 +188,7 @@ impl Disks {
         }
         let outsides = self.outsides()?;
         let found = find(&outsides, [from, to])?.map(|(own, _)| own);
+        to.map_or(Ok(()), Key::expect_fit)?;
         if !self.is_half_converted()? {
             let present = self.unlock(from.or(to).filter(|_| found.is_some()), None)?;
             if found.is_some() == to.is_some() {

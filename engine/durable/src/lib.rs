@@ -24,6 +24,7 @@ pub mod doctor;
 mod keeper;
 mod keys;
 mod losers;
+mod losses;
 mod pace;
 mod path;
 #[cfg(feature = "planted-bugs")]
@@ -49,12 +50,13 @@ pub use backup::{
 };
 pub use checkpoint::{load_pieces, pieces_of};
 pub use keeper::Keeper;
-pub use keys::{change_key, stored_schema};
+pub use keys::{BEFORE_RECOVERY, change_key, check_key, stored_schema};
+pub use losses::{FILES_ARE_GONE, FileWatch, Inspect};
 pub use pace::Pace;
 pub use path::Fate;
 #[cfg(feature = "planted-bugs")]
 pub use planted::Bug;
-pub use recovery::{Disks, LOG, is_of_database, open, open_on, open_read_only};
+pub use recovery::{Disks, LOG, PARTS, is_of_database, open, open_on, open_read_only};
 pub use restore::{restore, restore_on};
 pub use schedule::Schedule;
 pub use trouble::Pauses;
@@ -264,6 +266,9 @@ pub enum DurableError {
     /// The folder is encrypted, and no key was given.
     #[error("the folder is encrypted, and no key was given; no data was changed, give its key")]
     KeyNeeded,
+    /// The key is not taken for new data.
+    #[error(transparent)]
+    UnfitKey(#[from] quorate_log::KeyError),
     /// A key was given, but the folder or one of its logs is plain.
     #[error(
         "a key was given, but the folder or a part of it is not encrypted; no data was changed; if \

@@ -31,7 +31,7 @@ pub struct Disks {
 pub const LOG: &str = "log";
 
 /// The folders of the log and of the two checkpoints.
-pub(crate) const PARTS: [&str; 3] = [LOG, "checkpoint-0", "checkpoint-1"];
+pub const PARTS: [&str; 3] = [LOG, "checkpoint-0", "checkpoint-1"];
 
 /// Opens the database in a folder, or creates an empty one there. Blocks while it reads all the
 /// data. The database accepts commits for as long as the [`Keeper`] lives.
@@ -153,6 +153,7 @@ pub fn open_on(
 ) -> Result<(Database, Keeper), DurableError> {
     let disks = disks.with_key_of(durability)?;
     let disk = Arc::clone(&disks.log);
+    let watch = crate::FileWatch::of(&disks);
     let Loaded { path, database, mut files, recovered, schema, mut now } =
         load(name, dictionary, params, durability, disks)?;
     let (applier, since) = (database.applier(), now.since);
@@ -172,7 +173,7 @@ pub fn open_on(
         files.grown_bytes = u64::MAX;
     }
     let keeper =
-        Keeper::start(path, applier, (files, SchemaFile { disk, schema: now }), durability);
+        Keeper::start(path, applier, (files, SchemaFile { disk, schema: now }), watch, durability);
     let keeper = keeper.map_err(|error| {
         let source = io::Error::new(error.kind(), format!("there is no thread for it: {error}"));
         DurableError::Folder { folder: durability.folder.clone(), source }

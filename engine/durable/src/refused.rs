@@ -155,6 +155,7 @@ fn barred_file(folder: &Path) -> Option<String> {
     let parts = PARTS.iter().map(|part| folder.join(part)).chain(is_part.then(|| folder.into()));
     let mut files = parts.flat_map(fs::read_dir).flatten().flatten().map(|entry| entry.path());
     let file = files.find(|file| {
+        quorate_forks::reserve_stdio();
         let opened = || fs::OpenOptions::new().read(true).write(true).open(file);
         file.is_file() && opened().is_err_and(|why| why.kind() == io::ErrorKind::PermissionDenied)
     })?;

@@ -1,6 +1,6 @@
 //! Restoring a backup into a folder, as the first checkpoint of an otherwise new database.
 //!
-//! While the checkpoint is written, a mark in the log's state prevents opening the folder: a
+//! Until the checkpoint is written, a mark in the log's state prevents opening the folder: a
 //! partial or empty database must not be mistaken for the restored one.
 
 use std::sync::Arc;
@@ -59,12 +59,15 @@ pub fn restore_on(
     if !is_empty && !was_restoring {
         return Err(RestoreError::NotEmpty);
     }
-    // Read the whole backup before writing anything, so that a damaged one changes nothing.
     let schema = Schema::new(backup.dictionary(), Index(0));
     let database = Database::open(name, backup.dictionary().clone(), params)?;
     let applier = database.applier();
-    let index = backup.load(&applier)?;
     log.save_state(UNFINISHED)?;
+    let loaded = backup.load(&applier);
+    if loaded.is_err() {
+        log.save_state(&recovered.state)?; // a damaged backup changes nothing
+    }
+    let index = loaded?;
     first.write(index, applier.image_stream(), || {})?;
     if index > Index(0) {
         // Start the log here, so that it is not mistaken for a log with the whole history.

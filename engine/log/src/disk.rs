@@ -38,6 +38,12 @@ pub trait Disk: Debug + Send + Sync {
         Ok(u64::MAX)
     }
 
+    /// The files that were opened or created here, and that somebody else has deleted or replaced
+    /// since. Writes to them still succeed.
+    fn missing(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Whether the log on this disk is encrypted: see [`Seal::over`].
     fn seal(&self) -> &Seal {
         &Seal::Plain

@@ -1,8 +1,9 @@
 //! A folder of the file system as the disk of a log, for one process at a time.
 
+use std::collections::BTreeMap;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::UNIX_EPOCH;
 use std::{fs, io};
 
@@ -12,6 +13,7 @@ use quorate_planted::plant;
 
 use crate::disk::{Disk, File};
 use crate::handle::{Handle, sync};
+use crate::samples::Samples;
 
 /// A locked folder that serves as a [`Disk`]. It stays the folder that was opened, even if it is
 /// renamed.
@@ -24,6 +26,8 @@ pub struct Folder {
     /// Held while a file is [`UNFINISHED`]. A second thread would take that file for a leftover,
     /// and the first would then write to a file without a name.
     creating: Mutex<()>,
+    /// The files that have to be there; see [`Disk::missing`].
+    expected: Mutex<BTreeMap<String, Weak<Sampled>>>,
     #[cfg(feature = "planted-bugs")]
     bug: Option<crate::Bug>,
 }
@@ -56,13 +60,28 @@ impl Folder {
             _unshared: unshared,
             _lock: lock.map_err(|(_, error)| error)?,
             creating: Mutex::new(()),
+            expected: Mutex::new([(LOCK.to_owned(), Weak::new())].into()),
             #[cfg(feature = "planted-bugs")]
             bug: None,
         })
     }
 
-    /// Waits until the name of a new file is on stable storage.
-    fn sync_name(&self, file: Opened) -> io::Result<Box<dyn File>> {
+    fn expected(&self) -> MutexGuard<'_, BTreeMap<String, Weak<Sampled>>> {
+        self.expected.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Creates a file, and waits until its name is on stable storage.
+    fn add(
+        &self,
+        name: &str,
+        fill: impl FnOnce(&fs::File) -> io::Result<()>,
+    ) -> io::Result<Box<dyn File>> {
+        let _turn = self.creating.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(replaced) = self.expected().get_mut(name) {
+            *replaced = Weak::new();
+        }
+        let file = create_with(&self.handle, name, fill)?;
+        self.expected().insert(name.to_owned(), Arc::downgrade(&file.shared));
         plant!(self, NameUnsynced, return Ok(Box::new(file)));
         self.handle.sync()?;
         Ok(Box::new(file))
@@ -84,13 +103,14 @@ pub(crate) fn create(folder: &Handle, name: &str, start: &[u8], bytes: u64) -> i
     create_with(folder, name, |file| fill(file, start, bytes))
 }
 
-fn create_with(
+pub(crate) fn create_with(
     folder: &Handle,
     name: &str,
     fill: impl FnOnce(&fs::File) -> io::Result<()>,
 ) -> io::Result<Opened> {
-    let filled =
-        |opened: Opened| fill(&opened.file).and_then(|()| sync(&opened.file)).map(|()| opened);
+    let filled = |opened: Opened| {
+        fill(&opened.shared.file).and_then(|()| sync(&opened.shared.file)).map(|()| opened)
+    };
     let file = unfinished(folder).and_then(filled).inspect_err(|_| {
         // On a full disk the partial file would use up the remaining room. It may not exist.
         let _ = folder.remove_file(UNFINISHED);
@@ -108,7 +128,7 @@ fn unfinished(folder: &Handle) -> io::Result<Opened> {
         }
         file => file?,
     });
-    let file = &opened.file;
+    let file = &opened.shared.file;
     if !folder.adopt(file)? {
         folder.share(file, LOCK)?;
     }
@@ -154,16 +174,15 @@ impl Disk for Folder {
     }
 
     fn create(&self, name: &str, start: &[u8], bytes: u64) -> io::Result<Box<dyn File>> {
-        let _turn = self.creating.lock().unwrap_or_else(PoisonError::into_inner);
-        self.sync_name(create(&self.handle, name, start, bytes)?)
+        self.add(name, |file| fill(file, start, bytes))
     }
 
     fn reserve(&self, name: &str, bytes: u64) -> io::Result<Box<dyn File>> {
-        let _turn = self.creating.lock().unwrap_or_else(PoisonError::into_inner);
-        self.sync_name(create_with(&self.handle, name, |file| reserve(file, bytes))?)
+        self.add(name, |file| reserve(file, bytes))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
+        self.expected().remove(name);
         self.handle.remove_file(name)
     }
 
@@ -172,7 +191,24 @@ impl Disk for Folder {
     }
 
     fn open(&self, name: &str) -> io::Result<Box<dyn File>> {
-        Ok(Box::new(Opened::new(self.handle.file(name)?)))
+        let opened = Opened::new(self.handle.file(name)?);
+        let mut expected = self.expected();
+        let watched = expected.entry(name.to_owned()).or_default();
+        if watched.strong_count() == 0 {
+            *watched = Arc::downgrade(&opened.shared);
+        }
+        Ok(Box::new(opened))
+    }
+
+    fn missing(&self) -> Vec<String> {
+        let expected = self.expected();
+        let lost = expected.iter().filter(|(name, open)| {
+            let Some(open) = open.upgrade() else { return self.handle.has_lost(name, None) };
+            // A write that hangs must not hold up the status.
+            self.handle.has_lost(name, Some(&open.file))
+                || open.samples.try_lock().is_ok_and(|mut it| it.show_change(&open.file))
+        });
+        lost.map(|(name, _)| name.clone()).collect()
     }
 }
 
@@ -181,35 +217,49 @@ impl Disk for Folder {
 #[derive(Debug)]
 pub(crate) struct Opened {
     _unshared: Unshared,
+    shared: Arc<Sampled>,
+}
+
+#[derive(Debug)]
+struct Sampled {
     file: fs::File,
+    samples: Mutex<Samples>,
 }
 
 impl Opened {
     fn new(file: fs::File) -> Opened {
-        Opened { _unshared: Unshared::new(&file), file }
+        let samples = Mutex::new(Samples::of(&file));
+        Opened { _unshared: Unshared::new(&file), shared: Arc::new(Sampled { file, samples }) }
+    }
+
+    fn samples(&self) -> MutexGuard<'_, Samples> {
+        self.shared.samples.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl File for Opened {
     fn bytes(&self) -> io::Result<u64> {
-        Ok(self.file.metadata()?.len())
+        Ok(self.shared.file.metadata()?.len())
     }
 
     fn read(&self, offset: u64, to: &mut [u8]) -> io::Result<()> {
-        self.file.read_exact_at(to, offset)
+        self.shared.file.read_exact_at(to, offset)
     }
 
     fn write(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.file.write_all_at(bytes, offset)
+        let mut samples = self.samples();
+        samples.note_write(offset, bytes);
+        self.shared.file.write_all_at(bytes, offset).inspect_err(|_| *samples = Samples::default())
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        sync(&self.file)
+        // The system may drop the pages that it could not write.
+        sync(&self.shared.file).inspect_err(|_| *self.samples() = Samples::default())
     }
 
     /// The file's creation time, which no copy shares, and its inode number.
     fn place(&self) -> io::Result<u128> {
-        let about = self.file.metadata()?;
+        let about = self.shared.file.metadata()?;
         let made = about.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
         let made = made.map_or(0, |since| since.as_nanos() as u64);
         Ok(u128::from(made) << 64 | u128::from(about.ino()))
@@ -327,6 +377,33 @@ mod tests {
             scope.spawn(|| repeat("a", &|| folder.create("a", b"", 1)));
             repeat("b", &|| folder.reserve("b", 1));
         });
+    }
+
+    #[test]
+    fn only_files_that_others_delete_or_replace_are_missing() {
+        let place = tempfile::tempdir().unwrap();
+        let folder = Folder::open(place.path()).unwrap();
+        let _open = ["a", "b", "c", "d", "d"].map(|name| folder.create(name, b"", 1).unwrap());
+        folder.remove("c").unwrap();
+        assert_eq!(folder.missing(), [""; 0]);
+        fs::rename(place.path().join("a"), place.path().join("b")).unwrap();
+        assert_eq!(folder.missing(), ["a", "b"]);
+    }
+
+    #[test]
+    fn a_file_that_others_empty_or_overwrite_is_missing() {
+        for older in [&[][..], &[0; 4096]] {
+            let place = tempfile::tempdir().unwrap();
+            let folder = Folder::open(place.path()).unwrap();
+            let mut file = folder.create("a", b"", 4096).unwrap();
+            for byte in 1..4 {
+                file.write(byte.into(), &[byte; 100]).unwrap();
+                assert_eq!(folder.missing(), [""; 0]);
+            }
+            fs::write(place.path().join("a"), older).unwrap();
+            file.write(200, &[9; 100]).unwrap();
+            assert_eq!([folder.missing(), folder.missing()], [["a"]; 2]);
+        }
     }
 
     #[test]

@@ -198,6 +198,17 @@ impl Handle {
         }
     }
 
+    /// True if nothing has this name, or another file than `open`. A failing disk proves neither.
+    pub(crate) fn has_lost(&self, name: &str, open: Option<&fs::File>) -> bool {
+        match stat::fstatat(&self.file, name, AtFlags::empty()) {
+            Ok(named) => {
+                let open = open.and_then(|file| stat::fstat(file).ok());
+                open.is_some_and(|open| open.st_ino != named.st_ino)
+            }
+            Err(error) => error == Errno::ENOENT,
+        }
+    }
+
     /// True if the name is a symbolic link.
     pub(crate) fn is_link(&self, name: impl AsRef<OsStr>) -> io::Result<bool> {
         let found = stat::fstatat(&self.file, name.as_ref(), AtFlags::AT_SYMLINK_NOFOLLOW)?;
@@ -342,6 +353,7 @@ fn kind_of(found: &FileStat) -> SFlag {
 
 /// Opens a file, and retries if a signal interrupts the call.
 fn open_at(folder: &impl AsFd, name: &OsStr, flags: OFlag, mode: Mode) -> io::Result<fs::File> {
+    quorate_forks::reserve_stdio();
     loop {
         match fcntl::openat(folder, name, flags, mode) {
             Err(Errno::EINTR) => {}

@@ -3,7 +3,7 @@
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-use crate::folder::{Folder, OWN, create};
+use crate::folder::{Folder, OWN, create, create_with};
 use crate::handle::Handle;
 use crate::state;
 
@@ -107,6 +107,52 @@ impl Home {
         }
         self.handle.sync()?;
         Ok(self.path.join(aside))
+    }
+
+    /// Copies the logs `parts` into the new folder `to`, and calls `finish` with the copy's path.
+    /// The copy gets its name only when it is whole. Does nothing if it is there already.
+    ///
+    /// # Errors
+    ///
+    /// File system errors, and those of `finish`.
+    pub fn copy(
+        &self,
+        parts: &[&str],
+        to: &str,
+        finish: impl FnOnce(&Path) -> io::Result<()>,
+    ) -> io::Result<()> {
+        const DRAFT: &str = "unfinished-copy";
+        if self.handle.has(to)? {
+            return self.handle.sync();
+        }
+        self.remove_folder(DRAFT)?;
+        let (mut logs, mut bytes) = (Vec::new(), 0);
+        for part in parts {
+            let from = self.handle.folder(part)?;
+            let mut names = from.files()?;
+            names.retain(|name| !OWN.contains(&&**name));
+            for name in &names {
+                bytes += from.file(name)?.metadata()?.len();
+            }
+            logs.push((part, from, names));
+        }
+        // Or each retry would fill the disk.
+        if self.handle.free_bytes()? < bytes {
+            return Err(nix::errno::Errno::ENOSPC.into());
+        }
+        let draft = self.handle.make_folder(DRAFT)?.adopted()?;
+        for (part, from, names) in logs {
+            let copy = draft.make_folder(part)?.adopted()?;
+            for name in names {
+                create_with(&copy, &name, |mut new| {
+                    io::copy(&mut from.file(&name)?, &mut new).map(drop)
+                })?;
+            }
+            copy.sync()?;
+        }
+        finish(&self.path.join(DRAFT))?;
+        self.handle.rename(DRAFT, to)?;
+        self.handle.sync()
     }
 
     fn exchange(&self, name: &str, new: &str, aside: &str) -> io::Result<()> {

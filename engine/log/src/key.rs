@@ -3,10 +3,11 @@
 use std::io::{self, Read as _};
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::{fmt, fs};
 
-use ring::pbkdf2;
+use ring::{digest, pbkdf2};
 use subtle::ConstantTimeEq as _;
 use thiserror::Error;
 use zeroize::Zeroizing;
@@ -28,6 +29,10 @@ struct Inner {
     is_passphrase: bool,
     /// The first salt and its result, so that opening a folder again costs nothing.
     stretched: OnceLock<([u8; 16], Secret)>,
+    /// The file that it was read from, if that can be read again.
+    file: OnceLock<PathBuf>,
+    /// Stored data was opened with it.
+    is_in_use: AtomicBool,
 }
 
 /// Why there is no [`Key`].
@@ -40,6 +45,12 @@ pub enum KeyError {
     /// The key has more than 4096 bytes.
     #[error("the key has more than {MAX_BYTES} bytes; give 64 hexadecimal digits, or a passphrase")]
     TooLong,
+    /// New data was to be encrypted with a TLS key or a certificate.
+    #[error(
+        "nothing was encrypted: the key is a PEM file, as for TLS, whose renewal would make the \
+         data unreadable; make a key for the data with `quorate key new`"
+    )]
+    Pem,
     /// The key file cannot be read.
     #[error("the key file {} cannot be read: {source}; check its name and mode", path.display())]
     File {
@@ -99,16 +110,71 @@ impl Key {
         fs::File::open(path)
             .and_then(|file| file.take(2 * MAX_BYTES as u64).read_to_end(&mut content))
             .map_err(|source| KeyError::File { path: path.to_owned(), source })?;
-        Key::parse(&content)
+        let key = Key::parse(&content)?;
+        let is_descriptor =
+            ["/dev/fd", "/dev/stdin", "/proc"].iter().any(|it| path.starts_with(it));
+        if let Ok(file) = std::path::absolute(path)
+            && file.is_file()
+            && !is_descriptor
+        {
+            key.0.file.get_or_init(|| file);
+        }
+        Ok(key)
+    }
+
+    /// Tells keys apart without revealing them: the first 16 digits that `sha256sum` prints for a
+    /// file from `quorate key new`. Every passphrase gives the word `passphrase`, because its hash
+    /// would help to guess it.
+    pub fn fingerprint(&self) -> String {
+        if self.0.is_passphrase {
+            return "passphrase".to_owned();
+        }
+        let digits =
+            |byte: &u8| [byte >> 4, byte & 15].map(|it| b"0123456789abcdef"[usize::from(it)]);
+        let mut hash = digest::Context::new(&digest::SHA256);
+        self.0.bytes.iter().for_each(|byte| hash.update(&digits(byte)));
+        hash.update(b"\n");
+        hash.finish().as_ref()[..8].iter().flat_map(digits).map(char::from).collect()
+    }
+
+    /// The file that [`Key::read`] got it from, unless that was a pipe or the like.
+    #[doc(hidden)]
+    pub fn file(&self) -> Option<&Path> {
+        self.0.file.get().map(PathBuf::as_path)
+    }
+
+    /// True for a TLS key or a certificate. Comments may come before its first line.
+    #[doc(hidden)]
+    pub fn is_pem(&self) -> bool {
+        const START: &[u8] = b"-----BEGIN ";
+        self.0.bytes.windows(START.len()).any(|part| part == START)
+    }
+
+    /// Refuses a PEM file, unless data has it as its key already: such data needs its backups.
+    #[doc(hidden)]
+    pub fn expect_fit(&self) -> Result<(), KeyError> {
+        if self.is_pem() && !self.0.is_in_use.load(Relaxed) { Err(KeyError::Pem) } else { Ok(()) }
+    }
+
+    /// Notes that stored data has this key, or may have it.
+    #[doc(hidden)]
+    pub fn note_use(&self) {
+        self.0.is_in_use.store(true, Relaxed);
     }
 
     fn new(bytes: &[u8], is_passphrase: bool) -> Key {
         let bytes = Zeroizing::new(bytes.to_vec());
-        Key(Arc::new(Inner { bytes, is_passphrase, stretched: OnceLock::new() }))
+        Key(Arc::new(Inner {
+            bytes,
+            is_passphrase,
+            stretched: OnceLock::new(),
+            file: OnceLock::new(),
+            is_in_use: AtomicBool::new(false),
+        }))
     }
 
     pub(crate) fn stretch(&self, salt: &[u8; 16]) -> Secret {
-        let Inner { bytes, is_passphrase, stretched } = &*self.0;
+        let Inner { bytes, is_passphrase, stretched, .. } = &*self.0;
         if let Some((_, secret)) = stretched.get().filter(|(known, _)| known == salt) {
             return secret.clone();
         }

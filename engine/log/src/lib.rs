@@ -48,6 +48,7 @@ mod planted;
 mod read_folder;
 mod recovery;
 mod remains;
+mod samples;
 mod seal;
 mod sealed;
 mod state;

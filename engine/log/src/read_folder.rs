@@ -28,9 +28,15 @@ impl ReadFolder {
     ///
     /// File system errors; `WouldBlock` if the folder is open for writing.
     pub fn open(path: &Path) -> io::Result<ReadFolder> {
+        quorate_forks::reserve_stdio();
         let lock = |file| Flock::lock(file, FlockArg::LockSharedNonblock).map_err(|(_, why)| why);
         let lock = if_there(fs::File::open(path.join("lock")))?.map(lock).transpose()?;
         Ok(ReadFolder { path: path.to_owned(), _lock: lock })
+    }
+
+    /// Opens a folder that another process may be writing.
+    pub fn unlocked(path: &Path) -> ReadFolder {
+        ReadFolder { path: path.to_owned(), _lock: None }
     }
 }
 

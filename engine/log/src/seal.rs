@@ -50,6 +50,7 @@ impl DataKey {
     ///
     /// As [`DataKey::random`].
     pub fn wrap(&self, key: &Key) -> io::Result<[u8; Self::WRAPPED_BYTES]> {
+        key.expect_fit().map_err(|why| io::Error::new(io::ErrorKind::InvalidInput, why))?;
         let salt = random()?;
         let mut bytes = Zeroizing::new([&salt[..], &self.0[..]].concat());
         DataKey(Arc::new(key.stretch(&salt))).sealer().seal(b"key", &mut bytes, salt.len())?;
@@ -61,6 +62,7 @@ impl DataKey {
         let (salt, sealed) = wrapped.split_first_chunk()?;
         let mut bytes = Zeroizing::new(sealed.to_vec());
         DataKey(Arc::new(key.stretch(salt))).sealer().open(b"key", &mut bytes)?;
+        key.note_use();
         Some(DataKey(Arc::new(Zeroizing::new(bytes[..].try_into().ok()?))))
     }
 

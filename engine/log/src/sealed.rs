@@ -191,6 +191,10 @@ impl Disk for Sealed {
         self.0.free_bytes()
     }
 
+    fn missing(&self) -> Vec<String> {
+        self.0.missing()
+    }
+
     fn seal(&self) -> &Seal {
         &self.1
     }

@@ -93,6 +93,7 @@ pub struct Server<Q> {
 impl<Q: Copy> Server<Q> {
     /// Without listeners a turn only waits for the signal.
     pub fn new(mut listeners: Vec<Listener>, site: Site<Q>) -> io::Result<Self> {
+        quorate::forks::reserve_stdio();
         let poll = Poll::new()?;
         for listener in &mut listeners {
             poll.registry().register(&mut listener.socket, LISTENERS, Interest::READABLE)?;
@@ -182,6 +183,7 @@ impl<Q: Copy> Server<Q> {
             if leaver == Some(None) {
                 return Some(TICK);
             }
+            quorate::forks::reserve_stdio();
             let Ok(accepted) = unless_blocked(|| self.listeners[listener].socket.accept()) else {
                 return Some(TICK); // perhaps no descriptor is free
             };

@@ -12,7 +12,7 @@ use crate::document::{STATES, state};
 use crate::facts::{Absence, Facts};
 
 /// These kinds are served with a count of 0 too, so that a graph of them has no gaps.
-const KINDS: [ProblemKind; 11] = [
+const KINDS: [ProblemKind; 14] = [
     ProblemKind::NoQuorum,
     ProblemKind::Storage,
     ProblemKind::WrongAddress,
@@ -24,6 +24,9 @@ const KINDS: [ProblemKind; 11] = [
     ProblemKind::Memory,
     ProblemKind::Procedures,
     ProblemKind::Certificate,
+    ProblemKind::Restart,
+    ProblemKind::SetAside,
+    ProblemKind::Clock,
 ];
 
 /// The body of `/metrics`. Without facts it only says that the node does not answer.

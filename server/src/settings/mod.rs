@@ -230,6 +230,13 @@ impl Settings {
         }
     }
 
+    /// False if the settings, or a file that they name, came through a pipe.
+    pub(crate) fn can_be_read_again(&self) -> bool {
+        let file = self.sources.file.as_ref().map(|file| self.sources.current.join(file));
+        let mut paths = KEYS.iter().filter_map(|key| self.path(key)).chain(file.as_deref());
+        paths.all(|path| path.is_file() || path.is_dir() || !path.exists())
+    }
+
     /// Reads the file again.
     pub(crate) fn read_again(&self) -> Result<Self, Error> {
         Ok(Self { is_log_taken: self.is_log_taken, ..Self::of(self.sources.clone())? })

@@ -142,8 +142,8 @@ impl Record {
             Call::Open { path, .. } if !path.exists() => self.rename(None, Some(path))?,
             Call::Make { path } if !path.exists() => self.rename(None, Some(path))?,
             Call::Rename { from, to } => self.rename(Some(from), Some(to))?,
-            Call::Remove { path } => self.rename(Some(path), None)?,
-            Call::Sync { .. } | Call::Open { .. } | Call::Make { .. } => {}
+            Call::Remove { path } if path.exists() => self.rename(Some(path), None)?,
+            Call::Sync { .. } | Call::Open { .. } | Call::Make { .. } | Call::Remove { .. } => {}
         }
         Ok(self.now)
     }

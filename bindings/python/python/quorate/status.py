@@ -76,6 +76,7 @@ class Health(TypedDict):
     latency: list[tuple[float | None, int]]
     """A histogram of the commits in a cluster: each bucket's upper end, and its count."""
     problems: list[Problem]
+    key_fingerprint: str | None
     disk_free_bytes: int | None
     last_backup: datetime | None
     """When the last backup that it knows of was completed, on any node."""

@@ -143,6 +143,10 @@ fn commit(
 /// Stopping waits for the other nodes, and closing the database must not wait for that.
 fn stop(house: &House) -> io::Result<Report> {
     let shared = Arc::clone(&house.database.node().map_err(io::Error::other)?.shared);
+    if shared.is_served.load(Ordering::Relaxed) {
+        let why = "a worker cannot stop a served node; use close() to detach this worker";
+        return Ok(Report::Failed(why.to_owned()));
+    }
     let (answer, answered) = mpsc::channel();
     let stop = move || drop(answer.send(shared.end_and_wait(true)));
     Thread::named("quorate-errands").spawn(stop)?;

@@ -108,6 +108,7 @@ impl Database {
             key: None,
             procedures,
             route,
+            inspector: None,
             sharing: None,
             sweeper: None,
         })
@@ -188,6 +189,7 @@ impl Sharing {
         let workers = Workers::of(&database).expect("it was opened with shared memory");
         let of_cluster = database.cluster_status().map(|status| status.cluster_id as u32);
         workers.set_data_id(of_cluster.or(database.keeper().map(|_| 0)));
+        quorate_forks::reserve_stdio();
         let (outer, inner) = UnixDatagram::pair()?;
         outer.set_write_timeout(Some(Duration::from_secs(5)))?;
         let door = (Descriptor::new(outer), Descriptor::new(inner));
@@ -254,6 +256,7 @@ impl House {
             let mut both = [listener.as_fd(), self.door.1.as_fd()]
                 .map(|it| PollFd::new(it, PollFlags::POLLIN));
             let _ = poll(&mut both, TICK_MS); // after a signal nothing is ready
+            quorate_forks::reserve_stdio();
             let taken = match both.map(|one| one.any() == Some(true)) {
                 _ if self.is_closed.load(Ordering::SeqCst) => return,
                 [true, _] => listener.accept().and_then(|(new, _)| {

@@ -109,6 +109,7 @@ impl Errands {
         let channel = match idle {
             Some(channel) => channel,
             None => {
+                quorate_forks::reserve_stdio();
                 let [own, owners] = <[_; 2]>::from(UnixStream::pair()?).map(Channel::new);
                 own.socket().set_write_timeout(Some(self.desk.timeout))?;
                 send_descriptors(&door.socket, 0, &[owners.socket()])?;
@@ -156,6 +157,10 @@ impl Errands {
     pub(crate) fn stop(&self) -> Result<(), ClusterError> {
         if self.is_alone {
             return Err(ClusterError::Alone);
+        }
+        if self.desk.read_only {
+            let why = "a read-only worker cannot stop the node; use close() to detach this worker";
+            return Err(ClusterError::Owner { why: why.to_owned() });
         }
         let why = match self.send(&Errand::Stop, &[]).and_then(|sent| sent.finish(LIMIT_MAX)) {
             Ok((Report::Failed(why), _)) => why,

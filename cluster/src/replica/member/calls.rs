@@ -55,6 +55,8 @@ pub(super) struct Calls {
     ids: BTreeSet<TransactionId>,
     /// The newest logged time, ms.
     time_ms: u64,
+    /// The batches up to this number began before the clock was reset, and must run again.
+    reset_after: u64,
 }
 
 #[derive(Debug, Default)]
@@ -90,14 +92,14 @@ impl Calls {
         Self { time_ms, ..Self::default() }
     }
 
-    /// Notes the time of a logged batch.
+    /// Notes the time of a logged batch. Only after a reset is it less than the last.
     pub(super) fn note_time(&mut self, time_ms: u64) {
-        self.time_ms = self.time_ms.max(time_ms);
+        self.time_ms = time_ms;
     }
 
     /// The same calls, with the newest batch time that `others` noted.
     pub(super) fn behind_those(mut self, others: &Self) -> Self {
-        self.note_time(others.time_ms);
+        self.time_ms = self.time_ms.max(others.time_ms);
         self
     }
 
@@ -242,7 +244,10 @@ impl Member {
             return Ok(()); // the log decides the outcome, as for the first copy
         }
         let is_lacking = !node.settings.has_program && !node.procedures.has(&request);
-        if is_lacking && node.lists_fitter_voter() {
+        if request.is_clock_reset() {
+            leading.calls.time_ms = 0;
+            leading.calls.reset_after = node.newest_batch;
+        } else if is_lacking && node.lists_fitter_voter() {
             return Err(RefusalReason::WrongTerm); // it waits for the next leader: see `succession`
         }
         leading.calls.ids.insert(id);
@@ -272,7 +277,9 @@ impl Member {
     pub(in super::super) fn batch_context(&self, node: &Node, number: u64) -> Option<BatchContext> {
         let leading = self.leading.as_ref()?;
         let queue = leading.calls.running(number)?;
-        Some(BatchContext { queue, epoch: node.epoch.counter, term: leading.term().0 })
+        // A batch from before the reset must not pass its time on to later ones.
+        let reset_after = Some(leading.calls.reset_after).filter(|it| *it < number).unwrap_or(0);
+        Some(BatchContext { queue, epoch: node.epoch.counter, term: leading.term().0, reset_after })
     }
 
     /// Refuses waiting calls during a dispute. A call that was fenced meanwhile gets its outcome
@@ -315,7 +322,8 @@ impl Member {
         let rest = calls.split_off(ran.answers.len());
         leading.calls.queue(queue).again(rest);
         let given_up = |call: &Waiting| leading.knows(node, call.id) != Outcome::Unknown;
-        let is_closed_off = leading.barrier.index.is_some();
+        let is_closed_off =
+            leading.barrier.index.is_some() || ran.number <= leading.calls.reset_after;
         if calls.iter().any(given_up) || self.digests.is_disputed() || is_closed_off {
             return leading.calls.queue(queue).again(calls);
         }
@@ -424,7 +432,7 @@ impl Member {
         index: Index,
         done: &mut Vec<super::requests::Done>,
     ) {
-        node.logged_time_ms = node.logged_time_ms.max(time_ms);
+        node.logged_time_ms = time_ms;
         node.counters.calls += lines.len() as u64;
         for Line { id, answer, .. } in lines {
             if id.origin != node.origin() {

@@ -246,6 +246,9 @@ impl<'h> Requests<'h> {
         request: CallRequest,
         limit: Option<Duration>,
     ) -> Result<CallHandle, CallError> {
+        if request.is_clock_reset() {
+            return Err(CallError::UnknownProcedure { name: request.name });
+        }
         let Host { shared, procedures, budget, .. } = self.host;
         let reserved = id.map(|id| match self.reserved.get_mut(&id.sequence) {
             Some(one) if !one.is_used && one.id == id => {

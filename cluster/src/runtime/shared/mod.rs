@@ -111,6 +111,8 @@ pub(crate) struct Shared {
     pub(super) checkpoints: OnceLock<Arc<CheckpointSigns>>,
     /// The node's folder has a key.
     pub(crate) is_encrypted: AtomicBool,
+    /// No application runs in this process, so only an operator may stop the node.
+    pub(crate) is_served: AtomicBool,
     pub(super) post: OnceLock<Arc<Post>>,
     /// For the tickets of a client with a lease.
     itself: Weak<Self>,
@@ -181,6 +183,7 @@ impl Shared {
             waker,
             idle: IdleRuntime::default(),
             checkpoints: OnceLock::new(),
+            is_served: AtomicBool::new(false),
             is_encrypted: AtomicBool::new(false),
             post: OnceLock::new(),
             lease: Lease::default(),

@@ -21,6 +21,7 @@ wire_enum!(AdminRequest, "no such admin request", {
     7 => Recover,
     8 => Revoke(revoked),
     9 => Reinstate(revoked),
+    10 => ResetClock,
 });
 
 /// Appends a request.

@@ -83,6 +83,11 @@ fn health() -> impl Strategy<Value = NodeHealth> {
                 opened_unix_ms: commits_per_second,
                 last_backup_unix_ms: ready.then_some(n[1]),
                 sync_latency: Latency { counts, sum_us: n[2] },
+                key_fingerprint: Some("passphrase".to_owned()),
+                warnings: vec![crate::health::Warning::new(
+                    crate::ProblemKind::Clock,
+                    "is late".to_owned(),
+                )],
                 disk_free_bytes: Some(n[3]),
                 certificates: vec![crate::Expiry {
                     is_ca: ready,

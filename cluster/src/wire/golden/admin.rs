@@ -114,6 +114,8 @@ fn health(phase: Phase, role: Role, storage: StorageState) -> NodeHealth {
         opened_unix_ms: None,
         last_backup_unix_ms: None,
         sync_latency: Latency::default(),
+        key_fingerprint: None,
+        warnings: Vec::new(),
         disk_free_bytes: None,
         certificates: Vec::new(),
         guests: 0,

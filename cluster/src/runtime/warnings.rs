@@ -1,0 +1,63 @@
+//! Gathers the problems that only this node can see, for its health report.
+
+use tracing::warn;
+
+use super::Runtime;
+use crate::epoch::Epoch;
+use crate::health::{NodeHealth, Warning};
+use crate::problem_kind::ProblemKind;
+
+/// The warnings about past events.
+#[derive(Debug, Default)]
+pub(super) struct Noted {
+    while_forming: Option<Warning>,
+    dropped_commits: Option<Warning>,
+}
+
+impl Runtime {
+    /// Shows a warning until the node has a cluster.
+    pub(crate) fn warn_until_ready(&mut self, warning: Option<Warning>) {
+        self.checkups.noted.while_forming = warning;
+    }
+
+    /// Keeps the commits that this node would drop for a newer epoch, or reports their loss.
+    pub(super) fn set_aside_before(&mut self, epoch: Epoch) {
+        if !self.replica.may_have_more_than(epoch) {
+            return;
+        }
+        if let Some(keeper) = &self.keeper {
+            return keeper.set_aside(epoch.counter);
+        }
+        let text = format!(
+            "has no disk, and dropped commits up to log index {} that `recover` may have lost; \
+             check the data, and restart the node to end this warning",
+            self.replica.applied()
+        );
+        warn!("this node {text}");
+        self.checkups.noted.dropped_commits = Some(Warning::new(ProblemKind::SetAside, text));
+    }
+
+    pub(super) fn with_warnings(&self, mut health: NodeHealth) -> NodeHealth {
+        let (noted, found) = (&self.checkups.noted, &mut health.warnings);
+        found.extend(noted.while_forming.clone().filter(|_| self.stamp.0 == 0));
+        found.extend(noted.dropped_commits.clone());
+        found.extend(self.clock_warnings());
+        found.extend(self.runner.overrun().filter(|_| health.hindrance.is_none()));
+        let transport = self.transport.as_ref();
+        if let Some(why) = transport.and_then(|it| it.tls_failure()) {
+            let text = format!("would not start again with its present TLS files: {why}");
+            found.push(Warning::new(ProblemKind::Restart, text));
+        }
+        if let Some(node) = transport.and_then(|it| it.foreign_caller()) {
+            let text = format!(
+                "is listed by node {node} of another cluster, and may have begun a second one \
+                 after losing its data; if so, save a backup and restart it with an empty directory"
+            );
+            found.push(Warning::new(ProblemKind::WrongAddress, text));
+        }
+        if let Some(keeper) = &self.keeper {
+            keeper.inspector.describe(&mut health);
+        }
+        health
+    }
+}
