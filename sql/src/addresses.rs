@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use quorate::schema::Type;
 use rusqlite::functions::FunctionFlags;
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, Error, Result};
@@ -34,6 +35,17 @@ pub(crate) fn add_functions(connection: &Connection, flags: FunctionFlags) -> Re
             given => convert(given).ok_or_else(wrong),
         })
     })
+}
+
+/// The value of an address in a `uint4` or in bytes.
+pub fn address_value(ty: &Type, text: &str) -> Option<quorate::Value> {
+    match ty {
+        Type::Unsigned(4) => {
+            Some(quorate::Value::Unsigned(text.parse::<Ipv4Addr>().ok()?.to_bits().into()))
+        }
+        Type::Binary(_) => octets(text).map(quorate::Value::Bytes),
+        _ => None,
+    }
 }
 
 /// The bytes and the count of bits in `192.0.2.0/24`. An address alone has all its bits.

@@ -108,7 +108,7 @@ pub(crate) fn compare_times(a: &str, b: &str) -> Ordering {
     }
 }
 
-fn instant_ns(text: &str) -> Option<i128> {
+pub(crate) fn instant_ns(text: &str) -> Option<i128> {
     let rest = &mut text.as_bytes();
     let mut time_ns = i128::from(take_date(rest)?) * i128::from(DAY_NS);
     if take(rest, b" Tt").is_some() {

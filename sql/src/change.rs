@@ -22,7 +22,7 @@ use crate::prepare::{Action, Prepared, mixed_with_catalog};
 use crate::shape::{self, Dml, OnViolation};
 use crate::sqlite::Statement;
 use crate::tables::Table;
-use crate::tokens::{Kind, Token};
+use crate::tokens::{Token, parameter_numbers};
 use crate::write::{Target, Writing};
 use crate::{Error, ErrorKind, Session, SqlValue, StatementKind, quote_name, to_sql};
 
@@ -33,6 +33,8 @@ pub(crate) struct Change {
     statement: Statement,
     pub(crate) on_violation: OnViolation,
     is_joined: bool,
+    /// An INSERT reads its table under another name, so SQLite does not gather its rows first.
+    gathers: bool,
     omitted: Rc<[bool]>,
     upserts: Vec<Upsert>,
     returning: Option<Statement>,
@@ -82,12 +84,20 @@ impl Session {
         prepared.has_numeric_text = self.has_numeric_text(&facts) || dml.cut.is_some();
         prepared.description.parameters = statement.parameter_names();
         let mut functions = self.tables.functions.iter().filter(|it| it.class == table.class);
-        prepared.description.queries_its_table = queries(&table, tokens, &facts)
-            || functions.any(|it| facts.reads.iter().any(|read| read.0 == it.name));
+        let searches = functions.any(|it| facts.reads.iter().any(|read| read.0 == it.name));
+        prepared.description.queries_its_table = searches || queries(&table, tokens, &facts);
         let names_autoid = Cell::new(self.names_autoid(&facts));
         let (is_joined, upserts, returning) = (dml.is_joined, Vec::new(), None);
-        let mut change =
-            Change { table, statement, on_violation, is_joined, omitted, upserts, returning };
+        let mut change = Change {
+            table,
+            statement,
+            on_violation,
+            is_joined,
+            gathers: searches && dml.is_insert,
+            omitted,
+            upserts,
+            returning,
+        };
         if dml.cut.is_some() {
             match self.compile_clauses(sql, tokens, dml, &mut change, &names_autoid) {
                 Ok(names) => prepared.description.parameters = names,
@@ -127,8 +137,11 @@ impl Session {
             let (mut excluded, mut update) = (Vec::new(), None);
             if let Some(set) = upsert.set {
                 let alias = quote_name(dml.alias.as_ref().unwrap_or(&table.name));
-                let set = rewriter.copy(set, Some(&mut excluded))?;
-                let condition = upsert.condition.map(|it| rewriter.copy(it, Some(&mut excluded)));
+                // As in SQLite, a table of that name hides the proposed row.
+                let is_hidden = alias.eq_ignore_ascii_case("\"excluded\"");
+                let mut copy = |part| rewriter.copy(part, (!is_hidden).then_some(&mut excluded));
+                let set = copy(set)?;
+                let condition = upsert.condition.map(copy);
                 let condition = condition.transpose()?.unwrap_or("1".into());
                 let row = format!("{} = ?{}", table.reference_name, rewriter.names.len() + 1);
                 update = Some(compile(format!(
@@ -217,25 +230,8 @@ fn indexes_of(table: &Table, upsert: &shape::Upsert<'_>) -> Result<Vec<usize>, E
 }
 
 impl<'a> Rewriter<'a> {
-    /// Numbers the parameters by SQLite's rules.
     fn new(sql: &'a str, table: &'a Table, tokens: &[Token<'_>]) -> Result<Self, Error> {
-        const PARAMETERS_MAX: usize = 32_766;
-        let (mut names, mut numbers, mut known) = (Vec::new(), HashMap::new(), HashMap::new());
-        for token in tokens.iter().filter(|token| token.kind == Kind::Parameter) {
-            let number = match token.text.strip_prefix('?') {
-                Some("") => names.len() + 1,
-                Some(digits) => digits.parse().unwrap_or(0),
-                None => *known.entry(token.text).or_insert(names.len() + 1),
-            };
-            if !(1..=PARAMETERS_MAX).contains(&number) {
-                return Err(Error::new(ErrorKind::Statement, "too many SQL variables"));
-            }
-            names.resize(names.len().max(number), None);
-            if token.text != "?" {
-                names[number - 1].get_or_insert_with(|| token.text.to_owned());
-            }
-            numbers.insert(token.start, number);
-        }
+        let (names, numbers) = parameter_numbers(tokens)?;
         Ok(Rewriter { sql, table, names, numbers })
     }
 
@@ -292,7 +288,7 @@ impl Change {
         context.writing.replace(Some(Writing {
             on_violation: self.on_violation,
             omitted: Some(Rc::clone(&self.omitted)),
-            proposed: (!self.upserts.is_empty()).then(Vec::new),
+            proposed: (self.gathers || !self.upserts.is_empty()).then(Vec::new),
             joined: self.is_joined.then(BTreeMap::new),
             written: self.returning.is_some().then(Vec::new),
             blocked: (self.on_violation == OnViolation::Abort && self.upserts.is_empty())

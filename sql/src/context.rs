@@ -87,6 +87,8 @@ pub(crate) type Written = (Handle, Vec<Value>);
 
 #[derive(Default)]
 pub(crate) struct Context {
+    /// By their names, for [`STORED`](crate::typing::STORED).
+    pub(crate) tables: RefCell<foldhash::HashMap<String, Rc<crate::tables::Table>>>,
     /// Cursors hold it too, and end before the transaction does.
     pub(crate) open: RefCell<Option<Rc<Open>>>,
     /// True once a statement has read or written a class in the open transaction.

@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
 
+use quorate::forks::floats::with_standard_floats;
 use quorate::schema::calendar::{date_text, time_text};
 use quorate::schema::{FieldDef, FieldId, RecordRef, Type};
 use quorate::{Dictionary, Reference, Value};
@@ -38,7 +39,7 @@ pub fn to_sql<'a>(dictionary: &'a Dictionary, ty: &Type, value: &'a Value) -> Sq
         Value::Boolean(value) => (*value).into(),
         Value::Signed(number) => (*number).into(),
         Value::Unsigned(number) => (*number).into(),
-        Value::Float(number) => real(widen(*number)),
+        Value::Float(number) => real(with_standard_floats(|| widen(*number))),
         Value::Double(number) => real(*number),
         Value::Text(text) => text.as_str().into(),
         Value::Bytes(bytes) => bytes.as_slice().into(),
@@ -91,10 +92,12 @@ pub(crate) fn convert(
         (Type::Boolean | Type::Signed(_) | Type::Unsigned(_) | Type::Autoid, value) => {
             whole_number(value).and_then(|number| integer(ty, number))
         }
-        (Type::Double, value) => real_number(value).map(Value::Double),
-        (Type::Float, value) => real_number(value)
-            .filter(|number| (*number as f32).is_finite() == number.is_finite())
-            .map(|number| Value::Float(number as f32)),
+        (Type::Double, value) => with_standard_floats(|| real_number(value)).map(Value::Double),
+        (Type::Float, value) => with_standard_floats(|| {
+            real_number(value)
+                .filter(|number| (*number as f32).is_finite() == number.is_finite())
+                .map(|number| Value::Float(number as f32))
+        }),
         (Type::Char(_) | Type::String, SqlValue::Integer(number)) => {
             Some(Value::Text(number.to_string()))
         }
@@ -110,6 +113,13 @@ pub(crate) fn convert(
         _ => None,
     };
     converted.ok_or_else(|| format!("takes {}, not {}", form(dictionary, ty), describe(value)))
+}
+
+/// The truth value of a word in an imported file. Conditions read the same words.
+pub fn boolean_word(text: &str) -> Option<bool> {
+    let is_among = |words: &str| words.split(' ').any(|word| word.eq_ignore_ascii_case(text));
+    let is_true = is_among("true t yes y on 1 wahr vrai");
+    (is_true || is_among("false f no n off 0 falsch faux")).then_some(is_true)
 }
 
 /// The value of a type whose SQL form is text, JSON aside.

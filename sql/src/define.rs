@@ -20,6 +20,7 @@ use crate::shape::{self, Reader};
 use crate::tables::{Table, is_internal};
 use crate::tokens::Token;
 use crate::transaction::engine;
+use crate::typing::Ty;
 use crate::undo::{Made, with_row};
 use crate::{Column, Error, ErrorKind, Session, SqlValue, quote_name, to_value, using};
 
@@ -203,7 +204,15 @@ impl Session {
         let Some(class) = name(self)? else { return Ok(false) };
         self.expect_no_snapshot()?;
         let result = self.query(&sql[start..], values).and_then(|rows| {
-            let columns = rows.columns().to_vec();
+            let types = rows
+                .session()
+                .cache
+                .current()
+                .types
+                .iter()
+                .cloned()
+                .chain(std::iter::repeat(Ty::Unknown));
+            let columns: Vec<_> = rows.columns().iter().cloned().zip(types).collect();
             Ok((columns, rows.into_vec()?))
         });
         self.rollback_engine();
@@ -303,13 +312,13 @@ fn alteration(
 /// The fields for the result of a query, and its rows as their values.
 fn typed(
     dictionary: &Dictionary,
-    columns: &[Column],
+    columns: &[(Column, Ty)],
     rows: Vec<OwnedRow>,
     marks: &mut Marks,
     told: &mut Vec<String>,
 ) -> Result<(Vec<FieldDef>, Vec<Vec<Value>>), Error> {
     let mut fields: Vec<FieldDef> = Vec::new();
-    for (at, column) in columns.iter().enumerate() {
+    for (at, (column, ty)) in columns.iter().enumerate() {
         let name = column.name.clone();
         if fields.iter().any(|field| field.name.eq_ignore_ascii_case(&name)) {
             let error = Error::refused(format!("two columns have the name {name}"));
@@ -324,13 +333,14 @@ fn typed(
         };
         let values = rows.iter().map(|row| &row[at]);
         let has = |is_it: fn(&SqlValue<'_>) -> bool| values.clone().any(is_it);
-        let found = match () {
-            () if has(|value| matches!(value, SqlValue::Blob(_))) => Type::Binary(None),
-            () if has(|value| matches!(value, SqlValue::Text(_))) => Type::String,
-            () if has(|value| matches!(value, SqlValue::Real(_))) => Type::Double,
-            () if has(|value| matches!(value, SqlValue::Integer(_))) => Type::Signed(8),
-            () => Type::String,
-        };
+        let found = type_of(ty, &values).unwrap_or_else(|| {
+            if declared.is_none() {
+                told.push(format!(
+                    "the column {name} is TEXT, as nothing shows its type; choose one with CAST"
+                ));
+            }
+            Type::String
+        });
         let field = |ty| FieldDef { name: name.clone(), ty, nullable: true, default: None };
         let rounded = |field: &FieldDef| {
             let doubles = values.clone().filter(|_| field.ty == Type::Double);
@@ -347,6 +357,7 @@ fn typed(
         if declared.is_none() && found == Type::String && has_number {
             told.push(format!("the column {name} has text and numbers, and keeps all as text"));
         }
+        told.extend(ty.loss_in_table(&name).filter(|_| declared.is_none()));
         let field = declared.unwrap_or_else(|| field(found));
         if let Some(why) = rounded(&field) {
             return Err(misfit(&name, &why));
@@ -362,6 +373,25 @@ fn typed(
     };
     let rows = rows.into_iter().map(convert).collect::<Result<_, _>>()?;
     Ok((fields, rows))
+}
+
+/// The type that holds these values, or without any the type of their expression.
+fn type_of<'v>(
+    expression: &Ty,
+    values: &(impl Iterator<Item = &'v SqlValue<'static>> + Clone),
+) -> Option<Type> {
+    let has = |is_it: fn(&SqlValue<'_>) -> bool| values.clone().any(is_it);
+    Some(match expression.plain() {
+        _ if has(|value| matches!(value, SqlValue::Blob(_))) => Type::Binary(None),
+        _ if has(|value| matches!(value, SqlValue::Text(_))) => Type::String,
+        _ if has(|value| matches!(value, SqlValue::Real(_))) => Type::Double,
+        _ if has(|value| matches!(value, SqlValue::Integer(_))) => Type::Signed(8),
+        Ty::Integer => Type::Signed(8),
+        Ty::Real => Type::Double,
+        Ty::Text => Type::String,
+        Ty::Blob => Type::Binary(None),
+        _ => return None,
+    })
 }
 
 impl From<SchemaChangeError> for Error {

@@ -13,7 +13,7 @@ use quorate::schema::Type;
 use quorate::{Handle, Record, Transaction, Value};
 
 use crate::change::OwnedRow;
-use crate::convert::{convert, integer, read};
+use crate::convert::{integer, read};
 use crate::rowid::LastRow;
 use crate::shape::OnViolation;
 use crate::tables::Table;
@@ -120,7 +120,7 @@ impl Direct {
             (_, SqlValue::Real(number)) if number.is_nan() || column.is_text() => return None,
             _ => {}
         }
-        let stored = convert(&self.table.dictionary, &column.ty, value).ok()?;
+        let stored = column.convert(&self.table.dictionary, value).ok()?;
         (!column.is_numeric || numeric::expect_exact(value, &stored).is_ok()).then_some(stored)
     }
 

@@ -141,3 +141,11 @@ impl Session {
         self.commit_check = Some(Box::new(check));
     }
 }
+
+#[doc(hidden)]
+impl Error {
+    /// A driver's refusal of a parameter.
+    pub fn parameter(message: String) -> Error {
+        Error::new(ErrorKind::Parameter, message)
+    }
+}

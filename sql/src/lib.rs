@@ -26,6 +26,7 @@
 //! calls back through `vtab`: `plan` chooses an index, `walk` reads, `write` writes. SQLite never
 //! commits anything of the engine's; `transaction` does. Introspection and DDL run on `catalog`, a
 //! second SQLite connection with an empty ordinary table for each class.
+//! `typing` converts what is compared with a column as a write would.
 //! `direct` runs the plainest statements on one row without SQLite.
 
 #[cfg(doctest)]
@@ -72,6 +73,7 @@ mod tables;
 mod tokens;
 mod transaction;
 mod turns;
+mod typing;
 mod undo;
 mod using;
 mod value;
@@ -101,3 +103,5 @@ pub use tokens::{is_complete, quote_name, split};
 pub use value::{Params, SqlValue};
 #[doc(hidden)]
 pub use vtab::drop_modules;
+#[doc(hidden)]
+pub use {addresses::address_value, convert::boolean_word, typing::Compared};

@@ -17,13 +17,27 @@ pub(crate) enum Matcher {
     Address { bits: usize },
 }
 
+/// A blob that begins with one of these is text under `COLLATE BINARY` or `COLLATE CASEFOLD`.
+pub(crate) const EXACT_MARK: &[u8] = b"\xFF=";
+pub(crate) const FOLDED_MARK: &[u8] = b"\xFF~";
+
+impl Matcher {
+    pub(crate) fn folding(self, is_folded: bool) -> Matcher {
+        match self {
+            Matcher::Element { .. } => Matcher::Element { is_folded },
+            Matcher::Start { .. } => Matcher::Start { is_folded },
+            Matcher::Address { .. } => self,
+        }
+    }
+}
+
 /// A column that SQLite has read, with the bits of its row if it is an address.
 pub(crate) type Read = (usize, Option<u32>);
 
 /// The right side of a `MATCH`, in the terms of its column.
 pub(crate) struct Sought {
     column: usize,
-    matcher: Matcher,
+    pub(crate) matcher: Matcher,
     pub(crate) value: Value,
     /// Of an address: its width, and the most bits that a prefix may have.
     pub(crate) bits: Option<(u32, u32)>,
@@ -62,6 +76,10 @@ impl Sought {
         let (dictionary, known) = (&table.dictionary, &table.columns[column]);
         let wrong = |why: String| misfit(&format!("MATCH on {}.{}", table.name, known.name), &why);
         let matcher = known.matcher.ok_or_else(unfit)?;
+        let collated = collated(&known.ty, given);
+        let (matcher, given) = collated
+            .as_ref()
+            .map_or((matcher, given), |(is_folded, text)| (matcher.folding(*is_folded), text));
         let found = match matcher {
             _ if *given == SqlValue::Null => None,
             Matcher::Element { .. } => {
@@ -121,6 +139,17 @@ impl Sought {
             _ => None,
         }
     }
+}
+
+/// The text behind a mark, and whether its case is ignored.
+fn collated<'v>(ty: &Type, given: &'v SqlValue<'_>) -> Option<(bool, SqlValue<'v>)> {
+    let (Type::Char(_) | Type::String, SqlValue::Blob(bytes)) =
+        (item_type(ty).unwrap_or(ty), given)
+    else {
+        return None;
+    };
+    let text = bytes.strip_prefix(EXACT_MARK).or(bytes.strip_prefix(FOLDED_MARK))?;
+    Some((bytes.starts_with(FOLDED_MARK), str::from_utf8(text).ok()?.into()))
 }
 
 /// An address with [`Sought::bits`].

@@ -108,13 +108,16 @@ pub(crate) struct Request {
 }
 
 /// A way to read a table. Its arguments are those of `access`, then one for each of `matched`, then
-/// those of `filters`, and those that only `wide` needs.
+/// those of `filters`, and those that only `timed` or `wide` needs.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Plan {
     pub(crate) access: Access,
     /// Columns with an equality that `access` does not use. SQLite builds no index of its own on a
     /// virtual table, so a join would take quadratic time: the cursor builds a hash table instead.
     pub(crate) matched: Vec<usize>,
+    /// In place of those, a TEXT column that is joined to a date or time, and so is hashed by its
+    /// meaning: the position of the argument, and the column.
+    pub(crate) timed: Option<(usize, usize)>,
     /// It has such a column, or an equality with a literal, whose rows are worth keeping too.
     pub(crate) may_hash: bool,
     pub(crate) filters: Vec<Filter>,
@@ -233,6 +236,7 @@ pub(crate) fn choose(survey: &Survey<'_>, request: &Request) -> Choice {
         let best = others.into_iter().min_by(|a, b| sorted_cost(a).total_cmp(&sorted_cost(b)));
         let mut best = best.expect("a scan is always possible");
         estimator.complete(&mut best);
+        best.match_times(table, request);
         best
     });
     best.match_wide_numbers(table, &usable);
@@ -393,6 +397,7 @@ impl Choice {
         let plan = Plan {
             access,
             matched: Vec::new(),
+            timed: None,
             may_hash: false,
             filters: Vec::new(),
             is_volatile: false,
@@ -424,6 +429,23 @@ impl Choice {
             Some(column) => differs_in_loop(column, request),
             None => request.has_collate,
         })
+    }
+
+    fn match_times(&mut self, table: &Table, request: &Request) {
+        let is_timed = |c: &&Condition| {
+            c.operator == Operator::Equal
+                && !(c.is_constant || c.is_volatile)
+                && c.position < REPORTED_LISTS
+                && ["instant", "time_of_day"].contains(&c.collation.as_str())
+                && table.columns.get(c.column).is_some_and(|it| it.is_text() && Key::fits(it))
+        };
+        let is_free = self.plan.matched.is_empty() && self.arguments.iter().all(|it| !it.1);
+        if let Some(condition) = request.conditions.iter().find(is_timed).filter(|_| is_free) {
+            self.plan.timed = Some((self.arguments.len(), condition.column));
+            self.plan.may_hash = true;
+            self.arguments.push((condition.position, false));
+            self.cost *= GAIN;
+        }
     }
 
     fn match_wide_numbers(&mut self, table: &Table, usable: &[&Condition]) {
@@ -504,7 +526,8 @@ impl Plan {
             Access::Nearest { .. } => "nearest first (distance<?)".to_owned(),
         };
         text.extend(self.is_grouped.then_some(" in groups"));
-        for (at, column) in self.matched.iter().enumerate() {
+        for (at, column) in self.matched.iter().chain(self.timed.iter().map(|it| &it.1)).enumerate()
+        {
             text.extend([if at == 0 { " hashed by " } else { ", " }, &table.columns[*column].name]);
         }
         text

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use foldhash::HashMap;
+use quorate::forks::floats::with_standard_floats;
 use quorate::schema::Type;
 
 use crate::change::Change;
@@ -46,11 +47,18 @@ pub struct Description {
     /// True for a write such as `INSERT INTO t ... WHERE NOT EXISTS (SELECT ... FROM t)`, which
     /// decides by rows of its table that it only reads. Snapshot isolation does not protect those.
     pub queries_its_table: bool,
+    /// The positions of parameters, each with what it is compared with.
+    #[doc(hidden)]
+    pub compared: Vec<(usize, crate::Compared)>,
 }
 
 pub(crate) struct Prepared {
     pub(crate) description: Description,
     pub(crate) action: Action,
+    /// The types of the result's columns; empty if they are not known.
+    pub(crate) types: Vec<crate::typing::Ty>,
+    /// The positions of parameters, each with a column that may be unable to read it.
+    pub(crate) doubted: Vec<(usize, crate::typing::Ty)>,
     pub(crate) kept: crate::driver::Kept,
     pub(crate) has_collate: bool,
     pub(crate) has_numeric_text: bool,
@@ -142,10 +150,18 @@ impl Cache {
 impl Prepared {
     pub(crate) fn new(kind: StatementKind, action: Action) -> Prepared {
         let (parameters, columns) = (Vec::new(), Vec::new());
-        let description = Description { kind, parameters, columns, queries_its_table: false };
+        let description = Description {
+            kind,
+            parameters,
+            columns,
+            queries_its_table: false,
+            compared: Vec::new(),
+        };
         Prepared {
             description,
             action,
+            types: Vec::new(),
+            doubted: Vec::new(),
             kept: crate::driver::Kept::default(),
             has_collate: false,
             has_numeric_text: false,
@@ -166,10 +182,25 @@ impl Session {
 
     pub(crate) fn compile_and_plan(&mut self, sql: &str) -> Result<Prepared, Error> {
         let tokens = shape::statement(sql)?;
+        with_standard_floats(|| {
+            let prepared = self.compile_verbatim(sql, &tokens)?;
+            if matches!(prepared.action, Action::Describe(_)) {
+                Ok(prepared)
+            } else {
+                self.with_types(sql, &tokens, prepared)
+            }
+        })
+    }
+
+    pub(crate) fn compile_verbatim(
+        &mut self,
+        sql: &str,
+        tokens: &[Token<'_>],
+    ) -> Result<Prepared, Error> {
         let has_collate = tokens.iter().any(|token| token.is("COLLATE"));
         self.context.has_collate.set(has_collate);
-        self.context.planning.replace(Planning::new(&tokens));
-        let mut prepared = self.compile_tokens(sql, &tokens).map_err(|error| {
+        self.context.planning.replace(Planning::new(tokens));
+        let mut prepared = self.compile_tokens(sql, tokens).map_err(|error| {
             // A table that could not be declared has the better message.
             self.context.failure.take().unwrap_or(error)
         })?;

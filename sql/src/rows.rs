@@ -16,8 +16,8 @@ pub struct Column {
     pub name: String,
     /// The declared type, such as `DATE` or `BOOLEAN`, if it is a column of a table as it is.
     pub declared_type: Option<String>,
-    /// The type of the field, if it is a column of a class as it is. In a `UNION` the values of
-    /// other arms may be of any type.
+    /// The type of the field, if it is a column of a class as it is. In a `UNION` all arms must
+    /// have that type.
     pub field_type: Option<Type>,
 }
 

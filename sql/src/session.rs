@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use quorate::forks::floats::with_standard_floats;
 use quorate::{Access, Connection, Database, Index, Isolation};
 use rusqlite::functions::FunctionFlags;
 
@@ -77,7 +78,7 @@ impl Session {
                 })
             })?;
         }
-        main.trusted(|connection| sqlite::add_last_insert_rowid(connection, &context))?;
+        main.trusted(|connection| sqlite::add_session_functions(connection, &context))?;
         Ok(Session {
             cache: Cache::default(),
             catalog: None,
@@ -111,8 +112,8 @@ impl Session {
         sql: &str,
         params: impl Into<Params<'p>>,
     ) -> Result<Rows<'_>, Error> {
-        let (rows, changed_rows) =
-            self.run(sql, params.into()).inspect_err(|_| self.context.pause())?;
+        let (rows, changed_rows) = with_standard_floats(|| self.run(sql, params.into()))
+            .inspect_err(|_| self.context.pause())?;
         Ok(Rows::new(self, rows, changed_rows))
     }
 
@@ -194,7 +195,9 @@ impl Session {
         self.warning_handler = Box::new(handler);
     }
 
-    pub(crate) fn warn(&mut self, warning: &str) {
+    /// Gives a driver's warning to the handler.
+    #[doc(hidden)]
+    pub fn warn(&mut self, warning: &str) {
         (self.warning_handler)(warning);
     }
 
@@ -208,6 +211,11 @@ impl Session {
             self.prepare(sql)?;
             let prepared = self.cache.current();
             let values = params.in_order(&prepared.description.parameters)?;
+            for (at, ty) in &prepared.doubted {
+                if let Some(warning) = ty.judge(&values[*at])? {
+                    (self.warning_handler)(&warning);
+                }
+            }
             self.context.has_collate.set(prepared.has_collate);
             self.context.has_numeric_text.set(prepared.has_numeric_text);
             self.context.ignores_autoids.set(prepared.ignores_autoids);
@@ -332,6 +340,14 @@ impl Session {
         vtab::declare(&self.main.connection, &self.context, &tables)?;
         // Views remember the columns of their tables until SQLite reads its schema again.
         self.main.run("PRAGMA writable_schema = RESET")?;
+        self.context.tables.replace(
+            tables
+                .all
+                .iter()
+                .chain(&tables.functions)
+                .map(|it| (it.name.clone(), Rc::clone(it)))
+                .collect(),
+        );
         self.tables = tables;
         Ok(())
     }

@@ -11,12 +11,15 @@ use std::marker::PhantomData;
 use std::ptr::{self, NonNull};
 use std::rc::Rc;
 
+use quorate::forks::floats::with_standard_floats;
 use rusqlite::functions::FunctionFlags;
+use rusqlite::types::{ToSqlOutput, Value, ValueRef};
 use rusqlite::{Connection, ffi};
 
 use crate::calendar::compare_instant_bytes;
 use crate::context::Context;
 use crate::shape::row_values;
+use crate::typing::{STORED, stored};
 use crate::vtab::hidden::plain_type;
 use crate::vtab::items;
 use crate::{Error, ErrorKind, Session, SqlValue};
@@ -35,6 +38,23 @@ struct Owned(Rc<Context>);
 unsafe impl Send for Owned {}
 
 impl Owned {
+    fn stored(&self, call: &rusqlite::functions::Context<'_>) -> Option<Value> {
+        let given = match call.get_raw(0) {
+            ValueRef::Integer(number) => number.into(),
+            ValueRef::Real(number) => number.into(),
+            other => other.as_str().ok()?.into(),
+        };
+        let (tables, name) = (self.0.tables.borrow(), call.get_raw(2).as_str().ok()?);
+        let table = tables.get(call.get_raw(1).as_str().ok()?)?;
+        Some(match stored(table, table.columns.iter().find(|it| it.name == name)?, &given)? {
+            SqlValue::Null => Value::Null,
+            SqlValue::Integer(number) => number.into(),
+            SqlValue::Real(number) => number.into(),
+            SqlValue::Text(text) => text.into_owned().into(),
+            SqlValue::Blob(bytes) => bytes.into_owned().into(),
+        })
+    }
+
     fn last_insert_rowid(&self) -> rusqlite::Result<i64> {
         self.0.last_insert_rowid().map_err(|error| {
             let message = error.to_string();
@@ -44,11 +64,18 @@ impl Owned {
     }
 }
 
-/// Replaces SQLite's `last_insert_rowid()`, which knows nothing of classes.
-pub(crate) fn add_last_insert_rowid(
+/// Replaces SQLite's `last_insert_rowid()`, which knows nothing of classes, and adds [`STORED`].
+pub(crate) fn add_session_functions(
     connection: &rusqlite::Connection,
     context: &Rc<Context>,
 ) -> rusqlite::Result<()> {
+    let (owned, pure) = (Owned(Rc::clone(context)), FunctionFlags::SQLITE_DETERMINISTIC);
+    connection.create_scalar_function(
+        STORED,
+        3,
+        pure | FunctionFlags::SQLITE_UTF8,
+        move |call| Ok(owned.stored(call).map_or(ToSqlOutput::Arg(0), ToSqlOutput::Owned)),
+    )?;
     let (owned, flags) = (Owned(Rc::clone(context)), FunctionFlags::SQLITE_UTF8);
     connection
         .create_scalar_function("last_insert_rowid", 0, flags, move |_| owned.last_insert_rowid())
@@ -203,7 +230,7 @@ impl Statement {
     #[inline]
     pub(crate) fn step(&mut self) -> Result<bool, Error> {
         // SAFETY: the statement is valid, and `&mut self` shows that no value of it is borrowed.
-        match unsafe { ffi::sqlite3_step(self.raw.as_ptr()) } {
+        match with_standard_floats(|| unsafe { ffi::sqlite3_step(self.raw.as_ptr()) }) {
             ffi::SQLITE_ROW => Ok(true),
             ffi::SQLITE_DONE => Ok(false),
             code => Err(last_error(&self.connection, code, ErrorKind::Value)),

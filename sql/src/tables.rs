@@ -11,7 +11,7 @@ use quorate::schema::{ClassDef, ClassId, FieldDef, FieldId, IndexDef, IndexForm,
 use quorate::{Database, Dictionary, Lookup, Value};
 
 use crate::casefold::CASEFOLD;
-use crate::convert::{declared_type, integer_range};
+use crate::convert::{convert, declared_type, integer_range};
 use crate::matching::{self, Matcher};
 use crate::plan::{Plan, Statistics};
 use crate::sqlite::{ResultColumn, Statement};
@@ -573,6 +573,25 @@ impl TableColumn {
             _ if self.twin_of.is_some() => CASEFOLD,
             _ => "BINARY",
         }
+    }
+
+    /// The one conversion of a value for this column, in writes and in conditions.
+    #[inline]
+    pub(crate) fn convert(
+        &self,
+        dictionary: &Dictionary,
+        value: &SqlValue<'_>,
+    ) -> Result<Value, String> {
+        convert(dictionary, &self.ty, value).or_else(|why| match value {
+            SqlValue::Text(text) if self.is_address() => {
+                crate::address_value(&self.ty, text).ok_or(why)
+            }
+            _ => Err(why),
+        })
+    }
+
+    pub(crate) fn is_address(&self) -> bool {
+        matches!(self.matcher, Some(Matcher::Address { .. }))
     }
 
     pub(crate) fn is_text(&self) -> bool {

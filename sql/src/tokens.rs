@@ -2,6 +2,10 @@
 //!
 //! Nothing here judges syntax: text that is wrong gives tokens too, and SQLite finds the mistake.
 
+use std::collections::HashMap;
+
+use crate::{Error, ErrorKind};
+
 /// The statements of a script, each with its offset in bytes, without their semicolons and without
 /// the comments between them. The last one needs no semicolon.
 ///
@@ -29,6 +33,31 @@ pub fn is_complete(script: &str) -> bool {
 /// A name in double quotes, so that SQL reads it as it is.
 pub fn quote_name(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// The names of a statement's parameters, and the number of the one that starts at an offset.
+type Parameters = (Vec<Option<String>>, HashMap<usize, usize>);
+
+/// Numbers the parameters by SQLite's rules.
+pub(crate) fn parameter_numbers(tokens: &[Token<'_>]) -> Result<Parameters, Error> {
+    const PARAMETERS_MAX: usize = 32_766;
+    let (mut names, mut numbers, mut known) = (Vec::new(), HashMap::new(), HashMap::new());
+    for token in tokens.iter().filter(|token| token.kind == Kind::Parameter) {
+        let number = match token.text.strip_prefix('?') {
+            Some("") => names.len() + 1,
+            Some(digits) => digits.parse().unwrap_or(0),
+            None => *known.entry(token.text).or_insert(names.len() + 1),
+        };
+        if !(1..=PARAMETERS_MAX).contains(&number) {
+            return Err(Error::new(ErrorKind::Statement, "too many SQL variables"));
+        }
+        names.resize(names.len().max(number), None);
+        if token.text != "?" {
+            names[number - 1].get_or_insert_with(|| token.text.to_owned());
+        }
+        numbers.insert(token.start, number);
+    }
+    Ok((names, numbers))
 }
 
 /// The start and end of the next statement, and whether a semicolon ends it.

@@ -148,7 +148,7 @@ impl<'t> Walk<'t> {
                     (self.current, self.rest) = (rows.next(), Rest::Nearest(Box::new(rows)));
                 }
             }
-            _ if plan.matched.is_empty() && plan.filters.is_empty() => {
+            _ if plan.matched.is_empty() && plan.timed.is_none() && plan.filters.is_empty() => {
                 let hits = search.hits(None)?;
                 self.give(if plan.wide.is_empty() { hits } else { search.exactly(hits) });
             }

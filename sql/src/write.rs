@@ -9,7 +9,7 @@ use quorate::{Handle, MultiplyHasher, Transaction, Value};
 use smallvec::SmallVec;
 
 use crate::context::Written;
-use crate::convert::{convert, integer, misfit};
+use crate::convert::{integer, misfit};
 use crate::rowid::{LastRow, Rowids};
 use crate::shape::OnViolation;
 use crate::sqlite::Argument;
@@ -337,7 +337,7 @@ fn value_of(table: &Table, at: usize, argument: Argument<'_>) -> Result<Value, E
     }
     // In SQLite's own digits, so that the text equals the number in later comparisons.
     let value = if column.is_text() { argument.with_real_as_text() } else { argument.value() };
-    let converted = convert(&table.dictionary, &column.ty, &value).map_err(|why| wrong(&why))?;
+    let converted = column.convert(&table.dictionary, &value).map_err(|why| wrong(&why))?;
     if column.is_numeric {
         crate::numeric::expect_exact(&value, &converted).map_err(|why| wrong(&why))?;
     }

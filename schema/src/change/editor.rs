@@ -239,6 +239,9 @@ impl<'d> Editor<'d> {
                 nocase: index.nocase.contains(&at).then_some(NOWHERE),
                 ..PartSyntax::of(vec![Name::new(field)])
             };
+            for part in &index.nocase {
+                keep_matching_exact(&mut editor.schema.classes[at], &index.parts[*part].0);
+            }
             let name = editor.member_name(at, &index.name, Kind::Index);
             let parts = index.parts.iter().enumerate().map(part).collect();
             let NewIndex { form, unique, .. } = *index;
@@ -477,6 +480,19 @@ fn redirect(ty: &mut TypeSyntax, old: &str, new: &str) {
         }
         Some(ArgumentSyntax::Type(item)) => redirect(item, old, new),
         _ => {}
+    }
+}
+
+/// Marks a list before it gets its first `nocase` index, so that the index changes no answer.
+fn keep_matching_exact(class: &mut ClassSyntax, name: &str) {
+    let Some(field) = class.fields.iter().find(|it| it.name.text == name && it.is_list()) else {
+        return;
+    };
+    let mark = Mark::Exact(field.name.first()).event();
+    let mut parts = class.indexes.iter().flat_map(|index| &index.parts);
+    let is_folded = parts.any(|part| part.nocase.is_some() && part.path[0].text == name);
+    if !is_folded && class.events.iter().all(|event| event.name.text != mark.name) {
+        class.events.push(mark.syntax(&[]));
     }
 }
 

@@ -10,6 +10,7 @@
 //! | hidden | `TTL_clock_time` added this field | `nullable datetime ttl__inserted;` |
 //! | hidden | `TTL_count` added this field | `autoid ttl__number;` |
 //! | numeric | this `double` is SQL's `NUMERIC` | `event <new> numeric__NAME;` |
+//! | exact | no index makes SQL's `MATCH` ignore case in this list | `event <new> exact__NAME;` |
 //! | stamp | the schema was changed while it was open | `enum Changed__ { at_HEX };` |
 //! | labels | these things are shown under other names | `struct Names__ { string names__ ..` |
 //! | placeholder | a dropped field had this position | `nullable boolean NAME__gone;` |
@@ -32,6 +33,7 @@ use crate::{
 
 const KEPT: &str = "kept__";
 const NUMERIC: &str = "numeric__";
+const EXACT: &str = "exact__";
 const STAMP: &str = "Changed__";
 const LABELS: &str = "Names__";
 const LABELS_FIELD: &str = "names__";
@@ -44,6 +46,7 @@ pub(crate) enum Mark<'n> {
     /// For a field or index. The empty name stands for the class.
     Kept(&'n str),
     Numeric(&'n str),
+    Exact(&'n str),
 }
 
 /// The names that an editor gave, by the first names of a class and of its field or index. The
@@ -55,6 +58,7 @@ impl<'n> Mark<'n> {
         let name = match self {
             Mark::Kept(name) => format!("{KEPT}{name}"),
             Mark::Numeric(name) => format!("{NUMERIC}{name}"),
+            Mark::Exact(name) => format!("{EXACT}{name}"),
         };
         EventDef { name, kind: EventKind::New }
     }
@@ -62,6 +66,7 @@ impl<'n> Mark<'n> {
     pub(crate) fn of(event: &'n EventDef) -> Option<Mark<'n>> {
         let kept = event.name.strip_prefix(KEPT).map(Mark::Kept);
         let mark = kept.or_else(|| event.name.strip_prefix(NUMERIC).map(Mark::Numeric));
+        let mark = mark.or_else(|| event.name.strip_prefix(EXACT).map(Mark::Exact));
         mark.filter(|_| event.kind == EventKind::New)
     }
 }
@@ -99,7 +104,8 @@ impl Dictionary {
                     && (name.is_empty() || is_field(name) || is_index(name) || is_rule_name(name)))
             }
             Some(Mark::Numeric(name)) => !(self.is_changed() || is_field(name)),
-            None => true,
+            // The language has no other way to say it, and a copy of the class needs it.
+            Some(Mark::Exact(_)) | None => true,
         })
     }
 
@@ -107,6 +113,13 @@ impl Dictionary {
     pub fn is_numeric(&self, class: &ClassDef, FieldId(at): FieldId) -> bool {
         let name = self.first_name((Scope::Class(class.id.0 as usize), Kind::Field, at as usize));
         class.fields[at as usize].ty == Type::Double && class.has_mark(Mark::Numeric(name))
+    }
+
+    /// True if a `nocase` index was added to this list later, and so has no say in SQL's `MATCH`.
+    #[doc(hidden)]
+    pub fn is_matched_exactly(&self, class: &ClassDef, FieldId(at): FieldId) -> bool {
+        let name = self.first_name((Scope::Class(class.id.0 as usize), Kind::Field, at as usize));
+        class.has_mark(Mark::Exact(name))
     }
 
     /// The [`Dictionary::live_fields`] that are not [hidden](Dictionary::is_hidden).
@@ -218,9 +231,11 @@ impl ClassDef {
         self.has_mark(Mark::Kept(name))
     }
 
-    /// The events that keep it, and its indexes and fields.
+    /// The events that keep it, its indexes and fields, and their meaning.
     pub(crate) fn kept_marks(&self) -> impl Iterator<Item = &EventDef> {
-        self.events.iter().filter(|event| matches!(Mark::of(event), Some(Mark::Kept(_))))
+        self.events
+            .iter()
+            .filter(|event| matches!(Mark::of(event), Some(Mark::Kept(_) | Mark::Exact(_))))
     }
 
     fn has_mark(&self, mark: Mark<'_>) -> bool {

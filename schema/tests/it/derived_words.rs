@@ -113,7 +113,10 @@ fn derive_and_editor_say_the_same_as_the_text() {
     let edited = (bare.edit().add_index("A", &new("by_v", true).with_nocase(0)))
         .add_index("A", &new("by_a_n", false).with_form(IndexForm::Prefix))
         .add_index("A", &new("by_r", false).with_form(IndexForm::Spatial));
-    assert_eq!(edited.finish().unwrap(), written);
+    // An added index must not change what MATCH finds, so the editor marks the field.
+    let marked = "unique tree<v nocase desc> by_v; prefix<a, n> by_a_n; spatial<r> by_r; \
+                  event <new> exact__v;";
+    assert_eq!(edited.finish().unwrap(), parse(marked));
     assert!(bare.edit().add_index("A", &new("by_v", false).with_nocase(1)).finish().is_err());
 }
 

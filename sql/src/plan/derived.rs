@@ -106,7 +106,8 @@ fn up_to_match<'c>(
     usable: &[&'c Condition],
     (sought, matcher): (&'c Condition, Matcher),
 ) -> Option<Vec<&'c Condition>> {
-    let (part, _) = index.keys.matched.filter(|it| it.1 == matcher)?;
+    let (part, _) =
+        index.keys.matched.filter(|it| it.1 == matcher || it.1 == matcher.folding(true))?;
     let mut used = equalities(table, &index.parts[..part], usable);
     used.push(sought);
     (used.len() > part && table.original(index.parts[part].0) == sought.column).then_some(used)

@@ -72,7 +72,8 @@ impl Columns<'_> {
         for (at, matcher) in &matchers {
             // The first index decides, so a later one changes no result.
             let column = &mut self.all[columns[*at]];
-            column.matcher.get_or_insert(*matcher);
+            let is_exact = dictionary.is_matched_exactly(self.class, column.path[0]);
+            column.matcher.get_or_insert(if is_exact { matcher.folding(false) } else { *matcher });
             column.given_spot = None;
         }
         let are_values = matches!(form, IndexForm::Values | IndexForm::Prefix)

@@ -35,6 +35,12 @@ impl<'t> Search<'_, 't> {
             let search = self.transaction.search_of(index.lookup()?)?;
             return Ok(Hits::Many(Box::new(search.overlapping(self.area(access, corners))?)));
         }
+        // An index that ignores case finds too many rows for an exact search; any other too few.
+        let matchers = index.keys.matched.map(|it| it.1).zip(sought.as_ref().map(|it| it.matcher));
+        let differing = matchers.filter(|(own, wanted)| own != wanted && !access.sorts);
+        if differing.is_some_and(|(own, wanted)| own != wanted.folding(true)) {
+            return self.scan_for(sought);
+        }
         let mut key = Parts::new();
         for ((column, operator), argument) in access.terms.iter().zip(arguments) {
             key.push(match (operator, &sought) {
@@ -50,7 +56,7 @@ impl<'t> Search<'_, 't> {
         match self.by_key(index, key, sought.as_ref().filter(|_| !access.sorts)) {
             // The index has no key for it, as for 33 bits of 32.
             Err(error) if error.kind() == ErrorKind::Value => self.scan_for(sought),
-            Ok(rows) if access.sorts => self.longest_first(rows, sought),
+            Ok(rows) if access.sorts || differing.is_some() => self.longest_first(rows, sought),
             rows => rows.map(Hits::Many),
         }
     }

@@ -8,6 +8,7 @@ use quorate::Record;
 use super::filter::{Check, Key};
 use super::{Found, Search, put_column, put_value};
 use crate::bounds::{self, Equal};
+use crate::calendar::{parse_datetime, parse_time};
 use crate::plan::Operator;
 use crate::sqlite::Argument;
 use crate::tables::Table;
@@ -132,6 +133,13 @@ impl<'t> Site<'t> {
                 Equal::One(value) => put_value(table, column, &value, &mut self.key),
             }
         }
+        if let Some((at, _)) = search.plan.timed {
+            match search.arguments[at].value() {
+                SqlValue::Null => return Ok(Some(END)),
+                SqlValue::Text(text) => put_time(text.as_bytes(), &mut self.key),
+                _ => {}
+            }
+        }
         if self.heads.is_none() {
             self.hash_rows(search)?;
         }
@@ -150,6 +158,11 @@ impl<'t> Site<'t> {
                 for column in &search.plan.matched {
                     put_column(&search.table.columns[*column], &found.1, &mut key);
                 }
+                if let Some((_, column)) = search.plan.timed
+                    && let Key::Bytes(text) = Key::read(&search.table.columns[column], &found.1)
+                {
+                    put_time(text, &mut key);
+                }
                 hashes.push(heads.hasher().hash_one(&key));
                 self.rows.push((found, END));
             }
@@ -161,4 +174,11 @@ impl<'t> Site<'t> {
         self.heads = Some(heads);
         Ok(())
     }
+}
+
+/// All spellings of a date or time get one key. Any other text gets the empty one.
+fn put_time(text: &[u8], key: &mut Vec<u8>) {
+    let text = str::from_utf8(text).unwrap_or_default();
+    let time_ns = parse_datetime(text).or_else(|| parse_time(text)?.try_into().ok());
+    key.extend(time_ns.into_iter().flat_map(i64::to_le_bytes));
 }

@@ -14,5 +14,6 @@ mod names;
 mod planner;
 mod random;
 mod session;
+mod spellings;
 mod support;
 mod values;

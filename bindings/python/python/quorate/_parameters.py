@@ -8,6 +8,7 @@ import math
 import warnings
 from datetime import date, datetime, time, timezone
 from decimal import Decimal
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import Any
 
 from . import _native, _times
@@ -20,12 +21,15 @@ _DEPTH_MAX = 64
 _ROUNDING_MAX = Decimal("0.005")
 
 
-def stored(value: object) -> object:
-    """None, a number, text or bytes."""
+def stored(value: object) -> tuple[object, str]:
+    """None, a number, text or bytes; and "list", "dict" or "address" if text stands for that."""
+    if type(value) in (IPv4Address, IPv6Address, IPv4Network, IPv6Network):
+        return str(value), "address"
     plain = _plain(value)
     if isinstance(plain, dict | list | tuple):
-        return json.dumps(_in_json(plain, 0), ensure_ascii=False, separators=(",", ":"))
-    return plain
+        text = json.dumps(_in_json(plain, 0), ensure_ascii=False, separators=(",", ":"))
+        return text, "dict" if isinstance(plain, dict) else "list"
+    return plain, ""
 
 
 def warn(text: str) -> None:

@@ -93,7 +93,7 @@ pub(super) fn run(
     let watched = place.as_mut().expect("the statement was compiled on it");
     let (session, Job { statement, given, most, .. }) = (&watched.session, &job);
     let is_brief = matches!(shape.kind, Kind::Begin { .. })
-        || matches!(given, Given::Positional(values) if session.is_brief(values));
+        || given.names.is_none() && session.is_brief(&given.values);
     if is_brief {
         let outcome = watched.execute(None, statement, given, shape.inserts, None);
         return outcome.map_err(|error| (error, *statement)).or_raise(py);
@@ -257,6 +257,7 @@ impl Watched {
         inserts: Inserts,
         most: Option<usize>,
     ) -> Result<Outcome, Error> {
+        given.check(&mut self.session, statement)?;
         // Asking for a rowid that is still awaited would reserve autoids.
         let last_row = |session: &Session| match session.awaited_row() {
             Some(row) => Some(LastId::Awaited(row)),

@@ -123,13 +123,18 @@ impl SqlSession {
         let is_plain =
             each.is_exact_instance_of::<PyList>() || each.is_exact_instance_of::<PyTuple>();
         let may_gather = is_plain && !is_greenlet(py)?;
+        // Only a plain INSERT is faster in chunks.
+        let mut words =
+            statement.split(|c: char| !c.is_alphabetic()).filter(|word| !word.is_empty());
+        let is_compared =
+            !words.next_back().is_some_and(|word| word.eq_ignore_ascii_case("VALUES"));
         let (mut changes, mut chunk, mut bytes) = (0, Vec::new(), 0);
         for (step, parameters) in each.try_iter()?.enumerate() {
             let given = Given::new(&parameters?);
             bytes += given.as_ref().map_or(0, Given::bytes);
             let single = match given {
-                Ok(Given::Positional(values)) if may_gather => {
-                    chunk.push(values);
+                Ok(given) if may_gather && given.is_plain(is_compared) => {
+                    chunk.push(given.values);
                     None
                 }
                 other => Some(other),

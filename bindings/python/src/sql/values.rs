@@ -10,7 +10,9 @@ use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyByteArray, PyBytes, PyFloat, PyInt, PyList, PyMapping, PyString, PyTuple};
 use quorate::Dictionary as Schema;
 use quorate::schema::{FieldDef, Type};
-use quorate_sql::{AwaitedRow, Batch, Column, Params, SqlValue, to_value};
+use quorate_sql::{
+    AwaitedRow, Batch, Column, Compared, Error, Params, Session, SqlValue, to_value,
+};
 
 use super::shape::Shape;
 use crate::errors::error;
@@ -26,9 +28,20 @@ pub(crate) type Answer<'py> =
     (Bound<'py, PyTuple>, Bound<'py, PyTuple>, Bound<'py, PyList>, Option<u64>, Option<i64>);
 
 /// Parameters that need no interpreter any more.
-pub(super) enum Given {
-    Positional(Vec<SqlValue<'static>>),
-    Named(Vec<(String, SqlValue<'static>)>),
+#[derive(Default)]
+pub(super) struct Given {
+    pub(super) values: Vec<SqlValue<'static>>,
+    /// The name of each value, unless they go by position.
+    pub(super) names: Option<Vec<String>>,
+    /// The positions of the values that are text only because SQL has no such type, ascending.
+    disguised: Vec<(usize, Disguise)>,
+}
+
+#[derive(Clone, Copy)]
+enum Disguise {
+    List,
+    Dict,
+    Address,
 }
 
 /// A statement that has run.
@@ -48,35 +61,32 @@ pub(super) enum LastId {
     Awaited(AwaitedRow),
 }
 
-impl Default for Given {
-    fn default() -> Given {
-        Given::Positional(Vec::new())
-    }
-}
-
 impl Given {
     pub(super) fn new(given: &Bound<'_, PyAny>) -> PyResult<Given> {
+        let mut all = Given::default();
         if let Ok(tuple) = given.cast::<PyTuple>() {
-            let mut values = Vec::with_capacity(tuple.len());
+            all.values.reserve_exact(tuple.len());
             for value in tuple.iter_borrowed() {
-                values.push(parameter(&value)?);
+                all.push(&value)?;
             }
-            return Ok(Given::Positional(values));
+            return Ok(all);
         }
         if let Ok(list) = given.cast_exact::<PyList>() {
             return Given::new(&list.to_tuple());
         }
         if given.is_none() {
-            return Ok(Given::Positional(Vec::new()));
+            return Ok(all);
         }
         if !given.is_instance_of::<PyList>()
             && let Ok(mapping) = given.cast::<PyMapping>()
         {
-            let named = |item: Bound<'_, PyAny>| {
+            let mut names = Vec::new();
+            for item in mapping.items()? {
                 let (name, value): (Bound<'_, PyAny>, Bound<'_, PyAny>) = item.extract()?;
-                Ok((name.str()?.extract()?, parameter(&value)?))
-            };
-            return mapping.items()?.iter().map(named).collect::<PyResult<_>>().map(Given::Named);
+                names.push(name.str()?.extract()?);
+                all.push(&value)?;
+            }
+            return Ok(Given { names: Some(names), ..all });
         }
         // Text and bytes have items too, and a set has them in no order.
         let is_one_value = given.is_instance_of::<PyString>()
@@ -90,38 +100,104 @@ impl Given {
             );
             return Err(error(given.py(), "SqlError", message));
         };
-        items.map(|value| parameter(&value?)).collect::<PyResult<_>>().map(Given::Positional)
+        for value in items {
+            all.push(&value?)?;
+        }
+        Ok(all)
     }
 
-    /// The size of its positional texts and blobs.
+    #[inline]
+    fn push(&mut self, value: &Bound<'_, PyAny>) -> PyResult<()> {
+        static STORED: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
+        if let Some(plain) = plain_parameter(value)? {
+            self.values.push(plain);
+            return Ok(());
+        }
+        let stored = STORED.import(value.py(), "quorate._parameters", "stored")?.call1((value,))?;
+        let (stored, was): (Bound<'_, PyAny>, String) = stored.extract()?;
+        let disguise = match was.as_str() {
+            "list" => Some(Disguise::List),
+            "dict" => Some(Disguise::Dict),
+            "address" => Some(Disguise::Address),
+            _ => None,
+        };
+        self.disguised.extend(disguise.map(|it| (self.values.len(), it)));
+        let unknown = || error(value.py(), "FieldError", "SQL has no such value");
+        self.values.push(plain_parameter(&stored)?.ok_or_else(unknown)?);
+        Ok(())
+    }
+
+    /// True if its values can run without [`Given::check`], and by position.
+    pub(super) fn is_plain(&self, is_compared: bool) -> bool {
+        self.names.is_none() && (self.disguised.is_empty() || !is_compared)
+    }
+
+    /// Refuses a value that the statement compares with something that it can never equal.
+    pub(super) fn check(&self, session: &mut Session, statement: &str) -> Result<(), Error> {
+        const ITEMS: &str = "to compare with its items, write IN (SELECT value FROM json_each(?))";
+        if self.disguised.is_empty() {
+            return Ok(());
+        }
+        let description = session.describe(statement)?;
+        let mut doubtful = None;
+        for &(at, with) in &description.compared {
+            let name = description.parameters.get(at).and_then(Option::as_deref);
+            let shown = || name.map_or((at + 1).to_string(), str::to_owned);
+            let why = match (self.disguise(at, name), with) {
+                (Some(Disguise::List), Compared::Text) | (Some(Disguise::Dict), Compared::Item) => {
+                    doubtful = Some(shown());
+                    continue;
+                }
+                (Some(Disguise::List), _) => format!("a list where one value belongs; {ITEMS}"),
+                (Some(Disguise::Dict), Compared::Other | Compared::Address) => {
+                    "a dict where one value belongs".to_owned()
+                }
+                (Some(Disguise::Address), Compared::Other) => {
+                    "an address, but its column has no prefix index; write \
+                     inet_aton(?) or inet6_aton(?)"
+                        .to_owned()
+                }
+                _ => continue,
+            };
+            return Err(Error::parameter(format!(
+                "nothing was run: parameter {} is {why}",
+                shown()
+            )));
+        }
+        if let Some(name) = doubtful {
+            session.warn(&format!(
+                "parameter {name} is compared as JSON text; say so with json(?), or {ITEMS}"
+            ));
+        }
+        Ok(())
+    }
+
+    fn disguise(&self, at: usize, name: Option<&str>) -> Option<Disguise> {
+        let at = match &self.names {
+            Some(names) => names
+                .iter()
+                .position(|it| name.is_some_and(|name| it == name || *it == name[1..]))?,
+            None => at,
+        };
+        Some(self.disguised[self.disguised.binary_search_by_key(&at, |it| it.0).ok()?].1)
+    }
+
+    /// The size of its texts and blobs.
     pub(super) fn bytes(&self) -> usize {
         let length = |value: &SqlValue<'_>| match value {
             SqlValue::Text(text) => text.len(),
             SqlValue::Blob(bytes) => bytes.len(),
             _ => 0,
         };
-        if let Given::Positional(values) = self { values.iter().map(length).sum() } else { 0 }
+        self.values.iter().map(length).sum()
     }
 
     pub(super) fn with_params<R>(&self, run: impl FnOnce(Params<'_>) -> R) -> R {
-        match self {
-            Given::Positional(values) => run(Params::Positional(values)),
-            Given::Named(named) => {
-                let named = named.iter().map(|(name, value)| (name.as_str(), value.borrowed()));
-                run(Params::Named(&named.collect::<Vec<_>>()))
-            }
-        }
+        let Some(names) = &self.names else { return run(Params::Positional(&self.values)) };
+        let named =
+            names.iter().zip(&self.values).map(|(name, value)| (name.as_str(), value.borrowed()));
+        run(Params::Named(&named.collect::<Vec<_>>()))
     }
-}
-
-fn parameter(value: &Bound<'_, PyAny>) -> PyResult<SqlValue<'static>> {
-    static STORED: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
-    if let Some(plain) = plain_parameter(value)? {
-        return Ok(plain);
-    }
-    let stored = STORED.import(value.py(), "quorate._parameters", "stored")?.call1((value,))?;
-    plain_parameter(&stored)?
-        .ok_or_else(|| error(value.py(), "FieldError", "SQL has no such value"))
 }
 
 /// None for a value that only Python can convert.
@@ -195,7 +271,7 @@ pub(super) fn field_of(schema: &Schema, column: &Column) -> Option<FieldDef> {
     })
 }
 
-/// A value of another arm of a `UNION` may not fit the field; then it stays as SQL has it.
+/// A value that does not fit the field stays as SQL has it.
 pub(super) fn typed<'py>(
     py: Python<'py>,
     schema: &Schema,

@@ -1,0 +1,357 @@
+//! Gives the other side of a comparison the form in which a column would store it.
+
+use std::ops::Range;
+
+use quorate::schema::Type;
+
+use super::expressions::{Expression, Form};
+use super::queries::Relation;
+use super::{Compared, Edit, Ty, Typer};
+use crate::casefold::CASEFOLD;
+use crate::convert::boolean_word;
+use crate::matching::{EXACT_MARK, FOLDED_MARK, Matcher};
+use crate::tables::{Table, TableColumn, item_type};
+use crate::tokens::Kind;
+use crate::{Error, SqlValue, json, to_sql};
+
+/// The SQL function `(value, table, column)` for [`stored`]. It passes other values on.
+pub(crate) const STORED: &str = "quorate_stored";
+
+/// What a query would return after `value` was written to the column; none if a write refuses it.
+pub(crate) fn stored(
+    table: &Table,
+    column: &TableColumn,
+    value: &SqlValue<'_>,
+) -> Option<SqlValue<'static>> {
+    if let (Type::Boolean, SqlValue::Text(text)) = (&column.ty, value)
+        && let Some(truth) = boolean_word(text)
+    {
+        return Some(truth.into());
+    }
+    let value = column.convert(&table.dictionary, value).ok()?;
+    Some(to_sql(&table.dictionary, &column.ty, &value).into_owned())
+}
+
+/// True if `other` may spell a value of `typed` in a way that SQLite does not find equal.
+fn needs_conversion(typed: &Expression, other: &Expression) -> bool {
+    let Some(column) = typed.ty.column() else { return false };
+    let is_column =
+        |it: &Expression| matches!(it.form, Form::Column { .. }) && !matches!(it.ty, Ty::Given(_));
+    let is_stored = |it: &Expression| matches!(it.form, Form::Column { is_stored: true, .. });
+    let may_be_text = match other.ty.column() {
+        Some(column) => column.is_text(),
+        None => matches!(other.ty.plain(), Ty::Text | Ty::Unknown),
+    };
+    match column.ty {
+        _ if matches!(other.form, Form::Row(_) | Form::Query(_)) => false,
+        Type::Boolean => may_be_text,
+        Type::Enum(_) => match other.ty.plain() {
+            Ty::Unknown => !is_column(other), // which would lose its collation
+            ty => matches!(ty, Ty::Integer),
+        },
+        Type::DateTime if other.ty.field_type() == Some(&Type::Date) => {
+            !is_stored(typed) && !is_stored(other)
+        }
+        // A column's collation does the work, unless another column on the left brings its own.
+        Type::Date | Type::Time | Type::DateTime => {
+            may_be_text && !(is_stored(typed) && typed.from < other.from)
+        }
+        Type::Float => {
+            other.ty.column().is_none() && !is_column(other) && !matches!(other.ty, Ty::Null)
+        }
+        _ if matches!(other.ty, Ty::Unknown) && is_column(other) && other.from < typed.from => {
+            false // its collation decides
+        }
+        _ => may_be_text && (column.is_json() || column.is_address()),
+    }
+}
+
+/// The text around a value that converts it for the column.
+fn conversion(ty: &Ty) -> Option<(String, String)> {
+    let Ty::Column(table, at) = ty else { return None };
+    Some((
+        format!(" {STORED}("),
+        format!(", {}, {}) ", quoted(&table.name), quoted(&table.columns[*at].name)),
+    ))
+}
+
+fn quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
+}
+
+impl Typer<'_> {
+    /// `left` is compared with each of `rights`.
+    pub(super) fn compare(&mut self, left: &Expression, rights: &[Expression]) {
+        self.compare_each(left, &Vec::from_iter(rights));
+    }
+
+    /// A comparison by an operator.
+    pub(super) fn compare_by(&mut self, left: &Expression, sign: &str, right: &Expression) {
+        let edits = self.edits.len();
+        self.compare_each(left, &[right]);
+        let has_float = [left, right].iter().any(|it| it.ty.field_type() == Some(&Type::Float));
+        if matches!(sign, "<" | ">") && has_float {
+            // Rounding would move a close bound onto the value, and so exclude that.
+            self.edits.truncate(edits);
+        } else if matches!(sign, "=" | "= =")
+            && [left, right].iter().all(|it| matches!(it.form, Form::Column { .. }))
+            && self.edits.len() > edits
+            && let Some(pair) =
+                [[right, left], [left, right]].iter().find(|it| it[0].ty.is_temporal())
+        {
+            // A converted column could not be hashed, so the join would become quadratic. The
+            // collation of the left column does the work instead; a subquery's may have none.
+            self.edits.truncate(edits);
+            let [time, text] = pair.map(|it| {
+                self.tokens[it.from..it.to].iter().map(|token| token.text).collect::<String>()
+            });
+            let before = match (&pair[0].form, pair[0].ty.column()) {
+                (Form::Column { is_stored: false, .. }, Some(column)) => {
+                    format!(" {time} COLLATE {} = {text} ", column.collation())
+                }
+                _ => format!(" {time} = {text} "),
+            };
+            self.edits.push(Edit { from: left.from, to: right.to, before, after: None });
+        }
+    }
+
+    /// Warns of two columns that `clause` compares where no conversion can be put in.
+    pub(super) fn compare_unconverted(&mut self, left: &Ty, right: &Ty, clause: &str) {
+        let [left, right] = [(0, left), (1, right)].map(|(from, ty)| {
+            let form = Form::Column { name: from, is_stored: true };
+            Expression { from, to: from, ty: ty.clone(), form }
+        });
+        let differs = |typed, other: &Expression| {
+            !matches!(other.ty, Ty::Unknown) && needs_conversion(typed, other)
+        };
+        if differs(&left, &right) || differs(&right, &left) {
+            self.warnings.push(format!(
+                "{clause} compares columns of different types by their spelling; to convert the \
+                 values, compare them with = or IN"
+            ));
+        }
+    }
+
+    fn compare_each(&mut self, left: &Expression, rights: &[&Expression]) {
+        if let [right] = rights {
+            for (row, query) in [(left, *right), (right, left)] {
+                if let (Form::Row(_), Form::Query(result)) = (&row.form, &query.form) {
+                    return self.compare_with_query(row, result, query.from + 1..query.to - 1);
+                }
+            }
+        }
+        if let Form::Row(items) = &left.form {
+            for (at, item) in items.iter().enumerate() {
+                let others = rights.iter().filter_map(|it| {
+                    if let Form::Row(row) = &it.form { row.get(at) } else { None }
+                });
+                self.compare_each(item, &others.collect::<Vec<_>>());
+            }
+            return;
+        }
+        let Some(first) = rights.first() else { return };
+        // The left side can have only one form.
+        let right = Expression { ty: mixture(rights), form: Form::Other, ..**first };
+        let mixed = [left, &right].into_iter().find(|it| matches!(it.ty, Ty::Mixed(_)));
+        match mixed.filter(|_| left.ty.column().is_none_or(TableColumn::is_text)) {
+            Some(mixed) => {
+                let typed =
+                    Expression { ty: mixed.ty.unmixed().clone(), form: Form::Other, ..*mixed };
+                self.convert_for(&typed, rights.iter().copied().chain([left]));
+            }
+            None => {
+                self.convert_for(left, rights.iter().copied());
+                self.convert_for(&right, [left]);
+            }
+        }
+    }
+
+    pub(super) fn convert_for<'e>(
+        &mut self,
+        typed: &Expression,
+        others: impl IntoIterator<Item = &'e Expression>,
+    ) {
+        for other in others {
+            self.compared.extend(other.parameter().zip(compared_with(&typed.ty)));
+            if typed.ty.has_doubts() {
+                self.doubt(&typed.ty, other);
+            }
+            if needs_conversion(typed, other) {
+                self.edits.extend(self.converted(&typed.ty, other));
+            }
+        }
+    }
+
+    /// Judges a literal now, and a parameter at each run.
+    fn doubt(&mut self, ty: &Ty, value: &Expression) {
+        let parameter = match value.ty {
+            Ty::Given(token) => token,
+            Ty::Mixed(_) => value.parameter().filter(|at| *at == value.from + 2), // coalesce(?, at)
+            _ => None,
+        };
+        self.doubted.extend(parameter.map(|token| (token, ty.clone())));
+        match self.literal(value).map_or(Ok(None), |it| ty.judge(&it)) {
+            Ok(warning) => self.warnings.extend(warning),
+            Err(refusal) => self.refusal = Some(refusal),
+        }
+    }
+
+    /// A literal stays one if it can, because the planner looks at its value.
+    fn converted(&self, ty: &Ty, value: &Expression) -> Option<Edit> {
+        let Expression { from, to, .. } = *value;
+        if let (Ty::Column(table, at), Some(given)) = (ty, self.literal(value)) {
+            let replace =
+                |text: String| Some(Edit { from, to, before: format!(" {text} "), after: None });
+            match stored(table, &table.columns[*at], &given).filter(|it| *it != given)? {
+                SqlValue::Integer(number) => return replace(number.to_string()),
+                SqlValue::Text(text) => return replace(quoted(&text)),
+                SqlValue::Real(number) if given == SqlValue::Integer(number as i64) => return None,
+                _ => {}
+            }
+        }
+        // `IS TRUE` is no comparison.
+        let is_truth =
+            matches!(value.form, Form::Literal(at) if self.tokens[at].kind == Kind::Word);
+        let (before, after) = conversion(ty).filter(|_| !is_truth)?;
+        Some(Edit { from, to, before, after: Some(after) })
+    }
+
+    fn literal(&self, value: &Expression) -> Option<SqlValue<'static>> {
+        let Form::Literal(at) = value.form else { return None };
+        let token = &self.tokens[at];
+        match value.ty {
+            Ty::Text => token.name().map(SqlValue::from),
+            Ty::Integer => token.text.parse().ok().map(SqlValue::Integer),
+            _ => token.text.parse().ok().map(SqlValue::Real),
+        }
+    }
+
+    /// The value of a literal, also of `TRUE` and `FALSE`.
+    pub(super) fn constant(&self, value: &Expression) -> Option<SqlValue<'static>> {
+        match value.form {
+            Form::Literal(at) if self.tokens[at].kind == Kind::Word => {
+                Some(SqlValue::Integer(self.tokens[at].is("TRUE").into()))
+            }
+            _ => self.literal(value),
+        }
+    }
+
+    /// The type of a choice among values. A literal that a column could hold keeps that column's
+    /// type, as in `coalesce(active, 0)`.
+    pub(super) fn one_of(&self, all: &[Expression]) -> Ty {
+        let column = all.iter().map(|it| &it.ty).find(|ty| ty.column().is_some());
+        let fits = |value| column.zip(self.constant(value)).is_some_and(|(ty, it)| ty.holds(&it));
+        mixture(&all.iter().filter(|it| !fits(it)).collect::<Vec<_>>())
+    }
+
+    /// `left IN (query)`, with the positions of the query's tokens.
+    pub(super) fn compare_with_query(
+        &mut self,
+        left: &Expression,
+        result: &Relation,
+        tokens: Range<usize>,
+    ) {
+        self.note_item(left, result.parameter);
+        let lefts =
+            if let Form::Row(items) = &left.form { &items[..] } else { std::slice::from_ref(left) };
+        let Some(types) = result.types().filter(|all| all.len() == lefts.len()) else { return };
+        let Range { start: from, end: to } = tokens;
+        let (mut names, mut values) = (Vec::new(), Vec::new());
+        for (at, (left, ty)) in lefts.iter().zip(types).enumerate() {
+            let right = Expression { from, to, ty, form: Form::Other };
+            let mixed = [left, &right].into_iter().find(|it| matches!(it.ty, Ty::Mixed(_)));
+            let mixed = mixed.map(|it| Expression {
+                ty: it.ty.unmixed().clone(),
+                form: Form::Other,
+                ..*it
+            });
+            self.convert_for(mixed.as_ref().unwrap_or(&right), [left]);
+            let typed = mixed.as_ref().unwrap_or(left);
+            let (before, after) = conversion(&typed.ty)
+                .filter(|_| needs_conversion(typed, &right))
+                .unwrap_or_default();
+            names.push(format!("c{at}"));
+            values.push(format!("{before}c{at}{after}"));
+        }
+        if names != values {
+            let before = format!("WITH quorate_items({}) AS (", names.join(", "));
+            let after = Some(format!(") SELECT {} FROM quorate_items", values.join(", ")));
+            self.edits.push(Edit { from, to, before, after });
+        }
+    }
+
+    /// Notes a parameter that is the only item of `left IN`.
+    pub(super) fn note_item(&mut self, left: &Expression, parameter: Option<usize>) {
+        self.compared.extend(parameter.zip(compared_with(&left.ty).and(Some(Compared::Item))));
+    }
+
+    /// `left MATCH sought`. SQLite does not pass a collation on, so it becomes a mark in the value.
+    pub(super) fn matched(&mut self, left: &Expression, sought: &Expression) {
+        let Some(column) = left.ty.column() else { return };
+        if !(column.is_json() && matches!(column.matcher, Some(Matcher::Start { .. }))) {
+            self.compared.extend(sought.parameter().map(|at| (at, Compared::Item)));
+        }
+        let collation = [left, sought].into_iter().find_map(|side| {
+            let words = &self.tokens[side.from..side.to];
+            let at = words.iter().rposition(|it| it.is("COLLATE"))?;
+            let is_outermost =
+                words[..words[at].depth - words[0].depth].iter().all(|it| it.is("("));
+            (is_outermost && !words.iter().any(|it| it.is("SELECT") && it.depth <= words[at].depth))
+                .then_some(side.from + at)
+        });
+        let Some(at) = collation else {
+            if column.matcher == Some(Matcher::Element { is_folded: true }) {
+                self.warnings.push(format!(
+                    "MATCH on {:?} ignores case only because its index does; add COLLATE CASEFOLD \
+                     or COLLATE BINARY behind the value",
+                    column.name
+                ));
+            }
+            return;
+        };
+        if !matches!(item_type(&column.ty).unwrap_or(&column.ty), Type::Char(_) | Type::String) {
+            return;
+        }
+        let mark =
+            match self.tokens[at + 1].name().unwrap_or_default().to_ascii_uppercase().as_str() {
+                "BINARY" => EXACT_MARK,
+                CASEFOLD | "NOCASE" => FOLDED_MARK,
+                _ => {
+                    self.refusal = Some(Error::refused(
+                        "nothing was run: MATCH takes only COLLATE BINARY or CASEFOLD",
+                    ));
+                    return;
+                }
+            };
+        self.edits.push(Edit { from: at, to: at + 2, before: String::new(), after: None });
+        let (before, after) =
+            (format!(" CAST(x'{}' || (", json::hex(mark)), Some(") AS BLOB) ".to_owned()));
+        self.edits.push(Edit { from: sought.from, to: sought.to, before, after });
+    }
+}
+
+/// The type of a value that may be any of these, as in `coalesce(seen, '1970-01-01')`.
+fn mixture(all: &[&Expression]) -> Ty {
+    let common = all.iter().fold(Ty::Null, |ty, it| ty.or(it.ty.clone()));
+    let types = || all.iter().map(|it| it.ty.unmixed());
+    let is_spelled = |ty: &&Ty| ty.is_temporal() || ty.field_type() == Some(&Type::Boolean);
+    let widest =
+        types().filter(is_spelled).max_by_key(|ty| ty.field_type() == Some(&Type::DateTime));
+    let is_foreign = |ty: &Ty| ty.column().is_some_and(|it| !it.is_text()) && !is_spelled(&ty);
+    match widest.filter(|_| common.column().is_none() && !types().any(is_foreign)) {
+        Some(ty) => Ty::Mixed(Box::new((ty.clone(), common.plain()))),
+        None => common,
+    }
+}
+
+/// None for JSON, and for NULL.
+fn compared_with(ty: &Ty) -> Option<Compared> {
+    match (ty, ty.column()) {
+        (Ty::Null | Ty::Json, _) => None,
+        (_, Some(column)) if column.is_json() => None,
+        (_, Some(column)) if column.is_address() => Some(Compared::Address),
+        (_, Some(column)) if column.is_text() => Some(Compared::Text),
+        (Ty::Text | Ty::Unknown | Ty::Given(_), _) => Some(Compared::Text),
+        _ => Some(Compared::Other),
+    }
+}

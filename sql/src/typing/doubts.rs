@@ -1,0 +1,80 @@
+//! Judges a value that is compared with a column which could not store it. Such a comparison has
+//! the same result for nearly all rows, which a `DELETE` seldom means.
+
+use quorate::schema::Type;
+
+use super::{Ty, stored};
+use crate::calendar::instant_ns;
+use crate::convert::{declared_type, describe, form};
+use crate::{Error, ErrorKind, SqlValue};
+
+impl Ty {
+    /// True if [`Ty::judge`] can object to a value.
+    pub(super) fn has_doubts(&self) -> bool {
+        self.is_temporal()
+            || self.column().is_some_and(|it| {
+                matches!(it.ty, Type::Boolean | Type::Unsigned(4) | Type::Binary(_)) || it.is_json()
+            })
+    }
+
+    /// The warning for such an expression in `CREATE TABLE AS`. Released programs read its column
+    /// as a plain value, so it cannot get the type.
+    pub(crate) fn loss_in_table(&self, name: &str) -> Option<String> {
+        let ty = self.unmixed();
+        let lost = ty.field_type().filter(|it| ty.is_temporal() || **it == Type::Boolean)?;
+        Some(format!(
+            "the column {name} is no {}, so it compares by spelling; to keep the type, use CREATE \
+             TABLE and then INSERT",
+            declared_type(lost)
+        ))
+    }
+
+    /// Refuses a date that is not in ISO form. Returns a warning for another unreadable value.
+    pub(crate) fn judge(&self, value: &SqlValue<'_>) -> Result<Option<String>, Error> {
+        let Ty::Column(table, at) = self else { return Ok(None) };
+        let column = &table.columns[*at];
+        let is_date = matches!(column.ty, Type::Date | Type::DateTime);
+        let is_sound = match value {
+            SqlValue::Text(text) if is_date => {
+                instant_ns(text).is_some() || is_like(text, "0000-00")
+            }
+            // Without a prefix index it takes no address.
+            SqlValue::Text(text)
+                if column.ty == Type::Unsigned(4) && text.matches('.').count() < 3 =>
+            {
+                true
+            }
+            SqlValue::Text(_) => stored(table, column, value).is_some(),
+            SqlValue::Integer(number) if column.ty == Type::Boolean => (0..=1).contains(number),
+            SqlValue::Null => true,
+            _ => !self.is_temporal(),
+        };
+        if is_sound {
+            return Ok(None);
+        }
+        let (given, wanted) = (describe(value), form(&table.dictionary, &column.ty));
+        let name = &column.name;
+        if is_date && matches!(value, SqlValue::Text(text) if is_local_date(text)) {
+            let text = format!("nothing was run: {given} is ambiguous for {name}; give {wanted}");
+            return Err(Error::new(ErrorKind::Value, text));
+        }
+        // Without the value, so that a driver can show the warning once.
+        Ok(Some(format!("{name} is compared with a value that it can never equal; give {wanted}")))
+    }
+}
+
+/// A zero in the pattern stands for any digit.
+fn is_like(text: &str, pattern: &str) -> bool {
+    text.bytes().map(|byte| if byte.is_ascii_digit() { b'0' } else { byte }).eq(pattern.bytes())
+}
+
+/// True for three numbers in another form than ISO's, as in `01/02/2025` or `2025-1-2`.
+fn is_local_date(text: &str) -> bool {
+    let date = text.split([' ', 'T']).next().unwrap_or_default();
+    let parts = || date.split(['/', '.', '-']);
+    let is_number = |part: &str| !part.is_empty() && part.bytes().all(|it| it.is_ascii_digit());
+    let lengths: Vec<usize> = parts().take(4).map(str::len).collect();
+    matches!(lengths[..], [..=2, ..=2, 2 | 4] | [4, ..=2, ..=2])
+        && parts().all(is_number)
+        && !is_like(date, "0000-00-00")
+}

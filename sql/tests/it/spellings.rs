@@ -1,0 +1,174 @@
+//! A differential test: each spelling of a value gives the rows that SQLite gives for its stored
+//! form, in each place of a statement, as a literal and as a parameter, with and without an index.
+
+use quorate_sql::{ErrorKind, Session};
+
+use crate::support::{Engine, ask, failure, lines, session, warnings};
+
+/// A field's type, a value as it is stored, its other spellings, and a smaller value.
+const VALUES: &[(&str, &str, &[&str], &str)] = &[
+    ("boolean", "1", &["'true'", "'TRUE'", "'1'"], "0"),
+    (
+        "datetime",
+        "'2024-02-29 13:05:00'",
+        &["'2024-02-29T13:05'", "'2024-03-01T00:05+11:00'"],
+        "'2024-02-29 09:00:00'",
+    ),
+    ("date", "'2024-02-29'", &["'2024-02-29T00:00Z'", "'2024-02-28 23:00-01:00'"], "'2024-02-28'"),
+    ("time", "'13:05:00'", &["'13:05'", "'13:05:00.0'"], "'09:00:00'"),
+    ("Colour", "'red'", &["5"], "'green'"),
+    ("vector<int4>", "'[1,2]'", &["'[1, 2]'"], "'[0]'"),
+];
+
+/// `$` stands for the value. The table `x` holds it in a plain column.
+const QUERIES: &[&str] = &[
+    "SELECT id FROM t WHERE c = $",
+    "SELECT id FROM t WHERE $ <> c",
+    "SELECT id FROM t WHERE $ > c",
+    "SELECT id FROM t WHERE c IS NOT $",
+    "SELECT id FROM t WHERE c BETWEEN $ AND $",
+    "SELECT id FROM t WHERE c NOT IN ($, $)",
+    "SELECT id FROM t WHERE $ IN (c, NULL)",
+    "SELECT id FROM t WHERE c IN (SELECT $ UNION SELECT NULL)",
+    "SELECT id FROM t WHERE c IN (SELECT value FROM json_each(json_array($)))",
+    "SELECT t.id FROM t, json_each(json_array($)) WHERE value = c",
+    "SELECT id FROM t WHERE (id, c) IN (VALUES (1, $))",
+    "SELECT id FROM t WHERE (id, c) = (SELECT 1, $)",
+    "SELECT CASE c WHEN $ THEN 'it' END, nullif(c, $) FROM t",
+    "SELECT id FROM t GROUP BY id HAVING max(c) = $",
+    "SELECT id FROM (SELECT * FROM t UNION ALL SELECT * FROM t) WHERE c = $",
+    "SELECT id FROM (t JOIN (SELECT 1)) j WHERE j.c = $",
+    "SELECT id, rank() OVER (w ORDER BY c = $) FROM t WINDOW w AS ()",
+    "SELECT c FROM t INTERSECT SELECT $",
+    "SELECT c FROM t EXCEPT SELECT v FROM x",
+    "SELECT id FROM x JOIN t ON v = c",
+    "SELECT id, v IS NULL FROM t LEFT JOIN x ON v = c",
+    "SELECT m, v IS NULL FROM (SELECT max(c) m FROM t GROUP BY id) LEFT JOIN x ON v = m",
+    "SELECT id FROM copy WHERE c = $",
+    "WITH k(z) AS (VALUES ($)) SELECT id FROM t WHERE c IN k",
+    "WITH a AS (SELECT id FROM b WHERE c = $), b AS (SELECT * FROM t) SELECT * FROM a",
+];
+
+fn fill(engine: &mut dyn Engine, value: &str, smaller: &str) {
+    let plain = if value.starts_with('\'') { "TEXT" } else { "INTEGER" };
+    for statement in [
+        format!("INSERT INTO t VALUES (2, {smaller}), (1, {value}), (3, NULL)"),
+        format!("CREATE TABLE x (v {plain})"),
+        format!("INSERT INTO x VALUES ({value})"),
+        "CREATE TABLE copy AS SELECT * FROM t".to_owned(),
+    ] {
+        engine.run(&statement).unwrap();
+    }
+}
+
+fn compare(
+    ours: &mut Session,
+    theirs: &mut dyn Engine,
+    query: &str,
+    [spelling, stored]: [&str; 2],
+) {
+    let sorted = |rows| {
+        let mut rows = lines(&rows, " ");
+        rows.sort();
+        rows
+    };
+    let expected = sorted(theirs.run(&query.replace('$', stored)).unwrap().0);
+    let literal = query.replace('$', spelling);
+    assert_eq!(sorted(ours.run(&literal).unwrap().0), expected, "{literal} for {spelling}");
+    if query.contains('$') {
+        let value = theirs.run(&format!("SELECT {spelling}")).unwrap().0.remove(0);
+        let rows = ours.query(&query.replace('$', "?1"), &value).unwrap().into_vec().unwrap();
+        assert_eq!(sorted(rows), expected, "{query} with the parameter {spelling}");
+    }
+}
+
+#[test]
+fn each_spelling_finds_what_sqlite_finds_for_the_stored_form() {
+    for (field, stored, spellings, smaller) in VALUES {
+        let mut theirs = rusqlite::Connection::open_in_memory().unwrap();
+        theirs.run("CREATE TABLE t (id, c)").unwrap();
+        fill(&mut theirs, stored, smaller);
+        for spelling in *spellings {
+            let class = format!("class t {{ int8 id; nullable {field} c; }};");
+            let mut ours = session(&format!("enum Colour {{ green, red = 5 }}; {class}"));
+            fill(&mut ours, spelling, smaller);
+            for change in ["SELECT 1", "CREATE INDEX by_v ON x (v)", "CREATE INDEX by_c ON t (c)"] {
+                ask(&mut ours, change);
+                for query in QUERIES {
+                    compare(&mut ours, &mut theirs, query, [spelling, stored]);
+                }
+            }
+        }
+    }
+}
+
+fn visits() -> Session {
+    let mut session = session("class t { boolean b; datetime at; date d; double r; };");
+    ask(&mut session, "INSERT INTO t VALUES (1, '2024-01-02T10:00', '2024-01-02', 1.5)");
+    session
+}
+
+#[test]
+fn a_default_in_another_spelling_keeps_the_meaning() {
+    let mut session = visits();
+    for condition in [
+        "coalesce(b, 'false') = 'true'",
+        "coalesce(at, '1970-01-01') > '2024-01-02T09:00'",
+        "coalesce(at, d, CURRENT_TIMESTAMP) IN (SELECT '2024-01-02T10:00')",
+        "'2024-01-02T09:00' BETWEEN d AND at",
+        "'2024-01-02T09:00' BETWEEN '2024-01-02T09:00' AND at",
+        "b = 'yes'",
+    ] {
+        assert_eq!(ask(&mut session, &format!("SELECT {condition} FROM t")), "1", "{condition}");
+    }
+}
+
+#[test]
+fn an_ambiguous_date_is_refused_and_another_unreadable_value_is_reported() {
+    let mut session = visits();
+    let told = warnings(&mut session);
+    for date in ["01/02/2025", "1.2.2025 10:00", "2025-1-2"] {
+        let refusal = failure(&mut session, &format!("DELETE FROM t WHERE at <> '{date}'"));
+        assert_eq!(refusal.kind(), ErrorKind::Value);
+        session.execute("DELETE FROM t WHERE d <> ?", &vec![date.into()]).unwrap_err();
+    }
+    assert_eq!(
+        ask(&mut session, "SELECT b FROM t WHERE at BETWEEN '2024-01' AND '9999-12-31'"),
+        "1"
+    );
+    assert_eq!(told.try_iter().count(), 0);
+    for rest in [
+        "WHERE at > 1900000000",
+        "WHERE at > '2025'",
+        "WHERE at = '2024-01-02 10:00 PM'",
+        "WHERE d = '555-123-4567'",
+        "WHERE b <> 'maybe'",
+        "NATURAL JOIN (SELECT 'true' b)",
+    ] {
+        ask(&mut session, &format!("SELECT 1 FROM t {rest}"));
+        assert_ne!(told.try_iter().count(), 0, "{rest}");
+    }
+}
+
+#[test]
+fn a_table_that_is_made_from_no_rows_keeps_numbers() {
+    let mut session = visits();
+    ask(&mut session, "CREATE TABLE u AS SELECT sum(r) s, count(*) n FROM t WHERE 0 GROUP BY b");
+    ask(&mut session, "INSERT INTO u VALUES (9.5, 9), (100, 100)");
+    assert_eq!(ask(&mut session, "SELECT max(s), max(n) FROM u"), "100.0 100");
+    let told = warnings(&mut session);
+    ask(&mut session, "CREATE TABLE v AS SELECT max(at) last FROM t");
+    assert!(told.try_recv().unwrap().contains("last is no DATETIME"));
+}
+
+#[test]
+fn a_new_index_does_not_change_what_matches() {
+    let mut session = session("class t { vector<string> tags; };");
+    ask(&mut session, r#"INSERT INTO t VALUES ('["us"]'), ('["US"]')"#);
+    for change in ["SELECT 1", "CREATE INDEX i ON t (tags COLLATE CASEFOLD)", "DROP INDEX i"] {
+        ask(&mut session, change);
+        let query = "SELECT count(*) FROM t WHERE tags MATCH 'us'";
+        assert_eq!(ask(&mut session, query), "1");
+        assert_eq!(ask(&mut session, &format!("{query} COLLATE CASEFOLD")), "2");
+    }
+}
