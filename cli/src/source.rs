@@ -97,6 +97,10 @@ pub(crate) struct Source {
     #[command(flatten)]
     pub(crate) key: KeyFile,
 
+    // The name of a new database without a schema, in place of its folder's.
+    #[arg(skip)]
+    pub(crate) new_name: Option<String>,
+
     /// Refuse all changes
     #[arg(long)]
     pub(crate) read_only: bool,
@@ -186,7 +190,7 @@ pub(crate) fn open(source: &Source) -> Result<Opened, Failure> {
         (Some(path), _) => {
             let key = source.key.read().map_err(Failure::new)?;
             (
-                folder(path, schema, key.as_ref(), !source.read_only)?,
+                folder(path, source.new_name.as_deref(), schema, key.as_ref(), !source.read_only)?,
                 format!("The folder {}.", path.display()),
             )
         }
@@ -321,6 +325,7 @@ fn backup(file: &Path, key_file: &KeyFile) -> Result<Database, Failure> {
 
 fn folder(
     path: &Path,
+    new_name: Option<&str>,
     given: Option<Dictionary>,
     key: Option<&Key>,
     may_write: bool,
@@ -334,7 +339,8 @@ fn folder(
     let dictionary = if is_new {
         expect_creatable(path, may_write)?;
         let stem = path.file_stem().unwrap_or_default().to_string_lossy();
-        given.unwrap_or_else(|| empty(&names::identifier(&stem).unwrap_or_default()))
+        let name = new_name.map(str::to_owned).or_else(|| names::identifier(&stem));
+        given.unwrap_or_else(|| empty(&name.unwrap_or_default()))
     } else if kept.exists() {
         let text = key::schema_text(path, key).map_err(|error| refusal(path, error.into()))?;
         let kept = parse(&kept, &text)?;

@@ -24,6 +24,9 @@ use crate::{output, sqlite, transfer};
 /// The start of the comment with the classes.
 pub(super) const DECLARATION: &str = "-- quorate schema:";
 
+/// Stands before the database's name, at the end of that comment.
+const NAME: &str = " // of the database ";
+
 /// A dump commits after so much text.
 const TRANSACTION_BYTES: usize = 2 << 20;
 
@@ -31,6 +34,12 @@ const TRANSACTION_BYTES: usize = 2 << 20;
 pub(super) fn schema(dictionary: &Dictionary, tables: &[TableInfo]) -> String {
     let classes = tables.iter().filter_map(|table| dictionary.class_by_name(&table.class));
     dictionary.declarations_for(classes.map(|class| class.id))
+}
+
+/// The name of the database in the first line of its dump.
+pub(super) fn name_in(line: &str) -> Option<&str> {
+    let name = line.rsplit_once(NAME)?.1.trim();
+    name.chars().all(quorate::schema::is_name_char).then_some(name)
 }
 
 /// Obeys the comment of a dump, unless all of its classes exist.
@@ -43,6 +52,16 @@ pub(super) fn declare(console: &Console<'_>, classes: &str) -> Result<(), Failur
     }
     console.opened.expect_writable()?;
     console.expect_no_transaction("a dump")?;
+    if let Some(name) = name_in(classes).filter(|name| *name != from.name())
+        && from.classes().is_empty()
+        && console.database.health().storage != quorate::StorageState::Memory
+    {
+        output::note(&format!(
+            "note: this database is called {}, so a program for {name} cannot open it; to keep \
+             the name, pipe the dump into a new folder",
+            from.name()
+        ));
+    }
     transfer::change_schema(console.database, |editor| editor.add_all(&alone)).map_err(Failure::new)
 }
 
@@ -102,7 +121,7 @@ impl<'a> Dump<'a> {
     fn write(&mut self, tables: &[TableInfo]) -> Result<(), Failure> {
         let classes = schema(self.transaction.dictionary(), tables);
         let line = classes.lines().map(str::trim).collect::<Vec<_>>().join(" ");
-        writeln!(self.out, "{DECLARATION} {line}")?;
+        writeln!(self.out, "{DECLARATION} {line}{NAME}{}", self.transaction.dictionary().name())?;
         for statement in tables.iter().flat_map(|table| &table.portable_statements) {
             let (verb, rest) = statement.split_at(statement.find('"').unwrap_or(0));
             writeln!(self.out, "{verb}IF NOT EXISTS {rest};")?;

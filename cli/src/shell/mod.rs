@@ -17,6 +17,7 @@ mod statement;
 mod table;
 
 use std::io::{self, IsTerminal as _};
+use std::io::{BufRead as _, Read as _};
 
 use crate::failure::{Failure, USAGE, status};
 use crate::source::{self, Opened, Source};
@@ -65,18 +66,32 @@ fn open(source: &Source, file: Option<&str>) -> Result<Opened, Failure> {
     }
 }
 
+/// A new database gets the name in the first line of a dump. No schema is this long.
+const FIRST_LINE_BYTES_MAX: u64 = 64 << 20;
+
 fn script(
     source: &Source,
     file: Option<&str>,
     printing: &Printing,
     arguments: &[String],
 ) -> Result<(), Failure> {
-    let opened = open(source, file)?;
+    let is_piped = arguments.is_empty() || arguments == ["-"];
+    let (mut input, mut first) = (io::BufReader::new(io::stdin()), Vec::new());
+    if is_piped && source.db.as_ref().is_some_and(|db| !db.is_file() && !db.join("log").exists()) {
+        input.by_ref().take(FIRST_LINE_BYTES_MAX).read_until(b'\n', &mut first)?;
+    }
+    let line = String::from_utf8_lossy(&first);
+    let new_name = line
+        .trim_start_matches('\u{feff}')
+        .strip_prefix(dump::DECLARATION)
+        .and_then(dump::name_in)
+        .map(str::to_owned);
+    let opened = open(&Source { new_name, ..source.clone() }, file)?;
     let mut console = Console::new(&opened, printing, false)?;
     console.sql.open(file)?;
     let mut done = Ok(());
-    if arguments.is_empty() || arguments == ["-"] {
-        done = console.run_script(&mut io::BufReader::new(io::stdin()), Some("standard input"));
+    if is_piped {
+        done = console.run_script(&mut first.chain(input), Some("standard input"));
     } else {
         for argument in arguments {
             done = done.and_then(|()| console.run_script(&mut argument.as_bytes(), None));

@@ -26,6 +26,7 @@ pub(super) struct Layout {
     /// The line at which the header begins, or the first row if there is no header.
     line: u64,
     has_header: bool,
+    has_quoting: bool,
     /// Whether spaces around cells are padding, as they are in the header.
     is_padded: bool,
 }
@@ -46,6 +47,9 @@ impl Layout {
         };
         let samples = separators.iter().map(|&by| Sample::take(input, start, by, fields));
         let sample = best(samples.collect::<Result<_, _>>()?)?;
+        if !sample.has_quoting {
+            notes.push("not all quotes enclose a cell, so all were kept as text".to_owned());
+        }
         let is_told = options.header.is_some() || options.no_header;
         let Some(row) = (if is_told { sample.rows.first() } else { sample.header()? }) else {
             return Err(sample.error.unwrap_or_else(|| "the file has no rows".to_owned()));
@@ -65,6 +69,7 @@ impl Layout {
             header: row.cells.iter().map(name).map(|name: String| name.trim().into()).collect(),
             line: row.line,
             has_header: !options.no_header,
+            has_quoting: sample.has_quoting,
             is_padded,
         })
     }
@@ -72,12 +77,33 @@ impl Layout {
     /// The rows below the header.
     pub(super) fn rows<'a>(&self, input: &'a Input) -> Result<Reader<'a>, String> {
         let mut reader = Reader::at(input, self.line, self.separator)?;
+        reader.has_quoting = self.has_quoting;
         if self.has_header {
             reader.next()?;
         }
         reader.is_padded = self.is_padded;
         Ok(reader)
     }
+}
+
+/// Whether the quotes in a file with tabs are plain text. TSV has no quoting, but spreadsheets use
+/// that of CSV. So a file has none if it breaks those rules while each line is a whole row.
+fn has_bare_quotes(input: &Input, line: u64) -> Result<bool, String> {
+    let mut plain = Reader { has_quoting: false, cell_bytes: 8, ..Reader::at(input, line, '\t')? };
+    let (mut width, mut has_quote) = (None, false);
+    loop {
+        match plain.next() {
+            Ok(Some(Row { cells, .. }))
+                if cells.len() > 1 && *width.get_or_insert(cells.len()) == cells.len() =>
+            {
+                has_quote |= cells.iter().any(|cell| cell.text().trim_start().starts_with('"'));
+            }
+            Ok(None) if has_quote => break,
+            _ => return Ok(false),
+        }
+    }
+    let mut quoted = Reader { cell_bytes: 8, ..Reader::at(input, line, '\t')? };
+    Ok(std::iter::from_fn(|| quoted.next().transpose()).any(|row| row.is_err()))
 }
 
 /// Whether a space follows every separator. One stray space says nothing about other cells.
@@ -110,6 +136,7 @@ fn preamble(input: &Input) -> Result<(Option<char>, u64), String> {
 
 /// The first rows as one separator splits them.
 struct Sample {
+    has_quoting: bool,
     separator: char,
     rows: Vec<Row>,
     /// The reason why there are no more rows.
@@ -124,6 +151,7 @@ struct Sample {
 impl Sample {
     fn take(input: &Input, line: u64, separator: char, fields: &[&str]) -> Result<Sample, String> {
         let mut reader = Reader::at(input, line, separator)?;
+        reader.has_quoting = separator != '\t' || !has_bare_quotes(input, line)?;
         reader.cell_bytes = SAMPLE_CELL_BYTES;
         let (mut rows, mut error) = (Vec::new(), None);
         while rows.len() < SAMPLE_ROWS && (rows.len() < 2 || reader.text.offset < 1 << 20) {
@@ -146,7 +174,15 @@ impl Sample {
             named.filter(|key| keys.contains(key)).collect::<std::collections::HashSet<_>>().len()
         };
         let named = rows.iter().map(known).zip(0..rows.len()).rev().max_by_key(|(known, _)| *known);
-        Ok(Sample { separator, error, width, agreeing, named: named.unwrap_or((0, 0)), rows })
+        Ok(Sample {
+            has_quoting: reader.has_quoting,
+            separator,
+            error,
+            width,
+            agreeing,
+            named: named.unwrap_or((0, 0)),
+            rows,
+        })
     }
 
     /// The row that names the table's fields, else the first row that is no title or comment.
@@ -245,6 +281,7 @@ pub(super) struct Reader<'a> {
     separator: char,
     is_padded: bool,
     row_bytes: usize,
+    has_quoting: bool,
     /// A cell is cut once it has so many bytes.
     cell_bytes: usize,
     /// The first line that was passed over although it may be a row of nulls.
@@ -262,6 +299,7 @@ impl<'a> Reader<'a> {
             separator,
             is_padded: false,
             row_bytes: 0,
+            has_quoting: true,
             cell_bytes: usize::MAX,
             empty_line: None,
         })
@@ -301,7 +339,7 @@ impl<'a> Reader<'a> {
         while let Some(char) = self.text.peek()? {
             if char == self.separator || char == '\n' || char == '\r' {
                 break;
-            } else if char == '"' && is_blank {
+            } else if char == '"' && is_blank && self.has_quoting {
                 return self.quoted();
             }
             self.text.take()?;

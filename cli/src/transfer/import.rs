@@ -13,7 +13,7 @@ use super::load::{Load, Target};
 use super::options::ImportOptions;
 use super::survey::{self, Column, Size};
 use super::values::Style;
-use super::{class_named, is_empty, listed, numbered, rows};
+use super::{class_named, is_address, is_empty, listed, numbered, rows};
 use crate::failure::Failure;
 use crate::names;
 
@@ -44,7 +44,8 @@ pub(crate) fn import(database: &Database, options: &ImportOptions) -> Result<Imp
     let file = File::open(options, &fields, &mut notes).map_err(refused)?;
     let keeps_autoids = class.is_some_and(|class| keeps_autoids(database, class, options));
     let (planned, size) =
-        plan(&file, class, &declared, keeps_autoids, options, &mut notes).map_err(refused)?;
+        plan(&file, dictionary, class, &declared, keeps_autoids, options, &mut notes)
+            .map_err(refused)?;
     let mut summary = String::new();
     if class.is_none() {
         summary = create(database, &table, &planned).map_err(refused)?;
@@ -91,6 +92,7 @@ fn keeps_autoids(database: &Database, class: &ClassDef, options: &ImportOptions)
 /// The columns to import, and the size of the rows.
 fn plan(
     file: &File<'_>,
+    dictionary: &Dictionary,
     class: Option<&ClassDef>,
     declared: &[&FieldDef],
     keeps_autoids: bool,
@@ -111,7 +113,7 @@ fn plan(
     }
     let mut columns: Vec<_> = wanted.iter().map(|name| name.as_deref().map(Column::new)).collect();
     if let Some(class) = class {
-        match_fields(class, declared, keeps_autoids, &mut wanted, &mut columns, notes)?;
+        match_fields(dictionary, class, declared, keeps_autoids, &mut wanted, &mut columns, notes)?;
     } else {
         for name in &options.text {
             columns[file.column(name)?].iter_mut().for_each(|c| c.known = Some(Type::String));
@@ -142,6 +144,7 @@ fn plan(
 
 /// Replaces each header by the name of its field, and gives its column the field's type.
 fn match_fields(
+    dictionary: &Dictionary,
     class: &ClassDef,
     declared: &[&FieldDef],
     keeps_autoids: bool,
@@ -170,7 +173,9 @@ fn match_fields(
             ));
         }
         name.clone_from(&field.name);
-        column.iter_mut().for_each(|column| column.known = Some(field.ty.clone()));
+        // Addresses must not be taken for a sign of the file's decimal mark.
+        let ty = if is_address(dictionary, class, field) { &Type::String } else { &field.ty };
+        column.iter_mut().for_each(|column| column.known = Some(ty.clone()));
         if field.ty == Type::Autoid && !keeps_autoids {
             notes.push(format!(
                 "{name} is an autoid: the rows got new numbers, not those of the file; \
@@ -183,10 +188,32 @@ fn match_fields(
     let key = numbered(class).map(|(_, key)| &key.name);
     let absent = absent.filter(|(field, _)| field.ty != Type::Autoid && Some(&field.name) != key);
     if absent.clone().next().is_some() && !wanted.is_empty() {
+        absent.clone().try_for_each(|(field, _)| expect_no_rule(dictionary, class, field))?;
         let absent = listed(absent.map(|(field, _)| field.name.as_str()));
         notes.push(format!("these fields have no column and got their defaults: {absent}"));
     }
     Ok(())
+}
+
+/// Refuses to leave out a field whose implied zero would have the rows deleted.
+fn expect_no_rule(
+    dictionary: &Dictionary,
+    class: &ClassDef,
+    field: &FieldDef,
+) -> Result<(), String> {
+    let ruled = [
+        dictionary.expires(class.id).map(|it| it.field),
+        dictionary.keep(class.id).map(|it| it.field),
+    ];
+    let is_ruled =
+        ruled.into_iter().flatten().any(|id| class.fields[id.0 as usize].name == field.name);
+    if !is_ruled || field.nullable || field.default.is_some() {
+        return Ok(());
+    }
+    Err(format!(
+        "the file lacks the column {}, by which rows of {} expire; add it",
+        field.name, class.name
+    ))
 }
 
 fn targets(

@@ -4,9 +4,10 @@
 //! and a failure after that must say which rows stay and where to go on.
 
 use indicatif::ProgressBar;
-use quorate::schema::{FieldDef, Type};
+use quorate::schema::{ClassDef, FieldDef, RecordRef, Type};
 use quorate::{
-    Access, CommitError, Connection, Database, Error, Handle, Isolation, Transaction, Value,
+    Access, CommitError, Connection, Database, Dictionary, Error, Handle, Isolation, Transaction,
+    Value, ValueError,
 };
 
 use super::datum::Datum;
@@ -14,7 +15,7 @@ use super::file::{File, Rows};
 use super::options::ImportOptions;
 use super::survey::Size;
 use super::values::{self, Style};
-use super::{Row, numbered, rows};
+use super::{Row, is_address, numbered, rows};
 use crate::failure::Failure;
 use crate::output;
 
@@ -64,6 +65,8 @@ struct Bound<'a> {
     field: &'a FieldDef,
     /// The field was declared `NUMERIC` or `DECIMAL`, and so rounds nothing.
     is_exact: bool,
+    /// A prefix index reads the field as an IP address.
+    is_address: bool,
 }
 
 type Fields<'a> = Vec<Bound<'a>>;
@@ -104,7 +107,12 @@ impl Load<'_> {
             let (id, field) = class.field(&target.field).ok_or(changed)?;
             let is_link = values::refers_to(dictionary, &field.ty, class.id);
             let is_exact = dictionary.is_numeric(class, id);
-            fields[usize::from(is_link)].push(Bound { target, field, is_exact });
+            fields[usize::from(is_link)].push(Bound {
+                target,
+                field,
+                is_exact,
+                is_address: is_address(dictionary, class, field),
+            });
         }
         Ok(fields)
     }
@@ -117,13 +125,15 @@ impl Load<'_> {
         key: Option<&Key<'_>>,
     ) -> Result<Vec<(&'f str, Value)>, String> {
         let empty = Datum::Cell { text: String::new(), is_quoted: false };
-        let value = |&Bound { target, field, is_exact }: &Bound<'f>| {
+        let value = |&Bound { target, field, is_exact, is_address }: &Bound<'f>| {
             let datum = row.cells.get(target.column).unwrap_or(&empty);
             let is_key = key.is_some_and(|key| key.field.name == field.name);
             if (is_key || field.ty == Type::Autoid) && values::is_empty(field, datum) {
                 return Ok((field.name.as_str(), Value::Null));
             }
-            let value = values::field_value(transaction, field, datum, target.style);
+            let address = is_address.then(|| values::address(field, datum)).flatten();
+            let value = address
+                .unwrap_or_else(|| values::field_value(transaction, field, datum, target.style));
             let value = value.and_then(|value| match is_exact {
                 true => values::exact(field, datum, target.style, value),
                 false => Ok(value),
@@ -141,9 +151,16 @@ impl Load<'_> {
         let transaction = begun.map_err(|error| error.to_string())?;
         let [plain, _] = self.fields(&transaction)?;
         let key = Key::of(&transaction, self.table)?;
+        let dictionary = transaction.dictionary();
+        let class = dictionary.class_by_name(self.table);
+        let checked = class.filter(|class| class.indexes.iter().any(|it| !dictionary.is_plain(it)));
         let mut rows = self.file.rows("checking")?;
         while let Some(row) = rows.next()? {
-            self.values(&transaction, &plain, &row, key.as_ref())?;
+            let values = self.values(&transaction, &plain, &row, key.as_ref())?;
+            if let Some(class) = checked {
+                check_keys(dictionary, class, &values)
+                    .map_err(|why| format!("line {}: {why}", row.line))?;
+            }
         }
         Ok(())
     }
@@ -255,6 +272,23 @@ impl Load<'_> {
         }
         Ok(())
     }
+}
+
+/// Refuses the values that only an index cannot hold, such as a coordinate that is NaN.
+fn check_keys(
+    dictionary: &Dictionary,
+    class: &ClassDef,
+    values: &[(&str, Value)],
+) -> Result<(), ValueError> {
+    let value = |field: &FieldDef| match values.iter().find(|(name, _)| *name == field.name) {
+        Some((_, value)) if !value.is_null() || field.nullable => value.clone(),
+        _ => dictionary.initial_value(field),
+    };
+    let image = dictionary
+        .layout(class.id)
+        .encode(dictionary, &class.fields.iter().map(value).collect::<Vec<_>>())?
+        .image;
+    dictionary.check_keys(RecordRef::new(dictionary, class, &image))
 }
 
 /// An `INTEGER PRIMARY KEY`. A row without one gets the greatest plus one, as in `INSERT`.

@@ -85,9 +85,18 @@ pub(crate) fn change_schema(
 
 /// [`class_named`], with a message that lists the tables.
 pub(crate) fn table<'d>(dictionary: &'d Dictionary, name: &str) -> Result<&'d ClassDef, String> {
+    let is_table = |class: &&ClassDef| !quorate_sqlite::CLASSES.contains(&class.name.as_str());
     class_named(dictionary, name).ok_or_else(|| {
-        let names = dictionary.live_classes().map(|class| class.name.as_str());
+        let names = dictionary.live_classes().filter(is_table).map(|class| class.name.as_str());
         format!("there is no table {}; the database has {}", datum::cited(name), listed(names))
+    })
+}
+
+/// True if a prefix index takes the field for an IP address.
+fn is_address(dictionary: &Dictionary, class: &ClassDef, field: &FieldDef) -> bool {
+    class.indexes.iter().filter(|index| dictionary.is_masked(index)).any(|index| {
+        let path = &index.parts[index.parts.len() - 2].path;
+        matches!(path[..], [id] if class.fields[id.0 as usize].name == field.name)
     })
 }
 

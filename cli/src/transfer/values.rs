@@ -68,6 +68,15 @@ pub(super) fn field_value(
     }
 }
 
+/// The value of an IP address; none for a datum that looks like none. Its points never count as
+/// those between thousands.
+pub(super) fn address(field: &FieldDef, datum: &Datum) -> Option<Result<Value, String>> {
+    let text = datum.text();
+    let wrong = || format!("{} is not an IP address that {} can hold", cited(&text), field.name);
+    let is_like_one = text.contains(':') || text.matches('.').count() > 1;
+    is_like_one.then(|| quorate_sql::address_value(&field.ty, text.trim()).ok_or_else(wrong))
+}
+
 /// The value of a `NUMERIC` field, unless the datum was rounded to give it.
 pub(super) fn exact(
     field: &FieldDef,
@@ -109,7 +118,9 @@ fn value(
         Type::Binary(None) | Type::Blob => {
             bytes(text).map(Value::Bytes).ok_or_else(|| no("bytes in hexadecimal, such as \\x00ff"))
         }
-        Type::Boolean => boolean(text).map(Value::Boolean).ok_or_else(|| no("true or false")),
+        Type::Boolean => {
+            quorate_sql::boolean_word(text).map(Value::Boolean).ok_or_else(|| no("true or false"))
+        }
         Type::Signed(_) | Type::Unsigned(_) | Type::Autoid | Type::Float | Type::Double => {
             number(ty, text, style.decimal_of(datum))
         }
@@ -181,14 +192,6 @@ fn nested(
         }
         (Type::Struct(_), _) => Err(format!("{} is not a JSON object", cited(&datum.text()))),
         _ => Err(format!("{} is not a JSON array", cited(&datum.text()))),
-    }
-}
-
-fn boolean(text: &str) -> Option<bool> {
-    match text.to_lowercase().as_str() {
-        "true" | "t" | "yes" | "y" | "on" | "1" | "wahr" | "vrai" => Some(true),
-        "false" | "f" | "no" | "n" | "off" | "0" | "falsch" | "faux" => Some(false),
-        _ => None,
     }
 }
 
