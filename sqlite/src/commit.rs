@@ -3,14 +3,24 @@
 //! The engine's transactions begin only here, so SQLite's may take any time. Each of them checks
 //! that the writer still has its ticket and that the file is as the writer found it. So it can
 //! simply run again after a conflict, which only a clerk or a schema change causes.
+//!
+//! A transaction may also have read attached files without their turn. It fails if another one has
+//! changed such a file after reading a file that this one writes: see [`stamps`].
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use quorate::{Access, CommitError, Freshness, Isolation, Outcome, Transaction, TransactionId};
 
-use crate::Error;
 use crate::classes::{self, Head, Page};
 use crate::file::File;
+use crate::{Error, stamps};
+
+const READ_FILE_CHANGED: &str = "nothing was committed: another transaction changed an attached \
+    file that this one read; run it again with BEGIN IMMEDIATE";
+
+const READ_FILE_OVERTAKEN: &str = "a transaction commits although an attached file that it read \
+    has changed since; BEGIN IMMEDIATE keeps other writers from that file";
 
 /// The most pages in one commit of the engine: 8 MiB. Other commits wait while it is applied.
 const PAGES_MAX: usize = 2048;
@@ -35,6 +45,7 @@ pub(crate) fn newest(file: &mut File) -> Result<(Head, Option<u64>), Error> {
 pub(crate) fn commit(files: &mut [&mut File]) -> Result<(), Error> {
     let result = store(files);
     for file in files {
+        file.read_beside.clear();
         file.is_settled = result.is_ok();
         match &result {
             Ok(()) if file.has_changes() => {
@@ -55,6 +66,9 @@ fn store(files: &mut [&mut File]) -> Result<(), Error> {
     if !files.iter().any(|file| file.has_changes()) {
         return files.iter_mut().try_for_each(|file| confirm(file));
     }
+    let read: BTreeSet<String> =
+        files.iter().flat_map(|file| &file.read_beside).map(|it| it.0.clone()).collect();
+    let is_joint = !read.is_empty() || files.iter().filter(|file| file.has_changes()).count() > 1;
     let most = PAGES_MAX / files.len();
     for file in files.iter_mut().filter(|file| file.has_changes()) {
         if file.has_staged() || file.dirty.len() > most {
@@ -62,6 +76,7 @@ fn store(files: &mut [&mut File]) -> Result<(), Error> {
         }
         let stamp = classes::random()?;
         file.head.id = if file.head.id == 0 { stamp } else { file.head.id };
+        let stamp = stamps::next(file.base.stamp, stamp, is_joint, &read);
         file.head.stamp = if file.head.bytes == 0 { 0 } else { stamp };
         file.head.is_untidy |= file.has_staged()
             || file.head.bytes == 0
@@ -158,23 +173,39 @@ fn transact(
     files: &[&File],
     mut write: impl FnMut(&Transaction<'_>, &File, Head) -> Result<(), quorate::Error>,
 ) -> Result<(), Error> {
+    let read: Vec<_> = files.iter().flat_map(|file| &file.read_beside).collect();
     // A clerk cannot fence the writer of a file without a record, so that reads its ticket.
     let is_new = files.iter().any(|file| file.base.bytes == 0);
-    let isolation = if is_new { Isolation::Serializable } else { Isolation::Snapshot };
+    let isolation =
+        if is_new || !read.is_empty() { Isolation::Serializable } else { Isolation::Snapshot };
     let (mut connection, mut since) = (files[0].database.connect_internal()?, None);
     loop {
-        let mut is_evicted = false;
+        let mut refusal = None;
         let done = connection.transact(isolation, |tx| {
             let found: Result<Option<Vec<Head>>, _> =
                 files.iter().map(|it| found(tx, it)).collect();
             let Some(found) = found? else {
-                is_evicted = true;
+                refusal = Some(Error::Evicted);
                 return Ok(());
             };
+            for (name, seen) in &read {
+                let stamp = files[0].view.indexes.head(tx, name)?.stamp;
+                if files.iter().any(|own| stamps::has_read(*seen, stamp, &own.turn.name)) {
+                    // Not `Outdated`: only an I/O error makes SQLite drop its changed pages, and
+                    // after BUSY a program would repeat only the COMMIT.
+                    refusal = Some(Error::Other(READ_FILE_CHANGED.into()));
+                    return Ok(());
+                }
+                if stamp != *seen {
+                    files[0]
+                        .warning
+                        .call_once(|| tracing::warn!(file = ?name, "{READ_FILE_OVERTAKEN}"));
+                }
+            }
             files.iter().zip(found).try_for_each(|(file, found)| write(tx, file, found))
         });
+        refusal.map_or(Ok(()), Err)?;
         let result = match done {
-            _ if is_evicted => Err(Error::Evicted),
             Err(quorate::Error::Commit(CommitError::InDoubt(id))) => resolve(files[0], id),
             Err(quorate::Error::Commit(CommitError::NotEverywhere { index, .. })) => {
                 await_visible(files[0], index)

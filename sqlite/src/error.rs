@@ -24,8 +24,8 @@ pub enum Error {
     Busy,
     /// The transaction has read a state that is no longer the newest, so it cannot write.
     #[error(
-        "the file was changed after this transaction began to read; nothing was written, run it \
-         again, and use BEGIN IMMEDIATE and a busy_timeout to wait instead"
+        "the file was changed after this transaction began to read; nothing was written, close \
+         open cursors, run it again, and use BEGIN IMMEDIATE and a busy_timeout to wait instead"
     )]
     Outdated,
     /// The other writers heard nothing from this process, and went on without it.

@@ -1,12 +1,13 @@
 //! One connection's open file: a snapshot, and the pages that its transaction has written.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use quorate::{CommitError, Connection, Database, Freshness, MemoryBudget};
 
 use crate::classes::{Head, PAGE_BYTES, Page, pieces};
+use crate::stamps::joint_commits;
 use crate::turn::{Held, Turn, Waiter};
 use crate::view::View;
 use crate::{Error, commit};
@@ -16,6 +17,12 @@ const MAGIC: &[u8] = b"SQLite format 3\0";
 
 /// The bytes of SQLite's header that say 2 in WAL mode, and else 1.
 const VERSIONS: std::ops::Range<usize> = 18..20;
+
+/// The bytes of the header that count the changes of the schema.
+const COOKIE: std::ops::Range<usize> = 40..44;
+
+/// Far more changes of the schema than a restore takes back.
+const COOKIE_STEP: u32 = 1_000_003;
 
 /// How long a new connection waits for the commits of other nodes before it reads older data.
 const CATCH_UP: Duration = Duration::from_secs(1);
@@ -48,6 +55,18 @@ pub(crate) struct File {
     is_header_altered: bool,
     /// The id of the file whose schema SQLite may have cached.
     pub(crate) known_id: Option<u64>,
+    /// The [`View::lineage`] of the last transaction.
+    lineage: Option<u64>,
+    /// SQLite sees the cookie greater by this. After a restore the stored one may come again with
+    /// another schema, and only a different cookie makes SQLite read the schema anew.
+    cookie_shift: u32,
+    pub(crate) is_in_transaction: bool,
+    /// The state after the connection's last commit, if a cursor on this file has outlived that.
+    pub(crate) after_commit: Option<View>,
+    /// The names and stamps of the attached files that the committing transaction has only read.
+    pub(crate) read_beside: Vec<(String, u64)>,
+    /// That such a file has changed.
+    pub(crate) warning: Once,
     pub(crate) is_always_fresh: bool,
     refusals: u32,
 }
@@ -86,23 +105,86 @@ impl File {
             cached: None,
             is_header_altered: false,
             known_id: None,
+            lineage: None,
+            cookie_shift: 0,
+            is_in_transaction: false,
+            after_commit: None,
+            read_beside: Vec::new(),
+            warning: Once::new(),
             is_always_fresh,
             refusals: 0,
         })
     }
 
-    /// Begins a transaction on the newest state here. Returns whether SQLite's cache is valid.
+    /// Begins a transaction, or joins that of `others`. Returns whether SQLite's cache is valid.
     ///
     /// SQLite's own change counter cannot tell: it repeats when a file is replaced.
-    pub(crate) fn begin(&mut self) -> Result<bool, Error> {
-        let head = self.view.pin(&self.database, &self.turn.name)?;
+    pub(crate) fn begin(&mut self, others: &mut [&mut File]) -> Result<bool, Error> {
+        let head = self.pin_beside(others)?;
         let id = (head.bytes > 0).then_some(head.id);
         if self.known_id.is_some() && self.known_id != id {
             return Err(Error::Removed);
         }
+        let is_other_history =
+            self.lineage.replace(self.view.lineage).is_some_and(|it| it != self.view.lineage);
+        if is_other_history && head.stamp != self.base.stamp {
+            self.cookie_shift = self.cookie_shift.wrapping_add(COOKIE_STEP);
+        }
+        self.is_in_transaction = true;
         (self.base, self.head, self.known_id) = (head, head, id);
         let is_altered = std::mem::take(&mut self.is_header_altered);
         Ok(self.cached.replace(head.stamp) == Some(head.stamp) && !is_altered)
+    }
+
+    /// Pins the newest state here, if the other files are unchanged in it, and else their snapshot.
+    /// A writer needs the newest, and has it unless that could show half a commit.
+    fn pin_beside(&mut self, others: &mut [&mut File]) -> Result<Head, Error> {
+        let newest = self.view.pin(&self.database, &self.turn.name)?;
+        if self.agrees_with(others, |stamp| stamp)? {
+            for other in others.iter_mut().filter(|other| other.held.is_none()) {
+                other.view.share(&self.view);
+                other.after_commit = None;
+            }
+            return Ok(newest);
+        }
+        if self.held.is_some() {
+            for other in others {
+                let own_then = other.view.head(&self.turn.name)?.stamp;
+                let other_now = self.view.head(&other.turn.name)?.stamp;
+                if joint_commits(own_then) != joint_commits(newest.stamp)
+                    && joint_commits(other_now) != joint_commits(other.base.stamp)
+                {
+                    return Err(Error::Outdated);
+                }
+            }
+            return Ok(newest);
+        }
+        for other in others.iter() {
+            self.view.share(other.after_commit.as_ref().unwrap_or(&other.view));
+            if self.agrees_with(others, joint_commits)? {
+                return self.view.head(&self.turn.name);
+            }
+        }
+        Err(Error::Outdated)
+    }
+
+    /// True if this part of the others' stamps is the same in this file's snapshot.
+    fn agrees_with(&mut self, others: &[&mut File], part: fn(u64) -> u64) -> Result<bool, Error> {
+        for other in others {
+            if part(self.view.head(&other.turn.name)?.stamp) != part(other.base.stamp) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// [`File::read`], with the cookie that SQLite is to see.
+    pub(crate) fn read_shifted(&mut self, offset: u64, into: &mut [u8]) -> Result<bool, Error> {
+        let is_whole = self.read(offset, into)?;
+        if offset == 0 {
+            shift_cookie(into, self.cookie_shift);
+        }
+        Ok(is_whole)
     }
 
     /// Waits for the turn before [`File::begin`], so that the transaction cannot be outdated.
@@ -177,6 +259,7 @@ impl File {
 
     /// Drops all that is not committed, and gives the turn back. The snapshot stays.
     pub(crate) fn end_writing(&mut self) {
+        self.read_beside.clear();
         if self.has_changes() {
             self.cached = None;
             self.base.is_untidy |= self.has_staged();
@@ -190,6 +273,8 @@ impl File {
     }
 
     pub(crate) fn end(&mut self) {
+        self.is_in_transaction = false;
+        self.after_commit = None;
         self.end_writing();
         self.view.unpin();
     }
@@ -246,6 +331,9 @@ impl File {
                 self.read(number * PAGE_BYTES as u64, &mut page[..]).map_err(|e| self.fail(e))?;
             }
             page[at..at + part.len()].copy_from_slice(&bytes[part]);
+            if offset == 0 && number == 0 {
+                shift_cookie(&mut page[..], self.cookie_shift.wrapping_neg());
+            }
             // SQLite's backup copies the header of a file in WAL mode, and would then seek a WAL.
             if number == 0 && page.starts_with(MAGIC) && page[VERSIONS] == [2, 2] {
                 page[VERSIONS].fill(1);
@@ -282,6 +370,19 @@ impl File {
         }
         self.cached = None;
         self.failure.insert(error).clone()
+    }
+}
+
+/// Leaves a header alone that an extension has encrypted, or guards by a checksum.
+fn shift_cookie(header: &mut [u8], shift: u32) {
+    const RESERVED_BYTES: usize = 20;
+    if shift != 0
+        && header.len() >= COOKIE.end
+        && header.starts_with(MAGIC)
+        && header[RESERVED_BYTES] == 0
+    {
+        let cookie = u32::from_be_bytes(header[COOKIE].try_into().expect("four bytes"));
+        header[COOKIE].copy_from_slice(&cookie.wrapping_add(shift).to_be_bytes());
     }
 }
 

@@ -169,7 +169,7 @@ impl Files {
             waiter.sleep(timeout.min(Duration::from_millis(100)));
             began.elapsed() < timeout
         })?;
-        file.begin()?;
+        file.begin(&mut [])?;
         file.reserve(&mut |_| false)?;
         file.truncate(0)?;
         commit::commit(&mut [file])?;

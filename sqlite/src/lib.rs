@@ -37,6 +37,7 @@ mod library;
 mod locks;
 mod methods;
 mod remote;
+mod stamps;
 mod together;
 mod turn;
 mod vfs;

@@ -79,6 +79,17 @@ impl Link {
         });
     }
 
+    /// Runs `act` on the files of the connection's transaction that the caller has not locked.
+    pub(crate) fn beside<R>(&self, act: impl FnOnce(&mut [&mut File]) -> R) -> R {
+        if self.siblings.get().is_none_or(|all| all.lock().len() == 1) {
+            return act(&mut []);
+        }
+        let siblings = self.siblings();
+        let mut slots: Vec<_> = siblings.iter().filter_map(|link| link.slot.try_lock()).collect();
+        let files = slots.iter_mut().filter_map(|slot| slot.as_mut());
+        act(&mut files.filter(|file| file.is_in_transaction).collect::<Vec<_>>())
+    }
+
     /// The connection's files in this database, this one among them.
     pub(crate) fn siblings(&self) -> Vec<Arc<Link>> {
         let all = self.siblings.get().filter(|_| self.files.expect_own().is_ok());
@@ -91,6 +102,8 @@ pub(crate) struct Main {
     pub(crate) link: Arc<Link>,
     /// Runs the connection's busy handler, and returns whether to go on waiting.
     pub(crate) busy_handler: Box<dyn Fn() -> bool>,
+    /// False under a VFS that passes no file controls on. Only those announce a commit.
+    pub(crate) gets_controls: bool,
     lock: c_int,
     is_cache_valid: bool,
     /// The word that the program has set.
@@ -112,6 +125,7 @@ impl Main {
         Main {
             link: Arc::new(link),
             busy_handler: Box::new(|| false),
+            gets_controls: false,
             lock: ffi::SQLITE_LOCK_NONE,
             is_cache_valid: true,
             journal_mode: "wal",
@@ -124,6 +138,10 @@ impl Main {
     }
 
     pub(crate) fn lock(&mut self, level: c_int) -> Result<(), Error> {
+        if level > ffi::SQLITE_LOCK_SHARED && !self.gets_controls {
+            let text = "nothing was written: a VFS that wraps Quorate's must pass xFileControl on";
+            return Err(Error::Invalid(text.into()));
+        }
         let address = Arc::as_ptr(&self.link).addr();
         let is_writer = REFUSED.take() == Some((address, true));
         let mut patience = |waiter: &Arc<Waiter>| {
@@ -139,7 +157,7 @@ impl Main {
                 } else if file.is_always_fresh {
                     file.connection.fresh(Freshness::Linearizable, None)?;
                 }
-                file.begin().inspect_err(|_| file.end())
+                self.link.beside(|others| file.begin(others)).inspect_err(|_| file.end())
             })?;
             self.lock = ffi::SQLITE_LOCK_SHARED;
         }
@@ -183,7 +201,7 @@ impl Main {
             if self.lock != ffi::SQLITE_LOCK_NONE {
                 return act(file);
             }
-            let result = file.begin().and_then(|_| act(file));
+            let result = file.begin(&mut []).and_then(|_| act(file));
             file.cached = None;
             file.end();
             result
@@ -201,7 +219,7 @@ impl Main {
             into.copy_from_slice(&counters);
             return Ok(true);
         }
-        let is_whole = self.look(|file| file.read(offset, into))?;
+        let is_whole = self.look(|file| file.read_shifted(offset, into))?;
         if is_check && is_whole {
             self.counters = into.first_chunk().copied();
         }

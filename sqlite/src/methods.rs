@@ -201,6 +201,7 @@ unsafe extern "C" fn control(
     unsafe {
         call(file, ffi::SQLITE_IOERR_WRITE, |opened| {
             let Opened::Main(main) = opened else { return Ok(ffi::SQLITE_NOTFOUND) };
+            main.gets_controls = true;
             match operation {
                 ffi::SQLITE_FCNTL_COMMIT_PHASETWO => main.commit()?,
                 ffi::SQLITE_FCNTL_SYNC => together::synced(&main.link, bytes(argument.cast()))?,

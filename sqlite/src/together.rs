@@ -73,8 +73,16 @@ pub(crate) fn synced(link: &Arc<Link>, super_journal: Option<&[u8]>) -> Result<(
     if super_journal.is_some_and(|name| !is_begun(name)) {
         return Err(mixed());
     }
+    // Noted now, since SQLite unlocks the files before this one ahead of its second phase.
+    let read = link.siblings().into_iter().filter_map(|sibling| {
+        let slot = sibling.slot.try_lock()?;
+        let file = slot.as_ref().filter(|it| it.is_in_transaction && it.held.is_none())?;
+        Some((file.turn.name.to_string(), file.base.stamp))
+    });
+    let read = read.collect();
     link.with(|file| {
         file.is_synced = true;
+        file.read_beside = read;
         Ok(())
     })?;
     unlocked(link);
@@ -110,8 +118,16 @@ pub(crate) fn commit(own: Option<&Arc<Link>>) -> Result<(), Error> {
     // The transaction may have relied on files that it has locked and not changed.
     let mut others: Vec<_> = siblings.iter().filter_map(|link| link.slot.try_lock()).collect();
     let others = others.iter_mut().filter_map(|slot| slot.as_mut());
-    files.extend(others.filter(|file| file.held.is_some() && !file.has_changes()));
-    crate::commit::commit(&mut files)
+    let (locked, read): (Vec<_>, Vec<_>) = others.partition(|file| file.held.is_some());
+    files.extend(locked.into_iter().filter(|file| !file.has_changes()));
+    let written = files.iter().position(|file| file.has_changes());
+    crate::commit::commit(&mut files)?;
+    if let Some(state) = written.filter(|_| siblings.len() > 1).map(|at| files[at].view.twin()) {
+        for file in files.into_iter().chain(read).filter(|file| file.is_in_transaction) {
+            file.after_commit = Some(state.twin());
+        }
+    }
+    Ok(())
 }
 
 /// Runs a step of the super-journal, and returns SQLite's code.
