@@ -276,7 +276,7 @@ typedef struct quorate_db quorate_db;
 // The changes of a database, in the order of their commits.
 typedef struct quorate_feed quorate_feed;
 
-// How a database is opened. Any thread may use it. Opening makes a copy.
+// How a database is opened. Any thread or forked child may use it. Opening makes a copy.
 typedef struct quorate_options quorate_options;
 
 // A connection for SQL. It runs one statement at a time.
@@ -525,7 +525,8 @@ int quorate_rollback(struct quorate_con *con);
 
 // Runs `body` in a transaction, which may write unless `flags` is `QUORATE_READ`, and commits.
 // After a conflict it runs `body` again, so that must have no other effects. If `body` does not
-// return 0, the transaction is rolled back and that number is the result.
+// return 0, the transaction is rolled back and that number is the result. But `QUORATE_END`
+// after a write gives `QUORATE_MISUSE`, since a loop's last result is easily returned by mistake.
 int quorate_transact(struct quorate_con *con, uint32_t flags, quorate_body body, void *context);
 
 // Gives the receipt of the connection's last commit, also after `QUORATE_IN_DOUBT`.

@@ -194,7 +194,7 @@ class Connection {
                 return 0;
             } catch (...) {
                 static_cast<Call *>(context)->thrown = std::current_exception();
-                return 1;
+                return 100; // no result of the library
             }
         };
         int result = quorate_transact(raw(), flags, enter, &call);

@@ -51,7 +51,8 @@ enum quorate_wrap_it_in_QUORATE_SOME : uintptr_t {};
     __extension__ int wrap_it_in_QUORATE_SOME[0];                                                  \
     const void *guard
 #else
-#pragma GCC diagnostic error "-Wmissing-braces"
+// It holds for the rest of the program's file, so it must not be an error.
+#pragma GCC diagnostic warning "-Wmissing-braces"
 #define QUORATE_GUARD const struct quorate_wrap_it_in_QUORATE_SOME *guard
 #endif
 
@@ -100,6 +101,24 @@ QUORATE_INLINE double quorate_typed_double(const quorate_record *record, size_t 
     return number;
 }
 
+// A program that is linked with -Ofast would convert a subnormal float to zero, in both directions.
+QUORATE_INLINE double quorate_typed_widen(float number) {
+    uint32_t bits;
+    memcpy(&bits, &number, sizeof bits);
+    if (bits & 0x7F800000 || !(bits & 0x7FFFFF)) return (double)number;
+    return (bits & 0x7FFFFF) * (bits >> 31 ? -1.0 : 1.0) * (double)__FLT_DENORM_MIN__;
+}
+
+QUORATE_INLINE float quorate_typed_narrow(double number) {
+    double size = __builtin_fabs(number);
+    uint32_t bits;
+    float tiny;
+    if (!(__builtin_isgreater(size, 0.0) && size < (double)__FLT_MIN__)) return (float)number;
+    bits = (uint32_t)(size / (double)__FLT_DENORM_MIN__) | (number < 0 ? 0x80000000 : 0);
+    memcpy(&tiny, &bits, sizeof tiny);
+    return tiny;
+}
+
 // The variable field whose end is noted at `at`. All but the first start at the end before.
 QUORATE_INLINE quorate_value quorate_typed_span(const quorate_record *record, size_t header,
                                                 size_t at, bool is_first) {
@@ -119,7 +138,8 @@ QUORATE_INLINE bool quorate_typed_fits(const quorate_value *value, uint32_t kind
     }
     if (value->kind != kind) return false;
     return kind != QUORATE_DOUBLE || size == 8 ||
-           !__builtin_islessgreater((double)(float)value->as.d, value->as.d);
+           !__builtin_islessgreater(quorate_typed_widen(quorate_typed_narrow(value->as.d)),
+                                    value->as.d);
 }
 
 // QUORATE_NOT_FOUND for a null that the program expects. Without success the value is zero.

@@ -138,7 +138,9 @@ template <class Type, uint32_t Kind> struct Number : Basic<Kind, Type> {
     static constexpr size_t size = sizeof(Type);
 
     static Type decode(const Part &, const quorate_value &value) {
-        if constexpr (Kind == QUORATE_DOUBLE)
+        if constexpr (std::is_same_v<Type, float>)
+            return quorate_typed_narrow(value.as.d);
+        else if constexpr (Kind == QUORATE_DOUBLE)
             return static_cast<Type>(value.as.d);
         else
             return static_cast<Type>(value.as.i);
@@ -148,6 +150,8 @@ template <class Type, uint32_t Kind> struct Number : Basic<Kind, Type> {
         static_assert(std::is_convertible_v<From, Given>, "the field has another type");
         if constexpr (Kind == QUORATE_BOOLEAN)
             return quorate_boolean(from);
+        else if constexpr (Kind == QUORATE_DOUBLE && std::is_same_v<From, float>)
+            return quorate_double(quorate_typed_widen(from));
         else if constexpr (Kind == QUORATE_DOUBLE)
             return quorate_double(static_cast<double>(from));
         else if constexpr (is_integer)

@@ -257,6 +257,7 @@ pub unsafe extern "C" fn quorate_feed_is_expiry(feed: *mut Feed, is_expiry: *mut
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_feed_fd(feed: *mut Feed, fd: *mut c_int) -> c_int {
     let new_bell = || {
+        quorate::forks::reserve_stdio();
         let made = EventFd::from_value_and_flags(1, EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK);
         made.map(|fd| Arc::new(Bell(fd))).map_err(|why| {
             Failure::new(QUORATE_SYSTEM, format!("no descriptor: {why}; the feed goes on"))

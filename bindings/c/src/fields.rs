@@ -4,6 +4,7 @@ use std::ffi::{c_char, c_int};
 use std::rc::Rc;
 
 use foldhash::{HashMap, HashSet};
+use quorate::forks::floats::widen;
 use quorate::schema::{Part, RecordRef, Type};
 use quorate::{Error, Handle, Record, Value};
 
@@ -149,7 +150,7 @@ impl Con {
             (&(Value::Signed(i) | Value::DateTime(i)), _) => (QUORATE_SIGNED, Content { i }),
             (&(Value::Date(i) | Value::Enum(i)), _) => (QUORATE_SIGNED, Content { i: i.into() }),
             (&(Value::Unsigned(u) | Value::Time(u)), _) => (QUORATE_UNSIGNED, Content { u }),
-            (&Value::Float(d), _) => (QUORATE_DOUBLE, Content { d: d.into() }),
+            (&Value::Float(d), _) => (QUORATE_DOUBLE, Content { d: widen(d) }),
             (&Value::Double(d), _) => (QUORATE_DOUBLE, Content { d }),
             (&Value::Ref(to), Type::Ref(class)) if to != Handle::NOTHING => {
                 let handle = self.scopes.give(Handle::from_reference(*class, to));

@@ -30,6 +30,9 @@ pub(crate) trait Object: Sized {
     /// Its type in C. The four letters after `quorate_` differ from those of all other objects.
     const NAME: &'static str;
 
+    /// It holds no thread and no descriptor, so a forked child may use its copy.
+    const SURVIVES_FORK: bool = false;
+
     /// A call has panicked while it used the object.
     fn after_panic(&mut self, _: &Failure) {}
 }
@@ -76,7 +79,7 @@ fn tag_of<T: Object>() -> u64 {
         }
         kind << 32
     };
-    kind | u64::from(forks::depth())
+    if T::SURVIVES_FORK { kind } else { kind | u64::from(forks::depth()) }
 }
 
 #[cold]

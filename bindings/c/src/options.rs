@@ -15,7 +15,7 @@ use crate::pointers::string;
 use crate::procedures::Procedure;
 use crate::results::{Answer, QUORATE_OK};
 
-/// How a database is opened. Any thread may use it. Opening makes a copy.
+/// How a database is opened. Any thread or forked child may use it. Opening makes a copy.
 #[derive(Default)]
 pub struct Options(Mutex<Plan>);
 
@@ -30,6 +30,7 @@ pub(crate) struct Plan {
 
 impl Object for Options {
     const NAME: &'static str = "quorate_options";
+    const SURVIVES_FORK: bool = true;
 }
 
 /// A copy of the options, or the defaults for a null pointer.

@@ -1,6 +1,7 @@
 //! Beginning and ending transactions, and savepoints.
 
 use std::ffi::{c_int, c_void};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use quorate::{
@@ -12,7 +13,9 @@ use crate::border::border;
 use crate::connection::Con;
 use crate::objects::object;
 use crate::pointers::{Out, expect_flags, null};
-use crate::results::{Answer, Failure, QUORATE_OK};
+use crate::results::{
+    Answer, Failure, QUORATE_END, QUORATE_LAGGED, QUORATE_MISUSE, QUORATE_NOT_FOUND, QUORATE_OK,
+};
 
 /// The transaction only reads, unless it has `QUORATE_WRITE` too.
 pub const QUORATE_READ: u32 = 8;
@@ -152,7 +155,8 @@ pub unsafe extern "C" fn quorate_rollback(con: *mut Con) -> c_int {
 
 /// Runs `body` in a transaction, which may write unless `flags` is `QUORATE_READ`, and commits.
 /// After a conflict it runs `body` again, so that must have no other effects. If `body` does not
-/// return 0, the transaction is rolled back and that number is the result.
+/// return 0, the transaction is rolled back and that number is the result. But `QUORATE_END`
+/// after a write gives `QUORATE_MISUSE`, since a loop's last result is easily returned by mistake.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_transact(
     con: *mut Con,
@@ -169,8 +173,12 @@ pub unsafe extern "C" fn quorate_transact(
             let errors = Failure::reported();
             // SAFETY: the rules.
             said = given.lend(tx, || unsafe { body(con, context) });
-            if let Ok(code @ ..0) = said {
-                said = Err(Failure::of_callback(code, errors));
+            match said {
+                Ok(code) if code < 0 => said = Err(Failure::of_callback(code, errors)),
+                Ok(code @ QUORATE_NOT_FOUND..=QUORATE_LAGGED) if tx.writes() > 0 => {
+                    said = rolled_back(code);
+                }
+                _ => {}
             }
             if matches!(said, Ok(QUORATE_OK)) { Ok(()) } else { Err(Error::application("")) }
         };
@@ -191,6 +199,26 @@ pub unsafe extern "C" fn quorate_transact(
             }
         })
     })
+}
+
+/// The result for a body that has written, and returns one of the library's positive results.
+/// Programs also return 1 to roll back on purpose, so only `QUORATE_END` can be an error.
+#[cold]
+fn rolled_back(code: c_int) -> Answer {
+    static HAS_WARNED: AtomicBool = AtomicBool::new(false);
+    let told = |result: &str| {
+        format!(
+            "nothing was written, because the function of quorate_transact returned {result}; \
+             return 0 to commit, or a number from 100 on to roll back on purpose"
+        )
+    };
+    if code == QUORATE_END {
+        return Err(Failure::new(QUORATE_MISUSE, told("QUORATE_END")));
+    }
+    if !HAS_WARNED.swap(true, Relaxed) {
+        tracing::warn!("{}", told(&code.to_string()));
+    }
+    Ok(code)
 }
 
 /// Gives the receipt of the connection's last commit, also after `QUORATE_IN_DOUBT`.

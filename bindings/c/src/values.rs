@@ -2,6 +2,7 @@
 
 use std::ffi::{c_char, c_void};
 
+use quorate::forks::floats::narrow;
 use quorate::schema::{FieldDef, KeyPart, Type};
 use quorate::{Dictionary, Value};
 
@@ -191,7 +192,7 @@ fn plain(ty: &Type, part: KeyPart<'_>) -> Option<Value> {
         (KeyPart::Signed(number), _) => i128::from(number),
         (KeyPart::Unsigned(number), _) => i128::from(number),
         (KeyPart::Double(number), Type::Float) => {
-            let rounded = number as f32;
+            let rounded = narrow(number);
             return (rounded.is_finite() == number.is_finite()).then_some(rounded.into());
         }
         (KeyPart::Double(number), _) => return Some(number.into()),

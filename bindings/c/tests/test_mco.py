@@ -12,6 +12,7 @@ from programs import HERE, PREFIX, WARNINGS, build, free_address, generate, run
 
 SAMPLES = HERE.parent / "samples/extremedb"
 SHOP = HERE / "mco/shop.mco"
+ALONE_CASES = "fields drafts cursors amounts turns events retry release devices wrong_calls".split()
 
 
 def program(folder, schema, name, *options, compiler="gcc"):
@@ -37,9 +38,7 @@ def alone(tmp_path_factory):
     return program(tmp_path_factory.mktemp("mco"), SHOP, "alone.c")
 
 
-@pytest.mark.parametrize(
-    "name", "fields drafts cursors amounts turns events retry release devices wrong_calls".split()
-)
+@pytest.mark.parametrize("name", ALONE_CASES)
 def test_alone(alone, name, tmp_path):
     with tempfile.TemporaryDirectory() as short:  # for the path of a socket
         run(alone, name, cwd=tmp_path, QUORATE_SHARE_DIR=short)
@@ -126,3 +125,8 @@ def test_a_node_returns_and_another_is_killed(tmp_path):
 def test_a_commit_in_doubt_among_nodes_without_ranks(tmp_path):
     pair = program(tmp_path, SHOP, "pair.c")
     run(pair, free_address(), free_address(), QUORATE_OPTIONS="commit_limit_ms=500")
+
+
+def test_refused_bytes_fail_the_commit_and_stopped_nodes_keep_their_data(tmp_path):
+    ends = [(node.returncode, node.stderr) for node in three(program(tmp_path, SHOP, "slips.c"))]
+    assert ends == [(0, "")] * 3

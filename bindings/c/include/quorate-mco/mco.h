@@ -405,6 +405,14 @@ MCO_RET quorate_mco_register(mco_trans_h, unsigned event, void (*)(void), void *
                              MCO_HANDLING_ORDER);
 MCO_RET quorate_mco_unregister(mco_trans_h, unsigned event, void (*)(void));
 
+// A program that is linked with -Ofast would convert a subnormal float to zero.
+static inline double quorate_mco_widen(float number) {
+    uint32_t bits;
+    memcpy(&bits, &number, sizeof bits);
+    if (bits & 0x7F800000 || !(bits & 0x7FFFFF)) return (double)number;
+    return (bits & 0x7FFFFF) * (bits >> 31 ? -1.401298464324817e-45 : 1.401298464324817e-45);
+}
+
 static inline uint64_t quorate_mco_bits(double number) {
     uint64_t bits;
     memcpy(&bits, &number, sizeof bits);

@@ -9,7 +9,9 @@ use std::sync::atomic::Ordering::Release;
 use std::sync::mpsc::{self, Receiver};
 
 use parking_lot::Mutex;
-use quorate::{ClusterError, ClusterEvent, Connection, Error, ListenerHandle, NodeInfo};
+use quorate::{
+    ClusterError, ClusterEvent, Connection, Error, ListenerHandle, NodeInfo, StorageState,
+};
 
 use super::codes::{
     E_CLUSTER, E_CLUSTER_BUSY, E_CLUSTER_NOQUORUM, E_CLUSTER_NOT_INITIALIZED, E_CLUSTER_STOPPED,
@@ -44,6 +46,8 @@ pub(super) struct Node {
     notices: Mutex<Receiver<(c_int, NodeInfo)>>,
     /// With its result, once it is joined.
     listener: Mutex<(Option<ListenerHandle>, Answer)>,
+    /// A backup of a node in memory that is to attach again. It outlasts a failed attempt.
+    last_state: Mutex<Option<Vec<u8>>>,
 }
 
 impl Info {
@@ -65,7 +69,12 @@ fn failed(error: ClusterError) -> Failure {
 }
 
 impl Node {
-    pub(super) fn open(instance: &Instance, plan: Plan, settings: Settings) -> Answer {
+    pub(super) fn open(
+        instance: &Instance,
+        plan: Plan,
+        settings: Settings,
+        last_state: Option<&[u8]>,
+    ) -> Answer {
         let ((sender, notices), mut whole) = (mpsc::sync_channel(NOTICES_MAX), plan.clone());
         whole.options.cluster = Some(settings.params.clone().with_notify(move |event, node| {
             let code = match event {
@@ -77,10 +86,16 @@ impl Node {
                 tracing::warn!("a notification is dropped, as mco_cluster_listen takes none");
             }
         }));
-        let database = whole.open(&instance.name, |_| {})?;
+        let database = whole.open(&instance.name, last_state, |_| {})?;
         let listener = Mutex::new((Some(database.spawn_listener().map_err(failed)?), Ok(S_OK)));
         let mut node = instance.node.lock();
-        *node = Some(Arc::new(Node { plan, settings, notices: notices.into(), listener }));
+        *node = Some(Arc::new(Node {
+            plan,
+            settings,
+            notices: notices.into(),
+            listener,
+            last_state: Mutex::default(),
+        }));
         *instance.database.lock() = Some(database);
         instance.opening.fetch_add(1, Release);
         Ok(S_OK)
@@ -165,6 +180,14 @@ unsafe extern "C" fn quorate_mco_cluster_attach(
         }
         db.with(Session::release)?;
         aside(|| {
+            let mut last_state = old.last_state.lock();
+            if let Ok(database) = instance.database()
+                && database.health().storage == StorageState::Memory
+            {
+                let mut backup = Vec::new();
+                database.backup(&mut backup).map_err(|why| refused(E_CLUSTER, why))?;
+                *last_state = Some(backup);
+            }
             // A folder or a shared name serves one database at a time.
             if let Ok(database) = instance.database()
                 && (old.plan.is_shared || old.plan.options.durability.is_some())
@@ -172,7 +195,7 @@ unsafe extern "C" fn quorate_mco_cluster_attach(
                 database.close().map_err(|why| refused(E_CLUSTER_BUSY, why))?;
                 *instance.database.lock() = None;
             }
-            Node::open(&instance, old.plan.clone(), settings)
+            Node::open(&instance, old.plan.clone(), settings, last_state.as_deref())
         })
     })
 }

@@ -1,7 +1,7 @@
 //! The changes of objects that the engine has not seen yet. A checkpoint or the commit *stores*
 //! them, so that many `put`s cost one write, and unique keys are checked only then.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
 use foldhash::fast::RandomState;
@@ -9,7 +9,7 @@ use quorate::schema::{ClassDef, FieldId};
 use quorate::{Error, Handle, Value};
 use smallvec::SmallVec;
 
-use super::codes::{E_DELETED, E_UNSUPPORTED, S_OK, refused};
+use super::codes::{E_DELETED, E_TRANSACT, E_UNSUPPORTED, S_OK, refused};
 use super::reads::Reader;
 use super::sessions::Session;
 use crate::connection::Tx;
@@ -32,6 +32,8 @@ pub(super) struct Drafts {
     numbered: usize,
     /// Whether the written classes are local.
     is_local: Option<bool>,
+    /// The puts whose bytes were refused and not replaced since, by draft and path.
+    refused_puts: BTreeMap<(usize, Vec<u32>), Failure>,
 }
 
 struct Draft {
@@ -85,7 +87,18 @@ impl Drafts {
         if self.values.len().max(self.all.len()) > KEPT_MAX {
             *self = Drafts::default();
         }
-        let Drafts { all, values, is_set, by_record, updates, inserts, numbered, is_local } = self;
+        let Drafts {
+            all,
+            values,
+            is_set,
+            by_record,
+            updates,
+            inserts,
+            numbered,
+            is_local,
+            refused_puts,
+        } = self;
+        refused_puts.clear();
         all.clear();
         values.clear();
         is_set.clear();
@@ -185,6 +198,41 @@ impl Drafts {
             self.updates.push(at);
         }
         Ok(())
+    }
+
+    /// Notes that the bytes for a path were refused. Programs seldom check a `put`, so the commit
+    /// fails too, unless the transaction gives the field another value, before or afterwards.
+    #[cold]
+    pub(super) fn note_refusal(&mut self, tx: Tx, object: Handle, steps: &[u32], why: &Failure) {
+        let Some(at) = self.of(object) else { return };
+        let (draft, field) = (&self.all[at], steps[0] as usize);
+        let slot = draft.start + field;
+        let initial = tx.dictionary().initial_value(&draft.class.fields[field]);
+        let has_text = matches!(self.values[slot], Value::Text(_)) && self.values[slot] != initial;
+        if self.is_set[slot] && has_text {
+            tracing::warn!("a field keeps the value of an earlier put: {}", why.message());
+        } else {
+            self.refused_puts.insert((at, steps.to_vec()), why.clone());
+        }
+    }
+
+    /// A value was stored at this path.
+    #[inline]
+    pub(super) fn forget_refusal(&mut self, object: Handle, steps: &[u32]) {
+        if !self.refused_puts.is_empty()
+            && let Some(at) = self.of(object)
+        {
+            self.refused_puts.remove(&(at, steps.to_vec()));
+        }
+    }
+
+    pub(super) fn expect_no_refusal(&self) -> Answer<()> {
+        let mut all = self.refused_puts.iter();
+        let Some((_, why)) = all.find(|((at, _), _)| self.all[*at].state != State::Deleted) else {
+            return Ok(());
+        };
+        let text = "the transaction is rolled back, because a put was refused";
+        Err(Failure::new(E_TRANSACT, format_args!("{text}: {}", why.message())))
     }
 
     pub(super) fn autoid(&mut self, tx: Tx, object: Handle) -> Answer<Option<u64>> {

@@ -1,10 +1,14 @@
 //! Converts between the forms that values have in C and the types of the current schema.
 
+use std::io::{self, Write as _};
+use std::sync::Once;
+
+use quorate::forks::floats::{narrow, widen};
 use quorate::schema::{IndexDef, KeyPart, MAX_VARIABLE_BYTES, Type};
 use quorate::{Dictionary, Value};
 
 use super::codes::{E_UNSUPPORTED, refused};
-use crate::pointers::{array, utf8};
+use crate::pointers::array;
 use crate::results::{Answer, Failure};
 
 /// `quorate_mco_key`.
@@ -31,7 +35,7 @@ pub(super) fn load(form: u8, bytes: &[u8]) -> u64 {
         _ => u64::from_ne_bytes(bytes.try_into().expect("no number has another width")),
     };
     match (form, 64 - 8 * bytes.len()) {
-        (b'f', 32) => f64::from(f32::from_bits(raw as u32)).to_bits(),
+        (b'f', 32) => widen(f32::from_bits(raw as u32)).to_bits(),
         (b'i', spare) => ((raw << spare) as i64 >> spare) as u64,
         _ => raw,
     }
@@ -48,7 +52,7 @@ pub(super) unsafe fn store(value: &Value, (form, width): (u8, u8), to: *mut u8) 
         (form != b'f' && (number - least) >> (8 * width) == 0).then_some(number as u64)
     };
     let real = |number: f64| {
-        let bits = if width == 4 { (number as f32).to_bits().into() } else { number.to_bits() };
+        let bits = if width == 4 { narrow(number).to_bits().into() } else { number.to_bits() };
         (form == b'f').then_some(bits)
     };
     let bits = match *value {
@@ -59,7 +63,7 @@ pub(super) unsafe fn store(value: &Value, (form, width): (u8, u8), to: *mut u8) 
         Value::Enum(number) => whole(number.into())?,
         Value::Date(days) => whole((days as u32).into())?,
         Value::DateTime(number) => whole((number as u64).into())?,
-        Value::Float(number) => real(number.into())?,
+        Value::Float(number) => real(widen(number))?,
         Value::Double(number) => real(number)?,
         _ => return None,
     };
@@ -85,7 +89,7 @@ pub(super) fn number(
     Ok(match (ty, form) {
         (Type::Unsigned(_) | Type::Autoid, b'u') => Value::Unsigned(bits),
         (Type::Signed(_), b'i' | b'u') => Value::Signed(bits as i64),
-        (Type::Float, b'f') => Value::Float(f64::from_bits(bits) as f32),
+        (Type::Float, b'f') => Value::Float(narrow(f64::from_bits(bits))),
         (Type::Double, b'f') => Value::Double(f64::from_bits(bits)),
         (Type::Boolean, b'i') => Value::Boolean(bits != 0),
         (Type::Date, b'u') => Value::Date(bits as i32),
@@ -101,13 +105,49 @@ pub(super) fn number(
     })
 }
 
-/// Programs give a `char<n>` its whole buffer, with anything behind the closing zero.
-fn unpadded<'b>(ty: &Type, form: u8, bytes: &'b [u8]) -> &'b [u8] {
-    &bytes[..match (form, ty) {
-        (b'c', Type::Binary(_)) => bytes.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1),
-        (b'c', _) => bytes.iter().position(|byte| *byte == 0).unwrap_or(bytes.len()),
-        _ => bytes.len(),
-    }]
+const USE_BYTES: &str = "compile the schema with --bytes to store any bytes";
+
+fn unpadded<'b>(ty: &Type, form: u8, bytes: &'b [u8], name: &str) -> Answer<&'b [u8]> {
+    if form != b'c' {
+        return Ok(bytes);
+    }
+    let is_whole = matches!(ty, Type::Char(size) if *size as usize == bytes.len());
+    let bytes = &bytes[..bytes.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1)];
+    match bytes.iter().position(|byte| *byte == 0) {
+        Some(zero) if !matches!(ty, Type::Binary(_)) => {
+            before_zero(bytes.split_at(zero), is_whole, name)
+        }
+        _ => Ok(bytes),
+    }
+}
+
+/// Programs give a `char<n>` their whole buffer, with leftovers behind the closing zero. What comes
+/// before the zero tells such a buffer from binary data; in a cleared buffer, the old text does.
+fn before_zero<'b>(
+    (start, rest): (&'b [u8], &[u8]),
+    is_whole: bool,
+    name: &str,
+) -> Answer<&'b [u8]> {
+    static LOGGED: Once = Once::new();
+    static PRINTED: Once = Once::new();
+    const WHY: &str = "holds text, which ends at its first zero";
+    let is_binary = |byte: &u8| byte.is_ascii_control() && !b"\t\n\r".contains(byte);
+    let is_old_text = || rest.iter().all(|byte| *byte == 0 || byte.is_ascii() && !is_binary(byte));
+    if start.first().map_or_else(|| !is_old_text(), u8::is_ascii_control)
+        || start.iter().any(is_binary)
+    {
+        return Err(Failure::value(format_args!(
+            "`{name}` {WHY}, but more bytes follow; give the text's length, or {USE_BYTES}"
+        )));
+    }
+    let warning = || format!("bytes are ignored, because `{name}` {WHY}; {USE_BYTES}");
+    LOGGED.call_once(|| tracing::warn!("{}", warning()));
+    // It may be binary data that begins like text, and a program for mco.h sets up no log.
+    // A length that is one too great is only logged.
+    if (is_whole || rest.len() > 2) && str::from_utf8(start).is_ok() {
+        PRINTED.call_once(|| drop(writeln!(io::stderr(), "quorate: {}", warning())));
+    }
+    Ok(start)
 }
 
 pub(super) fn expect_size(ty: &Type, size: usize, name: &str) -> Answer<()> {
@@ -122,14 +162,17 @@ pub(super) fn expect_size(ty: &Type, size: usize, name: &str) -> Answer<()> {
 }
 
 pub(super) fn text(ty: &Type, form: u8, bytes: &[u8], name: &str) -> Answer<Value> {
-    let bytes = unpadded(ty, form, bytes);
+    let bytes = unpadded(ty, form, bytes, name)?;
     expect_size(ty, bytes.len(), name)?;
     owned(ty, bytes, name)
 }
 
 fn owned(ty: &Type, bytes: &[u8], name: &str) -> Answer<Value> {
     match ty {
-        Type::Char(_) | Type::String => Ok(Value::Text(utf8(bytes, name)?.to_owned())),
+        Type::Char(_) | Type::String => match str::from_utf8(bytes) {
+            Ok(text) => Ok(Value::Text(text.to_owned())),
+            Err(_) => Err(Failure::value(format_args!("`{name}` is not UTF-8; {USE_BYTES}"))),
+        },
         Type::Binary(_) | Type::Blob => Ok(Value::Bytes(bytes.to_vec())),
         _ => Err(other_type(name)),
     }
@@ -144,7 +187,7 @@ pub(super) fn zero(schema: &Dictionary, ty: &Type) -> Value {
 impl Key {
     fn bytes(&self, ty: &Type) -> Answer<&[u8]> {
         // SAFETY: only C makes a key, under the rules.
-        Ok(unpadded(ty, self.form, unsafe { array(self.data, self.bits as usize, "key") }?))
+        unpadded(ty, self.form, unsafe { array(self.data, self.bits as usize, "key") }?, "key")
     }
 
     fn booleans(&self) -> Answer<Value> {

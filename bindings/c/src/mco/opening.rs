@@ -144,8 +144,14 @@ impl Plan {
         Ok(Plan { schema, options, is_shared })
     }
 
-    /// `prepare` runs before other processes can connect.
-    pub(super) fn open(mut self, name: &str, prepare: impl FnOnce(&Database)) -> Answer<Database> {
+    /// `prepare` runs before other processes can connect. `last_state` is a backup of a node
+    /// that attaches again.
+    pub(super) fn open(
+        mut self,
+        name: &str,
+        last_state: Option<&[u8]>,
+        prepare: impl FnOnce(&Database),
+    ) -> Answer<Database> {
         if self.is_shared {
             self.options = self.options.shared_later(name);
         }
@@ -155,7 +161,11 @@ impl Plan {
             Failure::new(E_ILLEGAL_PARAM, format_args!("QUORATE_OPTIONS: {}", why.message()))
         })?;
         let schema = Dictionary::parse(&self.schema).map_err(Failure::value)?;
-        let database = Database::open(name, schema, options).map_err(not_opened)?;
+        let opened = match last_state {
+            Some(backup) => Database::reopen(name, schema, options, backup),
+            None => Database::open(name, schema, options),
+        };
+        let database = opened.map_err(not_opened)?;
         prepare(&database);
         database.admit_workers().map_err(|why| not_opened(why.into()))?;
         Ok(database)
@@ -201,7 +211,7 @@ unsafe extern "C" fn quorate_mco_db_open_dev(
         plan.options.database.transaction_limit_ms = 0;
         opening(name, true, |instance| {
             let database =
-                plan.open(name, |database| Arc::clone(&instance.turns).offer(database))?;
+                plan.open(name, None, |database| Arc::clone(&instance.turns).offer(database))?;
             *instance.database.lock() = Some(database);
             Ok(S_OK)
         })
@@ -227,6 +237,6 @@ unsafe extern "C" fn quorate_mco_cluster_db_open(
             )
         };
         let settings = cluster.settings()?;
-        opening(name, false, |instance| Node::open(instance, plan, settings))
+        opening(name, false, |instance| Node::open(instance, plan, settings, None))
     })
 }

@@ -88,6 +88,7 @@ impl Session {
     fn submit(&mut self, t: Trans) -> Answer {
         let tx: Tx = self.tx(t)?;
         self.expect_sound()?;
+        self.work().drafts.expect_no_refusal()?;
         self.work().drafts.store_all(tx, true)?;
         let has_seen_new = self.work().cursors.have_seen_new;
         match self.end().commit() {

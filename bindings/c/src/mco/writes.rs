@@ -13,7 +13,7 @@ use super::reads::{Path, Target, WHOLE, absent, beyond, giving};
 use super::sessions::{Obj, Session, Trans};
 use crate::connection::Tx;
 use crate::pointers::{array, given};
-use crate::results::Answer;
+use crate::results::{Answer, QUORATE_BAD_VALUE};
 
 impl Target<'_> {
     /// `body` changes nothing if it fails. Unless it `needs_old`, it replaces the whole value.
@@ -22,11 +22,22 @@ impl Target<'_> {
         let apply = |session: &mut Session, tx: Tx| {
             let path = self.path(tx)?;
             let (field, inner) = ((self.object.handle(), path.steps[0] as usize), &path.steps[1..]);
-            session.writing(tx)?.drafts.change(tx, field, needs_old || !inner.is_empty(), |value| {
+            let drafts = &mut session.writing(tx)?.drafts;
+            let changed = drafts.change(tx, field, needs_old || !inner.is_empty(), |value| {
                 let step = |value, at: &u32| Ok(&mut inside(value, *at, 1)?[0]);
                 let value: Answer<_> = inner.iter().try_fold(value, step);
                 body(value?, &path)
-            })
+            });
+            match &changed {
+                Ok(()) if !needs_old => drafts.forget_refusal(field.0, &path.steps),
+                Err(why)
+                    if why.code() == QUORATE_BAD_VALUE && b"bcs".contains(&self.field.form) =>
+                {
+                    drafts.note_refusal(tx, field.0, &path.steps, why);
+                }
+                _ => {}
+            }
+            changed
         };
         let watched = self.object.with(|session, tx| {
             if session.instance.events.have_handlers() {

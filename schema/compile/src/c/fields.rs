@@ -126,6 +126,9 @@ impl<'d> Writer<'d> {
         let cast = |value: &str| match kind {
             "TEXT" => format!("quorate_typed_str({value})"),
             "BYTES" => format!("quorate_typed_blob({value})"),
+            "DOUBLE" if size == 4 && value.ends_with(member) => {
+                format!("quorate_typed_narrow({value})")
+            }
             "REF" | "LIST" => value.to_owned(),
             _ => format!("({ty}){value}"),
         };

@@ -45,7 +45,7 @@ impl<'d> Writer<'d> {
     /// The `quorate_value` of the variable `from`. Lists and structs need an `arena`.
     pub(super) fn encoded(&self, ty: &Type, from: &str) -> String {
         match (ty, typed::number(ty)) {
-            (Type::Float, _) => format!("quorate_double((double){from})"),
+            (Type::Float, _) => format!("quorate_double(quorate_typed_widen({from}))"),
             (_, Some((_, kind, _))) => format!("quorate_{}({from})", kind.to_lowercase()),
             (Type::Char(_) | Type::String, _) => format!("quorate_text({from}.data, {from}.size)"),
             (Type::Binary(_) | Type::Blob, _) => format!("quorate_bytes({from}.data, {from}.size)"),

@@ -158,6 +158,10 @@ impl<'d> Writer<'d> {
                 other => self.form(other)?,
             };
             let (parameter, value) = match form {
+                'f' if ty == "float" => (
+                    format!("float k{at}"),
+                    format!("quorate_mco_bits(quorate_mco_widen(k{at})), NULL"),
+                ),
                 'f' => (format!("{ty} k{at}"), format!("quorate_mco_bits(k{at}), NULL")),
                 'u' | 'i' => (format!("{ty} k{at}"), format!("(uint64_t)k{at}, NULL")),
                 'm' => (format!("const void *k{at}, int n{at}"), format!("(uint64_t)n{at}, k{at}")),

@@ -60,10 +60,13 @@ pub(super) fn run(options: &Options) -> Result<PathBuf, String> {
         copy(&sources.join("include"), prefix)?;
         for file in fs::read_dir(sources.join("install"))? {
             let file = file?.path();
-            let folder =
-                if file.extension() == Some("pc".as_ref()) { "pkgconfig" } else { "cmake/quorate" };
+            let folder = match file.extension().and_then(|it| it.to_str()) {
+                Some("pc") => "lib/pkgconfig",
+                Some("supp") => "share/quorate",
+                _ => "lib/cmake/quorate",
+            };
             let text = fs::read_to_string(&file)?.replace("@VERSION@", env!("CARGO_PKG_VERSION"));
-            fs::write(vacated(&lib.join(folder), &file)?, text)?;
+            fs::write(vacated(&prefix.join(folder), &file)?, text)?;
         }
         if options.no_command { Ok(()) } else { copy(&built.join("quorate"), &prefix.join("bin")) }
     };
