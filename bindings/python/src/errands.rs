@@ -45,7 +45,7 @@ impl<T: Send + 'static> Errand<T> {
         });
         let pool = Pool::here();
         if let Err(unwanted) = pool.give.try_send(job) {
-            let thread = thread::Builder::new().name("quorate-waits".into());
+            let thread = quorate::forks::Thread::named("quorate-waits");
             thread.stack_size(STACK_BYTES).spawn(move || pool.serve(unwanted.into_inner()))?;
         }
         Ok(Self { result: Some(result), done, process: Process::this() })

@@ -30,6 +30,7 @@ use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
 use quorate::Value;
+use quorate::forks::floats::narrow;
 use quorate::schema::{ClassDef, Dictionary, Reference, Type};
 
 use crate::errors::error;
@@ -384,7 +385,7 @@ fn real(ty: &Type, value: f64) -> Result<Value, String> {
     if *ty != Type::Float {
         return Ok(Value::Double(value));
     }
-    let rounded = value as f32;
+    let rounded = narrow(value);
     if rounded.is_infinite() && value.is_finite() {
         return Err(format!("{value} is too large for the field"));
     }

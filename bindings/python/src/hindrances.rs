@@ -42,7 +42,7 @@ impl Probe {
         let began = self.began.get_or_init(|| {
             let (began, calls) = bounded(1);
             let (turns, hindrances) = (Arc::clone(&self.turns), context.hindrances().clone());
-            let thread = thread::Builder::new().name("quorate-probe".into());
+            let thread = quorate::forks::Thread::named("quorate-probe");
             // Without the thread, calls only wait longer.
             drop(thread.spawn(move || probe(&calls, &turns, &hindrances)));
             began

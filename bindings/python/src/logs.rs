@@ -59,7 +59,7 @@ pub(crate) fn forward_logs(level: u8) {
     };
     if let Some(lines) = lines {
         *queue = Some((lines.clone(), process));
-        let thread = thread::Builder::new().name("quorate-logs".into());
+        let thread = quorate::forks::Thread::named("quorate-logs");
         let _ = thread.spawn(move || bring(&lines)); // without it events are dropped
     }
     // Each call site has cached whether its level is enabled.

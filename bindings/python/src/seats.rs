@@ -327,7 +327,7 @@ impl Seat {
         }
         let (way, inbox) = (Way::ToOwner(sending_half(&channel)?), Arc::<Inbox>::default());
         let seat = Self::new(way, Arc::clone(&inbox), kind == IN_TURNS);
-        thread::Builder::new().name("quorate-seat".into()).spawn(move || {
+        quorate::forks::Thread::named("quorate-seat").spawn(move || {
             while let Some((request, ticket)) = receive(&mut channel) {
                 inbox.hear(request, ticket);
             }

@@ -20,6 +20,7 @@ use pyo3::types::{
     PyType,
 };
 use quorate::Value;
+use quorate::forks::floats::{narrow, widen};
 use quorate::schema::{
     ClassId, Dictionary as Schema, FieldId, IndexDef, IndexForm, RecordRef, Type,
 };
@@ -89,7 +90,7 @@ pub(crate) fn to_python<'py>(
         (Value::Boolean(value), _) => PyBool::new(py, value).to_owned().into_any(),
         (Value::Signed(value), _) => value.into_pyobject(py)?.into_any(),
         (Value::Unsigned(value), _) => value.into_pyobject(py)?.into_any(),
-        (Value::Float(value), _) => PyFloat::new(py, value.into()).into_any(),
+        (Value::Float(value), _) => PyFloat::new(py, widen(value)).into_any(),
         (Value::Double(value), _) => PyFloat::new(py, value).into_any(),
         (Value::Text(value), _) => PyString::new(py, &value).into_any(),
         (Value::Bytes(value), _) => PyBytes::new(py, &value).into_any(),
@@ -405,7 +406,7 @@ fn real(ty: &Type, given: &Bound<'_, PyAny>) -> PyResult<Value> {
     if *ty != Type::Float {
         return Ok(Value::Double(value));
     }
-    let rounded = value as f32;
+    let rounded = narrow(value);
     if rounded.is_infinite() && value.is_finite() {
         Err(wrong())
     } else {

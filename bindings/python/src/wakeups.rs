@@ -233,6 +233,7 @@ struct Pipe {
 
 impl Pipe {
     fn new() -> io::Result<Arc<Self>> {
+        quorate::forks::reserve_stdio();
         let (reader, writer) = UnixStream::pair()?;
         writer.set_nonblocking(true)?;
         Ok(Arc::new(Self { reader, writer }))

@@ -194,7 +194,7 @@ def test_znodes_are_removed_after_a_suspension(site: Site) -> None:
 def test_a_waiter_whose_znodes_are_deleted_queues_again(site: Site, make: Make) -> None:
     session = site.local()
     lock = make(site.remote(), "/a/l")
-    with make(session, "/a/l") as holder:
+    with pytest.warns(RuntimeWarning, match="lost inside"), make(session, "/a/l") as holder:
         waiter = started(lock.acquire)
         until(lambda: watched_paths(site.address) == (1, 1))
         assert holder.fence is not None

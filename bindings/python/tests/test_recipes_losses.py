@@ -115,7 +115,7 @@ def test_a_reported_loss_is_final(site: Site, kind: str, look: Callable[[Any], b
 
 def test_a_late_release_leaves_the_next_thread_its_lock(site: Site) -> None:
     lock = site.local().Lock("/l")
-    with lock:
+    with pytest.warns(RuntimeWarning, match="lost inside"), lock:
         waiter = started(lock.acquire)
         assert lock._held is not None
         lock._held.lease.end()

@@ -12,11 +12,12 @@ import time
 import weakref
 from collections.abc import Callable, Iterable
 from functools import partial
-from types import TracebackType
+from types import GeneratorType, TracebackType
 from typing import Any, ParamSpec, TypeVar, Unpack, cast
 
 from . import _forks, _logs, _native, _objects, _procedures, _schema, _workers
 from ._errors import BusyError, ConflictError, ForkedError, ParameterError
+from ._functions import finished, plain
 from ._native import Canceller, Dictionary, Events, StatusServer, Transaction
 from ._results import Result
 from ._statements import Parameters
@@ -103,6 +104,8 @@ class Callbacks:
     def __init__(self, options: dict[str, Any]) -> None:
         names = ("notify_callback", "quorum_callback")
         self.by_name = {name: options[name] for name in names if options.get(name) is not None}
+        for name, callback in self.by_name.items():
+            plain(callback, name)
 
     def weak(self) -> dict[str, Callable[..., Any]]:
         """Wrappers that call the callbacks as long as this object is alive."""
@@ -110,7 +113,7 @@ class Callbacks:
 
         def call(name: str, *args: Any) -> Any:
             there = own()
-            return True if there is None else there.by_name[name](*args)
+            return True if there is None else finished(there.by_name[name](*args), name)
 
         return {name: partial(call, name) for name in self.by_name}
 
@@ -184,7 +187,10 @@ class Database:
         for attempt in range(attempts):
             try:
                 with self.transaction(serializable=serializable) as tx:
-                    return body(tx)
+                    result = body(tx)
+                    if isinstance(result, GeneratorType):
+                        plain(body, "the body")
+                    return finished(result, "the body")
             except ConflictError:
                 if attempt + 1 == attempts:
                     raise

@@ -13,6 +13,7 @@ from typing import Any
 
 from . import _native
 from ._errors import ParameterError
+from ._functions import finished
 
 _log = logging.getLogger("quorate")
 
@@ -39,7 +40,7 @@ def register(
         if name in built_in:
             return built_in[name](tx, arguments)
         try:
-            return encode(procedures[name](tx, *json.loads(arguments)))
+            return encode(finished(procedures[name](tx, *json.loads(arguments)), name))
         except Exception:
             _log.debug("procedure %s raised", name, exc_info=True)
             raise

@@ -9,6 +9,7 @@ from typing import Any, Self, TypeVar
 
 from .. import recipes
 from .._native import Transaction
+from ..recipes._holders import warn_of_loss
 from ..recipes._steps import Steps
 from .driving import Awaited, Driver, awaited
 
@@ -63,8 +64,9 @@ class _Holder(Awaited[H]):
         """Waits until the holder must stop its work. False after ``timeout`` seconds."""
         return await self._driver.finish(lambda: self.blocking._wait_lost(timeout))
 
-    async def __aexit__(self, *_: object) -> None:
-        await self.release()
+    async def __aexit__(self, kind: object = None, *_: object) -> None:
+        if await self._driver.step(self.blocking._end_block) and kind is None:
+            warn_of_loss(self.blocking.path)
 
 
 class Lock(_Holder[recipes.Lock]):
@@ -120,7 +122,9 @@ class Election(Awaited[recipes.Election]):
         try:
             await func(*args, **kwargs)
         finally:
-            await self.lock.release()
+            was_lost = await self._driver.step(self.blocking.lock._end_block)
+        if was_lost:
+            warn_of_loss(self.blocking.lock.path)
 
     def cancel(self) -> None:
         """Ends the waiting ``run``, or else the next one. A leader's function goes on."""

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from .._errors import Error
+from .._functions import plain
 from .ranges import Range, whole
 from .tls import known, tls_options
 
@@ -162,6 +163,7 @@ def is_local(addr: object) -> bool:
 
 def notifier(callback: Callable[[int, NodeInfo], object]) -> Callable[..., None]:
     """A ``notifyCallback`` as the library calls it."""
+    plain(callback, "notifyCallback")
     codes = {"connected": 0, "disconnected": 1}
 
     def notify(event: str, details: str, node: tuple[int, str, int]) -> None:

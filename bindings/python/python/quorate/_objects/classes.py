@@ -11,11 +11,13 @@ import inspect
 import logging
 import sys
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from pathlib import Path
 from types import CodeType, MemberDescriptorType
 from typing import Any, NamedTuple, TypeVar, overload
 
 from .._errors import ParameterError, UsageError
+from .._functions import is_deferred
 from . import values
 from .exceptions import SCRIPTS
 from .frozen import FROZEN, is_cache, refuse
@@ -143,7 +145,7 @@ class SharedClass:
             return
         elif name in _READING_SPECIALS or getattr(member, "_quorate_reads", False):
             self.reading.add(name)
-        elif _is_deferred(member):
+        elif is_deferred(member):
             raise TypeError(
                 f"{self.name}.{name} is a coroutine or generator, whose body would run after the"
                 " commit; make it a plain method, or mark it with @quorate.reads"
@@ -270,9 +272,16 @@ def _names_in(code: CodeType) -> Iterator[str]:
             yield constant
 
 
-def _is_deferred(function: Any) -> bool:
-    tests = inspect.iscoroutinefunction, inspect.isgeneratorfunction, inspect.isasyncgenfunction
-    return any(test(function) for test in tests)
+def _enclosed(functions: list[Any]) -> list[Any]:
+    """Adds the functions that these close over, as a decorator without ``wraps`` does."""
+    found, seen = list(functions), set(functions)
+    for function in found:
+        for cell in function.__closure__ or ():
+            with suppress(ValueError):  # the cell is still empty
+                if inspect.isfunction(inner := cell.cell_contents) and inner not in seen:
+                    seen.add(inner)
+                    found.append(inner)
+    return found
 
 
 def _versions(
@@ -286,7 +295,7 @@ def _versions(
         if not name.startswith("__") or name == "__init__" or name in SPECIALS
     }
     functions = [function for base in bases for function in _functions(base)]
-    return _digest((pickles, *sorted(own.items()))), _digest((local, functions))
+    return _digest((pickles, *sorted(own.items()))), _digest((local, _enclosed(functions)))
 
 
 def _digest(described: Any) -> str:

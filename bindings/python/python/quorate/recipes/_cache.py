@@ -9,6 +9,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple, Self, TypeVar
 
 from .._errors import ParameterError, UsageError
+from .._functions import finished, plain
 from ..zookeeper import (
     ConnectionLoss,
     EventType,
@@ -165,12 +166,12 @@ class TreeCache:
 
     def listen(self, listener: F) -> F:
         """Calls ``listener`` with each later ``TreeEvent``. It can be used as a decorator."""
-        self._listeners.append(listener)
+        self._listeners.append(plain(listener, "the listener"))
         return listener
 
     def listen_fault(self, listener: F) -> F:
         """Calls ``listener`` with the exceptions of listeners and reads, which are else logged."""
-        self._fault_listeners.append(listener)
+        self._fault_listeners.append(plain(listener, "the listener"))
         return listener
 
     def get_data(self, path: str, default: T | None = None) -> NodeData | T | None:
@@ -299,7 +300,7 @@ class TreeCache:
                 if self._is_closed:
                     return
                 try:
-                    listener(event)
+                    finished(listener(event), "the listener")
                 except Exception as error:
                     self._report(error)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+import warnings
 from abc import ABC, abstractmethod
 from typing import Self
 
@@ -178,5 +179,23 @@ class Holder(ABC):
         self.acquire()
         return self
 
-    def __exit__(self, *_: object) -> None:
-        self.release()
+    def __exit__(self, kind: object = None, *_: object) -> None:
+        if self._end_block() and kind is None:
+            warn_of_loss(self.path)
+
+    def _end_block(self) -> bool:
+        """Releases. True if the lock was lost, and the application has not been told."""
+        held = self._held
+        seems_held = held is not None and not held.is_given_up
+        is_leased = self.is_acquired
+        is_released = self.release()
+        return seems_held and not (is_leased and is_released)
+
+
+def warn_of_loss(path: str) -> None:
+    """It only warns, since released programs expect no exception at a block's end."""
+    message = (
+        f"the lock {path!r} was lost inside its block, so another holder may have run too; "
+        "guard the block's writes with the lock's fence"
+    )
+    warnings.warn(message, RuntimeWarning, stacklevel=3)

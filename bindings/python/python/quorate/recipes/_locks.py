@@ -12,9 +12,10 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any, ClassVar
 
+from .._functions import finished, plain
 from ..zookeeper import CancelledError, NoNodeError, Session, SessionBase
 from ._claims import Claim
-from ._holders import Holder
+from ._holders import Holder, warn_of_loss
 from ._kinds import refuse_leases
 from ._names import SEQUENCE, child, children, identifiers, in_order
 from ._steps import caller, finish
@@ -238,14 +239,17 @@ class Election:
         """Waits to be elected, calls ``func`` and resigns. After ``cancel`` it just returns."""
         if not callable(func):
             raise ValueError("func must be the function that the leader runs")
+        plain(func, "func")
         try:
             self.lock.acquire()
         except CancelledError:
             return
         try:
-            func(*args, **kwargs)
+            finished(func(*args, **kwargs), "func")
         finally:
-            self.lock.release()
+            was_lost = self.lock._end_block()
+        if was_lost:
+            warn_of_loss(self.lock.path)
 
     def cancel(self) -> None:
         """Ends the waiting ``run``, or else the next one. A leader's function goes on."""

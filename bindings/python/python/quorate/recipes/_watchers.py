@@ -11,6 +11,7 @@ from contextlib import suppress
 from typing import Any, TypeVar
 
 from .._errors import UsageError
+from .._functions import finished, plain
 from ..zookeeper import (
     ConnectionLoss,
     EventType,
@@ -47,6 +48,7 @@ class _Watcher(ABC):
         """Begins to watch, as a decorator. If the first call fails, the watch ends."""
         if not callable(func):
             raise TypeError(f"func is a function, not {type(func).__name__}")
+        plain(func, "func")
         with self._running:
             if self._is_used:
                 raise UsageError("this watch has a function already; make another watch")
@@ -81,7 +83,9 @@ class _Watcher(ABC):
 
     def _call(self, arguments: tuple[Any, ...] | None, event: WatchedEvent | None) -> None:
         func = self._func  # None if a stop came during the read, whose watch must go too
-        if func is None or (arguments is not None and func(*arguments, event) is False):
+        if func is None or (
+            arguments is not None and finished(func(*arguments, event), "func") is False
+        ):
             self.stop()
 
     def _on_event(self, event: WatchedEvent) -> None:

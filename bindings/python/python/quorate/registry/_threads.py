@@ -17,6 +17,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Generic, TypeVar
 
+from .._functions import finished, plain
+
 T = TypeVar("T")
 Task = Callable[[], object]
 
@@ -115,13 +117,14 @@ class Broadcast(Generic[T]):
         """Calls a new callback at once, in this thread. Its exception reaches the caller."""
         if not callable(callback):
             raise TypeError(f"a callback is a function, not {type(callback).__name__}")
+        plain(callback, "the callback")
         with self._lock.here():
             if any(known.callback == callback for known in self._subscribers):
                 return
             subscriber = _Subscriber(callback, self.value, self._backlog)
             self._subscribers += (subscriber,)
         try:
-            callback(self._show(subscriber.told))
+            finished(callback(self._show(subscriber.told)), "the callback")
         finally:
             self._leave(subscriber)
 

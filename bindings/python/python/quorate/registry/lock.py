@@ -9,6 +9,7 @@ from contextlib import suppress
 
 from .._errors import ParameterError
 from ..recipes import Semaphore
+from ..recipes._holders import warn_of_loss
 from ..zookeeper import CancelledError, LockTimeout
 from ._connection import INTERRUPTIONS, Connection
 from ._threads import PerProcess, log
@@ -115,7 +116,7 @@ class Lock:
             log.warning("a block runs without the lock %r, which was not free in time", self._path)
         return is_held
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(self, kind: object = None, *_: object) -> None:
         claim = self._claim.here()
         if claim.block_thread != threading.get_ident():
             return
@@ -123,7 +124,9 @@ class Lock:
             claim.block_depth -= 1
             if not claim.block_depth:
                 claim.block_thread = None
-                self.release()
+                seems_held = self.fence is not None
+                if not self.release() and seems_held and kind is None:
+                    warn_of_loss(self._path)
         finally:
             claim.block.release()
 

@@ -18,6 +18,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeAlias, Unpack
 
 from .._errors import ClosedError, ForkedError, ParameterError, UsageError
+from .._functions import finished, plain
 from .._native import Bell, Bells
 from ..options import SessionOptions
 from ._errors import ConnectionLoss, SessionExpiredError
@@ -125,6 +126,7 @@ class Client(SessionBase):
         """Calls ``listener`` with each later state, in a thread for all listeners."""
         if not callable(listener):
             raise TypeError("a listener is a function that takes a state")
+        plain(listener, "the listener")
         self._refuse_child()
         with self._changed:
             if self._news is None and not self._is_over.is_set():
@@ -310,6 +312,6 @@ class Client(SessionBase):
             for listener in listeners:
                 try:
                     if listener in self._listeners:
-                        listener(state)
+                        finished(listener(state), "the listener")
                 except BaseException:  # the other listeners must go on, also after a `sys.exit()`
                     _log.exception("a listener of a client raised")

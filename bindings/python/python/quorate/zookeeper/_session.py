@@ -11,6 +11,7 @@ from typing import Any, Self, Unpack
 
 from .. import _logs, _native
 from .._errors import UsageError
+from .._functions import finished, plain
 from ..options import SessionOptions
 from ._factories import Factories
 from ._keeping import Ephemerals, let_go
@@ -150,10 +151,17 @@ class Session(SessionBase):
             return self._send(request)
         if not callable(watch):
             raise TypeError("watch is a function that takes an event")
+        plain(watch, "the watch")
         answer, native = self._native.ask(request._replace(watch=True))
         assert native is not None
         key, ended = (request.op == "children", request.path, watch), (0, request.path, -1)
-        self._callbacks.add(key, native, lambda it: watch(event_of(it or ended)), self, once=True)
+        self._callbacks.add(
+            key,
+            native,
+            lambda it: finished(watch(event_of(it or ended)), "the watch"),
+            self,
+            once=True,
+        )
         return answer
 
     def _send(self, request: Request) -> Any:
@@ -185,10 +193,15 @@ class Session(SessionBase):
         """Calls ``listener`` with each later state."""
         if not callable(listener):
             raise TypeError("a listener is a function that takes a state")
+        plain(listener, "the listener")
         states = self._native.states()
         states.next(0)  # the present one
         self._callbacks.add(
-            listener, states, lambda it: it and listener(State(it)), self, once=False
+            listener,
+            states,
+            lambda it: it and finished(listener(State(it)), "the listener"),
+            self,
+            once=False,
         )
 
     def remove_listener(self, listener: Callable[[State], object]) -> None:
