@@ -4,6 +4,7 @@ import json
 import os
 import signal
 import socket
+import ssl
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from http.client import HTTPConnection
@@ -276,3 +277,44 @@ def test_changes_of_members_are_logged_and_sigterm_hands_over(ensemble: Make) ->
     leader = three.leader()
     leader.stop()
     assert "has taken over the lead" in leader.log_tail()
+
+
+def test_all_servers_move_by_their_files_after_a_reconfig(ensemble: Make) -> None:
+    one, two = servers = ensemble("quorate", 2).servers
+    for name in "ab":
+        for server in servers:
+            server.peer_port = free_port()
+        for server in servers:
+            server.configure(DYNAMIC, [one.line(), two.line()])
+        start(one, two)
+        until(lambda: config(one) == [one.line(), two.line()], "the edited list")
+        with client(one) as zk:
+            zk.create(f"/{name}")
+            assert zk.exists("/a")
+            version = zk.reconfig(two.line(), None, None)[1].mzxid
+        for server in servers:
+            until((server.folder / f"zoo.cfg.dynamic.{version:x}").exists, "the dynamic file")
+        for server in servers:
+            server.stop()
+
+
+def test_the_secure_port_answers_while_the_server_waits(ensemble: Make, tmp_path: Path) -> None:
+    for words in ("ca", tmp_path), ("node", tmp_path, 0):
+        run(quorate_command(), "cert", *words).check_returncode()
+    store, port = tmp_path / "store.pem", free_port()
+    store.write_text("".join((tmp_path / f"node-0.{end}").read_text() for end in ("key", "pem")))
+    one, two = ensemble("quorate", 2).servers
+    secure = {"secureClientPort": port, "secureClientPortAddress": one.host}
+    secure |= {"ssl.keyStore.location": store, "ssl.clientAuth": "none"}
+    one.configure(secure, [one.line(), two.line()])
+    one.start()
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.load_verify_locations(tmp_path / "ca.pem")
+
+    def is_ok() -> bool:
+        with context.wrap_socket(socket.create_connection((one.host, port), 60)) as line:
+            line.sendall(b"ruok")
+            return line.recv(4) == b"imok"
+
+    until(is_ok, "an answer over TLS", despite=OSError)

@@ -1,14 +1,14 @@
 //! The client ports while the server loads its data or waits for its ensemble.
 //!
 //! Supervisors start the next server only once `ruok` is answered, so without an answer no
-//! ensemble would form under them. The secure port only accepts connections and closes them.
+//! ensemble would form under them.
 
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use quorate_coordination::Port;
+use quorate_coordination::{ClientTls, Port};
 
 use super::failure::Failure;
 use super::ports::Ports;
@@ -25,13 +25,12 @@ pub(super) struct Lobby {
 
 impl Lobby {
     pub(super) fn open(ports: &Ports, words: &[String]) -> Result<Self, Failure> {
-        let (mut listeners, mut secure) = (Vec::new(), Vec::new());
+        let mut listeners = Vec::new();
         for Port { address, tls, .. } in ports.for_clients() {
             let bound =
                 TcpListener::bind(&address).and_then(|it| it.set_nonblocking(true).map(|()| it));
-            if tls.is_some() { &mut secure } else { &mut listeners }.push(
-                bound.map_err(Failure::io(format!("cannot listen for clients at {address}")))?,
-            );
+            let failure = Failure::io(format!("cannot listen for clients at {address}"));
+            listeners.push((bound.map_err(failure)?, tls));
         }
         let answers_ruok = words.iter().any(|word| word == "ruok" || word == "*");
         let stop = Stop::default();
@@ -39,13 +38,14 @@ impl Lobby {
         let thread = thread::spawn(move || {
             let mut guests = Vec::new();
             while !told.is_set() {
-                let refused = secure.iter().flat_map(|it| it.incoming().map_while(Result::ok));
-                refused.take(GUESTS_MAX).for_each(drop);
-                let arrived = listeners.iter().flat_map(|it| it.incoming().map_while(Result::ok));
+                let arrived = listeners.iter().flat_map(|(listener, tls)| {
+                    listener.incoming().map_while(|socket| accept(socket.ok()?, tls.as_ref()).ok())
+                });
                 let arrived = arrived.take(GUESTS_MAX - guests.len());
                 guests.extend(arrived.map(|stream| (stream, Instant::now())));
                 guests.retain_mut(|(stream, since)| {
-                    let failure = answer(stream, answers_ruok).err().map(|error| error.kind());
+                    let failure =
+                        answer(&mut **stream, answers_ruok).err().map(|error| error.kind());
                     failure == Some(io::ErrorKind::WouldBlock) && since.elapsed() < WORD_LIMIT
                 });
                 thread::park_timeout(POLL);
@@ -55,8 +55,19 @@ impl Lobby {
     }
 }
 
-fn answer(stream: &mut TcpStream, answers_ruok: bool) -> io::Result<()> {
-    stream.set_nonblocking(true)?;
+trait Stream: Read + Write {}
+
+impl<T: Read + Write> Stream for T {}
+
+fn accept(socket: TcpStream, tls: Option<&ClientTls>) -> io::Result<Box<dyn Stream>> {
+    socket.set_nonblocking(true)?;
+    Ok(match tls {
+        Some(tls) => Box::new(tls.accept(socket)?),
+        None => Box::new(socket),
+    })
+}
+
+fn answer(stream: &mut dyn Stream, answers_ruok: bool) -> io::Result<()> {
     let mut bytes = [0; 64];
     let length = stream.read(&mut bytes)?;
     stream.write_all(match &bytes[..length.min(4)] {

@@ -126,7 +126,12 @@ impl<'s> Member<'s> {
 
     /// Stores a changed identity, so that outdated files do not mislead the next start.
     fn save(&mut self) -> Result<(), Failure> {
-        let identity = self.reconciler.identity()?;
+        let (mut identity, options) = (self.reconciler.identity()?, &self.reconciler.options);
+        identity.listed_at.extend(self.saved.iter().flat_map(|saved| saved.listed_at.clone()));
+        // A new address stays new until the ensemble has it, in case of another restart.
+        if !identity.is_moved(options) {
+            identity.listed_at.insert(options.own().peer.to_string());
+        }
         if let Some(folder) =
             self.settings.folder().filter(|_| self.saved.as_ref() != Some(&identity))
         {

@@ -42,7 +42,14 @@ pub(super) fn run(settings: &Settings, stop: &Stop) -> Result<(), Failure> {
     let saved = settings.folder().map(folder::load_identity).transpose()?.flatten();
     match (&settings.ensemble, saved) {
         (Some(ensemble), saved) => {
-            run_member(settings, ensemble, saved, stop).map_err(explain_removal)
+            let mut ensemble = ensemble.clone();
+            // A file with a version says itself whether it is outdated.
+            if let Some(moved) =
+                saved.as_ref().filter(|it| it.config.is_reconfigured && it.is_moved(&ensemble))
+            {
+                ensemble.version.get_or_insert(moved.config.version);
+            }
+            run_member(settings, &ensemble, saved, stop).map_err(explain_removal)
         }
         (None, None) => run_standalone(settings, stop),
         (None, Some(_)) => Err(Failure::Data(

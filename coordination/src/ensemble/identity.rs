@@ -4,7 +4,7 @@
 //! server for a new node of rank 0, like ZooKeeper's followers without a vote. A server remembers
 //! its identity in its folder; after losing that, it asks the ensemble for the node of its id.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use quorate::{ClusterNodeParams, ClusterParams, ClusterStatus, ParamsError};
@@ -28,6 +28,9 @@ pub struct Identity {
     pub nodes: BTreeMap<u32, (String, u32)>,
     #[serde(rename = "record")]
     pub config: DynamicConfig,
+    /// The addresses that this server's own line in its files had at earlier starts.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub listed_at: BTreeSet<String>,
 }
 
 impl Identity {
@@ -41,7 +44,13 @@ impl Identity {
             nodes.insert(node, (listed.peer.to_string(), listed.rank()));
             config.nodes.insert(id, node);
         }
-        Some(Self { myid: ensemble.myid, node: *config.nodes.get(&ensemble.myid)?, nodes, config })
+        Some(Self {
+            myid: ensemble.myid,
+            node: *config.nodes.get(&ensemble.myid)?,
+            nodes,
+            config,
+            listed_at: BTreeSet::new(),
+        })
     }
 
     pub(super) fn from_status(
@@ -51,7 +60,7 @@ impl Identity {
     ) -> Self {
         let infos = status.members.iter().map(|member| &member.info);
         let nodes = infos.map(|info| (info.node_id.0, (info.addr.clone(), info.qrank))).collect();
-        Self { myid, node: status.node_id.0, nodes, config }
+        Self { myid, node: status.node_id.0, nodes, config, listed_at: BTreeSet::new() }
     }
 
     /// Waits until the other servers' answers give this server a node. `pause` is told the missing
@@ -85,6 +94,17 @@ impl Identity {
             }
             pause(&silent)?;
         }
+    }
+
+    /// Whether the files list the ensemble's servers, and this one at an address that it never had.
+    /// Such files were edited; they cannot be left over from before a `reconfig`.
+    pub fn is_moved(&self, ensemble: &EnsembleOptions) -> bool {
+        let (own, servers) = (&ensemble.own().peer, &self.config.servers.0);
+        !self.listed_at.is_empty()
+            && !self.listed_at.contains(&own.to_string())
+            && !own.is_wildcard()
+            && servers.get(&self.myid).is_some_and(|known| known.peer != *own)
+            && servers.keys().eq(ensemble.servers.0.keys())
     }
 
     /// This server's line, if `reconfig` has set one that overrides its files.

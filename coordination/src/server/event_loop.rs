@@ -128,6 +128,7 @@ impl EventLoop {
         options: ServerOptions,
     ) -> Result<(Self, Remote), Error> {
         let failed = || Error::io("setting up the server's poller");
+        quorate::forks::reserve_stdio();
         let poll = Poll::new().map_err(failed())?;
         let waker = mio::Waker::new(poll.registry(), WAKER).map_err(failed())?;
         for (place, acceptor) in acceptors.iter_mut().enumerate() {
@@ -335,6 +336,7 @@ impl EventLoop {
     }
 
     fn accept(&mut self, place: usize) {
+        quorate::forks::reserve_stdio();
         for _ in 0..ACCEPTS {
             let acceptor = &mut self.acceptors[place];
             if !acceptor.is_ready {

@@ -60,6 +60,7 @@ impl Waiter {
 pub(super) fn open(hosts: &str, shared: &Arc<Shared>) -> Result<Arc<Remote>, Error> {
     let list = hosts.split(',').map(parse_host).collect::<Result<Vec<_>, _>>()?;
     let failed = || Error::io("starting a session's thread");
+    quorate::forks::reserve_stdio();
     let poll = Poll::new().map_err(failed())?;
     let waker = Waker::new(poll.registry(), Token(1)).map_err(failed())?;
     let (unsent, last_failure) = Default::default();

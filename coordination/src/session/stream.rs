@@ -38,6 +38,7 @@ impl Stream {
         let (count, mut socket) = (addresses.len(), Err(ErrorKind::NotFound.into()));
         for place in 0..count {
             let (address, limit) = (&addresses[(turn + place) % count], limit / count as u32);
+            quorate::forks::reserve_stdio();
             socket = socket.or_else(|_| std::net::TcpStream::connect_timeout(address, limit));
         }
         let socket = socket?;

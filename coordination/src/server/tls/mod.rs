@@ -10,6 +10,8 @@ mod subject;
 mod verifier;
 
 use std::fmt;
+use std::io;
+use std::net::TcpStream;
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -141,6 +143,13 @@ impl ClientTls {
         let config = Self::configure(&self.options)?;
         *self.config.lock() = config;
         Ok(())
+    }
+
+    /// Speaks TLS on a connection that arrived before the server runs.
+    #[doc(hidden)]
+    pub fn accept(&self, socket: TcpStream) -> io::Result<impl io::Read + io::Write + use<>> {
+        let connection = rustls::ServerConnection::new(Arc::clone(&self.config.lock()));
+        Ok(rustls::StreamOwned::new(connection.map_err(io::Error::other)?, socket))
     }
 
     fn configure(options: &TlsOptions) -> Result<Arc<ServerConfig>, Error> {
