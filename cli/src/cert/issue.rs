@@ -46,7 +46,7 @@ impl<'f> Authority<'f> {
         refuse_old(folder, &["ca".to_owned()])?;
         let mut params = ca_params();
         set_days(&mut params, days)?;
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         write(folder, "ca", &key, &params.self_signed(&key)?.pem(), false)
     }
 
@@ -83,7 +83,7 @@ impl<'f> Authority<'f> {
         params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
         params.use_authority_key_identifier_extension = true;
         set_days(&mut params, days)?;
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         write(self.folder, file, &key, &params.signed_by(&key, &self.issuer)?.pem(), replaces)
     }
 }
