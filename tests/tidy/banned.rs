@@ -29,7 +29,7 @@ const BANS: &[Ban] = &[
     Ban { needle: "parking_lot::{Condvar", folders: FORKED, instead: FORK_SAFE },
     Ban {
         needle: "thread::Builder",
-        folders: &["bindings/c/", "cluster/", "coordination/", "engine/", "monitor/", "server/"],
+        folders: &["bindings/", "cluster/", "coordination/", "engine/", "monitor/", "server/"],
         instead: "`forks::Thread`, which gets no signal of a C program",
     },
     Ban { needle: ".write_vectored", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
@@ -83,10 +83,10 @@ const UNSAFE: &[&str] = &[
     "cluster/src/transport/mpi/calls.rs",
     "cluster/tests/it/sockets/forks.rs",
     "engine/forks/src/floats.rs",
-    "engine/forks/src/threads.rs",
     "engine/forks/src/lib.rs",
     "engine/forks/src/memory.rs",
     "engine/forks/src/passing.rs",
+    "engine/forks/src/threads.rs",
     "engine/forks/tests/children.rs",
     "sql/src/lent.rs",
     "sql/src/sqlite.rs",
@@ -125,6 +125,7 @@ const LEFTOVERS: &[(&str, &str)] = &[
 
 /// Calls, in code outside of tests.
 pub(crate) fn check_calls(source: &Source, findings: &mut Vec<Finding>) {
+    check_descriptors(source, findings);
     for Ban { needle, folders, instead } in BANS {
         let holds = folders.iter().any(|folder| source.path.starts_with(folder));
         let allowed = ALLOWED.iter().any(|(path, call, _)| *path == source.path && call == needle);
@@ -135,6 +136,37 @@ pub(crate) fn check_calls(source: &Source, findings: &mut Vec<Finding>) {
             let message = format!("`{needle}` is banned here; instead: {instead}");
             findings.push(Finding::new(&source.path, line, message));
         }
+    }
+}
+
+/// Calls that make a descriptor which lasts, or which can be written.
+const DESCRIPTOR_MAKERS: &[&str] = &[
+    "EventFd::from_flags",
+    "EventFd::from_value_and_flags",
+    "OpenOptions::new",
+    "Poll::new",
+    "TcpStream::connect",
+    "TcpStream::connect_timeout",
+    "Type::STREAM",
+    "UnixDatagram::pair",
+    "UnixListener::bind",
+    "UnixStream::connect",
+    "UnixStream::pair",
+    "memfd_create",
+    "openat",
+    "socket.accept",
+];
+
+/// A file of the library that makes descriptors keeps them above standard error.
+fn check_descriptors(source: &Source, findings: &mut Vec<Finding>) {
+    let mut folders = LIBRARY.iter().chain(&["bindings/", "monitor/", "server/"]);
+    let first = |needle: &&str| source.lines_with(needle).find(|line| !source.is_test(*line));
+    if folders.any(|folder| source.path.starts_with(folder))
+        && ["reserve_stdio", "unshared(||"].iter().find_map(first).is_none()
+        && let Some(line) = DESCRIPTOR_MAKERS.iter().find_map(first)
+    {
+        let message = "call `forks::reserve_stdio` first, or prints may reach this descriptor";
+        findings.push(Finding::new(&source.path, line, message));
     }
 }
 
@@ -193,6 +225,12 @@ mod tests {
                     #[cfg(test)]\nmod tests {\n    fn f() { Instant::now(); }\n}\n";
         assert_eq!(calls("engine/src/x.rs", text), []);
         assert_eq!(calls("engine/tests/x.rs", "fn f() { Instant::now(); }\n"), []);
+    }
+
+    #[test]
+    fn a_new_descriptor_needs_stdio_reserved() {
+        assert_eq!(calls("cluster/src/x.rs", "fn f() { Poll::new(); }\n"), [1]);
+        assert_eq!(calls("cluster/src/x.rs", "fn f() { reserve_stdio(); Poll::new(); }\n"), []);
     }
 
     #[test]
