@@ -127,9 +127,9 @@ def test_a_list_in_place_of_one_value_deletes_nothing(items, condition, value):
 
 
 def test_a_union_keeps_the_values_of_each_part(items):
-    items.sql("INSERT INTO Item (name, amount, sold) VALUES ('it', 7, 1)")
+    items.sql("INSERT INTO Item (name, amount, sold) VALUES ('it', 1, 1)")
     found = items.sql("SELECT sold FROM Item UNION ALL SELECT amount FROM Item")
-    assert [row[0] for row in found] == [1, 7]
+    assert [repr(row[0]) for row in found] == ["1", "1"]
     found = items.sql("SELECT sold FROM Item UNION ALL SELECT TRUE")
     assert [type(row[0]) for row in found] == [bool, bool]
 
