@@ -130,3 +130,9 @@ def test_a_commit_in_doubt_among_nodes_without_ranks(tmp_path):
 def test_refused_bytes_fail_the_commit_and_stopped_nodes_keep_their_data(tmp_path):
     ends = [(node.returncode, node.stderr) for node in three(program(tmp_path, SHOP, "slips.c"))]
     assert ends == [(0, "")] * 3
+
+
+def test_commits_after_an_attach_reach_the_disk(tmp_path, monkeypatch):
+    monkeypatch.setenv("FOLDER", str(tmp_path))
+    ends = [(node.returncode, node.stderr) for node in three(program(tmp_path, SHOP, "slips.c"))]
+    assert ends == [(0, "")] * 3

@@ -275,6 +275,9 @@ impl Database {
         last_state: &[u8],
     ) -> Result<Database, OpenError> {
         use ClusterError::{BackupsDiffer, Running};
+        if options.durability.is_some() {
+            return Self::open(name, dictionary, options); // its data directory has the state
+        }
         Self::sharing(options, |Options { database, cluster, sweeping, .. }| {
             let checked = cluster.ok_or(ParamsError::NoNodes)?.validate()?;
             let opening = Opening {

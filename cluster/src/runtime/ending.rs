@@ -55,10 +55,11 @@ impl Runtime {
             return; // ended before
         }
         self.worker.end();
-        if let Some(mut keeper) = self.keeper.take() {
+        if let Some(keeper) = &mut self.keeper {
             keeper.end(Self::ending(&result));
         }
         let status = (!std::thread::panicking()).then(|| self.status());
+        self.keeper = None; // only now, since the last status describes the disk too
         for command in std::mem::take(&mut self.commands) {
             self.shared.tell(command); // not handled; answered below
         }

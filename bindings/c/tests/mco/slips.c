@@ -1,6 +1,9 @@
-// One of three nodes in memory, whose program overlooks refusals, stops, and attaches again.
+// One of three nodes, whose program overlooks refusals, stops, and attaches again.
 
 #include "kit.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
 
 static void put_without_checks(uint4 id) {
     WRITE();
@@ -14,7 +17,7 @@ static void put_without_checks(uint4 id) {
     WRITE();
     add(id);
     Item_name_put(&o, "caf\xe9", 4);
-    OK(Item_name_put(&o, &"abc"[id], 1));
+    OK(Item_name_put(&o, &"abcdef"[id], 1));
     COMMIT();
 }
 
@@ -26,13 +29,24 @@ int main(int argc, char **argv) {
     params.nodes = nodes;
     params.n_nodes = 3;
     params.node_id = (uint2)atoi(argv[1]);
-    OK(open_shop(MCO_MEMORY_CONV, &params));
+    const char *folder = getenv("FOLDER");
+    if (folder && (chdir(folder) || mkdir(argv[1], 0700) || chdir(argv[1]))) return 1;
+    OK(open_shop(folder ? MCO_MEMORY_FILE : MCO_MEMORY_CONV, &params));
     put_without_checks(params.node_id);
     OK(mco_cluster_stop(db));
     OK(mco_cluster_attach(db, &params));
     READ();
     for (int id = 0; id < 3; id++) OK(Item_by_name_find(t, &"abc"[id], 1, &o));
     COMMIT();
+    if (folder) {
+        put_without_checks(params.node_id + 3);
+        OK(mco_cluster_stop(db));
+        close_shop();
+        OK(open_shop(MCO_MEMORY_FILE, &params));
+        READ();
+        OK(Item_by_name_find(t, &"def"[params.node_id], 1, &o));
+        COMMIT();
+    }
     OK(mco_cluster_stop(db));
     close_shop();
     return 0;
