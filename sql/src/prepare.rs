@@ -58,7 +58,7 @@ pub(crate) struct Prepared {
     /// The types of the result's columns; empty if they are not known.
     pub(crate) types: Vec<crate::typing::Ty>,
     /// The positions of parameters, each with a column that may be unable to read it.
-    pub(crate) doubted: Vec<(usize, crate::typing::Ty)>,
+    pub(crate) doubted: Vec<(usize, crate::typing::Doubt)>,
     pub(crate) kept: crate::driver::Kept,
     pub(crate) has_collate: bool,
     pub(crate) has_numeric_text: bool,

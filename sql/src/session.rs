@@ -211,8 +211,8 @@ impl Session {
             self.prepare(sql)?;
             let prepared = self.cache.current();
             let values = params.in_order(&prepared.description.parameters)?;
-            for (at, ty) in &prepared.doubted {
-                if let Some(warning) = ty.judge(&values[*at])? {
+            for (at, doubt) in &prepared.doubted {
+                if let Some(warning) = doubt.judge(&values[*at])? {
                     (self.warning_handler)(&warning);
                 }
             }

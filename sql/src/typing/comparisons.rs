@@ -6,7 +6,7 @@ use quorate::schema::Type;
 
 use super::expressions::{Expression, Form};
 use super::queries::Relation;
-use super::{Compared, Edit, Ty, Typer};
+use super::{Compared, Doubt, Edit, Origin, Ty, Typer, UNCONVERTED};
 use crate::casefold::CASEFOLD;
 use crate::convert::boolean_word;
 use crate::matching::{EXACT_MARK, FOLDED_MARK, Matcher};
@@ -16,6 +16,9 @@ use crate::{Error, SqlValue, json, to_sql};
 
 /// The SQL function `(value, table, column)` for [`stored`]. It passes other values on.
 pub(crate) const STORED: &str = "quorate_stored";
+
+const WIDER: &str = "a FLOAT4 is compared with a column of another type, and misses numbers of \
+    more than 7 digits; give both columns one type";
 
 /// What a query would return after `value` was written to the column; none if a write refuses it.
 pub(crate) fn stored(
@@ -89,7 +92,8 @@ impl Typer<'_> {
     pub(super) fn compare_by(&mut self, left: &Expression, sign: &str, right: &Expression) {
         let edits = self.edits.len();
         self.compare_each(left, &[right]);
-        let has_float = [left, right].iter().any(|it| it.ty.field_type() == Some(&Type::Float));
+        let has_float =
+            [left, right].iter().any(|it| it.ty.unmixed().field_type() == Some(&Type::Float));
         if matches!(sign, "<" | ">") && has_float {
             // Rounding would move a close bound onto the value, and so exclude that.
             self.edits.truncate(edits);
@@ -97,7 +101,7 @@ impl Typer<'_> {
             && [left, right].iter().all(|it| matches!(it.form, Form::Column { .. }))
             && self.edits.len() > edits
             && let Some(pair) =
-                [[right, left], [left, right]].iter().find(|it| it[0].ty.is_temporal())
+                [[right, left], [left, right]].iter().find(|it| it[0].ty.unmixed().is_temporal())
         {
             // A converted column could not be hashed, so the join would become quadratic. The
             // collation of the left column does the work instead; a subquery's may have none.
@@ -105,7 +109,7 @@ impl Typer<'_> {
             let [time, text] = pair.map(|it| {
                 self.tokens[it.from..it.to].iter().map(|token| token.text).collect::<String>()
             });
-            let before = match (&pair[0].form, pair[0].ty.column()) {
+            let before = match (&pair[0].form, pair[0].ty.unmixed().column()) {
                 (Form::Column { is_stored: false, .. }, Some(column)) => {
                     format!(" {time} COLLATE {} = {text} ", column.collation())
                 }
@@ -124,6 +128,8 @@ impl Typer<'_> {
         let differs = |typed, other: &Expression| {
             !matches!(other.ty, Ty::Unknown) && needs_conversion(typed, other)
         };
+        self.doubt(&left.ty, &right);
+        self.doubt(&right.ty, &left);
         if differs(&left, &right) || differs(&right, &left) {
             self.warnings.push(format!(
                 "{clause} compares columns of different types by their spelling; to convert the \
@@ -151,7 +157,11 @@ impl Typer<'_> {
         }
         let Some(first) = rights.first() else { return };
         // The left side can have only one form.
-        let right = Expression { ty: mixture(rights), form: Form::Other, ..**first };
+        let right = Expression {
+            ty: mixture(rights.iter().map(|it| &it.ty)),
+            form: Form::Other,
+            ..**first
+        };
         let mixed = [left, &right].into_iter().find(|it| matches!(it.ty, Ty::Mixed(_)));
         match mixed.filter(|_| left.ty.column().is_none_or(TableColumn::is_text)) {
             Some(mixed) => {
@@ -173,9 +183,7 @@ impl Typer<'_> {
     ) {
         for other in others {
             self.compared.extend(other.parameter().zip(compared_with(&typed.ty)));
-            if typed.ty.has_doubts() {
-                self.doubt(&typed.ty, other);
-            }
+            self.doubt(&typed.ty, other);
             if needs_conversion(typed, other) {
                 self.edits.extend(self.converted(&typed.ty, other));
             }
@@ -184,16 +192,37 @@ impl Typer<'_> {
 
     /// Judges a literal now, and a parameter at each run.
     fn doubt(&mut self, ty: &Ty, value: &Expression) {
+        // A column is not converted, because it could not be hashed then.
+        let is_column = value.ty.column().is_some()
+            || matches!(value.form, Form::Column { .. }) && !matches!(value.ty, Ty::Given(_));
+        let is_wider = value.ty.field_type() != Some(&Type::Float);
+        if ty.field_type() == Some(&Type::Float) && is_column && is_wider {
+            self.warnings.push(WIDER.to_owned());
+        }
+        let may_be_spelling = !matches!(value.ty, Ty::Null | Ty::Integer | Ty::Unconverted(_));
+        if matches!(ty, Ty::Unconverted(_)) && may_be_spelling {
+            self.warnings.push(UNCONVERTED.to_owned());
+        }
+        if !ty.has_doubts() {
+            return;
+        }
+        let mut literal = self.literal(value);
         let parameter = match value.ty {
-            Ty::Given(token) => token,
+            Ty::Given(Origin::List(at)) if self.tokens[at].kind != Kind::Parameter => {
+                literal = self.tokens[at].name().map(SqlValue::from);
+                None
+            }
+            Ty::Given(Origin::Parameter(at) | Origin::List(at)) => Some(at),
             Ty::Mixed(_) => value.parameter().filter(|at| *at == value.from + 2), // coalesce(?, at)
             _ => None,
         };
-        self.doubted.extend(parameter.map(|token| (token, ty.clone())));
-        match self.literal(value).map_or(Ok(None), |it| ty.judge(&it)) {
+        let is_list = matches!(value.ty, Ty::Given(Origin::List(_)));
+        let doubt = Doubt { column: ty.clone(), is_list };
+        match literal.map_or(Ok(None), |it| doubt.judge(&it)) {
             Ok(warning) => self.warnings.extend(warning),
             Err(refusal) => self.refusal = Some(refusal),
         }
+        self.doubted.extend(parameter.map(|token| (token, doubt)));
     }
 
     /// A literal stays one if it can, because the planner looks at its value.
@@ -226,13 +255,20 @@ impl Typer<'_> {
         }
     }
 
-    /// The value of a literal, also of `TRUE` and `FALSE`.
+    /// The value of a literal, also of `TRUE`, `FALSE` and a negative number.
     pub(super) fn constant(&self, value: &Expression) -> Option<SqlValue<'static>> {
         match value.form {
             Form::Literal(at) if self.tokens[at].kind == Kind::Word => {
                 Some(SqlValue::Integer(self.tokens[at].is("TRUE").into()))
             }
-            _ => self.literal(value),
+            _ => match &self.tokens[value.from..value.to] {
+                [sign, number] if sign.is("-") => {
+                    let whole = number.text.parse().map(|it: i64| SqlValue::Integer(-it));
+                    let real = || number.text.parse().map(|it: f64| SqlValue::Real(-it)).ok();
+                    whole.ok().or_else(real).filter(|_| number.kind == Kind::Number)
+                }
+                _ => self.literal(value),
+            },
         }
     }
 
@@ -241,7 +277,17 @@ impl Typer<'_> {
     pub(super) fn one_of(&self, all: &[Expression]) -> Ty {
         let column = all.iter().map(|it| &it.ty).find(|ty| ty.column().is_some());
         let fits = |value| column.zip(self.constant(value)).is_some_and(|(ty, it)| ty.holds(&it));
-        mixture(&all.iter().filter(|it| !fits(it)).collect::<Vec<_>>())
+        let common = mixture(all.iter().filter(|it| !fits(it)).map(|it| &it.ty));
+        // A default beside a FLOAT4 is rounded with it. A computed number keeps its digits.
+        let is_float = |ty: &Ty| ty.field_type() == Some(&Type::Float);
+        let is_default =
+            |it| self.constant(it).is_some() || matches!(it.ty, Ty::Given(_) | Ty::Null);
+        match column.filter(|_| all.iter().all(|it| is_float(&it.ty) || is_default(it))) {
+            Some(float) if !is_float(&common) => {
+                Ty::Mixed(Box::new((float.clone(), common.plain())))
+            }
+            _ => common,
+        }
     }
 
     /// `left IN (query)`, with the positions of the query's tokens.
@@ -267,6 +313,7 @@ impl Typer<'_> {
             });
             self.convert_for(mixed.as_ref().unwrap_or(&right), [left]);
             let typed = mixed.as_ref().unwrap_or(left);
+            self.doubt(&typed.ty, &right);
             let (before, after) = conversion(&typed.ty)
                 .filter(|_| needs_conversion(typed, &right))
                 .unwrap_or_default();
@@ -331,9 +378,9 @@ impl Typer<'_> {
 }
 
 /// The type of a value that may be any of these, as in `coalesce(seen, '1970-01-01')`.
-fn mixture(all: &[&Expression]) -> Ty {
-    let common = all.iter().fold(Ty::Null, |ty, it| ty.or(it.ty.clone()));
-    let types = || all.iter().map(|it| it.ty.unmixed());
+pub(super) fn mixture<'t>(all: impl Iterator<Item = &'t Ty> + Clone) -> Ty {
+    let common = all.clone().fold(Ty::Null, |ty, it| ty.or(it.clone()));
+    let types = || all.clone().map(Ty::unmixed);
     let is_spelled = |ty: &&Ty| ty.is_temporal() || ty.field_type() == Some(&Type::Boolean);
     let widest =
         types().filter(is_spelled).max_by_key(|ty| ty.field_type() == Some(&Type::DateTime));
@@ -348,6 +395,7 @@ fn mixture(all: &[&Expression]) -> Ty {
 fn compared_with(ty: &Ty) -> Option<Compared> {
     match (ty, ty.column()) {
         (Ty::Null | Ty::Json, _) => None,
+        (Ty::Unconverted(plain), _) => compared_with(plain),
         (_, Some(column)) if column.is_json() => None,
         (_, Some(column)) if column.is_address() => Some(Compared::Address),
         (_, Some(column)) if column.is_text() => Some(Compared::Text),

@@ -8,6 +8,28 @@ use crate::calendar::instant_ns;
 use crate::convert::{declared_type, describe, form};
 use crate::{Error, ErrorKind, SqlValue};
 
+/// A column, and the way in which it meets a value of the caller's.
+pub(crate) struct Doubt {
+    pub(super) column: Ty,
+    /// The value is a JSON array, whose items are compared.
+    pub(super) is_list: bool,
+}
+
+impl Doubt {
+    /// Refuses a date that is not in ISO form. Returns a warning for another unreadable value.
+    pub(crate) fn judge(&self, value: &SqlValue<'_>) -> Result<Option<String>, Error> {
+        let items: Vec<serde_json::Value> = match value {
+            _ if !self.is_list => return self.column.judge(value),
+            SqlValue::Text(text) => serde_json::from_str(text).unwrap_or_default(),
+            _ => Vec::new(),
+        };
+        let mut values = items.iter().filter_map(|item| {
+            item.as_str().map(SqlValue::from).or(item.as_i64().map(SqlValue::Integer))
+        });
+        values.try_fold(None, |warning, it| Ok(warning.or(self.column.judge(&it)?)))
+    }
+}
+
 impl Ty {
     /// True if [`Ty::judge`] can object to a value.
     pub(super) fn has_doubts(&self) -> bool {
@@ -20,17 +42,17 @@ impl Ty {
     /// The warning for such an expression in `CREATE TABLE AS`. Released programs read its column
     /// as a plain value, so it cannot get the type.
     pub(crate) fn loss_in_table(&self, name: &str) -> Option<String> {
-        let ty = self.unmixed();
-        let lost = ty.field_type().filter(|it| ty.is_temporal() || **it == Type::Boolean)?;
-        Some(format!(
-            "the column {name} is no {}, so it compares by spelling; to keep the type, use CREATE \
+        let lost = self.unmixed().field_type().map(|it| format!("is no {}", declared_type(it)));
+        self.is_respelled().then(|| {
+            format!(
+                "the column {name} {}, so it compares by spelling; to keep the type, use CREATE \
              TABLE and then INSERT",
-            declared_type(lost)
-        ))
+                lost.as_deref().unwrap_or("mixes types")
+            )
+        })
     }
 
-    /// Refuses a date that is not in ISO form. Returns a warning for another unreadable value.
-    pub(crate) fn judge(&self, value: &SqlValue<'_>) -> Result<Option<String>, Error> {
+    fn judge(&self, value: &SqlValue<'_>) -> Result<Option<String>, Error> {
         let Ty::Column(table, at) = self else { return Ok(None) };
         let column = &table.columns[*at];
         let is_date = matches!(column.ty, Type::Date | Type::DateTime);

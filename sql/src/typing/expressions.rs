@@ -1,7 +1,7 @@
 //! Reads expressions by SQLite's order of operators, and gives each its type.
 
 use super::queries::{QUERIES, Relation};
-use super::{Compared, Edit, Ty, Typer};
+use super::{Compared, Edit, Origin, Ty, Typer};
 use crate::tokens::Kind;
 
 #[derive(Clone)]
@@ -95,7 +95,7 @@ impl Expression {
 
     pub(super) fn parameter(&self) -> Option<usize> {
         match (&self.form, &self.ty) {
-            (Form::Parameter(at), _) | (_, Ty::Given(Some(at))) => Some(*at),
+            (Form::Parameter(at), _) | (_, Ty::Given(Origin::Parameter(at))) => Some(*at),
             _ => None,
         }
     }
@@ -233,7 +233,9 @@ impl Typer<'_> {
         let (at, token) = (self.at, self.token()?);
         let is_glued = |next: &crate::tokens::Token<'_>| next.start == token.end();
         let ty = match token.kind {
-            Kind::Parameter => return Some((Ty::Given(Some(at)), Form::Parameter(at))),
+            Kind::Parameter => {
+                return Some((Ty::Given(Origin::Parameter(at)), Form::Parameter(at)));
+            }
             Kind::Number => return self.number(at),
             Kind::Text if !self.sees(&["."]) => return Some((Ty::Text, Form::Literal(at))),
             Kind::Sign => match token.text {

@@ -31,6 +31,7 @@ use crate::tables::{Table, TableColumn};
 use crate::tokens::{Token, parameter_numbers};
 use crate::{Error, Session, SqlValue, shape};
 pub(crate) use comparisons::{STORED, stored};
+pub(crate) use doubts::Doubt;
 use queries::{Relation, Scope};
 
 /// Expressions and queries are followed this deep, which bounds the stack.
@@ -66,10 +67,21 @@ pub(crate) enum Ty {
     /// Values of the first type, a column's, among others that may spell such values. The second
     /// is their storage class.
     Mixed(Box<(Ty, Ty)>),
-    /// Of an unknown type, without a collation: an item of JSON, or the parameter at this token.
-    Given(Option<usize>),
+    /// Converted values among those of another type, so no conversion fits. With the storage class.
+    Unconverted(Box<Ty>),
+    /// Of an unknown type, without a collation.
+    Given(Origin),
     /// The result of one of SQLite's JSON functions.
     Json,
+}
+
+/// Where a value of an unknown type comes from. The numbers are positions of tokens.
+#[derive(Clone, Copy)]
+pub(crate) enum Origin {
+    Parameter(usize),
+    /// An item of the JSON array in this parameter or literal.
+    List(usize),
+    OtherJson,
 }
 
 impl Ty {
@@ -83,6 +95,15 @@ impl Ty {
 
     fn is_temporal(&self) -> bool {
         matches!(self.field_type(), Some(Type::Date | Type::Time | Type::DateTime))
+    }
+
+    /// True if a write may have stored these values in another spelling than it was given.
+    fn is_respelled(&self) -> bool {
+        let ty = self.unmixed();
+        ty.is_temporal()
+            || matches!(ty, Ty::Unconverted(_))
+            || matches!(ty.field_type(), Some(Type::Boolean | Type::Float | Type::Enum(_)))
+            || ty.column().is_some_and(|it| it.is_json() || it.is_address())
     }
 
     /// The column's type of a mixed one.
@@ -108,6 +129,7 @@ impl Ty {
         match self.column().map(|column| &column.ty) {
             None => match self {
                 Ty::Mixed(both) => both.1.clone(),
+                Ty::Unconverted(plain) => plain.plain(),
                 Ty::Given(_) => Ty::Unknown,
                 Ty::Json => Ty::Text,
                 plain => plain.clone(),
@@ -121,15 +143,22 @@ impl Ty {
 
     /// The type of a value that may come from either.
     fn or(self, other: Ty) -> Ty {
-        match (self.plain(), other.plain()) {
-            _ if self.column().zip(other.column()).is_some_and(|(a, b)| a.ty == b.ty) => self,
-            (_, Ty::Null) => self,
-            (Ty::Null, _) => other,
+        let plain = match (self.plain(), other.plain()) {
+            _ if self.column().zip(other.column()).is_some_and(|(a, b)| a.ty == b.ty) => {
+                return self;
+            }
+            (_, Ty::Null) => return self,
+            (Ty::Null, _) => return other,
             (Ty::Integer, Ty::Integer) => Ty::Integer,
             (Ty::Integer | Ty::Real, Ty::Integer | Ty::Real) => Ty::Real,
             (Ty::Text, Ty::Text) => Ty::Text,
             (Ty::Blob, Ty::Blob) => Ty::Blob,
             _ => Ty::Unknown,
+        };
+        if self.is_respelled() || other.is_respelled() {
+            Ty::Unconverted(Box::new(plain))
+        } else {
+            plain
         }
     }
 }
@@ -158,7 +187,7 @@ struct Typer<'a> {
     /// By the position of the parameter's token.
     compared: Vec<(usize, Compared)>,
     /// Likewise, the columns that may be unable to read a parameter.
-    doubted: Vec<(usize, Ty)>,
+    doubted: Vec<(usize, Doubt)>,
     /// The tables that were not found. A `WITH` may define them later.
     missed: BTreeSet<String>,
     warnings: Vec<String>,
@@ -199,7 +228,7 @@ impl Session {
             prepared.description.compared =
                 compared.into_iter().map(|(token, with)| (position(token), with)).collect();
             prepared.doubted =
-                doubted.into_iter().map(|(token, ty)| (position(token), ty)).collect();
+                doubted.into_iter().map(|(token, doubt)| (position(token), doubt)).collect();
         }
         warnings.iter().for_each(|warning| self.warn(warning));
         Ok(prepared)

@@ -2,11 +2,16 @@
 
 use std::rc::Rc;
 
+use super::comparisons::mixture;
 use super::expressions::{Expression, Form};
-use super::{Ty, Typer, UNCONVERTED};
+use super::{Origin, Ty, Typer, UNCONVERTED};
 use crate::SqlValue;
 use crate::tables::Table;
 use crate::tokens::{Kind, Token, Tokens};
+
+/// SQLite gives a UNION the collation of its first part.
+const TIMES_BEFORE_TEXT: &str = "this UNION takes texts that spell one time as equal, because its \
+    first part has a date or time there; to keep them apart, put the text first";
 
 /// The words that end a list of results or a table, and so are no alias.
 const CLAUSES: &[&str] = &[
@@ -113,7 +118,10 @@ impl Relation {
                 .iter()
                 .any(|(place, value)| *place == at && ty.can_return(value))
             {
-                *ty = ty.clone().or(theirs);
+                // A column of text has values of its own, which spell nothing.
+                let both = [&*ty, &theirs];
+                let has_text = both.into_iter().filter_map(Ty::column).any(|it| it.is_text());
+                *ty = if has_text { ty.clone().or(theirs) } else { mixture(both.into_iter()) };
             }
         }
     }
@@ -212,6 +220,11 @@ impl Typer<'_> {
                 it.take("ALL");
                 let arm = it.arm()?;
                 if is_union {
+                    let is_text = |ty: &Ty| ty.column().is_some_and(|it| it.is_text());
+                    if result.all().zip(arm.all()).any(|(a, b)| a.1.is_temporal() && is_text(&b.1))
+                    {
+                        it.warnings.push(TIMES_BEFORE_TEXT.to_owned());
+                    }
                     result.unite(&arm);
                 } else {
                     it.compare_arms(&result, &arm);
@@ -379,13 +392,15 @@ impl Typer<'_> {
     /// A table or a function of tables, with its name.
     pub(super) fn named_table(&mut self) -> Option<(String, Relation)> {
         let (schema, name) = self.table_name()?;
-        if self.take("(") {
-            self.arguments()?;
-        }
+        let arguments = if self.take("(") { self.arguments()? } else { Vec::new() };
         let named =
             self.named.iter().rfind(|it| schema.is_none() && it.0.eq_ignore_ascii_case(&name));
         let named = named.map(|it| it.1.clone());
-        let relation = named.unwrap_or_else(|| self.stored_table(schema.as_deref(), &name));
+        let mut relation = named.unwrap_or_else(|| self.stored_table(schema.as_deref(), &name));
+        if let [Expression { form: Form::Literal(at) | Form::Parameter(at), .. }] = arguments[..] {
+            let items = relation.columns.iter_mut().filter(|it| it.0 == "value" || it.0 == "atom");
+            items.for_each(|it| it.1 = Ty::Given(Origin::List(at)));
+        }
         Some((name, relation))
     }
 
@@ -421,7 +436,8 @@ impl Typer<'_> {
                 }
             }
             None if ["json_each", "json_tree"].iter().any(|it| it.eq_ignore_ascii_case(name)) => {
-                let columns = JSON_COLUMNS.map(|name| (name.to_owned(), Ty::Given(None))).into();
+                let columns =
+                    JSON_COLUMNS.map(|name| (name.to_owned(), Ty::Given(Origin::OtherJson))).into();
                 Relation { columns, ..Relation::default() }
             }
             None => {
@@ -449,7 +465,11 @@ impl Typer<'_> {
         let mut view = Typer::new(self.session, &tokens, self.depth);
         let result = view.statement();
         self.has_union |= view.has_union;
-        Some(result.unwrap_or_else(Relation::unknown))
+        let mut result = result.unwrap_or_else(Relation::unknown);
+        // An origin would point into the view's own text.
+        let given = result.columns.iter_mut().filter(|it| matches!(it.1, Ty::Given(_)));
+        given.for_each(|it| it.1 = Ty::Given(Origin::OtherJson));
+        Some(result)
     }
 
     /// The type of a column, and whether a class has it; none if no table has.

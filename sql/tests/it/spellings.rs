@@ -118,6 +118,7 @@ fn a_default_in_another_spelling_keeps_the_meaning() {
         "'2024-01-02T09:00' BETWEEN d AND at",
         "'2024-01-02T09:00' BETWEEN '2024-01-02T09:00' AND at",
         "b = 'yes'",
+        "(SELECT 1 FROM (SELECT b FROM t UNION SELECT r > 5 FROM t) WHERE b = 'true')",
     ] {
         assert_eq!(ask(&mut session, &format!("SELECT {condition} FROM t")), "1", "{condition}");
     }
@@ -131,18 +132,25 @@ fn an_ambiguous_date_is_refused_and_another_unreadable_value_is_reported() {
         let refusal = failure(&mut session, &format!("DELETE FROM t WHERE at <> '{date}'"));
         assert_eq!(refusal.kind(), ErrorKind::Value);
         session.execute("DELETE FROM t WHERE d <> ?", &vec![date.into()]).unwrap_err();
+        let list = format!(r#"["2024-01-01", "{date}"]"#);
+        let delete = "DELETE FROM t WHERE d NOT IN (SELECT value FROM json_each(?))";
+        session.execute(delete, &vec![list.as_str().into()]).unwrap_err();
+        failure(&mut session, &format!("SELECT 1 FROM t, json_each('{list}') WHERE at = value"));
     }
     assert_eq!(
         ask(&mut session, "SELECT b FROM t WHERE at BETWEEN '2024-01' AND '9999-12-31'"),
         "1"
     );
     assert_eq!(told.try_iter().count(), 0);
+    ask(&mut session, "CREATE TABLE g (x TEXT)");
     for rest in [
         "WHERE at > 1900000000",
         "WHERE at > '2025'",
         "WHERE at = '2024-01-02 10:00 PM'",
         "WHERE d = '555-123-4567'",
         "WHERE b <> 'maybe'",
+        "WHERE coalesce(b, r) = 'true'",
+        "JOIN (SELECT at FROM t UNION SELECT x FROM g)",
         "NATURAL JOIN (SELECT 'true' b)",
     ] {
         ask(&mut session, &format!("SELECT 1 FROM t {rest}"));
@@ -159,6 +167,8 @@ fn a_table_that_is_made_from_no_rows_keeps_numbers() {
     let told = warnings(&mut session);
     ask(&mut session, "CREATE TABLE v AS SELECT max(at) last FROM t");
     assert!(told.try_recv().unwrap().contains("last is no DATETIME"));
+    ask(&mut session, "CREATE TABLE w AS SELECT at FROM t UNION SELECT d FROM t");
+    assert!(told.try_recv().unwrap().contains("at is no DATETIME"));
 }
 
 #[test]
@@ -171,4 +181,34 @@ fn a_new_index_does_not_change_what_matches() {
         assert_eq!(ask(&mut session, query), "1");
         assert_eq!(ask(&mut session, &format!("{query} COLLATE CASEFOLD")), "2");
     }
+}
+
+#[test]
+fn a_float_is_found_behind_a_default_and_a_join_that_may_miss_it_warns() {
+    let mut session = session("class t { nullable float f; double r; };");
+    let told = warnings(&mut session);
+    ask(&mut session, "INSERT INTO t VALUES (3.14159265358979, 0)");
+    for default in ["0", "-1", "-1.5", "3.14159265358979"] {
+        let query = format!("SELECT ifnull(f, {default}) = 3.14159265358979 FROM t");
+        assert_eq!(ask(&mut session, &query), "1");
+    }
+    assert_eq!(told.try_iter().count(), 0);
+    for rest in [
+        "JOIN (VALUES (3.14159265358979)) ON f = column1",
+        "JOIN (VALUES (16777217)) ON f = column1",
+        "WHERE (f, 1) = (r, 1)",
+        "WHERE f IN (SELECT r FROM t)",
+        "WHERE r BETWEEN f AND f",
+    ] {
+        ask(&mut session, &format!("SELECT 1 FROM t {rest}"));
+        assert!(told.try_iter().last().unwrap().contains("FLOAT4"), "{rest}");
+    }
+}
+
+#[test]
+fn a_list_in_a_view_is_compared_with_a_date() {
+    let mut session = visits();
+    let query = r#"SELECT 1, 2, 3, 4, 5, value FROM json_each('["2024-01-02T00:00"]')"#;
+    ask(&mut session, &format!("CREATE TEMP VIEW v AS {query}"));
+    assert_eq!(ask(&mut session, "SELECT d = value FROM t, v"), "1");
 }
