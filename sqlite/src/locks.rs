@@ -168,6 +168,8 @@ impl Main {
                 REFUSED.set(Some((address, false)));
             }
             reserved?;
+            // SQLite has retried by itself, so the application never saw the refusal.
+            self.link.last_error.lock().take_if(|it| matches!(it, Error::Busy | Error::Outdated));
         }
         if level == ffi::SQLITE_LOCK_EXCLUSIVE {
             together::locked(&self.link);
@@ -245,7 +247,13 @@ impl Main {
             Some(self.journal_mode.to_owned())
         } else if is("locking_mode", name) {
             // A connection that never unlocks would never see another's commit.
-            value.filter(|value| is("exclusive", value)).map(|_| "normal".to_owned())
+            value.filter(|value| is("exclusive", value))?;
+            tracing::warn!(
+                file = ?self.link.name,
+                "locking_mode stays normal, so other connections can use the file; to exclude a \
+                 second instance, run the application under `quorate lock`"
+            );
+            Some("normal".to_owned())
         } else if is("quorate_error", name) {
             Some(self.link.last_error.lock().as_ref().map(Error::to_string).unwrap_or_default())
         } else {

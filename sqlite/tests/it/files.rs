@@ -191,3 +191,16 @@ fn wrong_names_and_parameters_are_refused() {
     }
     assert_eq!(database.visible_index().0, 0);
 }
+
+#[test]
+fn a_write_that_got_its_lock_leaves_no_refusal_behind() {
+    let database = alone(Options::default());
+    let (app, other) = (connect(&database), connect(&database));
+    app.busy_timeout(std::time::Duration::ZERO).unwrap();
+    run(&other, "CREATE TABLE t (v); BEGIN IMMEDIATE");
+    app.execute_batch("DELETE FROM t").unwrap_err();
+    assert_ne!(ask::<String>(&app, "PRAGMA quorate_error"), "");
+    run(&other, "COMMIT");
+    run(&app, "DELETE FROM t");
+    assert_eq!(ask::<String>(&app, "PRAGMA quorate_error"), "");
+}
