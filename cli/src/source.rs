@@ -338,6 +338,8 @@ fn folder(
     };
     let dictionary = if is_new {
         expect_creatable(path, may_write)?;
+        // Before any file is made, so that the corrected command finds a new directory.
+        key.map_or(Ok(()), Key::expect_fit).map_err(Failure::new)?;
         let stem = path.file_stem().unwrap_or_default().to_string_lossy();
         let name = new_name.map(str::to_owned).or_else(|| names::identifier(&stem));
         given.unwrap_or_else(|| empty(&name.unwrap_or_default()))

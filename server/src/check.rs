@@ -44,6 +44,7 @@ pub fn check(settings: &Settings, program: &Program) -> Result<Vec<Finding>, Err
     found.push(("database", format!("{}; {schema}; classes: {classes}", plan.name)));
     let memory = settings.number(MEMORY).map(|bytes| format!("{} MiB", bytes >> 20));
     found.push(("memory", memory.unwrap_or_else(|| "half of the machine's".to_owned())));
+    found.extend(options::memory_excess(settings).map(|why| ("warning", why)));
     let lost = settings.time(DURABILITY).map(|time| format!("a power cut may lose {time:?}"));
     found.push(("durability", lost.unwrap_or_else(|| "sync".to_owned())));
     found.extend(encryption(settings, &folder)?.map(|text| ("encryption", text)));

@@ -62,6 +62,14 @@ pub(crate) fn certificates(settings: &Settings, id: u32) -> Vec<(String, Certifi
         .collect()
 }
 
+/// Why the node cannot show its certificate yet. A clock is often late just after a boot.
+pub(crate) fn not_valid_yet(settings: &Settings) -> Option<String> {
+    let ids = certified_ids(settings).ok()?;
+    let mut all = ids.into_iter().flat_map(|id| certificates(settings, id));
+    let (file, _) = all.find(|(_, it)| it.begins_unix_s > crate::backups::now_s())?;
+    Some(format!("{file} is not valid yet; set this machine's clock"))
+}
+
 /// Adds the certificate and all secrets, but for the user's.
 pub(crate) fn admit(
     settings: &Settings,

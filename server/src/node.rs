@@ -84,7 +84,16 @@ impl Node {
     /// The first half of [`Node::start`], for bindings that register procedures in their own way.
     #[doc(hidden)]
     pub fn open(settings: Settings, program: &Program) -> Result<Self, Error> {
-        let plan = Plan::new(&settings, program)?;
+        let plan = loop {
+            match (crate::credentials::not_valid_yet(&settings), Plan::new(&settings, program)) {
+                // Time mends this, and a supervisor would not restart after a wrong setting.
+                (Some(early), Err(error)) if error.to_string().contains("not valid yet") => {
+                    program.startup.wait(&early, None)?;
+                }
+                (_, plan) => break plan?,
+            }
+        };
+        crate::options::memory_excess(&settings).inspect(|why| warn!("{why}"));
         let monitor = ports::open_status(&settings, &program.startup)?;
         let [was_member, has_log] = [FILE, "log"].map(|it| settings.own_folder().join(it).exists());
         match (was_member, has_log, settings.has(RESTORE)) {

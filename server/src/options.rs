@@ -66,6 +66,18 @@ pub(crate) fn database(settings: &Settings, own: DatabaseParams) -> DatabasePara
     }
 }
 
+/// The warning for a memory limit that this machine cannot keep.
+pub(crate) fn memory_excess(settings: &Settings) -> Option<String> {
+    let machine = DatabaseParams::machine_memory_bytes()?;
+    (settings.number(MEMORY)? > machine).then(|| {
+        format!(
+            "the system may kill this node before its database is full: the machine has only {} \
+             MiB; lower memory",
+            machine >> 20
+        )
+    })
+}
+
 /// Names the command's key file. `QUORATE_KEY` and `QUORATE_KEY_FILE` name keys of TLS.
 pub const DATA_KEY_VARIABLE: &str = "QUORATE_DATA_KEY_FILE";
 

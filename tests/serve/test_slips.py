@@ -1,7 +1,9 @@
 """An operator's slips: the status names each while the node runs, and the last copy is kept."""
 
+import os
 import shutil
 import signal
+from pathlib import Path
 
 import pytest
 
@@ -94,6 +96,7 @@ def test_the_key_of_a_certificate_encrypts_no_new_data(site):
     ]:
         assert "PEM" in site.refusal(*command, "certs/ca.key")
     assert rows(site, "--db", "plain") == ["1"]
+    site.quorate(*FILL, "--db", "new")
 
 
 def test_a_first_node_without_its_folder_rejoins_the_nodes_that_grew_around_it(site):
@@ -156,3 +159,27 @@ def test_an_import_keeps_addresses_and_quotes_and_refuses_rows_that_would_expire
     assert "lacks the column until" in site.refusal("import", "--db", "d", "Lease.csv")
     site.quorate("query", "--db", "copy", input=site.quorate("query", "--db", "d", ".dump"))
     assert "of the database d\n" in site.quorate("query", "--db", "copy", ".dump")
+
+
+def test_the_check_warns_of_more_memory_than_the_machine_has(site):
+    check = "serve", "--check", "--folder", "node", "--memory"
+    machine = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
+    assert machine >= 32 << 30 or "may kill" in site.quorate(*check, "32GiB")
+    assert "may kill" not in site.quorate(*check, "64MiB")
+
+
+def test_a_node_whose_clock_is_late_waits_for_its_certificate_to_begin(site):
+    site.quorate("cert", "ca", "certs")
+    site.quorate("cert", "node", "certs", 0)
+    node, clock = site.node(), site.folder / "clock"
+    clock.write_text("-30d")
+    node.environment = node.environment | {
+        "LD_PRELOAD": str(next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))),
+        "FAKETIME_TIMESTAMP_FILE": str(clock),
+        "FAKETIME_CACHE_DURATION": "1",
+        "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+    }
+    node.start("--listen", node.address, "--tls", "certs")
+    when(node.logged, lambda log: "set this machine's clock" in log)
+    clock.write_text("+0")
+    node.wait_until_ready()
