@@ -55,7 +55,7 @@ impl NodeHealth {
         if self.storage.has_lost_files() {
             let text = format!(
                 "{subject} stores nothing: {FILES_ARE_GONE}; its memory may be the last copy, so \
-                 save a backup first, and then restart it with an empty directory"
+                 save a backup first, and then restart it with a new directory"
             );
             found.push((ProblemKind::Storage, text));
         } else if let StorageState::Stuck { reason, .. } = &self.storage {

@@ -72,9 +72,11 @@ impl Transport {
                     _ if !self.stranger_log.allows(self.now) => {}
                     // A node that stops while it dials hangs up, and so does a check of the port.
                     _ if ended.is_hang_up() => {
-                        info!(%ended, ?state, "closed a connection of a stranger");
+                        info!(%ended, ?state, "closed a connection that had not identified itself");
                     }
-                    _ => warn!(%ended, ?state, "closed a connection of a stranger"),
+                    _ => {
+                        warn!(%ended, ?state, "closed a connection that had not identified itself")
+                    }
                 }
                 self.close(token);
             }

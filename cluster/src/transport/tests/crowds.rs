@@ -158,7 +158,7 @@ fn a_caller_that_hangs_up_in_its_handshake_causes_no_warning() {
         log.of(|| {
             siege.net.until("no connection", |ends| ends[0].transport.connections.is_empty())
         });
-        assert!(log.text().contains("closed a connection of a stranger"), "{}", log.text());
+        assert!(log.text().contains("had not identified itself"), "{}", log.text());
         log.text()
     };
     for (says_hello, resets) in [(false, false), (false, true), (true, false), (true, true)] {
