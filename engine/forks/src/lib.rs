@@ -55,6 +55,9 @@ const PLACES: usize = 64;
 /// The most attempts to make a descriptor without a concurrent fork.
 const ATTEMPTS: u32 = 100;
 
+/// How often an attempt yields to a fork that is under way, which can take milliseconds.
+const YIELDS: u32 = 20_000;
+
 /// The table of descriptor numbers. It grows and never shrinks, so that a handler can read it
 /// without a lock.
 struct Table {
@@ -134,6 +137,7 @@ pub fn reserve_stdio() {
 /// Any error of `make`.
 pub fn unshared<T: AsRawFd>(make: impl Fn() -> io::Result<T>) -> io::Result<(Unshared, T)> {
     reserve_stdio();
+    register_handlers(); // or a fork during the first attempt would not be counted
     let mut attempts = 0;
     loop {
         let begun = BEGUN.load(Ordering::SeqCst);
@@ -146,7 +150,8 @@ pub fn unshared<T: AsRawFd>(make: impl Fn() -> io::Result<T>) -> io::Result<(Uns
             return Ok((own, made));
         }
         drop((own, made));
-        thread::yield_now();
+        let is_forking = || OVER.load(Ordering::SeqCst) != BEGUN.load(Ordering::SeqCst);
+        (0..YIELDS).take_while(|_| is_forking()).for_each(|_| thread::yield_now());
     }
 }
 
