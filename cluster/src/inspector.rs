@@ -148,3 +148,11 @@ impl Inspect for Inspector {
 fn inodes(folder: &Path) -> [Option<u64>; 3] {
     PARTS.map(|part| Some(fs::metadata(folder.join(part)).ok()?.ino()))
 }
+
+/// Lets a backup have this key even if it is a PEM file, and then warns.
+pub(crate) fn accept_for_backup(key: &Key) {
+    if key.is_pem() {
+        warn!("this backup's key is a PEM file; keep a copy, since a renewal replaces it");
+        key.note_use();
+    }
+}

@@ -15,6 +15,7 @@ use tracing::{info, warn};
 use super::open::{Failed, Opening, Start};
 use super::{Database, OpenError, Options};
 use crate::error::{ClusterError, ParamsError};
+use crate::inspector::accept_for_backup;
 use crate::sweeper::Sweeping;
 use crate::wall_clock::unix_ms;
 
@@ -62,9 +63,8 @@ impl Database {
 
     /// Data that has a PEM file as its key needs its backups. A guest or worker cannot tell.
     fn given_key<'k>(&self, key: &'k Key) -> &'k Key {
-        if key.is_pem() && (self.key.as_ref() == Some(key) || self.guest_status().is_some()) {
-            warn!("this backup's key is a PEM file; keep a copy, since a renewal replaces it");
-            key.note_use();
+        if self.key.as_ref() == Some(key) || self.guest_status().is_some() {
+            accept_for_backup(key);
         }
         key
     }

@@ -8,6 +8,7 @@ use quorate_log::Key;
 
 use super::{GuestError, GuestOptions, search};
 use crate::client::{AdminClient, AdminClientError};
+use crate::inspector::accept_for_backup;
 use crate::wire::WANTS_BACKUP;
 use crate::wire::guest::{FromGuest, FromNode, Visit};
 
@@ -58,12 +59,7 @@ impl ClusterBackup {
     /// encrypted: a node's key never leaves it.
     #[must_use]
     pub fn with_key(mut self, key: Key) -> Self {
-        if key.is_pem() {
-            tracing::warn!(
-                "this backup's key is a PEM file; keep a copy, as a renewal replaces it"
-            );
-            key.note_use(); // the node's data may have it
-        }
+        accept_for_backup(&key); // the node's data may have it
         self.key = Some(key);
         self
     }
