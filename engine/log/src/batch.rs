@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   header:   | magic 4 | checksum 4 | sequence 8 | previous 8 | synced 8 | first 8 |
-//!             | entries 4 | flags 4 | body bytes 4 | body checksum 4 |
+//!             | entries 4 | flags 1 | last term 3 | body bytes 4 | body checksum 4 |
 //!   body:     | term 8 | length 4 | bytes ... | term 8 | length 4 | bytes ... | ...
 //!   then zeros to the end of the block
 //! ```
@@ -49,6 +49,8 @@ pub(crate) struct Header {
     /// The log index of its first entry.
     pub(crate) first: u64,
     pub(crate) entries: u32,
+    /// The term of its last entry, for the case that the body is broken; 0 if it is not given.
+    pub(crate) last_term: u32,
     pub(crate) is_anew: bool,
     pub(crate) is_sealed: bool,
     pub(crate) body_bytes: u32,
@@ -56,6 +58,11 @@ pub(crate) struct Header {
 }
 
 impl Header {
+    /// A term as [`Header::last_term`], which has three bytes.
+    pub(crate) fn short_term(term: u64) -> u32 {
+        if term < 1 << 24 { term as u32 } else { 0 }
+    }
+
     /// The length of the batch with its padding, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         (HEADER_BYTES + self.body_bytes as usize).next_multiple_of(BLOCK_BYTES)
@@ -88,7 +95,8 @@ impl Header {
         for long in [self.sequence, self.previous, self.synced, self.first] {
             put(&long.to_le_bytes());
         }
-        for short in [self.entries, self.flags(), self.body_bytes, self.body_checksum] {
+        let flags_and_term = self.flags() | self.last_term << 8;
+        for short in [self.entries, flags_and_term, self.body_bytes, self.body_checksum] {
             put(&short.to_le_bytes());
         }
         bytes[..4].copy_from_slice(&MAGIC.to_le_bytes());
@@ -111,6 +119,7 @@ impl Header {
             synced: long(24),
             first: long(32),
             entries: short(40),
+            last_term: short(44) >> 8,
             is_anew: short(44) & ANEW != 0,
             is_sealed: short(44) & SEALED != 0,
             body_bytes: short(48),

@@ -65,7 +65,7 @@ pub use pieces::Pieces;
 #[cfg(feature = "planted-bugs")]
 pub use planted::Bug;
 pub use read_folder::ReadFolder;
-pub use recovery::{Entries, Recovered};
+pub use recovery::{Entries, LostWrite, Recovered};
 pub use remains::Untouched;
 pub use seal::{DataKey, Sealer};
 pub use sealed::{FolderKey, Outside, Seal};

@@ -42,8 +42,12 @@ pub struct Params {
     /// The most that all files may take, bytes; default none. Beyond it, [`LogError::Full`].
     pub total_bytes: Option<u64>,
     /// Writes an end mark after each batch, so that [`Recovered::was_cut`] reports every loss of
-    /// synced batches; default false. It costs one more block in each write, and no sync.
+    /// synced batches; default false. It costs about one more block for each write, and no sync.
     pub marks_end: bool,
+    /// Reports damage to the last write as [`Recovered::lost`], even if that write is known to have
+    /// been synced; default false. For a caller that can get it again from elsewhere. The caller
+    /// must save its state before it writes to such a log.
+    pub cuts_last_write: bool,
     /// The planted bug to switch on.
     #[cfg(feature = "planted-bugs")]
     pub bug: Option<crate::Bug>,
@@ -55,6 +59,7 @@ impl Default for Params {
             file_bytes: 64 << 20,
             total_bytes: None,
             marks_end: false,
+            cuts_last_write: false,
             #[cfg(feature = "planted-bugs")]
             bug: None,
         }
@@ -105,6 +110,8 @@ pub struct Log {
     pub(crate) spans: VecDeque<Span>,
     /// Where the next batch goes.
     end: Option<Place>,
+    /// The blocks from `end` up to here have end marks; none after a write that may have failed.
+    marked: Option<Place>,
     /// The newest batch written, and the number of the next one.
     newest: u64,
     next: u64,
@@ -218,7 +225,7 @@ impl Log {
         may_skim: bool,
     ) -> Result<(Log, Recovered), LogError> {
         let (state, files, mut chain, was_cut) = read(&*disk, &params, may_skim)?;
-        let recovered = Recovered { state: state.bytes.clone(), was_cut };
+        let recovered = Recovered { state: state.bytes.clone(), was_cut, lost: chain.lost };
         let (unsure, synced) = (std::mem::take(&mut chain.unsure), chain.synced);
         let mut log = Log::of(disk, params, state, files, chain)?;
         log.is_cut = was_cut;
@@ -302,6 +309,7 @@ impl Log {
             files: used,
             spans,
             end,
+            marked: None,
             newest,
             next: highest + 1,
             synced: newest,
@@ -433,12 +441,25 @@ impl Log {
     }
 
     fn mark_end_at(&mut self, place: Place) -> Result<(), LogError> {
-        let used = self.files.get_mut(&place.file).expect("a place in a file of the log");
-        if !self.params.marks_end || place.offset + BLOCK_BYTES as u64 > used.bytes {
+        self.mark_until(place, place.offset + BLOCK_BYTES as u64)
+    }
+
+    /// Writes the end marks for a batch that ends at `end`. Returns where they end.
+    fn mark_behind(&mut self, end: Place, batch_bytes: u64) -> Result<Place, LogError> {
+        let marked = self.marked.take().filter(|marked| marked.file == end.file);
+        let due = end::due(end.offset, batch_bytes, marked.map_or(0, |marked| marked.offset));
+        self.mark_until(Place { offset: due.start, ..end }, due.end)?;
+        Ok(Place { offset: due.end, ..end })
+    }
+
+    fn mark_until(&mut self, from: Place, until: u64) -> Result<(), LogError> {
+        let used = self.files.get_mut(&from.file).expect("a place in a file of the log");
+        let until = until.min(used.bytes - used.bytes % BLOCK_BYTES as u64);
+        if !self.params.marks_end || until <= from.offset {
             return Ok(());
         }
         used.is_dirty = true;
-        end::write(&mut *used.file, self.state.key, place, self.next - 1)
+        end::write(&mut *used.file, self.state.key, from, until, self.next - 1)
     }
 
     /// [`Log::append`], or with `anew` [`Log::begin_anew`]. Each entry is stored behind its head,
@@ -474,6 +495,7 @@ impl Log {
         let length = (HEADER_BYTES + body).next_multiple_of(4096);
         // A restart discards the earlier batches, which may be torn: this one must not name them.
         let is_void = anew && self.unsynced.is_torn();
+        self.marked.take_if(|_| is_void);
         self.forget_cut();
         let place = self.make_way(length as u64, is_void);
         let place = self.noting(place)?;
@@ -483,6 +505,7 @@ impl Log {
             synced: self.synced,
             first,
             entries: u32::try_from(entries.len()).expect("each takes twelve bytes of four GiB"),
+            last_term: Header::short_term(entries[entries.len() - 1].term),
             is_anew: anew,
             is_sealed: self.sealer.is_some(),
             body_bytes: 0,
@@ -493,8 +516,8 @@ impl Log {
         let header = finish(self.state.key, place, header, &mut bytes);
         self.next = header.sequence + 1; // never reused, even if this write fails
         let end = Place { offset: place.offset + bytes.len() as u64, ..place };
-        let marked = self.mark_end_at(end);
-        self.noting(marked)?;
+        let marked = self.mark_behind(end, bytes.len() as u64);
+        let marked = self.noting(marked)?;
         let file = self.files.get_mut(&place.file).expect("there is room in a file there is");
         let written = match put(&mut *file.file, place.offset, &bytes, used) {
             Ok(()) => Ok(()),
@@ -504,6 +527,7 @@ impl Log {
         (file.newest, file.is_dirty) = (header.sequence, true);
         self.newest = header.sequence;
         self.end = Some(end);
+        self.marked = written.is_ok().then_some(marked);
         let (entries, length) = (entries.len() as u64, length as u64);
         let span = Span { sequence: self.newest, place, first, entries, bytes: length };
         assert!(add(&mut self.spans, span, anew), "gaps are refused before");
@@ -570,6 +594,7 @@ impl Log {
 
     fn write_again(&mut self) -> Result<(), LogError> {
         if self.unsynced.is_torn() {
+            self.marked = None;
             self.mark_end()?;
         }
         let Log { unsynced, files, state, .. } = self;
@@ -608,6 +633,7 @@ impl Log {
             Some(file) => file,
             None => self.add_file(bytes)?,
         };
+        self.marked = None;
         if self.params.marks_end {
             // Recovery expects an end mark there as soon as the state file names the file.
             self.mark_end_at(Place { file, offset: 0 })?;

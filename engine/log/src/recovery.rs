@@ -11,6 +11,9 @@
 //! Each batch also names the newest batch that was on stable storage when it was written. If the
 //! chain ends before the newest batch named in this way, synced data is gone: the log is damaged.
 //! Newer batches may have been synced too, so their loss is reported: the log *was cut*.
+//!
+//! If the only loss is one batch with a whole header, and an end mark follows it, the header tells
+//! which entries are gone. Without that mark any number of later batches may be gone too.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -34,6 +37,20 @@ pub struct Recovered {
     /// synced and damaged later: the two look alike. Each opening reports it, until the log is
     /// written to or [`Log::accept_cut`] is called.
     pub was_cut: bool,
+    /// The write that was cut off, if it is known to be the only one.
+    pub lost: Option<LostWrite>,
+}
+
+/// The one broken write at the end of a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LostWrite {
+    /// The log index of its last entry.
+    pub last: u64,
+    /// The term of that entry, unless the header does not give it.
+    pub last_term: Option<u64>,
+    /// It is known to have been synced, so it was damaged and not torn.
+    pub was_synced: bool,
 }
 
 /// The live entries of one batch.
@@ -92,6 +109,8 @@ pub(crate) struct Chain {
     pub(crate) newest: u64,
     /// The highest number of any batch, live or not. New batches get higher numbers.
     pub(crate) highest: u64,
+    /// See [`Recovered::lost`].
+    pub(crate) lost: Option<LostWrite>,
 }
 
 /// Reads the whole file into `bytes`. Unreadable blocks become zeros.
@@ -182,6 +201,15 @@ impl Batches {
         chain.highest > known
     }
 
+    /// The broken batch after this chain, if the end marks show that no other batch followed.
+    fn only_broken(&self, chain: &Chain, marks: Marks) -> Option<Header> {
+        let Found { header, place } = *self.broken.get(&chain.highest)?;
+        let end = Place { offset: place.offset + header.bytes() as u64, ..place };
+        let with_it = Chain { end: Some(end), newest: header.sequence, ..Chain::default() };
+        let is_next = header.previous == chain.newest && !self.whole.contains_key(&chain.highest);
+        (marks.has_end && is_next && !self.was_cut(&with_it, marks)).then_some(header)
+    }
+
     /// The newest batch with a whole chain, and the first one that is missing of a newer chain.
     fn head(&self) -> (Option<Found>, Option<u64>) {
         let mut missing = None;
@@ -223,20 +251,28 @@ pub(crate) fn recover(
     key: u64,
     files: &BTreeMap<u32, Box<dyn File>>,
     marks: Marks,
-    _params: &Params,
+    params: &Params,
 ) -> Result<(Chain, bool), LogError> {
     let batches = Batches::find(key, files, marks.needed.max(1), None)?;
     let (head, missing) = batches.head();
     let newest = head.map_or(0, |head| head.header.sequence);
     let synced = batches.synced().max(marks.synced);
-    let chain = batches.chain(head, synced)?;
-    let is_damaged = newest < synced;
-    plant!(_params, DamageCut, is_damaged = false);
+    let mut chain = batches.chain(head, synced)?;
+    let broken = batches.only_broken(&chain, marks);
+    let is_last_write = broken.is_some_and(|header| header.sequence == synced);
+    let is_damaged = newest < synced && !(is_last_write && params.cuts_last_write);
+    plant!(params, DamageCut, is_damaged = false);
     if is_damaged {
         return Err(batches.damaged(missing, newest, &chain));
     }
     let was_cut = batches.was_cut(&chain, marks)
         || !marks.has_end && ends_in_broken_header(key, files, &chain, marks);
+    chain.synced = synced.min(newest);
+    chain.lost = broken.filter(|_| was_cut).map(|header| LostWrite {
+        last: header.first + u64::from(header.entries) - 1,
+        last_term: (header.last_term > 0).then_some(header.last_term.into()),
+        was_synced: is_last_write,
+    });
     Ok((chain, was_cut))
 }
 

@@ -43,6 +43,58 @@ fn any_damage_to_the_newest_synced_batch_is_reported_until_it_is_accepted() {
     assert!(cuts > 250, "{cuts}");
 }
 
+#[test]
+fn a_lost_write_is_named_only_if_no_later_one_can_be_lost() {
+    let (disk, mut chance, mut named) = (Simulated::default(), Random::for_disk(2), 0);
+    let params =
+        Params { file_bytes: 1 << 15, marks_end: true, cuts_last_write: true, ..Params::default() };
+    let (mut log, _) = Log::open(Arc::new(disk.clone()), params).unwrap();
+    for round in 0..60 {
+        append(&mut log, 1 + chance.below(10_000)).unwrap();
+        let is_marked = round % 3 == 0;
+        if is_marked {
+            log.mark().unwrap();
+        }
+        for way in 0..END_DAMAGES {
+            let copy = disk.copy();
+            let what = copy.damage_end(way, &mut chance).unwrap();
+            let lost = Log::open(Arc::new(copy), params).ok().and_then(|(_, found)| found.lost);
+            assert!(way != 1 || lost.is_some(), "a whole header is not used: {what}");
+            let Some(lost) = lost else { continue };
+            let expected = (log.range().1 - 1, Some(1), is_marked);
+            assert_eq!((lost.last, lost.last_term, lost.was_synced), expected, "{what}");
+            named += 1;
+        }
+    }
+    assert!(named >= 60, "{named}");
+}
+
+/// The end mark after a short write is on the disk before that write begins.
+#[test]
+fn a_power_cut_in_a_short_write_leaves_no_doubt_about_later_ones() {
+    let params = Params { marks_end: true, ..Params::default() };
+    let (mut chance, mut torn) = (Random::for_disk(3), 0);
+    for synced in (1..9).cycle().take(200) {
+        let disk = Simulated::default();
+        let (mut log, _) = Log::open(Arc::new(disk.clone()), params).unwrap();
+        (0..synced).for_each(|_| append(&mut log, 6_000).unwrap());
+        log.append(synced + 1, &[Entry { term: 2, bytes: &[8; 6_000] }]).unwrap();
+        disk.lose_power(&mut chance);
+        let has_header = |file: &Vec<u8>| {
+            let header = file.get(synced as usize * 8_192..).unwrap_or_default();
+            header.starts_with(b"QLB1") && header[56..64] == 2_u64.to_le_bytes()
+        };
+        let mut is_readable = false;
+        disk.edit(|files| is_readable = files.values().any(has_header));
+        let (_, found) = Log::open(Arc::new(disk), params).unwrap();
+        if found.was_cut && is_readable {
+            assert_eq!(found.lost.map(|lost| lost.last), Some(synced + 1));
+            torn += 1;
+        }
+    }
+    assert!(torn >= 10, "{torn}");
+}
+
 /// A kill between two writes, also of a change of files, tears nothing.
 #[test]
 fn a_log_that_stops_between_batches_is_not_cut() {
