@@ -33,6 +33,8 @@ pub enum Bug {
     ChangeInOneStep,
     /// In a joint configuration only the old half needs a quorum.
     JointAsksOneHalf,
+    /// Entries without an answer are sent again, although the follower has not asked for them.
+    ResentOnTimer,
 }
 
 impl Config {

@@ -8,7 +8,7 @@ use crate::types::{EntryIndex, Ticks};
 /// How a leader sends to a follower.
 ///
 /// ```text
-///            accepted                       rejected, connection broke, no answer for long
+///            accepted                       rejected, connection broke
 ///   Probe ------------> Replicate ---------------------------------------> Probe
 ///     |                     |
 ///     +---------------------+--- entries it needs are forgotten --> Image --- installed --> Probe
@@ -17,8 +17,8 @@ use crate::types::{EntryIndex, Ticks};
 pub(crate) enum Pace {
     /// The point where the logs agree is unknown: one append at a time.
     Probe {
-        /// Whether that append is in flight.
-        asked: bool,
+        /// If that append is in flight: its last entry, or the previous one if it has none.
+        sent: Option<EntryIndex>,
     },
     /// Appends are sent without waiting, up to a limit.
     Replicate,
@@ -26,7 +26,7 @@ pub(crate) enum Pace {
     Image,
 }
 
-/// Invariants: `matched < next`; `in_flight` rises and is empty unless the pace is `Replicate`.
+/// Invariants: `matched < next`; `in_flight` never falls and is empty unless the pace is `Replicate`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Progress {
     /// The newest entry known to match and to be durable there. Counts in quorums.
@@ -37,9 +37,9 @@ pub(crate) struct Progress {
     /// The next entry to send.
     pub(crate) next: EntryIndex,
     pub(crate) pace: Pace,
-    /// The last entry of each append that awaits its answer.
+    /// The last entry of each append that awaits its answer. A long append takes several places.
     pub(crate) in_flight: VecDeque<EntryIndex>,
-    /// When it last reported more entries, or the pipeline was last empty.
+    /// When it last reported more entries or was asked about them, or the pipeline was last empty.
     pub(crate) moved_at: Ticks,
     /// When it last answered in this term.
     pub(crate) last_heard: Ticks,
@@ -58,7 +58,7 @@ impl Progress {
             matched: EntryIndex(0),
             received: None,
             next,
-            pace: Pace::Probe { asked: false },
+            pace: Pace::Probe { sent: None },
             in_flight: VecDeque::new(),
             moved_at: now,
             last_heard: now,
@@ -72,7 +72,7 @@ impl Progress {
     pub(crate) fn probe_from(&mut self, next: EntryIndex) {
         self.next = next.max(self.matched.next());
         self.received = self.received.filter(|received| *received < self.next);
-        self.pace = Pace::Probe { asked: false };
+        self.pace = Pace::Probe { sent: None };
         self.in_flight.clear();
     }
 
@@ -105,14 +105,21 @@ impl Progress {
             Pace::Image => held >= base,
         };
         if found {
-            self.pace = Pace::Replicate;
             self.next = held.next();
+            // A heartbeat has overtaken the probe, whose entries will fit too.
+            if let Pace::Probe { sent: Some(sent) } = self.pace
+                && sent > held
+            {
+                self.in_flight.push_back(sent);
+                self.next = sent.next();
+            }
+            self.pace = Pace::Replicate;
         }
         self.next = self.next.max(held.next());
     }
 
     /// Whether appends are in flight and have made no progress for `limit`.
-    pub(crate) fn is_stuck(&self, now: Ticks, limit: Ticks) -> bool {
+    pub(crate) fn is_unanswered(&self, now: Ticks, limit: Ticks) -> bool {
         !self.in_flight.is_empty() && now.saturating_sub(self.moved_at) >= limit
     }
 

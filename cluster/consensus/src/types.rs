@@ -178,6 +178,15 @@ impl Identity {
     }
 }
 
+impl MessageBody {
+    /// Whether this is an append that only asks if the entries sent before it have arrived. It must
+    /// not overtake them, or they would be sent again.
+    pub fn is_question(&self) -> bool {
+        let Self::Append { previous, entries, commit, durable, .. } = self else { return false };
+        entries.is_empty() && previous.0 > 0 && commit.0 == 0 && durable.0 == 0
+    }
+}
+
 impl EntryIndex {
     /// The next index.
     pub const fn next(self) -> Self {

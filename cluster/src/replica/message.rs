@@ -416,11 +416,16 @@ impl PeerMessage {
         matches!(body, MessageBody::AppendAnswer { accepted: true, .. })
     }
 
+    /// Whether this message asks if the entries sent before it have arrived.
+    pub fn is_question(&self) -> bool {
+        matches!(self, Self::Core(message) if message.body.is_question())
+    }
+
     /// The connection this message travels on.
     pub fn channel(&self) -> Channel {
         match self {
             PeerMessage::Core(Message { body: MessageBody::Append { entries, .. }, .. })
-                if !entries.is_empty() =>
+                if !entries.is_empty() || self.is_question() =>
             {
                 Channel::Bulk
             }

@@ -46,6 +46,10 @@ impl Transport {
         if matches!(message, PeerMessage::Fitness(_)) && connection.reads & READS_CLAIMS == 0 {
             return;
         }
+        // While entries still wait here, there is no need to ask whether they have arrived.
+        if message.is_question() && !self.is_taken_by_socket(token) {
+            return;
+        }
         let mut frame = FrameWriter::new();
         encode_for(connection.reads, message, &mut frame);
         if frame.payload_bytes() > PAYLOAD_BYTES_MAX {

@@ -6,6 +6,9 @@
 //! as it is appended. While the disk is late (or with `Settings::send_before_durable`) entries are
 //! sent at once, and the followers can commit them without this node. A leader whose disk stays
 //! silent while they do so steps down. If all disks are silent, it stays.
+//!
+//! An entry is sent once on a connection, however long it takes to arrive. If it stays unanswered,
+//! the leader sends a short *question* behind it, and only a follower that lacks it gets it again.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -95,11 +98,6 @@ impl Core {
             .filter(|(_, p)| self.now < p.last_heard.saturating_add(patience))
             .map(|(identity, _)| *identity)
             .collect();
-        for progress in leading.progress.values_mut() {
-            if progress.is_stuck(self.now, 2 * patience) {
-                progress.probe_from(progress.held().next());
-            }
-        }
         if self.commit > self.durable {
             leading.overtaken_at.get_or_insert(self.now);
         }
@@ -109,6 +107,7 @@ impl Core {
         } else if self.is_quorum(|who| who == self.identity || heard.contains(&who)) {
             self.send_appended(out); // the disk may have become late
             self.heartbeat_all(out);
+            self.ask_about_unanswered(out);
         } else {
             // Check-quorum: this leader cannot commit, and its heartbeats would keep the followers
             // that still hear them from electing another.
@@ -290,6 +289,28 @@ impl Core {
         }
     }
 
+    fn ask_about_unanswered(&mut self, out: &mut Vec<Output>) {
+        for to in self.followers() {
+            let State::Leader(leading) = &mut self.state else { return };
+            let Some(progress) = leading.progress.get_mut(&to) else { continue };
+            if !progress.is_unanswered(self.now, 2 * self.settings.election_timeout) {
+                continue;
+            }
+            progress.moved_at = self.now;
+            let previous = EntryIndex(progress.next.0 - 1);
+            let previous_term = self.log.term_at(previous);
+            plant!(self.settings, ResentOnTimer, previous_term = None);
+            let Some(previous_term) = previous_term else {
+                progress.probe_from(progress.held().next()); // it needs an image
+                continue;
+            };
+            let (entries, commit, durable) = (Vec::new(), EntryIndex(0), EntryIndex(0));
+            let body =
+                MessageBody::Append { previous, previous_term, entries, commit, durable, round: 0 };
+            self.send(to, self.term(), body, self.hard_sequence, out);
+        }
+    }
+
     fn start_round(&mut self, out: &mut Vec<Output>) {
         let State::Leader(leading) = &mut self.state else { return };
         leading.round += 1;
@@ -325,7 +346,7 @@ impl Core {
         let State::Leader(leading) = &mut self.state else { return false };
         let Some(progress) = leading.progress.get_mut(&to) else { return false };
         let may_send = match progress.pace {
-            Pace::Probe { asked } => !asked,
+            Pace::Probe { sent } => sent.is_none(),
             Pace::Replicate => {
                 progress.next <= limit && progress.in_flight.len() < self.settings.max_in_flight
             }
@@ -343,22 +364,26 @@ impl Core {
         }
         let entries = self.batch(previous.next(), limit);
         let end = EntryIndex(previous.0 + entries.len() as u64);
-        self.note_sent(to, end);
+        self.note_sent(to, end, entries.first().map_or(0, entry_bytes));
         self.send_append(to, previous, entries, out);
         true
     }
 
-    fn note_sent(&mut self, to: Identity, end: EntryIndex) {
+    fn note_sent(&mut self, to: Identity, end: EntryIndex, first_bytes: usize) {
         let State::Leader(leading) = &mut self.state else { return };
         let Some(progress) = leading.progress.get_mut(&to) else { return };
-        if let Pace::Probe { asked } = &mut progress.pace {
-            *asked = true;
+        if let Pace::Probe { sent } = &mut progress.pace {
+            *sent = Some(end);
             return;
         }
         if progress.in_flight.is_empty() {
             progress.moved_at = self.now;
         }
-        progress.in_flight.push_back(end);
+        // The limit on appends in flight is to bound their bytes, which one long entry can exceed.
+        let places = (first_bytes / self.settings.max_append_bytes).max(1);
+        progress
+            .in_flight
+            .extend(std::iter::repeat_n(end, places.min(self.settings.max_in_flight)));
         progress.next = end.next();
     }
 
@@ -387,8 +412,8 @@ impl Core {
             out.push(Output::NeedImage { to });
         }
         let previous = match &mut progress.pace {
-            Pace::Probe { asked } => {
-                *asked = true;
+            Pace::Probe { sent } => {
+                sent.get_or_insert(probed);
                 probed
             }
             // Names an entry that the follower certainly has, so that a heartbeat that overtakes

@@ -163,13 +163,16 @@ impl Member {
     /// False for an append that would add to too large a backlog. Otherwise a node that applies
     /// more slowly than its leader would fill its memory.
     ///
-    /// The leader would send it again only after two election timeouts. So this node keeps a
+    /// The leader would ask about it only after two election timeouts. So this node keeps a
     /// heartbeat that names the append's last entry, and takes that once it has room. The core
     /// rejects it, since the entry is missing, and the leader sends at once.
     pub(super) fn has_room_for(&mut self, node: &Node, from: Identity, message: &Message) -> bool {
         let MessageBody::Append { ref entries, commit, durable, .. } = message.body else {
             return true;
         };
+        if message.body.is_question() && self.work.dropped.is_some() && !self.has_room(node) {
+            return false; // the answer would bring entries that still find no room
+        }
         let Some(last) = entries.last().filter(|_| node.applier.is_lent()) else { return true };
         if !self.has_room(node) {
             let (previous, previous_term, entries) = (last.index, last.term, Vec::new());

@@ -25,6 +25,39 @@ fn a_follower_that_does_not_answer_gets_a_bounded_number_of_appends() {
     assert_eq!(world.core(2).commit(), world.core(0).last().0);
 }
 
+/// Entries and questions take two seconds on their connection, and heartbeats overtake them.
+#[test]
+fn an_entry_that_takes_long_is_sent_once() {
+    for has_reconnected in [false, true] {
+        let mut world = led_by_first(&[1, 1, 1]);
+        let term = world.core(0).term();
+        if has_reconnected {
+            world.step(0, Input::PeerDown { peer: id(2) });
+        }
+        world.propose(0);
+        if has_reconnected {
+            world.step(0, Input::PeerUp { peer: id(2) });
+        }
+        let has_entries = |body: &MessageBody| matches!(body, MessageBody::Append { entries, .. } if !entries.is_empty());
+        let mut slow = Vec::new();
+        for _ in 0..1_000 {
+            while !world.packets.is_empty() {
+                let packet = world.packets.remove(0);
+                if has_entries(&packet.message.body) || packet.message.body.is_question() {
+                    slow.push(packet);
+                } else {
+                    world.deliver(packet);
+                }
+            }
+            world.pass(2);
+        }
+        assert_eq!(slow.iter().filter(|packet| has_entries(&packet.message.body)).count(), 2);
+        world.packets.extend(slow);
+        world.run(100);
+        assert_eq!((world.core(2).term(), world.core(2).commit()), (term, world.core(0).last().0));
+    }
+}
+
 #[test]
 fn appends_stay_within_their_size_and_an_entry_that_is_too_large_is_refused() {
     let settings =
