@@ -11,6 +11,7 @@ use quorate_durable::FILES_ARE_GONE;
 use crate::health::{Hindrance, NodeHealth, StorageState};
 use crate::phase::Phase;
 use crate::problem_kind::ProblemKind;
+use crate::reason::AT_RISK;
 use crate::status::{ClusterMember, ClusterStatus};
 use crate::text::printable;
 
@@ -150,6 +151,10 @@ impl ClusterStatus {
     fn want_of_quorum(&self) -> String {
         if let (Phase::Ended, Some((_, why))) = (self.phase, self.waiting_for.first()) {
             return format!("node {} has left its cluster, and waits for {why}", self.node_id);
+        }
+        let at_risk = self.waiting_for.iter().find_map(|(_, why)| why.get(why.find(AT_RISK)?..));
+        if let Some(risk) = at_risk {
+            return format!("node {} commits nothing: {risk}", self.node_id);
         }
         let is_ready = |member: &&ClusterMember| member.present_health().is_some_and(|it| it.ready);
         let is_stuck = |member: &ClusterMember| member.present_health().is_some_and(is_stuck);

@@ -5,6 +5,9 @@ use std::fmt;
 use quorate_consensus::NodeId;
 use quorate_engine::Index;
 
+/// How the text of [`QuorumReason::CommitsAtRisk`] begins, by which a status is known to have it.
+pub(crate) const AT_RISK: &str = "acknowledged commits after log index";
+
 /// Why this node is, or is not, part of a quorum now. The text of a refusal names the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -51,6 +54,18 @@ pub enum QuorumReason {
     Disks {
         /// The nodes, each with its system's error text.
         troubles: Vec<(NodeId, String)>,
+    },
+    /// Enough rank is linked, but some of it may have lost the end of its log, and a member that
+    /// may hold those commits is not linked.
+    CommitsAtRisk {
+        /// The nodes whose log was cut, or whose data directory was restored from a copy.
+        damaged: Vec<NodeId>,
+        /// The members that are waited for.
+        missing: Vec<NodeId>,
+        /// Only commits after this log index are at risk.
+        index: Index,
+        /// The address of the connected node with the newest log, where `recover` loses least.
+        recover_at: String,
     },
     /// The quorum callback of this node forbids it.
     Vetoed,
@@ -119,6 +134,9 @@ impl fmt::Display for QuorumReason {
                      cluster goes on by itself",
                 )
             }
+            Self::CommitsAtRisk { damaged, missing, index, recover_at } => {
+                describe_risk(f, damaged, missing, *index, recover_at)
+            }
             Self::Vetoed => f.write_str(
                 "the quorum callback of this node forbids it; commit on another node, or once the \
                  callback allows it",
@@ -142,6 +160,26 @@ impl fmt::Display for QuorumReason {
             ),
         }
     }
+}
+
+fn describe_risk(
+    f: &mut fmt::Formatter<'_>,
+    damaged: &[NodeId],
+    missing: &[NodeId],
+    index: Index,
+    recover_at: &str,
+) -> fmt::Result {
+    write!(
+        f,
+        "{AT_RISK} {index} may be missing, as {} may have lost a part of its log; ",
+        Nodes(damaged)
+    )?;
+    if missing.is_empty() {
+        f.write_str("all nodes are there, so wait for the election")?;
+    } else {
+        write!(f, "start {}, which may have them", Nodes(missing))?;
+    }
+    write!(f, ". To continue without them: `quorate recover --from {recover_at}`")
 }
 
 /// A list of nodes for people.

@@ -15,8 +15,8 @@ use crate::identity::Identity;
 use crate::settings::Settings;
 use crate::settings::file::read_text;
 use crate::settings::keys::{
-    ADDRESS, DURABILITY, ELECTION_TIMEOUT, FORMER_KEY_FILE, JOIN, KEY_FILE, LISTEN, MEMORY, NAME,
-    NODES, RESTORE, SCHEMA, SECRET_FILE, TLS,
+    ACCEPT_LOSS_AFTER, ADDRESS, DURABILITY, ELECTION_TIMEOUT, FORMER_KEY_FILE, JOIN, KEY_FILE,
+    LISTEN, MEMORY, NAME, NODES, RESTORE, SCHEMA, SECRET_FILE, TLS,
 };
 
 /// As in the library's defaults: 300 ms and 50 ms.
@@ -149,6 +149,8 @@ pub(crate) fn cluster(settings: &Settings, identity: &Identity) -> Result<Cluste
     // The library's limits are ten and about seventeen of its default timeouts.
     params.departed_after_ms = params.departed_after_ms.max(3 * timeout_ms);
     params.commit_limit_ms = params.commit_limit_ms.max(4 * timeout_ms);
+    let accept_loss_after = settings.time(ACCEPT_LOSS_AFTER).unwrap_or_default();
+    params.accept_loss_after_ms = accept_loss_after.as_millis() as u64;
     let params = credentials::admit(settings, params)?;
     params.validate().map_err(|error| explain(settings, &error))?;
     Ok(params)

@@ -191,7 +191,7 @@ impl Params {
                     window_timeout_ms election_timeout_ms heartbeat_ms commit_limit_ms stop_limit_ms
                     departed_after_ms sync_msg_size_bytes sync_msg_objects sync_rate_bytes_per_s
                     cluster_send_buf_bytes cluster_recv_buf_bytes max_guests log_keep_bytes
-                    conn_pool_factor quorum_callback_limit_ms));
+                    conn_pool_factor quorum_callback_limit_ms accept_loss_after_ms));
             }
         }
         Ok(true)

@@ -218,6 +218,7 @@ fn set_number(params: &mut ClusterParams, name: &str, value: &Bound<'_, PyAny>) 
             commit_limit_ms,
             stop_limit_ms,
             departed_after_ms,
+            accept_loss_after_ms,
             sync_msg_size_bytes,
             sync_msg_objects,
             sync_rate_bytes_per_s,

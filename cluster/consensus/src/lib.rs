@@ -32,7 +32,7 @@
 //!   otherwise (`core/membership.rs`). A node without rank may have to lead until a change is
 //!   settled ([`Core::may_campaign`]).
 //! - **Nodes may forget.** A node that lost its state returns as another member ([`Incarnation`]).
-//!   One whose disk was rolled back votes with restrictions ([`Input::Forgot`]).
+//!   One whose disk lost entries votes as if it still had them (`core/loss.rs`).
 //! - **Nodes work ahead of a slow disk**, but only stored entries count (`core/durability.rs`).
 //! - **Election timeouts** are ordered by rank, are short after a broken connection
 //!   (`core/election.rs`), and grow with slow disks (`core/patience.rs`).
@@ -44,7 +44,8 @@
 //! Sources: Ongaro, "Consensus: Bridging Theory and Practice" (2014), for the log, elections,
 //! pre-vote, check-quorum, leader transfer and joint membership; Michael et al., "Recovering
 //! Shared Objects Without Stable Storage" (DISC 2017), for why a node that forgot its state must
-//! come back as another identity.
+//! come back as another identity; Alagappan et al., "Protocol-Aware Recovery for Consensus-Based
+//! Storage" (FAST 2018), for damaged logs.
 
 mod core;
 mod log;
@@ -56,7 +57,7 @@ mod progress;
 mod quorum;
 mod types;
 
-pub use crate::core::{Core, Settings, SettingsError, Start, StartError};
+pub use crate::core::{Core, Report, Settings, SettingsError, Start, StartError};
 pub use crate::output::{Input, Output, PeerProgress, Refusal, Role, StepDown};
 #[cfg(feature = "planted-bugs")]
 pub use crate::planted::Bug;

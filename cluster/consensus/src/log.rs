@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use crate::types::{Body, Config, Entry, EntryIndex, Term};
+use crate::types::{Body, Config, Entry, EntryIndex, LogEnd, Term};
 
 /// The entries after a base.
 ///
@@ -44,6 +44,11 @@ impl Log {
 
     pub(crate) fn last(&self) -> (EntryIndex, Term) {
         self.entries.back().map_or((self.base, self.base_term), |entry| (entry.index, entry.term))
+    }
+
+    pub(crate) fn end(&self) -> LogEnd {
+        let (last, last_term) = self.last();
+        (last_term, last)
     }
 
     /// The term of an entry in the log or of the base; none for forgotten and future ones.

@@ -2,7 +2,7 @@
 
 use crate::quorum::ConfigError;
 use crate::types::{
-    Config, EntryIndex, HardState, Identity, Member, Message, Payload, Term, Ticks,
+    Config, EntryIndex, HardState, Identity, LogEnd, Member, Message, Payload, Term, Ticks,
 };
 
 /// A node's role in its term.
@@ -102,15 +102,12 @@ pub enum Input {
         /// Whether it is in force.
         on: bool,
     },
-    /// The node's disk may have been rolled back to an earlier state, losing votes and entries that
-    /// other nodes rely on. From now on the node votes for no log older than the given one, and
-    /// does not lead until its own log is as new. It also votes for no other node in any term up to
-    /// and including `term + 1`.
+    /// The node's disk may have been restored from a copy, losing votes and entries that other
+    /// nodes rely on. It enters `term` with its vote spent, and votes as if its log reached to
+    /// `bound`. Only for a follower.
     Forgot {
-        /// The last entry of the newest log that the node may have had.
-        last: EntryIndex,
-        /// The term of that entry.
-        last_term: Term,
+        /// The end of the newest log that the node may have had.
+        bound: LogEnd,
         /// The newest term in which it may have voted.
         term: Term,
     },

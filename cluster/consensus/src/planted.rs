@@ -33,6 +33,18 @@ pub enum Bug {
     ChangeInOneStep,
     /// In a joint configuration only the old half needs a quorum.
     JointAsksOneHalf,
+    /// A node that lost entries votes by the log that it still has.
+    LostEntriesIgnored,
+    /// Qualified votes count although a member is absent.
+    QualifiedVoteCounts,
+    /// Qualified votes count although a learner is absent.
+    LearnersIgnored,
+    /// Members that an uncommitted configuration drops are not waited for.
+    PreviousMembersIgnored,
+    /// Any append of the leader ends a node's doubt about lost entries.
+    BoundByOwnLog,
+    /// A restored node takes part after the first report.
+    OneReportIsEnough,
     /// Entries without an answer are sent again, although the follower has not asked for them.
     ResentOnTimer,
 }

@@ -30,6 +30,7 @@ pub(crate) fn is_plausible(message: &Message) -> bool {
         }
         MessageBody::PreVoteAnswer { .. }
         | MessageBody::VoteAnswer { .. }
+        | MessageBody::QualifiedAnswer { .. }
         | MessageBody::TimeoutNow => true,
     }
 }

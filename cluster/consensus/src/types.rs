@@ -34,6 +34,9 @@ pub struct Term(pub u64);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EntryIndex(pub u64);
 
+/// The term and index of a log's last entry. A greater end belongs to a newer log.
+pub type LogEnd = (Term, EntryIndex);
+
 /// The bytes of a window, encoded once and shared by log, sends and apply.
 pub type Payload = Arc<[u8]>;
 
@@ -137,6 +140,14 @@ pub enum MessageBody {
         /// Whether the sender voted for the candidate.
         granted: bool,
     },
+    /// Answer to a pre-vote or a vote, from a node that may have lost a newer log than the
+    /// candidate's. A grant counts only if every member votes for the candidate.
+    QualifiedAnswer {
+        /// Whether it answers a pre-vote.
+        pre_vote: bool,
+        /// The answer by the log that the sender still has.
+        granted: bool,
+    },
     /// Entries, or a heartbeat without any.
     Append {
         /// The entry before the first of `entries`.
@@ -188,6 +199,9 @@ impl MessageBody {
 }
 
 impl EntryIndex {
+    /// In the end of a log that was lost: any number of entries.
+    pub const UNKNOWN: Self = Self(u64::MAX);
+
     /// The next index.
     pub const fn next(self) -> Self {
         Self(self.0 + 1)

@@ -152,6 +152,7 @@ impl ClusterParams {
         in_range("commit_limit_ms", self.commit_limit_ms, 1, TIME_MS_MAX)?;
         in_range("stop_limit_ms", self.stop_limit_ms, 1, TIME_MS_MAX)?;
         in_range("departed_after_ms", self.departed_after_ms, 1, TIME_MS_MAX)?;
+        in_range("accept_loss_after_ms", self.accept_loss_after_ms, 0, TIME_MS_MAX)?;
         in_range("quorum_callback_limit_ms", self.quorum_callback_limit_ms, 1, TIME_MS_MAX)?;
         at_least(
             "election_timeout_ms",

@@ -100,6 +100,10 @@ pub struct ClusterParams {
     pub stop_limit_ms: u64,
     /// While others stop, a member silent for this long counts as gone, milliseconds; default 3000.
     pub departed_after_ms: u64,
+    /// How long a quorum waits for absent nodes if this node's disk may have lost acknowledged
+    /// commits, milliseconds. After that the quorum continues, and **those commits can be lost**.
+    /// The default, 0, waits until the nodes return or an operator decides.
+    pub accept_loss_after_ms: u64,
     /// The approximate size of a piece of the state that is sent to a joining node, bytes; default
     /// 256 KiB. A piece holds at least one object, however large. A commit waits for one piece at
     /// most. At most 256 pieces, and about eight times this size, are in flight.
@@ -212,6 +216,7 @@ impl ClusterParams {
             commit_limit_ms: 5_000,
             stop_limit_ms: 30_000,
             departed_after_ms: 3_000,
+            accept_loss_after_ms: 0,
             sync_msg_size_bytes: 256 << 10,
             sync_msg_objects: 1_024,
             sync_rate_bytes_per_s: 0,

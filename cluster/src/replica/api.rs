@@ -57,6 +57,8 @@ pub struct ReplicaSettings {
     pub stop_limit_ms: u64,
     /// While others stop, a member silent for this long counts as departed.
     pub departed_after_ms: u64,
+    /// How long a quorum waits for members that may hold commits which it lost, ms; 0 for ever.
+    pub accept_loss_after_ms: u64,
     /// The approximate size limit of one piece of an image, in bytes ...
     pub image_piece_bytes: usize,
     /// ... and in objects.

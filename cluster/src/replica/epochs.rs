@@ -120,7 +120,7 @@ impl Replica {
             return Err(AdminError::Invalid { what });
         }
         // The log index of a status does not show this: it ends at the newest known commit.
-        if let Some(peer) = self.node.witness.peer_with_more(member.core()) {
+        if let Some(peer) = member.peer_with_more(&self.node) {
             let what = format!(
                 "node {peer} is connected and has a newer log than this node, perhaps with \
                  acknowledged commits: use `recover` on node {peer}, or stop that node first to \

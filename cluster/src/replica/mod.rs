@@ -163,6 +163,11 @@ impl Replica {
         self.node.released.extend(is_earlier.then_some(peer));
     }
 
+    /// Notes, before an [`Input::PeerUp`], whether the peer's release reads qualified votes.
+    pub(crate) fn note_votes_read(&mut self, peer: NodeId, reads: bool) {
+        self.node.witness.note_release(peer, !reads);
+    }
+
     /// Marks a node that has just started as one that promised to form a cluster before its
     /// restart, under the same identity. `run` processes had that identity before this one.
     #[must_use]

@@ -46,7 +46,8 @@ impl Replica {
     /// The peers that are connected, but not linked because this node is in question.
     pub(crate) fn peers_set_aside(&self) -> Vec<(NodeId, String)> {
         let witness = &self.node.witness;
-        let with_more = self.core().and_then(|core| witness.peer_with_more(core));
+        let Stage::Member(member) = &self.stage else { return Vec::new() };
+        let with_more = member.peer_with_more(&self.node);
         let describe = |node| {
             let more = if with_more == Some(node) { "; it has the newest log" } else { "" };
             (node, format!("{SET_ASIDE} this node takes no part yet{more}"))
@@ -191,9 +192,7 @@ impl Replica {
 
     /// The witnesses that this node waits for while its disk is in question.
     fn waits_for_witnesses(&self) -> Vec<(NodeId, String)> {
-        let why = if self.node.witness.is_only_cut() {
-            "the log of this node ends in a broken write, which may have held acknowledged commits"
-        } else if !self.node.awaited_voters.is_empty() {
+        let why = if !self.node.awaited_voters.is_empty() {
             "this node was still forming its cluster"
         } else {
             "the disk of this node was put back to an earlier state, or its files were copied"
@@ -202,11 +201,13 @@ impl Replica {
         if silent.is_empty() {
             return vec![(self.node_id(), format!("a leader of the others, as {why}"))];
         }
-        let reason = format!(
-            "to say what it has, as {why}; if it is lost, `recover` forms the cluster again from \
-             the node with the newest data"
-        );
-        silent.into_iter().map(|node| (node, reason.clone())).collect()
+        let reason = format!("to say what it has, as {why}");
+        let mut reasons: Vec<_> = silent.iter().map(|node| (*node, reason.clone())).collect();
+        if let Stage::Member(member) = &self.stage {
+            let risk = member.risk(&self.node, vec![self.node_id()], silent);
+            reasons.push((self.node_id(), format!("a decision: {risk}")));
+        }
+        reasons
     }
 
     fn waiting_for(&self, member: Option<&Member>) -> Vec<(NodeId, String)> {
@@ -242,6 +243,9 @@ impl Replica {
             return self.waits_for_witnesses();
         }
         let Some(member) = member else { return reasons };
+        if let Some(risk) = member.commits_at_risk(&self.node) {
+            return vec![(own, format!("a decision: {risk}"))];
+        }
         if !self.has_quorum(member) {
             let absent = |node: &NodeId| *node != own && !self.node.links.contains_key(node);
             for node in self.node.roster.iter().map(|(node, _)| node).filter(absent) {
@@ -249,8 +253,7 @@ impl Replica {
                 if self.node.witness.is_aside(node) {
                     reason = format!(
                         "{SET_ASIDE} its disk was put back to an earlier state, or its files were \
-                         copied, or its log ends in a broken write: it waits until enough others \
-                         are there"
+                         copied: it waits until all other nodes are there"
                     );
                 }
                 reasons.push((node, reason));

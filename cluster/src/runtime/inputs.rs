@@ -14,7 +14,7 @@ use crate::error::{ClusterError, RejectReason};
 use crate::event::ClusterEvent;
 use crate::replica::Input;
 use crate::transport::LinkEvent;
-use crate::wire::{READS_CLAIMS, READS_NEW_WORDS};
+use crate::wire::{READS_CLAIMS, READS_NEW_WORDS, READS_QUALIFIED_VOTES};
 
 impl Runtime {
     /// Handles all events of the links.
@@ -29,6 +29,9 @@ impl Runtime {
                     self.decide_on_patches();
                     let is_earlier = self.transport().reads(peer.node) & READS_CLAIMS == 0;
                     self.replica.note_release(peer.node, is_earlier);
+                    let reads_votes =
+                        self.transport().reads(peer.node) & READS_QUALIFIED_VOTES != 0;
+                    self.replica.note_votes_read(peer.node, reads_votes);
                     // The link may have ended since, and then tells nothing of the release.
                     let reads = self.transport().reads(peer.node);
                     let has_ended = !self.transport().is_up(peer.node);

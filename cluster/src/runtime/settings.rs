@@ -132,6 +132,7 @@ pub(super) fn replica_settings(
         silence_ms: silence_ms(params),
         stop_limit_ms: params.stop_limit_ms,
         departed_after_ms: params.departed_after_ms,
+        accept_loss_after_ms: params.accept_loss_after_ms,
         image_piece_bytes: size(params.sync_msg_size_bytes),
         image_piece_objects: params.sync_msg_objects as usize,
         image_rate_bytes_per_s: params.sync_rate_bytes_per_s,

@@ -4,9 +4,11 @@
 //! ```text
 //!   place 16 | crc32c of the rest 4 | version 1 | incarnation 16 | in question 1 | count 4 |
 //!     per node: node 4, incarnation 16, run 4, tag 4, held 8, came back with less 1
+//!   if the log was cut: term 8 | index 8
 //! ```
 //!
-//! *In question* is 0, 1, or 2 if a cut log is the only reason.
+//! *In question* is 0, 1, or 2 if the log was only cut. Term and index are the end of the newest
+//! log that the node may have had. Earlier releases did not store them.
 //!
 //! Each process writes the file anew, and its *place* reveals a copy (see `placed`).
 //!
@@ -15,7 +17,7 @@
 
 use std::io;
 
-use quorate_consensus::{EntryIndex, Incarnation, NodeId};
+use quorate_consensus::{EntryIndex, Incarnation, NodeId, Term};
 use quorate_log::Disk;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 use tracing::warn;
@@ -26,6 +28,8 @@ use crate::replica::{Memory, Seen};
 const NAME: &str = "seen";
 
 const VERSION: u8 = 1;
+
+const CUT: u8 = 2;
 
 /// The size of one node's record, bytes.
 const SEEN_BYTES: usize = 4 + 16 + 4 + 4 + 8 + 1;
@@ -48,8 +52,9 @@ pub(super) fn read(disk: &dyn Disk, incarnation: u128) -> io::Result<Memory> {
         }
     };
     memory.is_in_question |= is_copy;
-    memory.is_in_question &= memory.incarnation.0 == incarnation;
-    memory.is_only_cut &= memory.is_in_question && !is_copy;
+    if memory.incarnation.0 != incarnation {
+        memory.end_doubts();
+    }
     Ok(memory)
 }
 
@@ -66,7 +71,8 @@ fn encode(memory: &Memory) -> Vec<u8> {
     let mut writer = Writer::new();
     writer.u8(VERSION);
     writer.u128(memory.incarnation.0);
-    writer.u8(if memory.is_in_question { 1 + u8::from(memory.is_only_cut) } else { 0 });
+    let cut_from = memory.cut_from.filter(|_| !memory.is_in_question);
+    writer.u8(if cut_from.is_some() { CUT } else { u8::from(memory.is_in_question) });
     writer.u32(memory.seen.len() as u32);
     for (node, seen) in &memory.seen {
         writer.u32(node.0);
@@ -75,6 +81,10 @@ fn encode(memory: &Memory) -> Vec<u8> {
         writer.u32(seen.tag);
         writer.u64(seen.held.0);
         writer.u8(u8::from(seen.is_older));
+    }
+    if let Some((term, index)) = cut_from {
+        writer.u64(term.0);
+        writer.u64(index.0);
     }
     writer.finish()
 }
@@ -86,8 +96,8 @@ fn decode(bytes: &[u8]) -> Result<Memory, Malformed> {
     }
     let incarnation = Incarnation(reader.u128()?);
     let doubt = reader.u8()?;
-    let (is_in_question, is_only_cut) = (doubt != 0, doubt == 2);
-    let mut memory = Memory { incarnation, is_in_question, is_only_cut, ..Memory::default() };
+    let is_in_question = doubt != 0 && doubt != CUT;
+    let mut memory = Memory { incarnation, is_in_question, ..Memory::default() };
     for _ in 0..reader.count(SEEN_BYTES)? {
         let node = NodeId(reader.u32()?);
         let seen = Seen {
@@ -98,6 +108,12 @@ fn decode(bytes: &[u8]) -> Result<Memory, Malformed> {
             is_older: reader.u8()? != 0,
         };
         memory.seen.insert(node, seen);
+    }
+    if doubt == CUT {
+        memory.cut_from = Some(match reader.remaining() {
+            0 => (Term(u64::MAX), EntryIndex::UNKNOWN),
+            _ => (Term(reader.u64()?), EntryIndex(reader.u64()?)),
+        });
     }
     reader.finish()?;
     Ok(memory)
@@ -146,6 +162,15 @@ mod tests {
         let moved = place.path().join("moved");
         fs::rename(here, &moved).unwrap();
         assert_eq!(read(&Folder::open(moved).unwrap(), 5).unwrap(), memory);
+    }
+
+    #[test]
+    fn a_cut_that_an_earlier_release_noted_has_an_unknown_extent() {
+        let memory = Memory { cut_from: Some((Term(3), EntryIndex(9))), ..Memory::default() };
+        let bytes = encode(&memory);
+        assert_eq!(decode(&bytes), Ok(memory));
+        let earlier = decode(&bytes[..bytes.len() - 16]).unwrap();
+        assert_eq!(earlier.cut_from, Some((Term(u64::MAX), EntryIndex::UNKNOWN)));
     }
 
     #[test]

@@ -33,7 +33,7 @@ mod watch;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quorate_consensus::{EntryIndex, HardState, Incarnation};
+use quorate_consensus::{EntryIndex, HardState, Incarnation, LogEnd};
 use quorate_durable::Schedule;
 use quorate_log::{Disk, Entry, Log, LogError, Params};
 use quorate_planted::plant;
@@ -138,8 +138,9 @@ pub struct Storage {
     is_unsure: bool,
     /// The note of a failed sync is on disk; see [`doubt`].
     has_doubt: bool,
-    /// The log was cut, and only the log itself shows that: see [`Storage::note_cut`].
-    is_cut: bool,
+    /// The log was cut, and may have reached this far. Only the log itself shows that: see
+    /// [`Storage::note_cut`].
+    cut_from: Option<LogEnd>,
     /// The note of a promise is on disk; see [`promise`].
     has_promise: bool,
     /// The newest commit that is stored with its entries, and was not noted yet.
@@ -166,7 +167,7 @@ impl Storage {
 
     /// True if the log was found cut, and has not been used since.
     pub fn is_cut(&self) -> bool {
-        self.is_cut
+        self.cut_from.is_some()
     }
 
     /// Stores everything in the queue, in order, and empties it. With `is_sync`, blocks until all
@@ -208,16 +209,16 @@ impl Storage {
 
     /// Moves the evidence of a cut from the log, where the next write destroys it, to the memory.
     fn note_cut(&mut self) -> Result<(), LogError> {
-        if !self.is_cut {
+        if !self.is_cut() {
             return Ok(());
         }
-        if self.memory.is_in_question && !self.is_memory_stored {
+        if self.memory.has_doubt() && !self.is_memory_stored {
             let stored = memory::write(&*self.disk, &self.memory);
             stored.map_err(LogError::disk("noting that the log was cut"))?;
             self.is_memory_stored = true;
         }
         self.log.accept_cut()?;
-        self.is_cut = false;
+        self.cut_from = None;
         Ok(())
     }
 
@@ -303,8 +304,9 @@ impl Storage {
         })?;
         (self.begun, self.commit, self.synced_commit) = (sequence, beginning.last, beginning.last);
         self.begins_anew = true;
-        // A new incarnation is not in question, even if the one before was.
-        self.memory.is_in_question &= before == self.life.incarnation;
+        if before != self.life.incarnation {
+            self.memory.end_doubts();
+        }
         self.store_memory();
         // The state outranks the note, so a note that stays does no harm.
         self.has_promise = self.has_promise && promise::clear(&*self.disk).is_err();
@@ -317,9 +319,9 @@ impl Storage {
     pub fn remember(&mut self, memory: Memory) {
         // Until the new incarnation's state is stored, the disk holds the previous incarnation's.
         let is_stored = memory.incarnation.0 == self.life.incarnation;
-        let &Memory { is_in_question, is_only_cut, .. } =
+        let &Memory { is_in_question, cut_from, .. } =
             if is_stored { &memory } else { &self.memory };
-        self.memory = Memory { is_in_question, is_only_cut, ..memory };
+        self.memory = Memory { is_in_question, cut_from, ..memory };
         self.is_memory_new = true;
         if self.life.generation > 0 {
             self.store_memory();
@@ -331,7 +333,7 @@ impl Storage {
     ///
     /// [`Replica::end_of_doubt_is_stored`]: crate::replica::Replica::end_of_doubt_is_stored
     pub fn take_end_of_doubt(&mut self) -> bool {
-        let has_ended = self.is_memory_stored && !self.memory.is_in_question;
+        let has_ended = self.is_memory_stored && !self.memory.has_doubt();
         has_ended && std::mem::take(&mut self.is_memory_new)
     }
 

@@ -6,27 +6,27 @@
 //! like any new node.
 //!
 //! A broken write at the end of the log may be torn by a power cut, or synced, acknowledged and
-//! damaged since. The node keeps its incarnation then, because a power cut can do that to all nodes
-//! at once. But it is in question until its witnesses have answered.
+//! damaged since. The node keeps its incarnation then, and notes how far its log may have reached.
+//! It votes as if it still had those entries, until it has fetched them from a leader.
 //!
-//! A damaged log is put aside rather than repaired from peers. The node then returns as every new
-//! incarnation does, so only one way back has to be tested.
+//! A log that is damaged further back is put aside. The node then returns as every new incarnation
+//! does.
 
 use std::sync::Arc;
 
-use quorate_consensus::{EntryIndex, HardState};
+use quorate_consensus::{Body, EntryIndex, HardState, LogEnd, Term};
 use quorate_durable::{Disks, DurableError, Schedule, is_of_database};
 use quorate_engine::Applier;
-use quorate_log::{Disk, Log, LogError, Params};
+use quorate_log::{Disk, Log, LogError, LostWrite, Params};
 use quorate_planted::plant;
 use quorate_schema::Dictionary;
 use tracing::warn;
 
-use super::format::{Ending, Label, Life};
+use super::format::{Ending, Label, Life, decode_entry};
 use super::replay::KEEP_BYTES;
 use super::slot::{Slot, open_slots};
 use super::{Past, Storage, StorageParams, doubt, memory, promise};
-use crate::replica::{Memory, Stored};
+use crate::replica::{ImageHead, Memory, Stored};
 
 impl Storage {
     /// Opens a node's disk, also if nothing is stored yet. Reads the whole log; blocks for as long
@@ -64,8 +64,41 @@ impl Storage {
         if doubt::is_noted(&*disk)? && matches!(life.ending, Ending::None | Ending::Closed) {
             life.ending = Ending::Doubtful;
         }
-        let is_cut = recovered.was_cut;
-        Ok(Storage { is_cut, ..Storage::new((log, disk), slots, params, Some(life)) })
+        let cut_from = recovered.was_cut.then(|| end_before_cut(recovered.lost));
+        let storage = Storage { cut_from, ..Storage::new((log, disk), slots, params, Some(life)) };
+        if recovered.lost.is_some_and(|lost| lost.was_synced) && storage.may_decide_alone() {
+            // That write was probably acknowledged, and no other node need have it.
+            let params = Params { cuts_last_write: false, ..log_params(&params) };
+            Log::open(Arc::clone(&storage.disk), params)?;
+        }
+        Ok(storage)
+    }
+
+    /// False if the newest stored configuration shows that this node is no quorum by itself.
+    fn may_decide_alone(&self) -> bool {
+        let Life { generation, incarnation, .. } = self.life;
+        let Some((label, head)) = self.newest_head() else { return true };
+        let mut config = head.config;
+        for entry in self.log.entries(label.last.next().0) {
+            let Ok((index, term, bytes)) = entry else { return true };
+            match decode_entry(generation, EntryIndex(index), Term(term), &bytes) {
+                Ok(Some(entry)) => {
+                    if let Body::Config(newer) = entry.body {
+                        config = newer;
+                    }
+                }
+                Ok(None) => break,
+                Err(_) => return true,
+            }
+        }
+        config.is_quorum(|who| who.incarnation.0 == incarnation)
+    }
+
+    /// The newest checkpoint whose head can be read.
+    fn newest_head(&self) -> Option<(Label, ImageHead)> {
+        let is_current = |label: &Label| label.generation == self.life.generation;
+        let head_of = |slot: &Slot| Some((slot.label.filter(is_current)?, slot.head().ok()?));
+        self.slots.iter().filter_map(head_of).max_by_key(|(label, _)| *label)
     }
 
     /// Opens the checkpoints of a node whose log was damaged, with a new log that records the
@@ -130,7 +163,7 @@ impl Storage {
             imaged: None,
             is_unsure: false,
             has_doubt: false,
-            is_cut: false,
+            cut_from: None,
             has_promise: false,
             commit: EntryIndex(0),
             synced_commit: EntryIndex(0),
@@ -176,11 +209,9 @@ impl Storage {
 
     /// The schema in the newest checkpoint whose head can be read.
     pub(crate) fn dictionary(&self) -> Result<Dictionary, DurableError> {
-        let is_current = |label: Label| label.generation == self.life.generation;
-        let slots = self.slots.iter().filter(|slot| slot.label.is_some_and(is_current));
-        let heads = slots.filter_map(|slot| Some((slot.label, slot.head().ok()?)));
-        let (_, head) = heads.max_by_key(|(label, _)| *label).ok_or_else(|| {
-            DurableError::NoCheckpoint { first: self.log.range().0, why: "none can be read".into() }
+        let (_, head) = self.newest_head().ok_or_else(|| DurableError::NoCheckpoint {
+            first: self.log.range().0,
+            why: "none can be read".into(),
         })?;
         Ok(Dictionary::clone(&head.lineage.dictionary))
     }
@@ -225,7 +256,9 @@ impl Storage {
         };
         self.commit = commit;
         self.save()?;
-        self.memory.is_in_question &= is_same;
+        if !is_same {
+            self.memory.end_doubts();
+        }
         (stored.run, stored.memory) = (self.life.run, self.memory.clone());
         self.store_memory();
         if doubt::is_noted(&*self.disk)? {
@@ -238,18 +271,20 @@ impl Storage {
         }
     }
 
-    /// Puts the node in question if its log, which ends at `end`, may have been longer.
+    /// Notes in the memory if the log, which ends at `end`, may have been longer.
     fn doubt_the_end(&mut self, end: EntryIndex) {
         plant!(self.params, CutIgnored, return);
-        if self.is_cut {
+        if self.is_cut() {
             warn!(
                 last_entry = end.0,
                 "the log ends in a broken write, which was cut off: a power cut tore it, or it was \
                  damaged later and may have held acknowledged commits"
             );
-            self.memory.is_only_cut |= !self.memory.is_in_question;
-            self.memory.is_in_question = true;
         }
+        // A term is stored before its entries.
+        let within_term = |(term, index): LogEnd| (term.min(self.life.hard.term), index);
+        let (earlier, new) = (self.memory.cut_from, self.cut_from);
+        self.memory.cut_from = earlier.map(within_term).max(new.map(within_term));
     }
 
     /// Puts the stored state into an empty database, and notes nothing on disk.
@@ -296,7 +331,13 @@ impl Storage {
 /// A node must notice every loss at the end of its log. A checkpoint needs no end marks: its label
 /// is saved after all its pieces.
 fn log_params(params: &StorageParams) -> Params {
-    Params { marks_end: true, ..params.log }
+    Params { marks_end: true, cuts_last_write: true, ..params.log }
+}
+
+/// The greatest end that a log may have had before it was cut.
+fn end_before_cut(lost: Option<LostWrite>) -> LogEnd {
+    let term = lost.and_then(|lost| lost.last_term).unwrap_or(u64::MAX);
+    (Term(term), lost.map_or(EntryIndex::UNKNOWN, |lost| EntryIndex(lost.last)))
 }
 
 /// True if there is a checkpoint from which the log goes on.

@@ -30,6 +30,7 @@ fn name(message: &PeerMessage) -> &'static str {
             MessageBody::PreVoteAnswer { .. } => "PreVoteAnswer",
             MessageBody::Vote { .. } => "Vote",
             MessageBody::VoteAnswer { .. } => "VoteAnswer",
+            MessageBody::QualifiedAnswer { .. } => "QualifiedAnswer",
             MessageBody::Append { .. } => "Append",
             MessageBody::AppendAnswer { .. } => "AppendAnswer",
             MessageBody::TimeoutNow => "TimeoutNow",

@@ -54,6 +54,7 @@ wire_enum!(MessageBody, "no such consensus message", {
     5 => Append { previous, previous_term, commit, durable, round, entries: decode_entries },
     6 => AppendAnswer { matched, matched_term, accepted, round },
     7 => TimeoutNow,
+    8 => QualifiedAnswer { pre_vote, granted },
 });
 
 /// An entry within a [`Message`], whose decoder fills in the log index.

@@ -87,6 +87,10 @@ pub const READS_NEW_WORDS: u64 = 1 << 17;
 /// Capability: the program tells its clock under any schema, and can reset the cluster's time.
 pub const READS_CLOCKS: u64 = 1 << 18;
 
+/// Capability: the program reads the votes of a node that may have lost entries. A peer without it
+/// is sent a refusal instead.
+pub const READS_QUALIFIED_VOTES: u64 = 1 << 28;
+
 /// In place of a protocol version: the sender needs [`READS_NEW_WORDS`], and speaks version 1.
 /// Older nodes know no refusal for that, but an unknown version makes them ask for an update.
 pub(crate) const VERSION_NEW_WORDS: u16 = 200;
@@ -94,6 +98,7 @@ pub(crate) const VERSION_NEW_WORDS: u16 = 200;
 /// The capabilities that this program has as a node and as an operator.
 pub const READS: u64 = READS_COMPRESSED
     | READS_LOSSES
+    | READS_QUALIFIED_VOTES
     | READS_SECRETS
     | READS_DISKS
     | READS_CALL_LIMITS

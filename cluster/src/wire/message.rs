@@ -8,12 +8,12 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use quorate_consensus::{EntryIndex, Term};
+use quorate_consensus::{EntryIndex, Message, MessageBody, Term};
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use super::core::decode_members;
 use super::frame::FrameWriter;
-use super::handshake::{READS_CALL_LIMITS, READS_CLAIMS, READS_LOSSES};
+use super::handshake::{READS_CALL_LIMITS, READS_CLAIMS, READS_LOSSES, READS_QUALIFIED_VOTES};
 use crate::codec::{Sink, Wire, wire_cases, wire_enum, wire_struct};
 use crate::procedure::CallRequest;
 use crate::replica::{
@@ -48,6 +48,18 @@ pub fn encode_for(reads: u64, message: &PeerMessage, frame: &mut FrameWriter) {
         }
         PeerMessage::Standing(Standing::Claiming(claim)) if reads & READS_CLAIMS == 0 => {
             PeerMessage::Standing(claim.for_earlier_releases()).encode(frame);
+        }
+        PeerMessage::Core(Message {
+            term,
+            body: MessageBody::QualifiedAnswer { pre_vote, granted },
+        }) if reads & READS_QUALIFIED_VOTES == 0 => {
+            // A granted pre-vote names the proposed term, which a refusal would make the peer enter.
+            let term = if pre_vote && granted { Term(term.0 - 1) } else { term };
+            let body = match pre_vote {
+                true => MessageBody::PreVoteAnswer { granted: false },
+                false => MessageBody::VoteAnswer { granted: false },
+            };
+            PeerMessage::Core(Message { term, body }).encode(frame);
         }
         _ => message.encode(frame),
     }

@@ -31,8 +31,8 @@ pub(crate) use handshake::VERSION_NEW_WORDS;
 pub use handshake::{
     Card, Hello, READS, READS_AUTOIDS, READS_CALL_LIMITS, READS_CLAIMS, READS_CLOCKS,
     READS_COMPRESSED, READS_DISKS, READS_GUEST_CALLS, READS_GUEST_CHANGES, READS_GUESTS,
-    READS_HEALTH, READS_LOSSES, READS_NEW_WORDS, READS_PATCHES, READS_ROLES, READS_SECRETS,
-    READS_WORKING, WANTS_BACKUP, Welcome, decode_reject, encode_reject,
+    READS_HEALTH, READS_LOSSES, READS_NEW_WORDS, READS_PATCHES, READS_QUALIFIED_VOTES, READS_ROLES,
+    READS_SECRETS, READS_WORKING, WANTS_BACKUP, Welcome, decode_reject, encode_reject,
 };
 pub use message::{decode, encode, encode_for};
 pub use secret::{Offer, PROOFS_MAX, Proof, decode_proofs, encode_proofs};

@@ -118,6 +118,8 @@ keys! {
         "error, warn, info, debug or trace; default info";
     ELECTION_TIMEOUT "election_timeout" Kind::Time("20ms", "10m"), "TIME"
         "The leader's silence that starts an election; default 1s";
+    ACCEPT_LOSS_AFTER "accept_loss_after" Kind::Time("1s", "24h"), "TIME"
+        "Stop waiting for nodes that may hold commits which this disk lost; default never";
 }
 
 /// The key that a wrong name most likely stands for.

@@ -54,6 +54,12 @@ pub enum Planted {
     OlderDiskAccepted,
     /// Damage to the newest synced writes is taken for a write that never finished.
     CutIgnored,
+    /// A node that lost entries votes by the log that it still has.
+    LostEntriesIgnored,
+    /// The vote of a node that lost entries counts although a member is absent.
+    QualifiedVoteCounts,
+    /// Entries that take long to arrive are sent again.
+    ResentOnTimer,
     /// The leader sweeps up to the time of its own clock.
     SweepsByOwnClock,
     /// A node stamps new records with the time of its own clock.
@@ -66,7 +72,7 @@ pub enum Planted {
 
 impl Planted {
     /// All of them, each with the number of seeds within which it must be found.
-    pub const ALL: [(Planted, u64); 29] = [
+    pub const ALL: [(Planted, u64); 32] = [
         (Planted::EarlyCommitWithoutTerm, 2_000),
         (Planted::EarlyCommitWithoutQuorum, 500),
         (Planted::StaleIncarnation, 500),
@@ -92,6 +98,9 @@ impl Planted {
         (Planted::ConflictToldAtOnce, 200),
         (Planted::OlderDiskAccepted, 500),
         (Planted::CutIgnored, 1_000),
+        (Planted::LostEntriesIgnored, 1_000),
+        (Planted::QualifiedVoteCounts, 1_000),
+        (Planted::ResentOnTimer, 200),
         (Planted::SweepsByOwnClock, 500),
         (Planted::StampsByOwnClock, 500),
         (Planted::StaleClockCounted, 500),
@@ -108,6 +117,8 @@ impl Planted {
                 | Planted::ReadyTooEarly
                 | Planted::OlderDiskAccepted
                 | Planted::CutIgnored
+                | Planted::LostEntriesIgnored
+                | Planted::QualifiedVoteCounts
         )
     }
 

@@ -147,7 +147,10 @@ impl Checker {
     /// It voted twice.
     pub fn hear(&mut self, from: Identity, to: Identity, said: &Message) -> Result<(), String> {
         match &said.body {
-            MessageBody::VoteAnswer { granted: true, .. } => self.note_vote(said.term, from, to)?,
+            MessageBody::VoteAnswer { granted: true }
+            | MessageBody::QualifiedAnswer { pre_vote: false, granted: true } => {
+                self.note_vote(said.term, from, to)?;
+            }
             MessageBody::Append { entries, commit, .. } => {
                 for entry in entries {
                     self.holders.entry((entry.index, entry.term)).or_default().insert(from);

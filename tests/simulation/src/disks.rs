@@ -10,10 +10,11 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quorate_cluster::replica::{Checkpoint, Input, Memory, Persist, Stored, Trust};
+use quorate_cluster::replica::{Checkpoint, Input, Memory, Persist, Stored};
 #[cfg(feature = "planted-bugs")]
 use quorate_cluster::storage::StorageBug;
 use quorate_cluster::storage::{Past, Storage, StorageParams};
+use quorate_consensus::Incarnation;
 use quorate_durable::{Disks, DurableError};
 use quorate_engine::Applier;
 use quorate_kit::Random;
@@ -48,8 +49,8 @@ pub(crate) struct Keeping {
     is_due: bool,
     /// The replica knows that nothing can be stored for now.
     is_in_trouble: bool,
-    /// The replica's newest memory puts the node in question.
-    is_doubted: bool,
+    /// The incarnation that doubts this disk.
+    pub(crate) doubted: Option<Incarnation>,
     /// A memory that ends the doubt, until it is on disk.
     end_of_doubt: Option<Memory>,
 }
@@ -198,7 +199,7 @@ impl Keeping {
             stored: None,
             is_due: false,
             is_in_trouble: false,
-            is_doubted: false,
+            doubted: None,
             end_of_doubt: None,
         }
     }
@@ -267,8 +268,9 @@ impl World {
     pub(crate) fn remember(&mut self, slot: usize, memory: Memory) -> Result<(), String> {
         let process = self.nodes[slot].as_mut().ok_or("a dead node remembers")?;
         let keeping = process.keeping.as_mut().ok_or("a node without a disk remembers")?;
-        let was_doubted = std::mem::replace(&mut keeping.is_doubted, memory.is_in_question);
-        if was_doubted && !memory.is_in_question && process.provenance.trust == Trust::Cleared {
+        let doubted = memory.has_doubt().then_some(memory.incarnation);
+        let was_doubted = std::mem::replace(&mut keeping.doubted, doubted);
+        if was_doubted == Some(memory.incarnation) && doubted.is_none() {
             keeping.end_of_doubt = Some(memory);
             let (wait, life) = (self.rng.below(self.mix.sync_ms + 1), self.lives[slot]);
             self.after(wait, Event::EndDoubt { slot, life });

@@ -43,10 +43,12 @@ pub(crate) enum Fault {
     Hang,
     /// One link stays down.
     LoneLink,
+    /// A node's links have little bandwidth for a while.
+    Narrow,
 }
 
 impl Fault {
-    pub(crate) const ALL: [Fault; 15] = [
+    pub(crate) const ALL: [Fault; 16] = [
         Fault::Crash,
         Fault::Partition,
         Fault::Cut,
@@ -62,6 +64,7 @@ impl Fault {
         Fault::DamagedEnd,
         Fault::Hang,
         Fault::LoneLink,
+        Fault::Narrow,
     ];
 }
 
@@ -87,6 +90,7 @@ impl World {
             Fault::DamagedEnd => self.mix.damaged_end_every_ms,
             Fault::Hang => self.mix.hang_every_ms,
             Fault::LoneLink => self.mix.lone_link_every_ms,
+            Fault::Narrow => self.mix.narrow_every_ms,
         }
     }
 
@@ -110,6 +114,7 @@ impl World {
             Fault::DamagedEnd => self.damage_end(),
             Fault::Hang => self.hang(),
             Fault::LoneLink => self.break_one_link(),
+            Fault::Narrow => self.narrow_links(),
         }
         let may_move_lead = matches!(fault, Fault::Operator | Fault::Partition | Fault::LoneLink);
         self.elections.excuses += u64::from(may_move_lead);

@@ -9,7 +9,8 @@
 //!
 //! Nothing here may read a clock, a thread's scheduling or an unseeded hash.
 
-pub mod bugs;
+pub mod bandwidth;
+mod bugs;
 mod calls;
 pub mod checker;
 mod clients;
@@ -36,6 +37,7 @@ mod rolling;
 mod slowness;
 mod traffic;
 mod transport;
+mod two_faults;
 mod waits;
 mod work;
 mod world;

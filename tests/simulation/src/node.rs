@@ -185,6 +185,7 @@ fn settings(
         silence_ms: 1_000,
         stop_limit_ms: 30_000,
         departed_after_ms: 1_000,
+        accept_loss_after_ms: 0,
         image_piece_bytes: mix.image_piece_bytes,
         image_piece_objects: mix.image_piece_objects,
         image_rate_bytes_per_s: 0,
@@ -222,6 +223,9 @@ fn plant(mut settings: ReplicaSettings, bug: Option<Planted>) -> ReplicaSettings
         Some(Planted::EarlyCommitWithoutQuorum) => Some(Bug::EarlyCommitWithoutQuorum),
         Some(Planted::VoteCountedTwice) => Some(Bug::VoteCountedTwice),
         Some(Planted::CommitOldTermByCounting) => Some(Bug::CommitOldTermByCounting),
+        Some(Planted::LostEntriesIgnored) => Some(Bug::LostEntriesIgnored),
+        Some(Planted::QualifiedVoteCounts) => Some(Bug::QualifiedVoteCounts),
+        Some(Planted::ResentOnTimer) => Some(Bug::ResentOnTimer),
         _ => None,
     };
     settings.bug = match bug {

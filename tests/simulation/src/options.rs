@@ -109,6 +109,8 @@ pub struct Mix {
     pub unstored_bytes: usize,
     /// Mean time between single links that stay down; 0 for none.
     pub lone_link_every_ms: u64,
+    /// Mean time between times when a node's links carry little; 0 for none.
+    pub narrow_every_ms: u64,
     /// Mean time between power cuts that strike every node; 0 for none.
     pub blackout_every_ms: u64,
     /// Mean time between disks that are copied or put back; 0 for never.
@@ -202,6 +204,7 @@ impl Mix {
             hang_every_ms: 0,
             unstored_bytes: 0,
             lone_link_every_ms: 0,
+            narrow_every_ms: 0,
             blackout_every_ms: 0,
             put_back_every_ms: 0,
             damaged_end_every_ms: 0,
@@ -235,6 +238,14 @@ impl Mix {
     pub fn break_lone_links_sometimes(&mut self, rng: &mut Random) {
         if rng.below(8) == 0 {
             (self.lone_link_every_ms, self.partition_every_ms) = (rng.between(500, 2_000), 0);
+        }
+    }
+
+    /// In some seeds links have little bandwidth at times. `rng` is a separate generator, so that
+    /// all other seeds keep their meaning.
+    pub fn narrow_links_sometimes(&mut self, rng: &mut Random) {
+        if rng.below(4) == 0 {
+            self.narrow_every_ms = rng.between(500, 3_000);
         }
     }
 

@@ -12,6 +12,7 @@ impl World {
     pub(crate) fn obey(&mut self, slot: usize, output: Output) -> Result<(), String> {
         match output {
             Output::Send { to, message } => {
+                self.check_sent_once(slot, to, &message)?;
                 self.send(slot, to, &message);
                 Ok(())
             }
@@ -102,7 +103,12 @@ impl World {
             }
             Output::Provenance(provenance) => {
                 process.provenance = provenance;
-                if provenance.trust == Trust::InQuestion {
+                let is_cut = process.replica.core().is_some_and(|core| core.bound().is_some());
+                if provenance.trust == Trust::InQuestion || is_cut {
+                    let keeping = process.keeping.as_mut();
+                    keeping
+                        .into_iter()
+                        .for_each(|it| it.doubted = Some(process.identity.incarnation));
                     self.report.disks.in_question += 1;
                     self.copies.note_unsure(slot);
                 }

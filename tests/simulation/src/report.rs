@@ -29,7 +29,11 @@ pub struct Disks {
     pub damaged: u64,
     /// Logs whose newest write was damaged.
     pub damaged_ends: u64,
-    /// Nodes that came into question.
+    /// Power cuts with a damaged log and a dead node, after which the others had to commit.
+    pub came_back_at_once: u64,
+    /// Those after which a connected quorum had to wait.
+    pub waited_for_commits: u64,
+    /// Nodes that doubted their disk.
     pub in_question: u64,
     /// Nodes that came back between their promise to form the cluster and their first state.
     pub came_back_promised: u64,
@@ -167,6 +171,8 @@ pub struct Report {
     pub doubles_let_in: u64,
     /// Times when the whole network was slow.
     pub bursts: u64,
+    /// Pieces of frames that a narrow link held up for two election timeouts.
+    pub held_up: u64,
     /// Clocks that jumped.
     pub jumps: u64,
     /// Pieces of frames on streams.
@@ -285,7 +291,8 @@ impl Report {
             "slow_syncs" | "hangs" if has_disks => 20,
             "came_back_bare" if has_disks => 1,
             "put_back" | "damaged_ends" | "in_question" if has_disks => 20,
-            "put_back_unseen" if has_disks => 2,
+            "put_back_unseen" | "came_back_at_once" if has_disks => 2,
+            "waited_for_commits" if has_disks => 1,
             // Runs with disks switch these faults off: see `Mix::give_disks`.
             name if has_disks && NOT_WITH_DISKS.contains(&name) => 0,
             "segments" => 100_000,
@@ -293,6 +300,7 @@ impl Report {
             "replays" | "links_ended" | "half_open" | "cuts" => 100,
             "early_commits" | "leader_changes" | "odd_messages" => 100,
             "conflicts" | "losers_seen" | "partitions" | "crashes" | "images_cut" => 50,
+            "held_up" => 20,
             "jumps" | "bursts" | "doubles" | "chains" | "doubles_refused" => 20,
             "truncations" | "early_commits_ahead" | "in_doubt" | "no_quorum" | "pauses" => 20,
             "vetoes" | "detaches" | "in_doubt_settled" | "long_jobs" => 20,
@@ -335,7 +343,7 @@ impl Report {
             lone_links pauses vetoes detaches cuts odd_messages images images_broken images_resumed
             joint_configs digests_compared dictionaries rejoins restarts_in_turn lost_at_return
             images_cut joint_leader_losses chains doubles doubles_refused doubles_let_in bursts
-            jumps segments cut_bytes corrupted replays links_ended half_open dependencies
+            held_up jumps segments cut_bytes corrupted replays links_ended half_open dependencies
             judged_twice roster_changes ranks_changed nodes_added nodes_removed transfers_done
             operators_refused reborn liveness core_elections expired site_writes longest_gap_ms
         };
@@ -371,6 +379,8 @@ impl Disks {
             ("hangs", &mut self.hangs),
             ("damaged", &mut self.damaged),
             ("damaged_ends", &mut self.damaged_ends),
+            ("came_back_at_once", &mut self.came_back_at_once),
+            ("waited_for_commits", &mut self.waited_for_commits),
             ("in_question", &mut self.in_question),
             ("came_back_promised", &mut self.came_back_promised),
             ("came_back_same", &mut self.came_back_same),

@@ -53,6 +53,12 @@ pub(crate) struct Rolling {
 }
 
 impl Rolling {
+    /// Lets clients go on, after this many commits so far.
+    pub(crate) fn begin_load(&mut self, acknowledged: u64) {
+        self.is_on = true;
+        self.enough = acknowledged + COMMITS_MAX;
+    }
+
     pub(crate) fn keeps_down(&self, slot: usize) -> bool {
         self.down == Some(slot)
     }

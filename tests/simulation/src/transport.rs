@@ -280,6 +280,7 @@ impl World {
                 self.note(|| format!("bit {bit} flips {slot} -> {peer} on {channel:?}"));
             }
             let delay = self.network.delay(&mut self.rng, &self.mix, self.now, (slot, peer));
+            let delay = delay + self.time_on_wire(path, peer, segment.bytes.len());
             self.put(path, segment, delay);
         }
     }
@@ -352,6 +353,7 @@ impl World {
 
     fn receive(&mut self, slot: usize, from: Identity, message: PeerMessage) -> Result<(), String> {
         self.note(|| format!("{from:?} -> {slot} {message:?}"));
+        self.note_request_for_entries(slot, from, &message);
         self.step(slot, Input::Receive { from, message })
     }
 

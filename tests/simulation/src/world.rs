@@ -16,6 +16,7 @@ use quorate_engine::TransactionId;
 use quorate_kit::Random;
 
 pub use self::course::run;
+use crate::bandwidth::Bandwidth;
 use crate::bugs::Planted;
 use crate::checker::Checker;
 use crate::clients::History;
@@ -94,6 +95,9 @@ pub(crate) struct World {
     /// How often a process was started in each slot.
     pub(crate) lives: Vec<u64>,
     pub(crate) network: Network,
+    pub(crate) bandwidth: Bandwidth,
+    /// The nodes that a power cut has killed, and that do not start yet.
+    pub(crate) dead: BTreeSet<usize>,
     pub(crate) history: History,
     pub(crate) waits: Waits,
     pub(crate) operators: Operators,
@@ -124,6 +128,7 @@ impl World {
         let mut mix = Mix::choose(&mut rng);
         mix.lose_majority_sometimes(&mut seeded(!seed));
         mix.break_lone_links_sometimes(&mut seeded(seed.rotate_left(8)));
+        mix.narrow_links_sometimes(&mut seeded(seed.rotate_left(12)));
         // The budgets of the planted bugs count seeds in which all nodes have programs.
         if seed.is_multiple_of(9) && options.bug.is_none() {
             mix.take_programs(&mut seeded(seed.rotate_left(20)));
@@ -151,6 +156,8 @@ impl World {
             machines: (0..count).map(|at| Machine::new(has_keys && at % 2 == 0)).collect(),
             lives: vec![0; 2 * count],
             network: Network::default(),
+            bandwidth: Bandwidth::default(),
+            dead: BTreeSet::new(),
             history: History::default(),
             waits: Waits::default(),
             checkers: BTreeMap::new(),

@@ -93,6 +93,7 @@ class ClusterTuning(TypedDict, total=False):
     heartbeat_ms: int
     stop_limit_ms: int
     departed_after_ms: int
+    accept_loss_after_ms: int
 
     # Batches of commits.
     window_bytes: int

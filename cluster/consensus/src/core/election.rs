@@ -26,6 +26,25 @@ use crate::output::{Output, Refusal, StepDown};
 use crate::plausible::NUMBER_MAX;
 use crate::types::{EntryIndex, HardState, Identity, MessageBody, Term, Ticks};
 
+/// A member's answer to a pre-vote or a vote.
+#[derive(Clone, Copy)]
+pub(super) struct Ballot {
+    pub(super) from: Identity,
+    pub(super) granted: bool,
+    /// It may have had a newer log than the candidate; see `loss`.
+    pub(super) is_qualified: bool,
+}
+
+impl Campaign {
+    fn note_qualification(&mut self, ballot: Ballot) {
+        if ballot.is_qualified {
+            self.qualified.insert(ballot.from);
+        } else {
+            self.qualified.remove(&ballot.from);
+        }
+    }
+}
+
 impl Core {
     /// Names the reserves, possibly this node among them: see the module.
     pub fn set_reserves(&mut self, reserves: BTreeSet<Identity>) {
@@ -131,21 +150,22 @@ impl Core {
         // A grant names the campaign that it is for. A refusal carries this node's term, or else a
         // candidate with an older term would be refused for ever.
         let term = if granted { term } else { self.term() };
-        self.send(from, term, MessageBody::PreVoteAnswer { granted }, self.hard_sequence, out);
+        let body = match self.may_have_had_more_than((last.1, last.0)) {
+            true => MessageBody::QualifiedAnswer { pre_vote: true, granted },
+            false => MessageBody::PreVoteAnswer { granted },
+        };
+        self.send(from, term, body, self.hard_sequence, out);
     }
 
-    pub(super) fn on_pre_vote_answer(
-        &mut self,
-        from: Identity,
-        term: Term,
-        granted: bool,
-        out: &mut Vec<Output>,
-    ) {
+    pub(super) fn on_pre_vote_answer(&mut self, ballot: Ballot, term: Term, out: &mut Vec<Output>) {
         let asked = Term(self.term().0 + 1);
         let State::PreCandidate(campaign) = &mut self.state else { return };
-        if granted && term == asked {
-            campaign.granted.insert(from);
+        campaign.note_qualification(ballot);
+        if ballot.granted && term == asked {
+            campaign.granted.insert(ballot.from);
             self.count_pre_votes(out);
+        } else if !ballot.granted {
+            campaign.granted.remove(&ballot.from);
         }
     }
 
@@ -173,16 +193,15 @@ impl Core {
             // A campaign of this node would now spoil the election that it voted in.
             self.wait_as_follower(self.patient_at());
         }
-        self.send(from, self.term(), MessageBody::VoteAnswer { granted }, self.hard_sequence, out);
+        let body = match self.may_have_had_more_than((last.1, last.0)) {
+            true => MessageBody::QualifiedAnswer { pre_vote: false, granted },
+            false => MessageBody::VoteAnswer { granted },
+        };
+        self.send(from, self.term(), body, self.hard_sequence, out);
     }
 
-    pub(super) fn on_vote_answer(
-        &mut self,
-        from: Identity,
-        term: Term,
-        granted: bool,
-        out: &mut Vec<Output>,
-    ) {
+    pub(super) fn on_vote_answer(&mut self, ballot: Ballot, term: Term, out: &mut Vec<Output>) {
+        let Ballot { from, granted, .. } = ballot;
         if term != self.term() {
             return;
         }
@@ -193,6 +212,7 @@ impl Core {
             });
             // A set, because answers can be duplicated and each voter must count once.
             campaign.granted.insert(from);
+            campaign.note_qualification(ballot);
             self.count_votes(out);
         } else {
             campaign.refused.insert(from);
@@ -236,34 +256,11 @@ impl Core {
     /// Becomes leader once a quorum has voted. This node's own vote counts once it is durable.
     pub(super) fn count_votes(&mut self, out: &mut Vec<Output>) {
         let State::Candidate(campaign) = &self.state else { return };
-        let own_counts = self.is_term_durable();
-        let won = self.is_quorum(|identity| {
-            campaign.granted.contains(&identity) || identity == self.identity && own_counts
-        });
         // Even if the other votes suffice: a leader that forgot its term in a crash could win it
         // again, and write different entries under the same index and term.
-        if won && own_counts {
+        if self.is_term_durable() && self.is_won(campaign) {
             self.become_leader(out);
         }
-    }
-
-    /// This node may have forgotten entries up to `last`, and votes up to `term`.
-    pub(super) fn forgot(
-        &mut self,
-        (last, last_term): (EntryIndex, Term),
-        term: Term,
-        out: &mut Vec<Output>,
-    ) {
-        // The last candidate that asked for this node's vote may be one term ahead of all others.
-        let next = Term(term.max(self.term()).0.saturating_add(1));
-        if last.0 > NUMBER_MAX || last_term > next || next.0 > NUMBER_MAX {
-            return;
-        }
-        // Entries up to there may have been committed with this node's acknowledgement.
-        self.had = self.had.max((last_term, last));
-        self.become_follower(next, out);
-        // Uses up the vote, which this node may have given to another node already.
-        self.hard.vote = Some(self.identity);
     }
 
     /// Enters a higher term as a follower without a known leader.
@@ -386,8 +383,7 @@ impl Core {
     /// configuration.
     ///
     /// A node with an overdue disk would hold up the election, and one whose vote is still being
-    /// stored would compete with its own candidate. One that lacks entries which it may have
-    /// acknowledged could win by its own vote, and replace them although they are committed.
+    /// stored would compete with its own candidate.
     pub fn may_campaign(&self) -> bool {
         !self.vetoed
             && (self.is_entitled() || self.following.is_asked_in_vain)
@@ -395,7 +391,6 @@ impl Core {
             && self.connected_quorum()
             && !self.is_late_storing()
             && (self.is_term_durable() || !self.awaits_winner())
-            && !self.lacks_entries()
     }
 
     /// Whether this node's disk has not answered for so long that another node should lead, and the
@@ -410,14 +405,12 @@ impl Core {
         self.log.configs_since(self.commit).any(|config| config.rank_of(self.identity) > 0)
     }
 
-    /// Whether a log with this end is at least as new as this node's log, and as any log that this
-    /// node may have forgotten. Some voter of each quorum holds each committed entry, so no
-    /// candidate wins without it. The term counts first: a longer log may end in entries that a
-    /// later leader has replaced.
+    /// Whether a log with this end is at least as new as this node's log. Some voter of each quorum
+    /// holds each committed entry, so no candidate wins without it. The term counts first: a longer
+    /// log may end in entries that a later leader has replaced.
     fn is_up_to_date(&self, (last, last_term): (EntryIndex, Term)) -> bool {
         plant!(self.settings, VoteForAnyLog, return true);
-        let (own, own_term) = self.log.last();
-        (last_term, last) >= self.had.max((own_term, own))
+        (last_term, last) >= self.log.end()
     }
 
     fn pre_campaign(&mut self, out: &mut Vec<Output>) {
@@ -429,10 +422,7 @@ impl Core {
 
     fn count_pre_votes(&mut self, out: &mut Vec<Output>) {
         let State::PreCandidate(campaign) = &self.state else { return };
-        let would_win = self.is_quorum(|identity| {
-            identity == self.identity || campaign.granted.contains(&identity)
-        });
-        if would_win && self.may_campaign() {
+        if self.is_won(campaign) && self.may_campaign() {
             self.campaign(false, out);
         }
     }
@@ -446,7 +436,8 @@ impl Core {
     }
 
     fn new_campaign(&self, transfer: bool) -> Campaign {
-        Campaign { granted: BTreeSet::new(), refused: BTreeSet::new(), ask_at: self.now, transfer }
+        let [granted, refused, qualified] = Default::default();
+        Campaign { granted, refused, qualified, ask_at: self.now, transfer }
     }
 
     fn enter_term(&mut self, hard: HardState) {
@@ -457,7 +448,8 @@ impl Core {
         self.stage_hard();
     }
 
-    /// Asks all connected, ranked members that have not answered yet; answers can get lost.
+    /// Asks all connected voters that have not answered yet; answers can get lost. A qualified
+    /// answer can change, and makes the other members' votes matter too.
     fn ask(&mut self, out: &mut Vec<Output>) {
         let ask_at =
             self.now.saturating_add(self.ask_interval() + self.spread(self.ask_interval()));
@@ -474,10 +466,13 @@ impl Core {
             State::Follower | State::Leader(_) => return,
         };
         campaign.ask_at = ask_at;
-        let answered: BTreeSet<_> = campaign.granted.union(&campaign.refused).copied().collect();
-        for member in self.config().identities() {
-            let ranked = self.config().rank_of(member) > 0;
-            if ranked && self.connected.contains(&member) && !answered.contains(&member) {
+        let campaign = campaign.clone();
+        let needs_all = self.needs_all(&campaign);
+        for member in self.deciding_config().identities() {
+            let counts = needs_all || self.config().rank_of(member) > 0;
+            let is_final = campaign.refused.contains(&member)
+                || campaign.granted.contains(&member) && !campaign.qualified.contains(&member);
+            if counts && !is_final && self.connected.contains(&member) {
                 self.send(member, term, body.clone(), self.hard_sequence, out);
             }
         }

@@ -71,6 +71,10 @@ impl Core {
         if !self.accept_leader(from) {
             return;
         }
+        // A question does not say how much the leader has.
+        if durable.0 > 0 {
+            self.bound_by_leader(commit.max(durable));
+        }
         if let Some(at) = self.contradiction((previous, previous_term), &entries, commit) {
             out.push(Output::Contradicted { by: from, at });
             return;

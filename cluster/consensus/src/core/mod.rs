@@ -2,13 +2,14 @@
 //!
 //! The rules are split by the state they own: `election` (terms, votes, deadlines), `replication`
 //! (the leader's side of the log), `following` (the follower's side), `membership` (proposals and
-//! configurations), `durability` (staged changes and `Persist`) and `patience` (waits that follow
-//! the machine). This file owns the dispatch of inputs and the accessors.
+//! configurations), `durability` (staged changes and `Persist`), `loss` (disks that lost entries)
+//! and `patience` (waits that follow the machine). This file owns the dispatch of inputs and the accessors.
 
 mod canonical;
 mod durability;
 mod election;
 mod following;
+mod loss;
 mod membership;
 mod patience;
 mod replication;
@@ -19,13 +20,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use quorate_planted::plant;
 
 use self::durability::{Staged, Write};
+use self::election::Ballot;
+pub use self::loss::Report;
 pub use self::settings::{Settings, SettingsError, Start, StartError};
 use crate::log::Log;
 use crate::output::{Input, Output, PeerProgress, Role};
 use crate::plausible;
 use crate::progress::{Pace, Progress};
 use crate::types::{
-    Body, Config, Entry, EntryIndex, HardState, Identity, Message, MessageBody, Term, Ticks,
+    Body, Config, Entry, EntryIndex, HardState, Identity, LogEnd, Message, MessageBody, Term, Ticks,
 };
 
 /// One node's part in ordering the log.
@@ -64,9 +67,11 @@ pub struct Core {
     staged: Option<Staged>,
     state: State,
     following: Following,
-    /// The end of the newest log that this node may have had and forgotten; see [`Input::Forgot`].
-    had: (Term, EntryIndex),
+    /// The end of the newest log that this node may have had; see `loss`.
+    bound: Option<LogEnd>,
     connected: BTreeSet<Identity>,
+    /// See [`Core::set_stateless`].
+    stateless: BTreeSet<Identity>,
     vetoed: bool,
     /// See [`Core::set_reserves`].
     reserves: BTreeSet<Identity>,
@@ -87,6 +92,8 @@ enum State {
 struct Campaign {
     granted: BTreeSet<Identity>,
     refused: BTreeSet<Identity>,
+    /// The members whose newest answer was [`MessageBody::QualifiedAnswer`].
+    qualified: BTreeSet<Identity>,
     /// When to repeat the request to members that have not answered.
     ask_at: Ticks,
     transfer: bool,
@@ -188,8 +195,9 @@ impl Core {
             staged: None,
             state: State::Follower,
             following: Following::default(),
-            had: (Term(0), EntryIndex(0)),
+            bound: None,
             connected: BTreeSet::new(),
+            stateless: BTreeSet::new(),
             vetoed: false,
             reserves: BTreeSet::new(),
             election_at: now,
@@ -224,10 +232,11 @@ impl Core {
             }
             Input::TransferLeadership { to } => self.transfer_leadership(to, out),
             Input::Veto { on } => self.veto(on, out),
-            Input::Forgot { last, last_term, term } => self.forgot((last, last_term), term, out),
+            Input::Forgot { bound, term } => self.forgot(bound, term, out),
             Input::ReadIndex { token } => self.read_index(token, out),
         }
         self.flush(start, out);
+        self.end_bound_if_stored();
         let after = (self.role(), self.term(), self.leader());
         if before != after {
             out.push(Output::Role { role: after.0, term: after.1, leader: after.2 });
@@ -326,12 +335,6 @@ impl Core {
         })
     }
 
-    /// Whether the log is older than one that this node may have had; see [`Input::Forgot`].
-    pub fn lacks_entries(&self) -> bool {
-        let (last, last_term) = self.log.last();
-        (last_term, last) < self.had
-    }
-
     /// Whether this node leads and has committed an entry of its own term: from then on its commit
     /// covers everything that any earlier leader committed.
     pub fn has_committed_in_term(&self) -> bool {
@@ -363,11 +366,28 @@ impl Core {
         self.is_quorum(|identity| identity == self.identity || self.connected.contains(&identity))
     }
 
+    /// Whether this node leads, and it and the connected followers whose disks keep up are a
+    /// quorum.
+    pub fn has_storing_quorum(&self) -> bool {
+        let State::Leader(leading) = &self.state else { return false };
+        let keeps_up = |it: &Progress| it.matched >= self.commit && it.received.is_none();
+        self.is_quorum(|who| match leading.progress.get(&who) {
+            Some(progress) => self.connected.contains(&who) && keeps_up(progress),
+            None => !self.is_disk_overdue(),
+        })
+    }
+
     /// The quorum test by the configuration in force.
     fn is_quorum(&self, holds: impl Fn(Identity) -> bool) -> bool {
         let config = self.config();
         plant!(self.settings, JointAsksOneHalf, config = &config.old_half());
         config.is_quorum(holds)
+    }
+
+    /// Whether a campaign may need this node, although the newest configuration has dropped it.
+    fn may_need_vote_of(&self, who: Identity) -> bool {
+        matches!(self.state, State::PreCandidate(_) | State::Candidate(_))
+            && self.deciding_config().contains(who)
     }
 
     /// The single entry for messages: checks shape, sender and term, then dispatches by kind.
@@ -383,6 +403,7 @@ impl Core {
             body,
             MessageBody::PreVoteAnswer { .. }
                 | MessageBody::VoteAnswer { .. }
+                | MessageBody::QualifiedAnswer { .. }
                 | MessageBody::AppendAnswer { .. }
         );
         plant!(
@@ -390,7 +411,7 @@ impl Core {
             StaleIncarnationCounts,
             from = if is_answer { self.config().mistaken_for(from) } else { from }
         );
-        if is_answer && !self.config().contains(from) {
+        if is_answer && !self.config().contains(from) && !self.may_need_vote_of(from) {
             return;
         }
         // A higher term may have a leader already, so this node must stop acting in its own.
@@ -402,12 +423,20 @@ impl Core {
                 self.on_pre_vote(from, term, (last, last_term), transfer, out);
             }
             MessageBody::PreVoteAnswer { granted } => {
-                self.on_pre_vote_answer(from, term, granted, out);
+                self.on_pre_vote_answer(Ballot { from, granted, is_qualified: false }, term, out);
+            }
+            MessageBody::QualifiedAnswer { pre_vote: true, granted } => {
+                self.on_pre_vote_answer(Ballot { from, granted, is_qualified: true }, term, out);
             }
             MessageBody::Vote { last, last_term, transfer: _ } => {
                 self.on_vote(from, term, (last, last_term), out);
             }
-            MessageBody::VoteAnswer { granted } => self.on_vote_answer(from, term, granted, out),
+            MessageBody::VoteAnswer { granted } => {
+                self.on_vote_answer(Ballot { from, granted, is_qualified: false }, term, out);
+            }
+            MessageBody::QualifiedAnswer { pre_vote: false, granted } => {
+                self.on_vote_answer(Ballot { from, granted, is_qualified: true }, term, out);
+            }
             MessageBody::Append { .. } => self.on_append(from, term, body, out),
             MessageBody::AppendAnswer { .. } => self.on_append_answer(from, term, &body, out),
             MessageBody::TimeoutNow => self.on_timeout_now(from, term, out),
@@ -419,6 +448,7 @@ impl Core {
         match body {
             // A pre-vote changes no term, and a grant only repeats the proposed term.
             MessageBody::PreVote { .. } | MessageBody::PreVoteAnswer { granted: true } => false,
+            MessageBody::QualifiedAnswer { pre_vote, granted } => !(*pre_vote && *granted),
             // Followers stick to a live leader, or else one node with a broken link, or a removed
             // one, could depose it again and again. In a transfer the leader itself asked for it.
             MessageBody::Vote { transfer, .. } => *transfer || !self.leader_is_alive(),

@@ -87,6 +87,8 @@ fn message_body() -> impl Strategy<Value = MessageBody> {
             transfer,
         }),
         1 => any::<bool>().prop_map(|granted| MessageBody::VoteAnswer { granted }),
+        1 => any::<(bool, bool)>()
+            .prop_map(|(pre_vote, granted)| MessageBody::QualifiedAnswer { pre_vote, granted }),
         4 => append(),
         2 => (number(), number(), any::<bool>(), number()).prop_map(
             |(matched, term, accepted, round)| MessageBody::AppendAnswer {
@@ -125,8 +127,7 @@ fn input() -> impl Strategy<Value = Input> {
         1 => identity().prop_map(|to| Input::TransferLeadership { to }),
         1 => any::<bool>().prop_map(|on| Input::Veto { on }),
         1 => (number(), number(), number()).prop_map(|(last, last_term, term)| Input::Forgot {
-            last: EntryIndex(last),
-            last_term: Term(last_term),
+            bound: (Term(last_term), EntryIndex(last)),
             term: Term(term),
         }),
         1 => number().prop_map(|token| Input::ReadIndex { token }),

@@ -31,6 +31,7 @@ mod farewell;
 mod leading;
 mod log;
 mod losers;
+mod loss;
 mod membership;
 mod notice;
 mod operators;
@@ -231,6 +232,7 @@ impl Member {
         for peer in peers {
             member.drive(node, CoreInput::PeerUp { peer });
         }
+        member.note_stateless(node);
         member.announce(node);
         node.broadcast(&PeerMessage::Standing(member.standing(node)));
         member
@@ -249,9 +251,9 @@ impl Member {
         (self.genesis.clone(), self.applied_entry, self.core.term())
     }
 
-    /// True if this node and its connected peers are a quorum.
+    /// True if this node and its connected peers are a quorum that can elect a leader.
     pub(super) fn has_quorum(&self) -> bool {
-        self.core.connected_quorum()
+        self.core.connected_quorum() && self.core.blocked_by().is_none()
     }
 
     pub(super) fn abandoned_windows(&self) -> u64 {
@@ -321,6 +323,7 @@ impl Member {
 
     pub(super) fn link_broke(&mut self, node: &mut Node, peer: Identity) {
         self.joiners.remove(&peer);
+        self.note_stateless(node);
         self.farewell.link_broke(peer);
         self.reads.link_broke(peer);
         self.everywhere.link_broke(peer, node.now);
@@ -345,7 +348,10 @@ impl Member {
                 // The peer missed the standing, or restarted. It needs it to start or join.
                 node.send(from, PeerMessage::Standing(self.standing(node)));
             }
-            PeerMessage::Standing(_) => self.admit(node),
+            PeerMessage::Standing(_) => {
+                self.note_stateless(node);
+                self.admit(node);
+            }
             PeerMessage::Join { out_as_of } => self.join_asked(node, from, out_as_of),
             PeerMessage::Submit { term, request: Request::Renew(text), .. }
                 if notice::is_notice(&text) =>
@@ -428,11 +434,6 @@ impl Member {
         self.drive(node, CoreInput::Veto { on: on || self.is_overdue() });
     }
 
-    /// This node's disk lacks promises that others count on.
-    pub(super) fn forgot(&mut self, node: &mut Node, what: CoreInput) {
-        self.drive(node, what);
-    }
-
     /// Runs after a commit was taken. It may have filled a window, which a lone voter has applied.
     pub(super) fn settle_commit(&mut self, node: &mut Node) {
         if !self.has_diverged() {
@@ -482,10 +483,7 @@ impl Member {
 
     /// True if a commit can be asked for here.
     pub(super) fn may_commit(&self, node: &Node) -> bool {
-        !node.vetoed
-            && self.can_store(node)
-            && self.core.connected_quorum()
-            && !self.digests.is_disputed()
+        !node.vetoed && self.can_store(node) && self.has_quorum() && !self.digests.is_disputed()
     }
 
     pub(super) fn next_wakeup(&self, node: &Node) -> Ticks {

@@ -5,21 +5,25 @@
 //! other their ranks, and those of the newest log explain the wait. They must never decide a vote
 //! or a commit.
 
-use quorate_consensus::{Config, EntryIndex, Identity, NodeId, Term};
+use quorate_consensus::{Config, Identity, LogEnd, NodeId};
 
 use super::super::message::PeerMessage;
 use super::super::node::Node;
 use super::Member;
 use crate::reason::QuorumReason;
 
-/// The end of a log; a greater one is newer.
-type LogEnd = (Term, EntryIndex);
-
 /// The ranks that were exchanged over one link.
 #[derive(Debug, Default)]
 pub(in super::super) struct Exchanged {
     told: Option<LogEnd>,
     heard: Option<(LogEnd, Config)>,
+}
+
+impl Exchanged {
+    /// The end of the peer's log when it last knew no leader.
+    pub(super) fn peers_end(&self) -> Option<LogEnd> {
+        self.heard.as_ref().map(|(end, _)| *end)
+    }
 }
 
 impl Member {

@@ -54,7 +54,7 @@ impl Member {
 
     /// The obstacle between this node and a leader with a quorum.
     pub(super) fn reach(&self, node: &Node) -> QuorumReason {
-        if let Some(lack) = self.lack_by_newer_ranks(node) {
+        if let Some(lack) = self.lack_by_newer_ranks(node).or_else(|| self.commits_at_risk(node)) {
             return lack;
         }
         let config = self.core.config();

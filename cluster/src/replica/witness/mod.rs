@@ -11,13 +11,12 @@
 //!   before any of its messages count.
 //! * The witnesses that know more may be away. But copied files can be told from the originals, so
 //!   a node that finds copies asks on its own. So does a node that cannot read its [`Memory`].
-//! * A node whose log ends in a broken write asks too: it may have acknowledged that write.
 //!
 //! ```text
-//!             a peer knows more          enough witnesses have answered
+//!             a peer knows more                  every member has answered
 //!   Plain ------------------------> InQuestion -----------------------------------> Cleared
-//!     its files are copies, --------^   |
-//!     or its log was cut                | a leader goes on without it
+//!     its files are copies ---------^   |
+//!                                       | a leader goes on without it
 //!                                       +------------------------> a new incarnation, which joins
 //! ```
 //!
@@ -25,17 +24,9 @@
 //! repeatedly asks every connected peer for a [`Testimony`]. Usually a leader has a quorum without
 //! it. The node then joins as a new incarnation, and no promise of the old one counts any more.
 //!
-//! Otherwise its vote may be needed. Every entry that it helped to commit is in the log of another
-//! node of that quorum. Once the peers that answered are a quorum by themselves, or all have
-//! answered, the newest of their logs has all these entries. The node then keeps its identity, with
-//! two restrictions: it votes for no candidate with a log older than that one, and in no term that
-//! any of the peers knew. This is safe provided that no leader exists that might still count on the
-//! node's earlier acknowledgements.
-//!
-//! A power cut can cut the log of every node, and the cluster must come back by itself then, also
-//! if a node without a disk has lost its incarnation in it. So if a cut is the only doubt, a node
-//! that is back as another incarnation answers for its old one, whose log is gone. Only a real loss
-//! on both nodes, or of a whole quorum, can then lose a commit, which waiting cannot restore.
+//! Otherwise the answers of all members bound its term, and it keeps its identity. From then on it
+//! is like a node whose log was only cut, which is never in question. The consensus core has the
+//! rules for both, and this module stores the doubt until the core ends it.
 //!
 //! A witness keeps its doubt until the node comes with a disk that has caught up. The claim of a
 //! cleared process is not enough: that process may be killed before its disk records any doubt. The
@@ -62,9 +53,11 @@
 mod displaced;
 mod protocol;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_consensus::{Config, Core, EntryIndex, Identity, Incarnation, NodeId, Term, Ticks};
+use quorate_consensus::{
+    Config, EntryIndex, Identity, Incarnation, LogEnd, NodeId, Report, Term, Ticks,
+};
 use quorate_planted::plant;
 
 use super::api::ReplicaSettings;
@@ -118,11 +111,24 @@ pub struct Memory {
     pub incarnation: Incarnation,
     /// This node is in question.
     pub is_in_question: bool,
-    /// If it is in question, the only reason is that its log ended in a broken write.
-    pub is_only_cut: bool,
+    /// Its log ended in a broken write, and may have reached this far.
+    pub cut_from: Option<LogEnd>,
     /// Its records of other nodes. Under its own id, `run` is the number of runs that it skipped.
     /// From 2^31 on are the records of voters whose place another incarnation took.
     pub seen: BTreeMap<NodeId, Seen>,
+}
+
+impl Memory {
+    /// Whether the node may lack something that it promised.
+    pub fn has_doubt(&self) -> bool {
+        self.is_in_question || self.cut_from.is_some()
+    }
+
+    /// For a new incarnation, which has promised nothing.
+    pub(crate) fn end_doubts(&mut self) {
+        self.is_in_question = false;
+        self.cut_from = None;
+    }
 }
 
 /// A witness's answer to a node in question.
@@ -143,7 +149,7 @@ pub enum Testimony {
         term: Term,
         /// The sender knows of a leader.
         is_led: bool,
-        /// The newest configuration in that log.
+        /// The members that may have decided anything after that log.
         config: Config,
     },
 }
@@ -160,28 +166,36 @@ struct Aside {
     says: Option<Provenance>,
     /// When the peer was last told that it had more.
     told_at: Option<Ticks>,
+    /// It has answered this node that it has no state.
+    is_stateless: bool,
 }
 
-/// See the module.
+impl Aside {
+    fn new(identity: Identity, says: Option<Provenance>) -> Self {
+        Self { identity, says, told_at: None, is_stateless: false }
+    }
+}
+
+/// A node's records of its peers' disks, and its doubts about its own.
 #[derive(Debug, Default)]
 pub(super) struct Witness {
     says: Provenance,
-    /// See [`Memory::is_only_cut`].
-    is_only_cut: bool,
+    /// See [`Memory::cut_from`].
+    cut_from: Option<LogEnd>,
     seen: BTreeMap<NodeId, Seen>,
     /// The records have changed since they were stored.
     is_unstored: bool,
     stored_at: Ticks,
     aside: BTreeMap<NodeId, Aside>,
-    /// While this node is in question: each peer's newest answer; `None` from the first release,
-    /// and from a peer without state.
-    answers: BTreeMap<Identity, Option<Testimony>>,
+    /// While this node is in question: each peer's newest answer.
+    pub(super) reports: BTreeMap<NodeId, Report>,
     asked_at: Ticks,
+    /// The peers whose release does not read qualified votes.
+    earlier_releases: BTreeSet<NodeId>,
+    /// Since when a connected quorum waits for this node's doubt.
+    blocking_since: Option<Ticks>,
     /// The node is cleared, but its disk does not yet have all entries that it may have lost.
     is_catching_up: bool,
-    /// While it is catching up and its log lacks nothing: the write after which the disk lacks
-    /// nothing either, and the term in that write. A busy disk always has newer writes waiting.
-    complete_with: Option<(u64, Term)>,
     /// The node has caught up, but the memory on its disk may still say that it is in question.
     is_doubt_on_disk: bool,
     /// The entry in this node's last `Holds` message; `holds_at` is when it was sent.
@@ -207,75 +221,34 @@ impl Witness {
         plant!(settings, OlderDiskAccepted, is_in_question = false);
         let trust = if is_in_question { Trust::InQuestion } else { Trust::Plain };
         let run = run.saturating_add(skipped_runs(&memory.seen, settings.identity));
-        let says = Provenance { run, tag: settings.run, end, trust };
-        let is_only_cut = is_in_question && memory.is_only_cut;
-        Self { says, is_only_cut, seen: memory.seen, ..Self::default() }
+        // It answers for the entries that were cut, so a witness that saw them need not object.
+        let Memory { cut_from, seen, .. } = memory;
+        let known = cut_from.map(|(_, index)| index).filter(|index| *index != EntryIndex::UNKNOWN);
+        let says = Provenance { run, tag: settings.run, end: end.max(known.unwrap_or(end)), trust };
+        Self { says, cut_from, seen, ..Self::default() }
     }
 
     pub(super) fn has_run_before(&self) -> bool {
         self.says.run > 0
     }
 
-    pub(super) fn is_only_cut(&self) -> bool {
-        self.is_only_cut
+    pub(super) fn note_release(&mut self, peer: NodeId, is_earlier: bool) {
+        self.earlier_releases.remove(&peer);
+        self.earlier_releases.extend(is_earlier.then_some(peer));
     }
 
     pub(super) fn is_in_question(&self) -> bool {
         self.says.trust == Trust::InQuestion
     }
 
-    /// Whether the node is cleared, but would be in question again after a restart.
+    /// Whether the node takes part, but would doubt its disk again after a restart.
     pub(super) fn would_be_doubted(&self) -> bool {
-        self.is_catching_up || self.is_doubt_on_disk
+        self.is_catching_up || self.cut_from.is_some() || self.is_doubt_on_disk
     }
 
     /// Whether this node is connected but set aside, because a disk is in question.
     pub(super) fn is_aside(&self, node: NodeId) -> bool {
         self.aside.contains_key(&node)
-    }
-
-    /// The connected peer with the newest log, if its answer shows a newer one than this node's.
-    /// A peer that is gone does not count: an operator must be able to go on without it.
-    pub(super) fn peer_with_more(&self, core: &Core) -> Option<NodeId> {
-        let (own, own_term) = core.last();
-        let logs =
-            self.aside.values().filter_map(|peer| match self.answers.get(&peer.identity)? {
-                Some(Testimony::Log { last, last_term, .. }) => {
-                    Some(((*last_term, *last), peer.identity.node))
-                }
-                _ => None,
-            });
-        logs.max().filter(|(end, _)| *end > (own_term, own)).map(|(_, node)| node)
-    }
-
-    /// The end and the configuration of the newest log known here. Only that configuration counts:
-    /// its members could elect the node that has this log, and members of other configurations may
-    /// be gone for good.
-    fn newest_log<'a>(&'a self, core: &'a Core) -> ((Term, EntryIndex), &'a Config) {
-        let (last, last_term) = core.last();
-        let mut newest = ((last_term, last), core.config());
-        for (who, answer) in &self.answers {
-            if let Some(Testimony::Log { last, last_term, config, .. }) = answer
-                && (*last_term, *last) > newest.0
-                && !(self.is_only_cut && is_successor(config, *who))
-            {
-                newest = ((*last_term, *last), config);
-            }
-        }
-        newest
-    }
-
-    /// Whether this member has answered, or a later incarnation that may answer for it.
-    fn has_word_of(&self, who: Identity) -> bool {
-        let answers_for = |other: &Identity| self.is_only_cut && other.node == who.node;
-        self.answers.contains_key(&who) || self.answers.keys().any(answers_for)
-    }
-
-    /// Whether the answers are enough for the node `own`, if this configuration is the newest.
-    fn has_answers_for(&self, config: &Config, own: Identity) -> bool {
-        let is_silent = |who: &Identity| *who != own && !self.has_word_of(*who);
-        let mut voters = config.identities().into_iter().filter(|who| config.rank_of(*who) > 0);
-        has_heard_enough(config, own, &self.answers) || !voters.any(|who| is_silent(&who))
     }
 
     /// Whether this peer once had more than it reports now, even if it is cleared.
@@ -305,36 +278,28 @@ impl Witness {
 
     /// The disk now has everything that this node may have lost, as of this term. The next process
     /// shows that by its run number.
-    fn end_catching_up(&mut self, own: Identity, term: Term) {
+    fn skip_runs(&mut self, own: Identity, term: Term) {
         debug_assert_eq!(self.says.trust, Trust::Cleared, "only a cleared node skips runs");
         let more = run_after_catching_up(self.says.run, term) - self.says.run;
         let run = skipped_runs(&self.seen, own).saturating_add(more);
         let incarnation = own.incarnation;
         let seen = Seen { incarnation, run, tag: 0, held: EntryIndex(0), is_older: false };
         self.seen.insert(own.node, seen);
-        (self.is_catching_up, self.complete_with, self.is_unstored) = (false, None, true);
     }
 
     pub(super) fn assert_invariants(&self, node: &Node) {
         let Provenance { trust, end, .. } = self.says;
-        debug_assert!(self.answers.is_empty() || self.is_in_question(), "answers while {trust:?}");
+        debug_assert!(self.reports.is_empty() || self.is_in_question(), "reports while {trust:?}");
         debug_assert!(
             !self.is_catching_up || trust == Trust::Cleared,
             "catching up while {trust:?}"
         );
-        debug_assert!(self.is_catching_up || self.complete_with.is_none(), "it has caught up");
         debug_assert!(self.holds <= end, "reported {:?}, but handshakes say {end:?}", self.holds);
         for (&id, aside) in sample(&self.aside) {
             debug_assert_eq!(id, aside.identity.node, "a peer is set aside under another node");
             debug_assert_ne!(id, node.identity().node, "a node set itself aside");
         }
     }
-}
-
-/// Whether `who` holds the log of an earlier incarnation of its node. It cannot be elected, so a
-/// node that voted for no older log would wait for ever.
-fn is_successor(config: &Config, who: Identity) -> bool {
-    !config.contains(who) && config.identities().iter().any(|member| member.node == who.node)
 }
 
 fn skipped_runs(seen: &BTreeMap<NodeId, Seen>, own: Identity) -> u32 {
@@ -352,54 +317,9 @@ fn run_after_catching_up(run: u32, term: Term) -> u32 {
     run.saturating_add(2 * RUNS_AHEAD).max(by_term)
 }
 
-/// Whether the peers that answered know every decision that `own` took part in, in this
-/// configuration or later ones. They do if they are a quorum by themselves, or if no other node has
-/// a rank.
-///
-/// It is not enough that the silent nodes and `own` together are no quorum. They may have been a
-/// quorum in the next configuration, which no other node ever learned of.
-fn has_heard_enough(
-    config: &Config,
-    own: Identity,
-    answers: &BTreeMap<Identity, Option<Testimony>>,
-) -> bool {
-    let has_answered = |who: Identity| who != own && answers.contains_key(&who);
-    let voters = config.identities().into_iter().filter(|who| config.rank_of(*who) > 0);
-    config.is_quorum(has_answered) || voters.into_iter().all(|who| who == own || has_answered(who))
-}
-
 #[cfg(test)]
 mod tests {
-    use quorate_consensus::Member as ConfigMember;
-
     use super::*;
-
-    fn members(ranks: &[u32]) -> Vec<ConfigMember> {
-        let member = |(node, rank): (usize, &u32)| ConfigMember {
-            identity: Identity::new(node as u32, 1),
-            rank: *rank,
-        };
-        ranks.iter().enumerate().map(member).collect()
-    }
-
-    /// Whether the answers of these nodes are enough for node 1.
-    fn is_enough(current: &[u32], next: Option<&[u32]>, answered: &[u32]) -> bool {
-        let config = Config { current: members(current), next: next.map(members) };
-        let answers = answered.iter().map(|node| (Identity::new(*node, 1), None)).collect();
-        has_heard_enough(&config, Identity::new(1, 1), &answers)
-    }
-
-    #[test]
-    fn silent_nodes_may_have_decided_in_the_next_configuration() {
-        // Node 0 is about to leave. Then nodes 1 and 2 are a quorum, and node 3 is none.
-        let (now, next) = (&[3, 2, 2, 1], &[0, 2, 2, 1]);
-        assert!(is_enough(now, None, &[0, 2]));
-        assert!(!is_enough(now, Some(next), &[0, 3]));
-        assert!(is_enough(now, Some(next), &[0, 2, 3]));
-        // A change by one rank takes effect at once, and the nodes that missed it know nothing
-        // of it.
-        assert!(!is_enough(&[1, 1, 1, 1], None, &[0, 3]));
-    }
 
     #[test]
     fn a_disk_from_before_an_earlier_skip_gets_ahead_of_the_runs_after_that_skip() {
@@ -407,13 +327,5 @@ mod tests {
         assert!(run_after_catching_up(1, Term(8)) >= seen + RUNS_AHEAD);
         assert!(run_after_catching_up(seen, Term(7)) >= seen + RUNS_AHEAD);
         assert_eq!(run_after_catching_up(u32::MAX, Term(u64::MAX)), u32::MAX);
-    }
-
-    #[test]
-    fn the_answers_of_all_voters_are_always_enough() {
-        assert!(is_enough(&[1, 1], None, &[0]));
-        assert!(is_enough(&[1, 5, 0], None, &[0]));
-        assert!(is_enough(&[0, 1], None, &[]));
-        assert!(!is_enough(&[1, 1, 1], None, &[0]));
     }
 }

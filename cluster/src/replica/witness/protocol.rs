@@ -1,16 +1,16 @@
 //! The exchange between a node and its witnesses: which connections become links, the questions and
 //! testimonies about a disk, and the changes of trust that follow. The parent module has the rules.
 
-use quorate_consensus::{
-    Config, EntryIndex, Identity, Input as CoreInput, NodeId, Role, Term, Ticks,
-};
+use std::collections::BTreeSet;
+
+use quorate_consensus::{Identity, Input as CoreInput, NodeId, Report, Ticks};
 use quorate_planted::plant;
 use tracing::{info, warn};
 
 use super::super::api::Output;
 use super::super::message::{PeerMessage, Standing};
 use super::super::{Replica, Stage};
-use super::{Aside, Memory, Provenance, Testimony, Trust, displaced};
+use super::{Aside, Memory, Provenance, Testimony, Trust, Witness, displaced};
 
 /// How often a node in question asks, ms.
 const ASK_EVERY_MS: Ticks = 50;
@@ -34,6 +34,7 @@ impl Replica {
         }
         let witness = &mut self.node.witness;
         witness.aside.remove(&peer.node);
+        witness.reports.remove(&peer.node);
         let uncleared = says.filter(|says| says.trust != Trust::Cleared);
         let had_more = uncleared.is_some_and(|says| witness.had_more(peer, &says));
         plant!(self.node.settings, OlderDiskAccepted, had_more = false);
@@ -46,40 +47,34 @@ impl Replica {
             self.link_up(peer, says);
             return self.remember();
         }
-        self.node.witness.aside.insert(peer.node, Aside { identity: peer, says, told_at: None });
+        self.node.witness.aside.insert(peer.node, Aside::new(peer, says));
         if had_more {
             self.accuse(peer);
         }
-        if self.node.witness.is_in_question() {
-            if says.is_none() {
-                self.node.witness.answers.insert(peer, None);
-                self.look_at_testimonies();
-            } else {
-                self.ask_witness(peer);
-            }
+        if self.node.witness.is_in_question() && says.is_some() {
+            self.ask_witness(peer);
         }
     }
 
-    /// The voters that have not answered this node while it is in question.
+    /// The nodes that this node still has to hear while it is in question.
     pub(in super::super) fn silent_witnesses(&self) -> Vec<NodeId> {
         let Stage::Member(member) = &self.stage else { return Vec::new() };
-        let witness = &self.node.witness;
-        let (_, config) = witness.newest_log(member.core());
-        let is_silent = |who: &Identity| {
-            let is_voter = *who != self.node.identity() && config.rank_of(*who) > 0;
-            is_voter && !witness.has_word_of(*who)
+        let (witness, core) = (&self.node.witness, member.core());
+        let config = core.newest_config(&witness.reports);
+        // A founder hears the nodes that were to join: any of them may have got its rank since.
+        let joiners = &self.node.awaited_voters;
+        let unheard = joiners.iter().filter(|node| !witness.reports.contains_key(node));
+        let unheard = unheard.filter(|_| self.node.is_only_voter(&config)).map(|node| (*node, 0));
+        let members = core.unreported(&witness.reports).into_iter();
+        let members = members.map(|who| (who.node, config.rank_of(who)));
+        // The first release cannot be asked. A voter without state may just lack its disk.
+        let is_excused = |(node, rank): &(NodeId, u32)| {
+            witness.aside.get(node).is_some_and(|it| {
+                it.says.is_none() || it.is_stateless && (*rank == 0 || joiners.contains(node))
+            })
         };
-        let silent = config.identities().into_iter().filter(is_silent);
-        let silent = silent.map(|who| who.node).chain(self.silent_joiners(config));
-        silent.filter(|_| witness.is_in_question()).collect()
-    }
-
-    /// The nodes that a founder still has to hear, if this configuration is the newest. Any of them
-    /// may have got its rank since.
-    fn silent_joiners(&self, config: &Config) -> impl Iterator<Item = NodeId> {
-        let (is_alone, answers) = (self.node.is_only_voter(config), &self.node.witness.answers);
-        let is_silent = move |id: &NodeId| is_alone && answers.keys().all(|who| who.node != *id);
-        self.node.awaited_voters.iter().copied().filter(is_silent)
+        let silent = members.chain(unheard).filter(|it| !is_excused(it)).map(|(node, _)| node);
+        BTreeSet::from_iter(silent).into_iter().collect()
     }
 
     /// Starts a node that restored its state from its disk.
@@ -87,17 +82,15 @@ impl Replica {
         self.adopt_stored_records();
         let is_founding = !self.node.awaited_voters.is_empty();
         if is_founding {
-            (self.node.witness.says.trust, self.node.witness.is_only_cut) =
-                (Trust::InQuestion, false);
+            self.node.witness.says.trust = Trust::InQuestion;
+        }
+        if let (Stage::Member(member), Some(end)) = (&mut self.stage, self.node.witness.cut_from) {
+            member.log_was_cut(end);
         }
         let says = self.node.witness.says;
         self.node.output(Output::Provenance(says));
         if self.node.witness.is_in_question() {
-            let why = match self.node.witness.is_only_cut {
-                _ if is_founding => "cluster was still forming",
-                true => "log was cut",
-                false => "files were copied",
-            };
+            let why = if is_founding { "cluster was still forming" } else { "files were copied" };
             warn!("this node's {why}: it takes no part until others know if it had more");
             self.hold_back(true);
             self.look_at_testimonies(); // a single node has no witnesses to ask
@@ -109,6 +102,7 @@ impl Replica {
         let aside = &mut self.node.witness.aside;
         if aside.get(&peer.node).is_some_and(|aside| aside.identity == peer) {
             aside.remove(&peer.node);
+            self.node.witness.reports.remove(&peer.node);
         }
     }
 
@@ -142,11 +136,9 @@ impl Replica {
             _ if is_linked => return false,
             PeerMessage::Standing(
                 Standing::Blank | Standing::Claiming(_) | Standing::Joining { .. },
-            ) if (self.node.witness.is_only_cut
-                || self.node.awaited_voters.contains(&from.node))
-                && self.node.witness.is_in_question() =>
-            {
-                self.node.witness.answers.entry(from).or_default();
+            ) if self.node.witness.is_in_question() => {
+                let aside = self.node.witness.aside.entry(from.node);
+                aside.and_modify(|aside| aside.is_stateless = true);
                 self.look_at_testimonies();
             }
             // The peer treats this connection as a link: it missed that it is in question, or it
@@ -166,7 +158,7 @@ impl Replica {
         let says = self.node.links.get(&peer.node).and_then(|link| link.provenance);
         let says = says.map(|says| Provenance { trust: Trust::InQuestion, ..says });
         self.link_broke(peer);
-        self.node.witness.aside.insert(peer.node, Aside { identity: peer, says, told_at: None });
+        self.node.witness.aside.insert(peer.node, Aside::new(peer, says));
     }
 
     /// Periodic work: asks the witnesses, or reports how much of the log this node holds.
@@ -211,21 +203,47 @@ impl Replica {
         }
     }
 
-    /// Ends the doubt of a cleared node once its disk has every entry that it may have lost.
+    /// Ends the doubt once the disk has every entry that the node may have lost.
     fn look_at_catching_up(&mut self) {
         let Stage::Member(member) = &self.stage else { return };
         let (own, core, witness) = (self.node.identity(), member.core(), &mut self.node.witness);
-        if !witness.is_catching_up || core.lacks_entries() {
-            witness.complete_with = None;
+        if !witness.is_catching_up && witness.cut_from.is_none() {
             return;
         }
-        let (write, term) =
-            *witness.complete_with.get_or_insert((self.node.persisting, core.term()));
-        if self.node.persisted >= write {
-            witness.end_catching_up(own, term);
-            witness.is_doubt_on_disk = self.node.settings.is_durable;
-            self.remember();
+        if core.bound().is_some() {
+            let is_blocking = core.leader().is_none() && core.connected_quorum();
+            if self.has_waited_enough(is_blocking) {
+                self.accept_loss();
+            }
+            return;
         }
+        if witness.is_catching_up {
+            witness.skip_runs(own, core.term());
+        }
+        witness.is_catching_up = false;
+        witness.cut_from = None;
+        witness.blocking_since = None;
+        witness.is_unstored = true;
+        witness.is_doubt_on_disk = self.node.settings.is_durable;
+        self.remember();
+    }
+
+    /// Whether a connected quorum has waited for `accept_loss_after_ms` without a break.
+    fn has_waited_enough(&mut self, is_blocking: bool) -> bool {
+        let (now, limit) = (self.node.now, self.node.settings.accept_loss_after_ms);
+        let since = &mut self.node.witness.blocking_since;
+        *since = since.or(Some(now)).filter(|_| is_blocking && limit > 0);
+        since.take_if(|since| now - *since >= limit).is_some()
+    }
+
+    fn accept_loss(&mut self) {
+        let Stage::Member(member) = &mut self.stage else { return };
+        warn!(
+            after_index = self.node.applier.applied().0,
+            "acknowledged commits may be lost: accept_loss_after has passed, and this node no \
+             longer waits for the nodes that may have the end of its log"
+        );
+        member.accept_loss();
     }
 
     /// The newest [`Output::Remember`] is on disk, and does not put this node in question. A
@@ -251,11 +269,11 @@ impl Replica {
         let listed = |key: &NodeId| self.node.roster.get(displaced::node_of(*key)).is_some();
         witness.seen.retain(|key, _| listed(key));
         let is_in_question = witness.is_in_question() || witness.is_catching_up;
-        let is_only_cut = is_in_question && witness.is_only_cut;
+        let cut_from = witness.cut_from;
         let mut seen = witness.seen.clone();
         seen.extend([displaced::mark_of(self.node.identity())]);
         let incarnation = self.node.identity().incarnation;
-        let memory = Memory { incarnation, is_in_question, is_only_cut, seen };
+        let memory = Memory { incarnation, is_in_question, cut_from, seen };
         self.node.output(Output::Remember(memory));
     }
 
@@ -263,14 +281,9 @@ impl Replica {
     pub(in super::super) fn begin_plainly(&mut self) {
         self.node.await_voters(Vec::new());
         let witness = &mut self.node.witness;
-        witness.says = Provenance { tag: witness.says.tag, ..Provenance::default() };
-        witness.is_unstored = true;
-        (witness.holds, witness.holds_at) = (EntryIndex(0), 0);
-        witness.aside.clear();
-        witness.answers.clear();
-        (witness.is_catching_up, witness.complete_with) = (false, None);
-        (witness.is_doubt_on_disk, witness.is_only_cut) = (false, false);
-        let says = witness.says;
+        let says = Provenance { tag: witness.says.tag, ..Provenance::default() };
+        let seen = std::mem::take(&mut witness.seen);
+        *witness = Witness { says, seen, is_unstored: true, ..Witness::default() };
         self.node.output(Output::Provenance(says));
     }
 
@@ -309,13 +322,11 @@ impl Replica {
             return self.node.output(Output::send(peer, PeerMessage::Standing(self.standing())));
         };
         let core = member.core();
-        let leads = core.role() == Role::Leader && core.has_committed_in_term();
-        let testimony = if leads && core.connected_quorum() {
+        let testimony = if core.has_committed_in_term() && core.has_storing_quorum() {
             Testimony::Replaced
         } else {
-            let (last, last_term) = core.last();
-            let (term, is_led) = (core.term(), core.leader().is_some());
-            Testimony::Log { last, last_term, term, is_led, config: core.config().clone() }
+            let Report { end: (last_term, last), term, config } = core.report();
+            Testimony::Log { last, last_term, term, is_led: core.leader().is_some(), config }
         };
         self.node.output(Output::send(peer, PeerMessage::Disk(testimony)));
     }
@@ -332,19 +343,14 @@ impl Replica {
                 self.trust(Trust::Cleared);
             }
             (Testimony::HadMore, Trust::Plain) => self.come_into_question(from),
-            (Testimony::HadMore, Trust::InQuestion) if self.node.witness.is_only_cut => {
-                warn!(node = from.node.0, "this node had more, as another node knows");
-                let witness = &mut self.node.witness;
-                (witness.is_only_cut, witness.is_unstored) = (false, true);
-                self.remember();
-            }
             (Testimony::Replaced, Trust::InQuestion) => {
                 warn!("the cluster went on without this node, which takes its state anew");
                 let (genesis, epoch) = (member.genesis().clone(), self.node.epoch);
                 self.be_reborn(genesis, epoch);
             }
-            (Testimony::Log { .. }, Trust::InQuestion) => {
-                self.node.witness.answers.insert(from, Some(testimony.clone()));
+            (&Testimony::Log { last, last_term, term, ref config, .. }, Trust::InQuestion) => {
+                let report = Report { end: (last_term, last), term, config: config.clone() };
+                self.node.witness.reports.insert(from.node, report);
                 self.look_at_testimonies();
             }
             // The question is resolved, but the sender does not know that and has dropped the link.
@@ -370,29 +376,33 @@ impl Replica {
         self.take_new_identity();
     }
 
-    /// Clears this node once all peers that may have decided something together with it have
-    /// answered.
+    /// Clears this node once every member has answered.
     fn look_at_testimonies(&mut self) {
         let Stage::Member(member) = &self.stage else { return };
         let (witness, core) = (&self.node.witness, member.core());
         if !witness.is_in_question() {
             return;
         }
-        let ((newest, config), mut newest_term) = (witness.newest_log(core), Term(0));
-        let mut are_enough = witness.has_answers_for(config, core.identity())
-            && self.silent_joiners(config).next().is_none();
-        for answer in witness.answers.values().flatten() {
-            let Testimony::Log { term, is_led, .. } = answer else { continue };
-            newest_term = newest_term.max(*term);
-            are_enough &= !is_led;
+        let mut forgotten = core.forgotten(&witness.reports);
+        // An earlier release cannot use this node's qualified vote, so its own rule holds.
+        if let CoreInput::Forgot { bound, .. } = &mut forgotten
+            && witness.aside.keys().any(|peer| witness.earlier_releases.contains(peer))
+        {
+            *bound = witness.reports.values().map(|report| report.end).max().unwrap_or_default();
         }
-        if are_enough {
-            let ((last_term, last), term) = (newest, newest_term);
-            if let Stage::Member(member) = &mut self.stage {
-                member.forgot(&mut self.node, CoreInput::Forgot { last, last_term, term });
-            }
-            self.be_cleared();
+        let is_here = |who: Identity| who == core.identity() || witness.is_aside(who.node);
+        let is_blocking = core.newest_config(&witness.reports).is_quorum(is_here);
+        let is_complete = self.silent_witnesses().is_empty();
+        if !is_complete && !self.has_waited_enough(is_blocking) {
+            return;
         }
+        if let Stage::Member(member) = &mut self.stage {
+            member.disk_was_restored(&mut self.node, forgotten);
+        }
+        if !is_complete {
+            self.accept_loss();
+        }
+        self.be_cleared();
     }
 
     /// A witness knows that this node once had more than its disk has.
@@ -403,7 +413,6 @@ impl Replica {
             "this node's disk was put back to an earlier state, as another node knows: it takes no \
              part until the others are there"
         );
-        self.node.witness.is_only_cut = false;
         self.trust(Trust::InQuestion);
         self.hold_back(true);
     }
@@ -414,7 +423,7 @@ impl Replica {
         if !self.node.witness.is_in_question() {
             return;
         }
-        info!("this node's disk has all that matters");
+        info!("this node takes part again, and fetches what its disk lacks");
         self.trust(Trust::Cleared);
         self.hold_back(false);
     }
@@ -432,7 +441,7 @@ impl Replica {
         debug_assert_ne!(trust, Trust::Plain, "only a new process or incarnation is plain");
         self.break_links();
         let witness = &mut self.node.witness;
-        (witness.is_catching_up, witness.complete_with) = (trust == Trust::Cleared, None);
+        witness.is_catching_up = trust == Trust::Cleared;
         witness.says.trust = trust;
         witness.is_unstored = true;
         let says = witness.says;
@@ -447,6 +456,6 @@ impl Replica {
         peers.into_iter().for_each(|peer| self.link_broke(peer));
         debug_assert!(self.node.links.is_empty(), "links are left: {:?}", self.node.links);
         self.node.witness.aside.clear();
-        self.node.witness.answers.clear();
+        self.node.witness.reports.clear();
     }
 }

@@ -80,6 +80,7 @@ fn consensus() -> Vec<PeerMessage> {
         MessageBody::PreVoteAnswer { granted: true },
         MessageBody::Vote { last, last_term, transfer: false },
         MessageBody::VoteAnswer { granted: false },
+        MessageBody::QualifiedAnswer { pre_vote: true, granted: false },
         MessageBody::Append {
             previous: last,
             previous_term: last_term,

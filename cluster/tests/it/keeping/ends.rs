@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use super::{is_ready_within, machines};
 use crate::support::disks::Disks;
-use crate::support::mini::{Machine, Mini, settings};
+use crate::support::mini::{Machine, Mini, others, ready, settings};
 use crate::support::{Node, add, amount, dictionary, eventually};
-use quorate_cluster::replica::{ReplicaSettings, Trust};
+use quorate_cluster::replica::{Input, PeerMessage, ReplicaSettings};
 use quorate_cluster::storage::Storage;
 use quorate_cluster::{
     AdminAnswer, AdminClient, AdminError, AdminRequest, ClusterError, Phase, ProblemKind,
     StoppedNode,
 };
-use quorate_consensus::{Identity, NodeId};
+use quorate_consensus::{Identity, Message, MessageBody, NodeId, Term};
 use quorate_durable::DurableError;
 use quorate_engine::DatabaseParams;
 use quorate_kit::Random;
@@ -35,6 +35,10 @@ fn running(ranks: &[u32]) -> (Mini, Vec<Machine>) {
 
 /// Kills a node and starts it again. A damaged log is put aside, as `Database::open` does it.
 fn restart(mini: &mut Mini, node: usize, machine: &mut Machine) {
+    restart_with(mini, node, machine, 0);
+}
+
+fn restart_with(mini: &mut Mini, node: usize, machine: &mut Machine, accept_loss_after_ms: u64) {
     mini.nodes[node].storage = None;
     let params = Machine::params(true, 1);
     let storage = match Storage::open(machine.disks(), params) {
@@ -46,7 +50,8 @@ fn restart(mini: &mut Mini, node: usize, machine: &mut Machine) {
     };
     let identity = Identity::new(node as u32, 777 + u128::from(mini.now()));
     let ranks = vec![1; mini.nodes.len()];
-    mini.reboot(ReplicaSettings { identity, ..settings(node as u32, &ranks) }, storage.unwrap());
+    let own = ReplicaSettings { identity, accept_loss_after_ms, ..settings(node as u32, &ranks) };
+    mini.reboot(own, storage.unwrap());
 }
 
 /// Nodes 0 and 1 acknowledge a commit while node 2 is cut off. Then node 1 is cut off too.
@@ -75,6 +80,135 @@ fn cut_and_waiting() -> Mini {
     restart(&mut mini, 1, &mut disks[1]);
     assert!(!is_ready_within(&mut mini, &[0, 1], 3_000));
     mini
+}
+
+/// Breaks the body of the newest write, and leaves its header whole.
+fn tear(machine: &Machine) {
+    machine.log.damage_end(1, &mut Random::for_disk(0)).unwrap();
+}
+
+#[test]
+fn a_quorum_goes_on_at_once_if_a_peer_has_the_torn_entry() {
+    // Also if the write is known to be synced, and the node has entered a later term since.
+    for has_campaigned in [false, true] {
+        let (mut mini, mut disks) = acknowledged_by_two();
+        if has_campaigned {
+            let (from, term) = (mini.nodes[2].identity, Term(9));
+            let body = MessageBody::VoteAnswer { granted: false };
+            mini.link(0, 2);
+            mini.step(
+                0,
+                Input::Receive { from, message: PeerMessage::Core(Message { term, body }) },
+            );
+            mini.store(0);
+            mini.cut(0, 2);
+        }
+        let identity = mini.nodes[0].identity;
+        tear(&disks[0]);
+        restart(&mut mini, 0, &mut disks[0]);
+        restart(&mut mini, 1, &mut disks[1]);
+        assert!(is_ready_within(&mut mini, &[0, 1], 1_000), "{has_campaigned}");
+        assert!(mini.nodes[0].knows("acknowledged"));
+        assert_eq!(mini.nodes[0].identity, identity);
+    }
+}
+
+#[test]
+fn a_cut_node_follows_its_leader_without_an_image_or_an_election() {
+    for way in [1, 3] {
+        let (mut mini, mut disks) = running(&[1; 3]);
+        let leader = mini.leader().unwrap();
+        let [cut, other] = others(leader);
+        let (identity, term) = (mini.nodes[cut].identity, mini.nodes[leader].replica.status().term);
+        disks[cut].log.damage_end(way, &mut Random::for_disk(0)).unwrap();
+        restart(&mut mini, cut, &mut disks[cut]);
+        [leader, other].into_iter().for_each(|peer| mini.meet(cut, peer));
+        mini.run_until("it is ready", |mini| ready(mini, cut));
+        let node = &mini.nodes[cut];
+        assert_eq!((node.identity, node.replica.status().term), (identity, term));
+        assert_eq!(node.replica.counters().images_begun, 0);
+        // It counts at once, and after a restart.
+        [cut, other].into_iter().for_each(|node| mini.cut(node, leader));
+        restart(&mut mini, cut, &mut disks[cut]);
+        assert!(is_ready_within(&mut mini, &[cut, other], 2_000));
+    }
+}
+
+#[test]
+fn a_waiting_quorum_names_the_risk_and_the_one_command() {
+    let mini = cut_and_waiting();
+    let address = &settings(1, &[1; 3]).addresses[1];
+    for node in [0, 1] {
+        let status = mini.nodes[node].replica.status();
+        let why = &status.waiting_for[0].1;
+        assert!(!status.quorum && why.contains("as node 0 may have lost"), "{why}");
+        assert!(
+            why.contains("start node 2") && why.ends_with(&format!("--from {address}`")),
+            "{why}"
+        );
+    }
+}
+
+#[test]
+fn the_setting_ends_the_wait_only_after_a_quorum_has_waited_that_long() {
+    for is_copied in [false, true] {
+        let (mut mini, mut disks) = acknowledged_by_two();
+        match is_copied {
+            true => disks[0].log.copy_files(),
+            false => drop(disks[0].log.damage_end(3, &mut Random::for_disk(0))),
+        }
+        restart_with(&mut mini, 0, &mut disks[0], 2_000);
+        mini.run(3_000); // without a quorum the time does not count
+        assert!(!is_ready_within(&mut mini, &[0, 1], 1_900));
+        assert!(is_ready_within(&mut mini, &[0, 1], 4_000));
+        assert!(mini.nodes[0].knows("acknowledged"));
+    }
+}
+
+/// Two cut nodes and two sound ones are four of five, and none of them has the commit.
+#[test]
+fn two_cut_nodes_of_five_do_not_vouch_for_each_other() {
+    let mut disks = machines(5);
+    let mut mini = Mini::open(&[1; 5], &disks, true);
+    assert!(is_ready_within(&mut mini, &[0, 1, 2, 3, 4], 10_000));
+    for (holder, other) in (0..3).flat_map(|holder| [(holder, 3), (holder, 4)]) {
+        mini.cut(holder, other);
+    }
+    mini.run(2_000);
+    mini.commit(2, "acknowledged");
+    for node in [0, 1] {
+        mini.run(10);
+        mini.cut(node, 2);
+        tear(&disks[node]);
+    }
+    [0, 1].into_iter().for_each(|node| restart(&mut mini, node, &mut disks[node]));
+    assert!(!is_ready_within(&mut mini, &[0, 1, 3, 4], 3_000));
+    assert!(is_ready_within(&mut mini, &[0, 1, 2, 3, 4], 10_000));
+    assert!(mini.nodes.iter().all(|node| node.knows("acknowledged")));
+}
+
+#[test]
+fn a_learner_with_the_entry_that_all_voters_lost_passes_it_on() {
+    let mut disks = machines(4);
+    let mut mini = Mini::open(&[1, 1, 1, 0], &disks, true);
+    assert!(is_ready_within(&mut mini, &[0, 1, 2, 3], 10_000));
+    mini.commit_when_ready("acknowledged");
+    for node in ALL {
+        tear(&disks[node]);
+        restart(&mut mini, node, &mut disks[node]);
+    }
+    assert!(!is_ready_within(&mut mini, &ALL, 2_000));
+    assert!(is_ready_within(&mut mini, &[0, 1, 2, 3], 5_000));
+    assert!(mini.nodes.iter().all(|node| node.knows("acknowledged")));
+}
+
+#[test]
+fn a_sole_voter_does_not_take_damage_to_a_synced_write_for_a_tear() {
+    let (mut mini, disks) = running(&[1]);
+    mini.nodes[0].storage.take().unwrap().mark().unwrap();
+    tear(&disks[0]);
+    let opened = Storage::open(disks[0].disks(), Machine::params(true, 1));
+    assert!(matches!(opened, Err(DurableError::Log(LogError::Damaged { .. }))));
 }
 
 #[test]
@@ -152,8 +286,7 @@ fn clusters_come_back_by_themselves_when_every_log_is_torn() {
             assert!(mini.nodes.iter().all(|node| node.knows("early")));
         }
         restart(&mut mini, 0, &mut disks[0]);
-        mini.run(1);
-        assert_eq!(mini.nodes[0].provenance.trust, Trust::Plain, "the doubt is over");
+        assert_eq!(mini.nodes[0].replica.core().unwrap().bound(), None, "the doubt is over");
     }
 }
 

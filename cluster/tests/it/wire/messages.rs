@@ -126,6 +126,8 @@ fn core() -> impl Strategy<Value = Message> {
             MessageBody::Vote { last, last_term, transfer }
         }),
         any::<bool>().prop_map(|granted| MessageBody::VoteAnswer { granted }),
+        any::<(bool, bool)>()
+            .prop_map(|(pre_vote, granted)| MessageBody::QualifiedAnswer { pre_vote, granted }),
         append(),
         (entry_index(), term(), any::<bool>(), any::<u64>()).prop_map(
             |(matched, matched_term, accepted, round)| {

@@ -71,6 +71,9 @@ impl World {
         self.expire_all()?;
         self.restart_in_turn(seed)?;
         self.become_whole()?;
+        if self.strike_twice(seed)? {
+            self.become_whole()?;
+        }
         self.check_end()?;
         if self.rng.below(4) == 0 { self.leave_all() } else { self.stop_all() }
     }

@@ -48,12 +48,12 @@ impl World {
         }
     }
 
-    pub(super) fn restart(&mut self, slot: usize) -> Result<(), String> {
+    pub(crate) fn restart(&mut self, slot: usize) -> Result<(), String> {
         let twin = self.nodes.len() / 2 + self.node_of(slot);
         let other_serves = self.calm && slot != twin && self.nodes[twin].is_some();
         let done = self.calm && (slot == twin || !self.operators.lists(self.node_of(slot)));
         // A process that starts when all others were told to stop would look for them without end.
-        let too_late = self.stopping || self.rolling.keeps_down(slot);
+        let too_late = self.stopping || self.rolling.keeps_down(slot) || self.dead.contains(&slot);
         if self.nodes[slot].is_some() || other_serves || done || too_late {
             return Ok(());
         }

@@ -6,6 +6,11 @@ use quorate_consensus::{EntryIndex, MessageBody, Role};
 
 use super::{Event, World};
 use crate::node::Process;
+
+fn is_vote(body: &MessageBody) -> bool {
+    matches!(body, MessageBody::VoteAnswer { .. } | MessageBody::QualifiedAnswer { .. })
+}
+
 fn key_of(process: &Process) -> (u64, u64) {
     (process.stamp.epoch.counter, process.stamp.epoch.bits)
 }
@@ -23,7 +28,7 @@ impl World {
         let Some(process) = &self.nodes[slot] else { return Ok(()) };
         for output in outputs {
             if let Output::Send { to, message: PeerMessage::Core(message) } = output
-                && (is_end || matches!(message.body, MessageBody::VoteAnswer { .. }))
+                && (is_end || is_vote(&message.body))
             {
                 let checker = self.checkers.entry(key_of(process)).or_default();
                 checker.hear(process.identity, *to, message)?;

@@ -117,17 +117,30 @@ fn a_node_that_forgot_entries_elects_nobody_without_them() {
     kill(&mut world, forgetful);
     world.nodes[forgetful].disk = earlier;
     world.boot(forgetful);
-    world.step(forgetful, Input::Forgot { last, last_term, term });
-    assert!(world.core(forgetful).lacks_entries());
+    world.step(forgetful, Input::Forgot { bound: (last_term, last), term });
+    assert!(world.core(forgetful).bound().is_some());
     world.boot(away);
     world.run(5000);
     assert_eq!(world.leader(), None, "neither has the committed entry");
     world.boot(leader);
     world.run(1000);
     assert_eq!(world.leader(), Some(leader));
-    assert!(!world.core(forgetful).lacks_entries());
+    assert_eq!(world.core(forgetful).bound(), None);
     assert!(world.core(away).commit() > last);
     is_clean(&world);
+}
+
+#[test]
+fn a_restored_node_that_accepts_the_loss_does_not_vote_twice() {
+    let start = Start::genesis(Config::new(members(&[1, 1, 1])).unwrap());
+    let mut core = Core::new(Settings::default(), id(0), start, 0);
+    let (term, mut out) = (Term(3), Vec::new());
+    core.step(0, Input::Forgot { bound: (term, EntryIndex::UNKNOWN), term }, &mut out);
+    core.accept_loss();
+    let body = MessageBody::Vote { last: EntryIndex(5), last_term: Term(2), transfer: false };
+    core.step(0, Input::Receive { from: id(1), message: Message { term, body } }, &mut out);
+    let Some(Output::Send { message, .. }) = out.last() else { panic!("{out:?}") };
+    assert_eq!(message.body, MessageBody::VoteAnswer { granted: false });
 }
 
 #[test]

@@ -52,6 +52,7 @@ pub fn settings(id: u32, ranks: &[u32]) -> ReplicaSettings {
         silence_ms: 3_000,
         stop_limit_ms: 5_000,
         departed_after_ms: 1_000,
+        accept_loss_after_ms: 0,
         image_piece_bytes: 1 << 16,
         image_piece_objects: 1_000,
         image_rate_bytes_per_s: 0,
