@@ -29,6 +29,8 @@ pub enum Action {
     Sync(usize),
     /// A node dies and restarts. This many of its pending writes had reached the disk.
     Crash(usize, usize),
+    /// A node dies, and restarts without its last entry, not knowing how many it lost.
+    Cut(usize),
     /// A node dies and returns without state, as a new incarnation.
     Forget(usize),
 }

@@ -1,5 +1,5 @@
 //! The safety rules. Each is checked at the step that could break it; a broken rule stays in the
-//! state, and each rule is a property of the search. Must never use the core's own quorum function:
+//! state, and ends the search. Must never use the core's own quorum function:
 //! ranks are added up again here, as plainly as possible.
 
 use std::sync::Arc;
@@ -29,22 +29,15 @@ pub enum Wrong {
     TwoChanges,
     /// A confirmed read can miss an entry that was committed before the read began.
     StaleRead,
+    /// A connected quorum can show that it holds every commit, and commits nothing.
+    StaysDown,
+    /// A quorum commits although it cannot show that, and a member is absent.
+    TakesRisk,
+    /// A connected quorum waits, and none of its nodes says why.
+    WaitsInSilence,
 }
 
 impl Wrong {
-    /// All rules, in the order of the variants.
-    pub const ALL: [Self; 9] = [
-        Self::TwoLeaders,
-        Self::VotedTwice,
-        Self::LogsDiffer,
-        Self::CommitChanged,
-        Self::NotOnQuorum,
-        Self::LeaderIncomplete,
-        Self::QuorumsApart,
-        Self::TwoChanges,
-        Self::StaleRead,
-    ];
-
     /// The rule, as reports name it.
     pub const fn rule(self) -> &'static str {
         match self {
@@ -57,11 +50,14 @@ impl Wrong {
             Self::QuorumsApart => "neighbouring configurations share quorums",
             Self::TwoChanges => "one change of members at a time",
             Self::StaleRead => "confirmed reads are fresh",
+            Self::StaysDown => "a quorum with all commits comes back",
+            Self::TakesRisk => "a quorum that may lack a commit waits",
+            Self::WaitsInSilence => "a waiting quorum says why",
         }
     }
 }
 
-/// The entries that a dead incarnation held when it ended.
+/// The entries that a node held before it lost its state, or a part of its log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Dead {
     pub(crate) who: Identity,
@@ -105,6 +101,10 @@ impl Truth {
         EntryIndex(self.committed.len() as u64)
     }
 
+    pub(crate) fn committed_entries(&self) -> impl Iterator<Item = &Entry> {
+        self.committed.iter().map(|(entry, _)| entry)
+    }
+
     /// The node has become leader of its term.
     pub(crate) fn leads(&mut self, core: &Core) {
         let (who, term) = (core.identity(), core.term());
@@ -130,12 +130,25 @@ impl Truth {
         }
     }
 
-    /// The node commits the entries after `from` up to `upto`.
+    /// The node commits the entries after `from` up to `upto`, which a quorum must hold.
     pub(crate) fn commits<'a>(
         &mut self,
         core: &Core,
         (from, upto): (EntryIndex, EntryIndex),
-        others: impl Iterator<Item = &'a Node> + Clone,
+        all: impl Iterator<Item = &'a Node> + Clone,
+    ) {
+        if !self.is_on_quorum(core, upto, all.clone()) {
+            self.fail(Wrong::NotOnQuorum);
+        }
+        self.note_commit(core, (from, upto), all);
+    }
+
+    /// As [`Truth::commits`], where some of that quorum may have lost the entries since.
+    pub(crate) fn note_commit<'a>(
+        &mut self,
+        core: &Core,
+        (from, upto): (EntryIndex, EntryIndex),
+        others: impl Iterator<Item = &'a Node>,
     ) {
         for entry in core.entries_from(from.next()).take_while(|entry| entry.index <= upto) {
             let place = entry.index.0 as usize - 1;
@@ -145,9 +158,6 @@ impl Truth {
                 Some(_) => Arc::make_mut(&mut self.committed)[place].1 = core.term(),
                 None => Arc::make_mut(&mut self.committed).push((entry.clone(), core.term())),
             }
-        }
-        if !self.is_on_quorum(core, upto, others.clone()) {
-            self.fail(Wrong::NotOnQuorum);
         }
         for leader in others.filter(|other| other.core.role() == Role::Leader) {
             self.is_complete(&leader.core);
@@ -218,7 +228,7 @@ fn halves(config: &Config) -> impl Iterator<Item = &Vec<Member>> {
     std::iter::once(&config.current).chain(&config.next)
 }
 
-fn is_quorum(config: &Config, holders: &[Identity]) -> bool {
+pub(crate) fn is_quorum(config: &Config, holders: &[Identity]) -> bool {
     halves(config).all(|half| {
         let total: u32 = half.iter().map(|member| member.rank).sum();
         let held = half.iter().filter(|member| holders.contains(&member.identity));

@@ -40,11 +40,21 @@ pub enum Event {
     ReadReady,
     /// An image was installed.
     ImageInstalled,
+    /// A node restarted with a log that was cut.
+    LogCut,
+    /// A restored node got its last report.
+    RestoredCleared,
+    /// A node's stored log reached the one that it may have lost.
+    DoubtEnded,
+    /// A connected quorum waited for an absent member.
+    Waited,
+    /// Only the votes of all members could elect a leader.
+    ElectedByAll,
 }
 
 impl Event {
     /// All of them, in the order of the variants.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 22] = [
         Self::LaterLeader,
         Self::EarlyAhead,
         Self::Truncated,
@@ -62,6 +72,11 @@ impl Event {
         Self::LearnerCommits,
         Self::ReadReady,
         Self::ImageInstalled,
+        Self::LogCut,
+        Self::RestoredCleared,
+        Self::DoubtEnded,
+        Self::Waited,
+        Self::ElectedByAll,
     ];
 }
 

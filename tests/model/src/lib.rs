@@ -28,10 +28,12 @@
 //! - **Bounds** of a setup: terms, windows, crashes, changes of members and the like, and how many
 //!   writes to a disk can be under way.
 //!
-//! Liveness is not checked here; the simulators check it.
+//! A second model with coarser steps ([`Damage`]) explores damaged and restored disks in larger
+//! clusters. It also checks that they come back. The simulators check all other liveness.
 
 mod action;
 mod check;
+mod damage;
 mod event;
 mod network;
 mod node;
@@ -41,9 +43,10 @@ mod world;
 
 pub use crate::action::Action;
 pub use crate::check::Wrong;
+pub use crate::damage::{DAMAGES, Damage};
 pub use crate::event::{Event, Tally};
 pub use crate::network::{Cargo, Packet};
+pub use crate::run::{Exploration, Found, explore, explore_damage};
 #[cfg(feature = "planted-bugs")]
-pub use crate::run::explore_mistaken;
-pub use crate::run::{Exploration, Found, explore};
+pub use crate::run::{explore_damage_mistaken, explore_mistaken};
 pub use crate::setup::{FIGURE_8, SETUPS, Setup, Size, Target};

@@ -17,6 +17,22 @@ pub(crate) struct Write {
     pub(crate) entries: Vec<Entry>,
 }
 
+impl Write {
+    /// The write that an [`Output::Persist`](quorate_consensus::Output::Persist) asks for.
+    pub(crate) fn of(
+        core: &Core,
+        hard: Option<HardState>,
+        truncate_from: Option<EntryIndex>,
+        append: Option<(EntryIndex, EntryIndex)>,
+    ) -> Self {
+        let entries = append.map_or_else(Vec::new, |(first, last)| {
+            let kept = core.entries_from(first);
+            kept.take_while(|entry| entry.index <= last).cloned().collect()
+        });
+        Self { hard, truncate_from, entries }
+    }
+}
+
 /// A running node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Node {

@@ -1,6 +1,7 @@
 //! Running a search, and its result.
 
-use std::fmt::Write as _;
+use std::fmt::{Debug, Write as _};
+use std::hash::Hash;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -9,9 +10,13 @@ use quorate_consensus::Bug;
 use stateright::{Checker, HasDiscoveries, Model};
 
 use crate::check::Wrong;
-use crate::event::Event;
+use crate::damage::{Damage, Damaged};
+use crate::event::{Event, Tally};
 use crate::setup::Setup;
 use crate::world::Explored;
+
+/// The one property of a search: a state keeps the first rule that was broken.
+pub(crate) const ALL_RULES: &str = "no rule is broken";
 
 /// A broken rule and how to break it.
 #[derive(Debug)]
@@ -46,34 +51,63 @@ pub struct Exploration {
 /// Explores all states of a setup, breadth first, until a rule is broken. Gives up after about
 /// `limit` steps, if there is a limit. Runs in one thread, so that it is deterministic.
 pub fn explore(setup: &Setup, limit: Option<usize>) -> Exploration {
-    search(Explored::new(setup.clone(), |_| {}), limit)
+    search_worlds(Explored::new(setup.clone(), |_| {}), limit)
 }
 
 /// Explores a setup with cores that make a mistake.
 #[cfg(feature = "planted-bugs")]
 pub fn explore_mistaken(setup: &Setup, bug: Bug, limit: usize) -> Exploration {
     let explored = Explored::new(setup.clone(), |settings| settings.bug = Some(bug));
-    search(explored, Some(limit))
+    search_worlds(explored, Some(limit))
 }
 
-fn search(explored: Explored, limit: Option<usize>) -> Exploration {
+/// As [`explore`], for a setup with damaged disks.
+pub fn explore_damage(setup: &Damage, limit: Option<usize>) -> Exploration {
+    search_damage(Damaged::new(*setup, |_| {}), setup.demands, limit)
+}
+
+/// Explores a setup with damaged disks and with cores that make a mistake.
+#[cfg(feature = "planted-bugs")]
+pub fn explore_damage_mistaken(setup: &Damage, bug: Bug) -> Exploration {
+    search_damage(Damaged::new(*setup, |settings| settings.bug = Some(bug)), &[], None)
+}
+
+fn search_worlds(model: Explored, limit: Option<usize>) -> Exploration {
+    let (tally, demands) = (Arc::clone(&model.tally), model.setup.demands);
+    search(model, &tally, demands, limit, |world| world.truth.wrong)
+}
+
+fn search_damage(model: Damaged, demands: &[Event], limit: Option<usize>) -> Exploration {
+    let tally = Arc::clone(&model.tally);
+    search(model, &tally, demands, limit, |state| state.wrong())
+}
+
+fn search<M>(
+    model: M,
+    tally: &Tally,
+    demands: &[Event],
+    limit: Option<usize>,
+    wrong_of: impl Fn(&M::State) -> Option<Wrong>,
+) -> Exploration
+where
+    M: Model + Send + Sync + 'static,
+    M::State: Clone + Debug + Hash + PartialEq + Send + Sync,
+    M::Action: Clone + Debug + PartialEq + Send + Sync,
+{
     let start = Instant::now();
-    let setup = explored.setup.clone();
-    let tally = Arc::clone(&explored.tally);
-    let mut builder = explored.checker().finish_when(HasDiscoveries::AnyFailures);
+    let mut builder = model.checker().finish_when(HasDiscoveries::AnyFailures);
     if let Some(limit) = limit {
         builder = builder.target_state_count(limit);
     }
     let checker = builder.spawn_bfs().join();
     let mut found = Vec::new();
-    for wrong in Wrong::ALL {
-        if let Some(path) = checker.discovery(wrong.rule()) {
-            let mut text = String::new();
-            for action in path.into_actions() {
-                writeln!(text, "{action:?}").expect("writes to a string");
-            }
-            found.push(Found { wrong, path: text });
+    if let Some(path) = checker.discovery(ALL_RULES) {
+        let wrong = wrong_of(path.last_state()).expect("the property has failed");
+        let mut text = String::new();
+        for action in path.into_actions() {
+            writeln!(text, "{action:?}").expect("writes to a string");
         }
+        found.push(Found { wrong, path: text });
     }
     let events: Vec<_> = Event::ALL.map(|event| (event, tally.count(event))).to_vec();
     let is_missed = |event: &Event| tally.count(*event) == 0;
@@ -84,7 +118,7 @@ fn search(explored: Explored, limit: Option<usize>) -> Exploration {
         depth: checker.max_depth(),
         time: start.elapsed(),
         found,
-        missed: setup.demands.iter().copied().filter(is_missed).collect(),
+        missed: demands.iter().copied().filter(is_missed).collect(),
         events,
         is_complete,
     }

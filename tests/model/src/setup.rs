@@ -6,7 +6,7 @@ use quorate_consensus::{Identity, Member, Settings};
 use crate::event::Event;
 use crate::event::Event::{
     Deposed, EarlyAhead, ImageInstalled, JointEntered, JointLeft, LaterLeader, LearnerCommits,
-    LeftByRank, LostMemory, LostQuorum, LostWrites, OldLifeHeard, ReadReady, Readmitted,
+    LeftByRank, LogCut, LostMemory, LostQuorum, LostWrites, OldLifeHeard, ReadReady, Readmitted,
     SimpleChange, TransferDone, Truncated,
 };
 
@@ -48,6 +48,8 @@ pub struct Setup {
     pub windows: u8,
     /// How many crashes there are, in all.
     pub crashes: u8,
+    /// Whether a crash can also take the last entry from the disk.
+    pub cuts: bool,
     /// The changes of members that leaders are asked for.
     pub targets: &'static [Target],
     /// How many changes are accepted, in all.
@@ -94,6 +96,7 @@ impl Setup {
         terms: 2,
         windows: 1,
         crashes: 0,
+        cuts: false,
         targets: &[],
         changes: 0,
         transfers: 0,
@@ -260,6 +263,16 @@ pub const SETUPS: &[Setup] = &[
         crashes: 1,
         late_disks: true,
         demands: &[LaterLeader, Truncated, LostWrites],
+        ..Setup::CALM
+    },
+    Setup {
+        name: "late and cut",
+        writes: 1,
+        windows: 0,
+        crashes: 1,
+        cuts: true,
+        late_disks: true,
+        demands: &[LaterLeader, Truncated, LogCut],
         ..Setup::CALM
     },
     Setup {

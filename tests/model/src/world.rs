@@ -6,15 +6,17 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use quorate_consensus::{
-    Config, Identity, Input, Member, Message, MessageBody, Payload, Role, Settings, Start, Term,
+    Config, EntryIndex, Identity, Input, Member, Message, MessageBody, Payload, Role, Settings,
+    Start, Term,
 };
 use stateright::{Model, Property};
 
 use crate::action::Action;
-use crate::check::{Dead, Truth, Wrong};
+use crate::check::{Dead, Truth};
 use crate::event::{Event, Tally};
 use crate::network::{Cargo, Network, Packet};
 use crate::node::Node;
+use crate::run::ALL_RULES;
 use crate::setup::{Setup, Target};
 
 /// A setup under exploration.
@@ -136,19 +138,7 @@ impl Model for Explored {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        macro_rules! rules {
-            ($($wrong:ident)*) => {
-                vec![$(Property::always(Wrong::$wrong.rule(), |_: &Self, world: &World| {
-                    world.truth.wrong != Some(Wrong::$wrong)
-                })),*]
-            };
-        }
-        let rules = rules! {
-            TwoLeaders VotedTwice LogsDiffer CommitChanged NotOnQuorum LeaderIncomplete
-            QuorumsApart TwoChanges StaleRead
-        };
-        assert_eq!(rules.len(), Wrong::ALL.len(), "a property for each rule");
-        rules
+        vec![Property::always(ALL_RULES, |_, world: &World| world.truth.wrong.is_none())]
     }
 }
 
@@ -183,7 +173,9 @@ impl World {
         if !node.writes.is_empty() {
             actions.push(Action::Sync(place));
         }
-        if self.left.crashes > 0 && model.setup.writes > 0 {
+        if self.left.crashes > 0 && model.setup.cuts {
+            actions.push(Action::Cut(place));
+        } else if self.left.crashes > 0 && model.setup.writes > 0 {
             let counts = 0..=node.writes.len();
             actions.extend(counts.map(|written| Action::Crash(place, written)));
         }
@@ -256,6 +248,7 @@ impl World {
             }
             Action::Sync(place) => self.sync(model, place),
             Action::Crash(place, written) => self.crash(model, place, written),
+            Action::Cut(place) => self.cut(model, place),
             Action::Forget(place) => self.forget(model, place),
         }
     }
@@ -350,6 +343,26 @@ impl World {
         self.left.crashes -= 1;
         self.nodes[place] = Arc::new(node);
         self.connect_all(model, place);
+    }
+
+    /// Messages of the old process and to it end with its connections, which all peers notice at
+    /// once. `damage` explores peers that notice it late.
+    fn cut(&mut self, model: &Explored, place: usize) {
+        model.tally.note(Event::LogCut);
+        let who = self.who(place);
+        let mut start = self.nodes[place].disk.clone().expect("only a disk is cut");
+        Arc::make_mut(&mut self.truth.dead).push(Dead::new(&self.nodes[place]));
+        let bound = (start.hard.term, EntryIndex::UNKNOWN);
+        start.entries.pop();
+        let mut node = Node::again(&model.settings, who, start, true);
+        node.core.may_have_had(bound);
+        self.left.crashes -= 1;
+        self.nodes[place] = Arc::new(node);
+        self.network.retain(|packet| packet.from != who && packet.to != who);
+        self.connect_all(model, place);
+        for other in (0..self.nodes.len()).filter(|other| *other != place) {
+            self.input(model, other, Input::PeerUp { peer: who });
+        }
     }
 
     /// The process dies and loses all its state.

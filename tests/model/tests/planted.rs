@@ -6,7 +6,9 @@
 //! The random schedules of `consensus` find both.
 
 use quorate_consensus::Bug;
-use quorate_model::{FIGURE_8, Setup, Target, Wrong, explore, explore_mistaken};
+use quorate_model::{
+    DAMAGES, FIGURE_8, Setup, Target, Wrong, explore, explore_damage_mistaken, explore_mistaken,
+};
 
 struct Planted {
     bug: Bug,
@@ -63,6 +65,23 @@ fn each_planted_bug_is_found_within_its_bound() {
         }
     }
     assert!(missed.is_empty(), "not found as stated: {missed:?}");
+}
+
+/// No rule for damaged disks is needless: the model breaks without each.
+#[test]
+fn each_rule_for_damaged_disks_is_needed() {
+    for (bug, name) in [
+        (Bug::LostEntriesIgnored, "cut"),
+        (Bug::QualifiedVoteCounts, "cut five"),
+        (Bug::BoundByOwnLog, "cut"),
+        (Bug::LearnersIgnored, "cut promotion"),
+        (Bug::PreviousMembersIgnored, "cut removal"),
+        (Bug::OneReportIsEnough, "restored"),
+    ] {
+        let setup = DAMAGES.iter().find(|setup| setup.name == name).unwrap();
+        let found = explore_damage_mistaken(setup, bug).found;
+        assert!(!found.is_empty(), "{bug:?} is not found in {name}");
+    }
 }
 
 #[test]

@@ -69,13 +69,7 @@ impl Stepping<'_> {
         let tally = &self.model.tally;
         match output {
             Output::Persist { hard, truncate_from, append, .. } => {
-                let core = &self.node.core;
-                let entries = append.map_or_else(Vec::new, |(first, last)| {
-                    let kept = core.entries_from(first);
-                    kept.take_while(|entry| entry.index <= last).cloned().collect()
-                });
-                let (hard, truncate_from) = (*hard, *truncate_from);
-                self.node.write(Write { hard, truncate_from, entries });
+                self.node.write(Write::of(&self.node.core, *hard, *truncate_from, *append));
                 if append.is_some() {
                     let others = others(&self.world.nodes, self.place);
                     self.world.truth.matches(&self.node.core, others);
@@ -154,9 +148,15 @@ impl Stepping<'_> {
     }
 
     fn send(&mut self, to: Identity, message: Message) {
-        let is_pre_vote =
-            matches!(message.body, MessageBody::PreVote { .. } | MessageBody::PreVoteAnswer { .. });
-        let is_refusal = matches!(message.body, MessageBody::VoteAnswer { granted: false });
+        use MessageBody::{PreVote, PreVoteAnswer, QualifiedAnswer, VoteAnswer};
+        let is_pre_vote = matches!(
+            message.body,
+            PreVote { .. } | PreVoteAnswer { .. } | QualifiedAnswer { pre_vote: true, .. }
+        );
+        let is_refusal = matches!(
+            message.body,
+            VoteAnswer { granted: false } | QualifiedAnswer { granted: false, .. }
+        );
         if is_pre_vote && !self.model.setup.pre_votes || is_refusal && !self.model.setup.gossip {
             return;
         }
@@ -197,7 +197,8 @@ fn others(nodes: &[Arc<Node>], place: usize) -> impl Iterator<Item = &Node> + Cl
 /// flight.
 fn votes_against(network: &Network, from: Identity, to: Identity, message: &Message) -> bool {
     let vote_for = |message: &Message, from: Identity, to: Identity| match message.body {
-        MessageBody::VoteAnswer { granted: true } => Some(to),
+        MessageBody::VoteAnswer { granted: true }
+        | MessageBody::QualifiedAnswer { pre_vote: false, granted: true } => Some(to),
         MessageBody::Vote { .. } => Some(from),
         _ => None,
     };
