@@ -185,7 +185,7 @@ pub use quorate_cluster::{
     NodeInfo, NotifyCallback, OpenError, Opening, OpeningStep, Options, OutcomeError, ParamsError,
     Phase, Problem, ProblemKind, Progress, QueueOptions, QuorumCallback, QuorumReason,
     REVOKED_CLASS, RUN_LIMIT, Recovery, RejectReason, ReloadError, RestoreError, Revoked, Role,
-    ShareError, StoppedNode, StorageState, TlsParams, UnknownRole, UserRole, VerifyMode,
+    ShareError, Shortfall, StoppedNode, StorageState, TlsParams, UnknownRole, UserRole, VerifyMode,
     WaitingFor, change_key, stored_schema, user_secret,
 };
 

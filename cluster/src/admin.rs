@@ -9,12 +9,16 @@ use thiserror::Error;
 
 use crate::epoch::Epoch;
 use crate::rights::{Denied, Revoked, UserRole};
+use crate::shortfall::Shortfall;
 use crate::status::ClusterStatus;
 
 /// An operator's request to a node of a running cluster.
 ///
 /// Any member accepts a change, and passes it to the leader, which logs it. Only one change is
 /// under way at a time.
+///
+/// `RemoveNode`, `SetRank` and `Revoke` fail with [`AdminError::WouldLoseQuorum`] if the working
+/// nodes would be no quorum afterwards, unless they are [`Forced`](Self::Forced).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AdminRequest {
@@ -62,6 +66,9 @@ pub enum AdminRequest {
     Reinstate(Revoked),
     /// Set the time of procedures back to that of the nodes' clocks, after those were ahead.
     ResetClock,
+    /// The same request without the check of the quorum that it leaves. A removal or a rank is
+    /// logged, and takes effect when enough nodes are back. A revocation takes effect at once.
+    Forced(Box<AdminRequest>),
 }
 
 impl AdminRequest {
@@ -69,6 +76,7 @@ impl AdminRequest {
     pub fn needs(&self) -> UserRole {
         match self {
             Self::Status => UserRole::Monitor,
+            Self::Forced(request) => request.needs(),
             Self::AddNode { .. }
             | Self::RemoveNode { .. }
             | Self::SetRank { .. }
@@ -78,6 +86,14 @@ impl AdminRequest {
             | Self::Reinstate(_)
             | Self::ResetClock
             | Self::Recover => UserRole::Operator,
+        }
+    }
+
+    /// The request itself, and whether it is forced.
+    pub(crate) fn unforced(&self) -> (&Self, bool) {
+        match self {
+            Self::Forced(request) => (request.unforced().0, true),
+            request => (request, false),
         }
     }
 }
@@ -226,4 +242,7 @@ pub enum AdminError {
     /// The caller's role does not allow the request.
     #[error("{0}; nothing was changed")]
     Denied(Denied),
+    /// The working nodes would be no quorum after the request.
+    #[error("nothing was changed, because {0}; make sure that all other nodes work first")]
+    WouldLoseQuorum(Shortfall),
 }

@@ -347,7 +347,8 @@ impl AdminClient {
         if self.broken {
             return Err(self.broke(io::ErrorKind::NotConnected));
         }
-        if let Some(error) = self.unreadable(request) {
+        let request = &self.in_its_terms(request);
+        if let Some(error) = self.unreadable(request.unforced().0) {
             return Ok(AdminAnswer::Refused(error));
         }
         self.broken = true;
@@ -364,6 +365,18 @@ impl AdminClient {
         Ok(answer)
     }
 
+    /// An older node checks no quorum, and revokes a serial number of all issuers.
+    fn in_its_terms(&self, request: &AdminRequest) -> AdminRequest {
+        if self.is_granted(crate::wire::READS_QUORUM_CHECKS) {
+            return request.clone();
+        }
+        match request.unforced().0 {
+            AdminRequest::Revoke(revoked) => AdminRequest::Revoke(revoked.of_any_issuer()),
+            AdminRequest::Reinstate(revoked) => AdminRequest::Reinstate(revoked.of_any_issuer()),
+            other => other.clone(),
+        }
+    }
+
     /// Why the node could not read a request. It would close the connection, and so leave the
     /// caller in doubt.
     fn unreadable(&self, request: &AdminRequest) -> Option<AdminError> {
@@ -378,8 +391,12 @@ impl AdminClient {
                     let what = "its release has no revocations, so upgrade all nodes".to_owned();
                     return Some(AdminError::Unsupported { what });
                 }
-                let (Revoked::Serial(text) | Revoked::User(text)) = revoked;
-                text
+                match revoked {
+                    Revoked::Serial(text) | Revoked::User(text) => text,
+                    Revoked::Issued { issuer, serial } => {
+                        std::cmp::max_by_key(issuer, serial, |text| text.len())
+                    }
+                }
             }
             _ => return None,
         };

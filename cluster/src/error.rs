@@ -12,6 +12,7 @@ use thiserror::Error;
 use crate::address::NetworkType;
 use crate::epoch::Epoch;
 use crate::rights::{Denied, UserRole};
+use crate::shortfall::Shortfall;
 
 /// [`ClusterParams`](crate::ClusterParams) that cannot work. Nothing was opened.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -511,6 +512,9 @@ pub enum ClusterError {
          was changed, stop the cluster instead"
     )]
     LastVoter,
+    /// The other working nodes would be no quorum after this node has detached.
+    #[error("this node stays a member, because {0}; bring that node back or remove it first")]
+    WouldLoseQuorum(Shortfall),
     /// An operator took the node out of the cluster.
     #[error(
         "this node was removed from the cluster; its data can still be read; to take part again it \

@@ -43,6 +43,8 @@ pub enum ReplicaBug {
     StampsByOwnClock,
     /// The reading of another node's clock counts however old it is.
     StaleClockCounted,
+    /// The leader checks a change of members as if no node were down.
+    DownNodeCounted,
 }
 
 /// Faults that a test can plant in a node's storage.

@@ -1,4 +1,4 @@
-//! The diagnosis of a status: how many nodes the cluster can lose, and its problems in words.
+//! The diagnosis of a status: its problems in words.
 //!
 //! The command, the status page and Python all show this one diagnosis.
 
@@ -14,9 +14,6 @@ use crate::problem_kind::ProblemKind;
 use crate::reason::AT_RISK;
 use crate::status::{ClusterMember, ClusterStatus};
 use crate::text::printable;
-
-/// A connected node that leaves a health query unanswered for this long counts as silent.
-const SILENT_FROM: Duration = Duration::from_secs(1);
 
 /// A node that has not caught up for this long counts as lagging.
 const LAGGING_FROM: Duration = Duration::from_secs(2);
@@ -88,22 +85,9 @@ fn is_stuck(health: &NodeHealth) -> bool {
 }
 
 impl ClusterMember {
-    /// Whether the node is connected and has left a health query unanswered for a second or more.
-    pub fn is_silent(&self) -> bool {
-        self.connected && self.silent_for.is_some_and(|time| time >= SILENT_FROM)
-    }
-
     /// The node's health, unless that is an old report of a node that no longer answers.
     fn present_health(&self) -> Option<&NodeHealth> {
         self.health.as_ref().filter(|_| self.connected && !self.is_silent())
-    }
-
-    /// Whether its vote can be counted on.
-    fn holds_commits(&self) -> bool {
-        let is_able = |health: &NodeHealth| {
-            matches!(health.phase, Phase::Member | Phase::Forming) && !is_stuck(health)
-        };
-        self.connected && !self.is_silent() && self.health.as_ref().is_none_or(is_able)
     }
 }
 
@@ -111,23 +95,6 @@ impl ClusterStatus {
     /// The health of the asked node; none from a node of the first release.
     pub fn health(&self) -> Option<&NodeHealth> {
         self.members.iter().find(|member| member.info.node_id == self.node_id)?.health.as_ref()
-    }
-
-    /// How many more nodes may fail, whichever they are, while commits go on; none if they cannot
-    /// go on now. A node that is silent or stores nothing counts as failed.
-    pub fn can_lose(&self) -> Option<u32> {
-        let rank = |member: &ClusterMember| u64::from(member.rank);
-        let total: u64 = self.members.iter().map(rank).sum();
-        let working = self.members.iter().filter(|member| member.holds_commits());
-        let mut ranks: Vec<u64> = working.map(rank).collect();
-        ranks.sort_unstable();
-        // The greatest ranks may be the ones to fail, so the smallest must make the quorum.
-        let mut held = 0;
-        let needed = ranks.iter().position(|rank| {
-            held += rank;
-            2 * held > total
-        })?;
-        self.quorum.then_some((ranks.len() - needed - 1) as u32)
     }
 
     /// All problems that the asked node sees, the gravest first.
@@ -211,10 +178,13 @@ impl ClusterStatus {
         let Some(health) = &member.health else { return Vec::new() };
         let mut found = health.own_problems(&format!("node {node}"));
         let is_stuck = is_stuck(health);
-        if let Some(own) = &health.misplaced_at {
+        // Each node prefers its own list, so an old stored address matters only if links are down.
+        let matters = |own: &&String| *own != addr || !health.unreachable.is_empty();
+        if let Some(own) = health.misplaced_at.as_ref().filter(matters) {
+            let listed = if own == addr { "the address that its log names" } else { addr };
             let text = format!(
-                "node {node} was opened at {own}, and the cluster's list has it at {addr}; open it \
-                 with that address, or change the list with `quorate member address`"
+                "node {node} was opened at {own}, and the cluster's list has it at {listed}; open \
+                 it with that address, or change the list with `quorate member address`"
             );
             found.push((ProblemKind::WrongAddress, text));
         }

@@ -86,6 +86,20 @@ impl Progress {
     }
 }
 
+impl Opening {
+    /// Whether this node and another have refused each other.
+    #[doc(hidden)]
+    pub fn is_refused(&self) -> bool {
+        // A caller whose TLS handshake fails has not said who it is, so only the reason shows that.
+        let has_failed_tls = |waiting: &WaitingFor| {
+            waiting.why.split_once("TLS: ").is_some_and(|(_, why)| why.contains("certificate"))
+        };
+        let mut members = self.status.iter().flat_map(|status| &status.members);
+        members.any(|member| member.refusal.is_some())
+            || self.waiting_for.iter().any(has_failed_tls)
+    }
+}
+
 impl Drop for UnderWay {
     fn drop(&mut self) {
         *self.0.0.lock() = None;

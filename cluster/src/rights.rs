@@ -94,13 +94,15 @@ pub(crate) struct Caller {
     pub(crate) classes: Option<Vec<String>>,
     /// The serial number of its certificate, in hexadecimal digits.
     pub(crate) serial: Option<String>,
+    /// The issuers of the certificates that it has shown.
+    pub(crate) issuers: Vec<String>,
 }
 
 impl Caller {
     /// A caller without a certificate.
     pub(crate) fn new(name: &str, address: &str, role: UserRole) -> Self {
         let [name, address] = [name, address].map(|text| printable(text).into_owned());
-        Self { name, address, role, classes: None, serial: None }
+        Self { name, address, role, classes: None, serial: None, issuers: Vec::new() }
     }
 
     /// Checks that the caller has this role or a higher one.
@@ -115,9 +117,9 @@ impl Caller {
 
     /// The revocations that would concern this caller; none if it has no certificate.
     pub(crate) fn revocations(&self) -> impl Iterator<Item = Revoked> {
-        let both =
-            |serial: &String| [Revoked::Serial(serial.clone()), Revoked::User(self.name.clone())];
-        self.serial.iter().flat_map(both)
+        self.serial.iter().flat_map(|serial| {
+            Revoked::concerning(serial, &self.issuers).chain([Revoked::User(self.name.clone())])
+        })
     }
 
     /// Whether the caller may read the class that has this name now.
@@ -166,31 +168,64 @@ pub(crate) const NAME_BYTES_MAX: usize = 256;
 /// The longest serial number, hexadecimal digits. The standard allows 40, and some CAs take more.
 const SERIAL_DIGITS_MAX: usize = 128;
 
+/// The length of the fingerprint of an issuer's name, hexadecimal digits.
+pub(crate) const ISSUER_DIGITS: usize = 32;
+
 /// The certificates that a revocation concerns.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Revoked {
     /// The certificate with this serial number, a user's or a node's. The digits are hexadecimal,
     /// as `quorate cert show` and `openssl x509 -serial` print them; colons may separate them.
+    /// It concerns the CAs that the asked node trusts now, and no later one.
     Serial(String),
     /// All users' certificates with this common name, also those that are issued later.
     User(String),
+    /// One CA's certificate with this serial number.
+    Issued {
+        /// As [`CertificateInfo::issuer`](crate::CertificateInfo::issuer) has it.
+        issuer: String,
+        /// As for [`Revoked::Serial`].
+        serial: String,
+    },
 }
 
 impl Revoked {
+    /// The stored revocations that concern a certificate whose chain has these issuers. A stored
+    /// `Serial` concerns all issuers.
+    pub(crate) fn concerning(serial: &str, issuers: &[String]) -> impl Iterator<Item = Self> {
+        let issued =
+            |issuer: &String| Self::Issued { issuer: issuer.clone(), serial: serial.into() };
+        issuers.iter().map(issued).chain([Self::Serial(serial.to_owned())])
+    }
+
+    /// The same without an issuer.
+    pub(crate) fn of_any_issuer(&self) -> Self {
+        match self {
+            Self::Issued { serial, .. } => Self::Serial(serial.clone()),
+            other => other.clone(),
+        }
+    }
+
+    /// Whether reinstating this takes back a stored revocation.
+    pub(crate) fn takes_back(&self, stored: &Self) -> bool {
+        self == stored || self.of_any_issuer() == *stored || *self == stored.of_any_issuer()
+    }
+
     /// The one spelling that is stored and compared. The error says why there is none.
     pub(crate) fn normal(&self) -> Result<Self, String> {
         match self {
-            Self::Serial(serial) => {
-                let digits = serial.strip_prefix("0x").unwrap_or(serial).replace(':', "");
-                let is_hex = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
-                if !is_hex || !(1..=SERIAL_DIGITS_MAX).contains(&digits.len()) {
+            Self::Serial(serial) => checked_serial(serial).map(Self::Serial),
+            Self::Issued { issuer, serial } => {
+                // A name in its place would revoke nothing, and say that it did.
+                if issuer.len() != ISSUER_DIGITS || !is_hex(issuer) {
                     return Err(format!(
-                        "a serial number has 1 to {SERIAL_DIGITS_MAX} hexadecimal digits, as \
-                         `quorate cert show` prints it"
+                        "an issuer has {ISSUER_DIGITS} hexadecimal digits; take it from \
+                         CertificateInfo::issuer"
                     ));
                 }
-                Ok(Self::Serial(normal_serial(&digits)))
+                let issuer = issuer.to_ascii_uppercase();
+                Ok(Self::Issued { issuer, serial: checked_serial(serial)? })
             }
             Self::User(name) => {
                 let name = printable(name);
@@ -209,7 +244,9 @@ impl Revoked {
 impl fmt::Display for Revoked {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Serial(serial) => write!(f, "serial {}", printable(serial)),
+            Self::Serial(serial) | Self::Issued { serial, .. } => {
+                write!(f, "serial {}", printable(serial))
+            }
             Self::User(name) => write!(f, "user {}", printable(name)),
         }
     }
@@ -219,6 +256,21 @@ impl fmt::Display for Revoked {
 pub(crate) fn normal_serial(digits: &str) -> String {
     let digits = digits.trim_start_matches('0').to_ascii_uppercase();
     format!("{digits:0>width$}", width = digits.len().next_multiple_of(2).max(2))
+}
+
+fn checked_serial(serial: &str) -> Result<String, String> {
+    let digits = serial.strip_prefix("0x").unwrap_or(serial).replace(':', "");
+    if !is_hex(&digits) || !(1..=SERIAL_DIGITS_MAX).contains(&digits.len()) {
+        return Err(format!(
+            "a serial number has 1 to {SERIAL_DIGITS_MAX} hexadecimal digits, as `quorate cert \
+             show` prints it"
+        ));
+    }
+    Ok(normal_serial(&digits))
+}
+
+fn is_hex(text: &str) -> bool {
+    text.bytes().all(|digit| digit.is_ascii_hexdigit())
 }
 
 #[cfg(test)]

@@ -45,7 +45,7 @@ pub struct ClusterStatus {
     pub waiting_for: Vec<(NodeId, String)>,
     /// The newest transaction that can be read here.
     pub index: Index,
-    /// Every node of the list, in order.
+    /// Every node of the list, in order, and any removed node whose vote still counts.
     pub members: Vec<ClusterMember>,
     /// The positions of the first and the last entry of the log in memory; 0 and 0 without state.
     pub log_entries: (u64, u64),

@@ -17,11 +17,12 @@ const CRATES: [(&str, Layers); 2] = [("cluster/src/", CLUSTER), ("cli/src/", CLI
 const CLUSTER: Layers = &[
     // The types that all layers share.
     &["cancel", "counters", "epoch", "limits", "phase", "planted", "reason", "text", "wall_clock"],
-    &["backoff", "expiry", "problem_kind"],
+    &["backoff", "expiry", "problem_kind", "shortfall"],
     &["address", "event", "fresh", "health", "rights"],
     &["procedure"],
     &["error"],
     &["status"],
+    &["tolerance"],
     &["admin", "problems", "progress"],
     &["codec"],
     // The pure state machine, and the bytes of its messages.

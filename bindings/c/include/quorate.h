@@ -500,7 +500,8 @@ int quorate_close(struct quorate_db *db);
 int quorate_stop(struct quorate_db *db);
 
 // Takes this node and its vote out of the cluster, which goes on. The data stays readable until
-// `quorate_close`.
+// `quorate_close`. Fails with `QUORATE_NO_QUORUM`, and stays a member, if the other working nodes
+// would be no quorum.
 int quorate_detach(struct quorate_db *db);
 
 // Makes a connection. Each thread needs its own, and should keep it.

@@ -240,7 +240,8 @@ pub unsafe extern "C" fn quorate_stop(db: *mut Db) -> c_int {
 }
 
 /// Takes this node and its vote out of the cluster, which goes on. The data stays readable until
-/// `quorate_close`.
+/// `quorate_close`. Fails with `QUORATE_NO_QUORUM`, and stays a member, if the other working nodes
+/// would be no quorum.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_detach(db: *mut Db) -> c_int {
     // SAFETY: the rules.

@@ -64,6 +64,7 @@ impl From<ClusterError> for Failure {
         let code = match &error {
             ClusterError::Alone => QUORATE_UNSUPPORTED,
             ClusterError::NoQuorum | ClusterError::Owner { .. } => QUORATE_NO_QUORUM,
+            ClusterError::WouldLoseQuorum(_) => QUORATE_NO_QUORUM,
             ClusterError::LastVoter => QUORATE_REJECTED,
             ClusterError::Io { .. } => QUORATE_SYSTEM,
             _ => QUORATE_STOPPED,

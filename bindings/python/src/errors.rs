@@ -193,7 +193,9 @@ impl Raise for Error {
 impl Raise for ClusterError {
     fn raise(self, py: Python<'_>) -> PyErr {
         match self {
-            ClusterError::NoQuorum => error(py, "NoQuorumError", self),
+            ClusterError::NoQuorum | ClusterError::WouldLoseQuorum(_) => {
+                error(py, "NoQuorumError", self)
+            }
             ClusterError::Ended => error(py, "StoppedError", self),
             ClusterError::NotListening => error(py, "NotListeningError", NOT_LISTENING),
             ClusterError::Alone => {

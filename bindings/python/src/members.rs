@@ -2,7 +2,7 @@
 
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
-use quorate::{AdminError, Cluster, NodeId};
+use quorate::{AdminAnswer, AdminError, AdminRequest, Cluster, NodeId};
 
 use crate::database::Database;
 use crate::errors::{NOT_LISTENING, OrRaise, Raise, error};
@@ -21,14 +21,25 @@ pub(crate) fn add_node(
 
 /// Removes a node permanently.
 #[pyfunction]
-pub(crate) fn remove_node(py: Python<'_>, database: &Database, node: u32) -> PyResult<()> {
-    ask(py, database, move |cluster| cluster.remove_node(NodeId(node)).map(drop))
+pub(crate) fn remove_node(
+    py: Python<'_>,
+    database: &Database,
+    node: u32,
+    force: bool,
+) -> PyResult<()> {
+    change(py, database, AdminRequest::RemoveNode { node: NodeId(node) }, force)
 }
 
 /// Gives a node another rank.
 #[pyfunction]
-pub(crate) fn set_rank(py: Python<'_>, database: &Database, node: u32, rank: u32) -> PyResult<()> {
-    ask(py, database, move |cluster| cluster.set_rank(NodeId(node), rank).map(drop))
+pub(crate) fn set_rank(
+    py: Python<'_>,
+    database: &Database,
+    node: u32,
+    rank: u32,
+    force: bool,
+) -> PyResult<()> {
+    change(py, database, AdminRequest::SetRank { node: NodeId(node), rank }, force)
 }
 
 /// Sets a node's address.
@@ -59,6 +70,14 @@ pub(crate) fn recover<'py>(py: Python<'py>, database: &Database) -> PyResult<Bou
     Ok(told)
 }
 
+fn change(py: Python<'_>, database: &Database, request: AdminRequest, force: bool) -> PyResult<()> {
+    let request = if force { AdminRequest::Forced(Box::new(request)) } else { request };
+    ask(py, database, move |cluster| match cluster.request(request) {
+        AdminAnswer::Refused(error) => Err(error),
+        _ => Ok(()),
+    })
+}
+
 fn ask<T: Send + 'static>(
     py: Python<'_>,
     database: &Database,
@@ -85,6 +104,9 @@ impl Raise for AdminError {
             AdminError::NoQuorum { .. } => "NoQuorumError",
             AdminError::Stopped => "StoppedError",
             AdminError::NotListening => return error(py, "NotListeningError", NOT_LISTENING),
+            AdminError::WouldLoseQuorum(_) => {
+                return error(py, "ClusterError", format!("{self}, or pass force=True"));
+            }
             AdminError::UnknownNode { .. }
             | AdminError::Invalid { .. }
             | AdminError::AddressTaken { .. }

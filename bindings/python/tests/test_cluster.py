@@ -121,6 +121,19 @@ def test_one_of_two_nodes_goes_on_while_the_other_restarts() -> None:
                 assert f"while {restarted} is away" in tx.Item
 
 
+def test_a_node_that_the_quorum_needs_stays() -> None:
+    with LocalCluster(3, SCHEMA) as cluster:
+        cluster.kill(2)
+        until(lambda: all((cluster[node].status() or {}).get("can_lose") == 0 for node in (0, 1)))
+        with pytest.raises(quorate.NoQuorumError, match="stays a member"):
+            cluster[1].detach()
+        with pytest.raises(quorate.ClusterError, match="force=True"):
+            cluster[0].remove_node(1)
+        with pytest.raises(quorate.ClusterError, match="without node 2"):
+            cluster[0].set_rank(1, 0)
+        cluster[1].remove_node(2, force=True)
+
+
 def test_members_come_and_go_while_it_runs() -> None:
     with LocalCluster(3, SCHEMA) as cluster:
 

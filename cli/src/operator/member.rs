@@ -4,7 +4,7 @@ use quorate::{AdminAnswer, AdminRequest, NodeId};
 use serde::Serialize;
 
 use super::status::{members, table};
-use super::{Failure, Reach, ask_change, ask_status, connect, to_json};
+use super::{Failure, Reach, ask_change, ask_status, connect, forced, to_json};
 use crate::{SUCCESS, output};
 
 /// How all releases refuse a rank or an address that a node has already. The refusal has no variant
@@ -43,6 +43,9 @@ pub(crate) enum MemberAction {
     Remove {
         /// Its id
         id: u32,
+        /// Also if the working nodes would be no quorum; it then waits for the missing ones
+        #[arg(long)]
+        force: bool,
     },
     /// Give a node another quorum rank
     Rank {
@@ -50,6 +53,9 @@ pub(crate) enum MemberAction {
         id: u32,
         /// The new rank; 0 leaves it without a vote
         new_rank: u32,
+        /// Also if the working nodes would be no quorum; it then waits for the missing ones
+        #[arg(long)]
+        force: bool,
     },
     /// Tell the cluster that a node listens somewhere else, now or from its next start
     Address {
@@ -112,9 +118,11 @@ fn request(action: &MemberAction) -> Option<(AdminRequest, u32)> {
         MemberAction::List => return None,
         // Its id comes with the answer.
         MemberAction::Add { addr, rank } => (AdminRequest::AddNode { addr, rank }, u32::MAX),
-        MemberAction::Remove { id } => (AdminRequest::RemoveNode { node: NodeId(id) }, id),
-        MemberAction::Rank { id, new_rank } => {
-            (AdminRequest::SetRank { node: NodeId(id), rank: new_rank }, id)
+        MemberAction::Remove { id, force } => {
+            (forced(AdminRequest::RemoveNode { node: NodeId(id) }, force), id)
+        }
+        MemberAction::Rank { id, new_rank, force } => {
+            (forced(AdminRequest::SetRank { node: NodeId(id), rank: new_rank }, force), id)
         }
         MemberAction::Address { id, addr } => {
             (AdminRequest::SetAddress { node: NodeId(id), addr }, id)

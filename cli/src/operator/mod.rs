@@ -89,7 +89,9 @@ struct Failure {
 impl Failure {
     fn refused(error: &AdminError) -> Self {
         let may_still_happen = matches!(error, AdminError::TimedOut { .. } | AdminError::Stopped);
-        Self { error: error.to_string(), may_still_happen }
+        let or =
+            if matches!(error, AdminError::WouldLoseQuorum(_)) { ", or add --force" } else { "" };
+        Self { error: format!("{error}{or}"), may_still_happen }
     }
 
     /// A failure before any change was requested.
@@ -161,6 +163,10 @@ fn ask_status(client: &mut AdminClient) -> Result<ClusterStatus, Failure> {
         }
         other => Err(Failure { may_still_happen: false, ..Failure::unexpected(&other) }),
     }
+}
+
+fn forced(request: AdminRequest, is_forced: bool) -> AdminRequest {
+    if is_forced { AdminRequest::Forced(Box::new(request)) } else { request }
 }
 
 /// Requests a change. If the node names the leader instead, follows that redirect once.

@@ -5,7 +5,7 @@ use std::path::Path;
 use quorate::{AdminAnswer, AdminRequest, CertificateInfo, Revoked};
 use serde::Serialize;
 
-use super::{Failure, Reach, ask_change, connect, to_json};
+use super::{Failure, Reach, ask_change, connect, forced, to_json};
 use crate::{SUCCESS, output};
 
 /// Options of both commands.
@@ -14,11 +14,15 @@ pub(crate) struct RevokeOptions {
     /// The certificate's serial number, as quorate status and the log show it, or a user's file
     #[arg(value_name = "SERIAL|FILE", required_unless_present = "user", conflicts_with = "user")]
     #[arg(value_parser = serial)]
-    serial: Option<String>,
+    serial: Option<Revoked>,
 
     /// All certificates of this user instead, also those that are made later
     #[arg(long, value_name = "NAME", value_parser = user)]
     user: Option<String>,
+
+    /// Revoke a node's certificate also if the other working nodes are no quorum
+    #[arg(long)]
+    force: bool,
 
     /// Where a node of the cluster listens: host:port, [ipv6]:port or unix:/path
     #[arg(long, value_name = "ADDR", env = "QUORATE_NODE")]
@@ -42,11 +46,11 @@ pub(crate) fn revoke(options: &RevokeOptions, is_revoked: bool) -> u8 {
 }
 
 fn run(options: &RevokeOptions, is_revoked: bool) -> Result<String, Failure> {
-    let RevokeOptions { serial, user, node, reach } = options.clone();
-    let subject = serial.map(Revoked::Serial).or(user.map(Revoked::User));
+    let RevokeOptions { serial, user, force, node, reach } = options.clone();
+    let subject = serial.or(user.map(Revoked::User));
     let subject = subject.expect("checked with the arguments");
     let (request, done) = match is_revoked {
-        true => (AdminRequest::Revoke(subject.clone()), "revoked"),
+        true => (forced(AdminRequest::Revoke(subject.clone()), force), "revoked"),
         false => (AdminRequest::Reinstate(subject.clone()), "reinstated"),
     };
     let answer = ask_change(&mut connect(&node, &reach)?, &request, &reach)?;
@@ -64,7 +68,7 @@ fn run(options: &RevokeOptions, is_revoked: bool) -> Result<String, Failure> {
 }
 
 /// A name such as `ada` is a hexadecimal number too, and revoking that would leave Ada her rights.
-fn serial(given: &str) -> Result<String, String> {
+fn serial(given: &str) -> Result<Revoked, String> {
     if Path::new(given).is_file() || given.contains(['/', '.']) {
         let info = CertificateInfo::read(given).map_err(|error| error.to_string())?;
         return match info.nodes.first() {
@@ -77,13 +81,13 @@ fn serial(given: &str) -> Result<String, String> {
                 Err("this is no user's certificate; a CA ends when it is taken out of ca.pem"
                     .into())
             }
-            None => Ok(info.serial),
+            None => Ok(Revoked::Issued { issuer: info.issuer, serial: info.serial }),
         };
     }
     if !given.contains(|sign: char| sign.is_ascii_digit()) {
         return Err("this is no file; give a name after --user, or write 0x before a serial".into());
     }
-    Ok(given.to_owned())
+    Ok(Revoked::Serial(given.to_owned()))
 }
 
 fn user(given: &str) -> Result<String, &'static str> {

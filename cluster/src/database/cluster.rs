@@ -91,8 +91,9 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// As [`Cluster::add_node`]. [`AdminError::TimedOut`] if the other nodes cannot take the step
-    /// now: the change is logged, and takes effect as soon as they can.
+    /// As [`Cluster::add_node`]. [`AdminError::WouldLoseQuorum`] if the working nodes would be no
+    /// quorum afterwards; [`AdminRequest::Forced`] skips that check. [`AdminError::TimedOut`] if a
+    /// node fails meanwhile: the change is logged, and takes effect when enough nodes are back.
     pub fn remove_node(&self, node: NodeId) -> Result<Index, AdminError> {
         self.change(AdminRequest::RemoveNode { node }).map(|(_, index)| index)
     }
@@ -177,7 +178,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// As [`Cluster::add_node`]. It is safe to ask again.
+    /// As [`Cluster::remove_node`]. It is safe to ask again.
     pub fn revoke(&self, revoked: Revoked) -> Result<Vec<NodeId>, AdminError> {
         match self.request(AdminRequest::Revoke(revoked)) {
             AdminAnswer::RightsChanged { missing, .. } => Ok(missing),

@@ -150,7 +150,8 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// As [`Connection::stop`]; [`ClusterError::LastVoter`] if the others could not go on.
+    /// As [`Connection::stop`]. [`ClusterError::LastVoter`] or [`ClusterError::WouldLoseQuorum`] if
+    /// the others could not go on: the node stays a member. Dropping the database is never refused.
     pub fn detach(&self) -> Result<(), ClusterError> {
         self.node()?.shared.end_and_wait(false)
     }

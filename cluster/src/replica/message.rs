@@ -13,6 +13,7 @@ use super::roster::{Roster, RosterChange, RosterError};
 use super::witness::Testimony;
 use crate::epoch::Epoch;
 use crate::procedure::CallRequest;
+use crate::shortfall::Shortfall;
 
 /// A message between two nodes.
 #[derive(Clone, Debug, PartialEq)]
@@ -44,6 +45,8 @@ pub enum PeerMessage {
     },
     /// The sender asks to be taken out of the configuration.
     Leave,
+    /// The leader refuses a [`PeerMessage::Leave`]. Sent only to peers that understand it.
+    Stay(Shortfall),
     /// The receiver is out of the configuration as of this committed entry. If it did not ask to
     /// leave, it may ask to be admitted again. The receiver ignores this if a later entry of its
     /// log has it in the configuration.
@@ -256,8 +259,16 @@ pub enum Request {
     Stop,
     /// Log that the sender, which had stopped or was declared departed, is back with its state.
     Return,
-    /// Change the roster.
+    /// Change the roster, whatever quorum that leaves.
     Change {
+        /// Sequences of the sender below this are settled.
+        low_water: u64,
+        /// The change.
+        change: RosterChange,
+    },
+    /// Change the roster if the working nodes remain a quorum. A leader that does not understand
+    /// this is sent a [`Request::Change`].
+    CheckedChange {
         /// Sequences of the sender below this are settled.
         low_water: u64,
         /// The change.
@@ -328,6 +339,8 @@ pub enum RefusalReason {
     FencesFull,
     /// The roster cannot change like this.
     Roster(RosterError),
+    /// The working nodes would be no quorum after this [`Request::CheckedChange`].
+    Quorum(Shortfall),
     /// The leader's state differs from that of other members, and no quorum has the same.
     Disputed,
 }

@@ -148,9 +148,10 @@ impl Waiting {
             | (Some(RequestKind::Transaction), Request::Transaction(_))
             | (Some(RequestKind::Call(_)), Request::Call(_)) => true,
             (Some(RequestKind::Outcome(wanted)), Request::Fence(fenced)) => wanted == fenced,
-            (Some(RequestKind::Operator(own)), Request::Change { change, .. }) => {
-                own.change == *change
-            }
+            (
+                Some(RequestKind::Operator(own)),
+                Request::Change { change, .. } | Request::CheckedChange { change, .. },
+            ) => own.change == *change,
             _ => false,
         };
         debug_assert!(fits, "{request:?} is answered as {kind:?}");
@@ -213,7 +214,11 @@ impl Pending {
                 Request::Transaction(bytes) => bytes.len(),
                 Request::Call(call) => call.name.len() + call.args.len(),
                 Request::Renew(text) => text.len(),
-                Request::Stop | Request::Return | Request::Change { .. } | Request::Fence(_) => 0,
+                Request::Stop
+                | Request::Return
+                | Request::Change { .. }
+                | Request::CheckedChange { .. }
+                | Request::Fence(_) => 0,
             };
             left.checked_sub(FRAME_BYTES + bytes)
         };

@@ -91,7 +91,10 @@ impl Replica {
     }
 
     fn member_statuses(&self, member: Option<&Member>) -> Vec<MemberStatus> {
-        self.node.roster.iter().map(|(node, _)| self.member_status(member, node)).collect()
+        let roster = &self.node.roster;
+        let all = (0..roster.next_id().0).map(|id| self.member_status(member, NodeId(id)));
+        // A removed node votes until the others are a quorum without it.
+        all.filter(|status| !roster.is_removed(status.node) || status.rank > 0).collect()
     }
 
     fn member_status(&self, member: Option<&Member>, node: NodeId) -> MemberStatus {

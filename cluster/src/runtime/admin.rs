@@ -60,6 +60,16 @@ impl Runtime {
     /// Answers, or asks the replica.
     pub(super) fn admin(&mut self, now: Ticks, request: AdminRequest, reply: AdminReply) {
         let Some(caller) = self.caller_of(&reply) else { return };
+        // Only a request that is checked against the quorum differs when it is forced.
+        let request = match request.unforced() {
+            (
+                AdminRequest::RemoveNode { .. }
+                | AdminRequest::SetRank { .. }
+                | AdminRequest::Revoke(_),
+                _,
+            ) => request,
+            (other, _) => other.clone(),
+        };
         let Caller { address: from, role, serial, .. } = &caller;
         if let Err(denied) = caller.require(request.needs()) {
             info!(target: AUDIT, %caller, from, %role, serial, ?request, "refused a request");
@@ -81,12 +91,14 @@ impl Runtime {
         let token = requests.next_token;
         requests.next_token += 1;
         requests.waiting.insert(token, (now + requests.limit_ms, reply));
-        let begun = match &request {
-            AdminRequest::Revoke(revoked) => self.begin_revocation(token, &caller, revoked, true),
-            AdminRequest::Reinstate(revoked) => {
-                self.begin_revocation(token, &caller, revoked, false)
+        let begun = match request.unforced() {
+            (AdminRequest::Revoke(revoked), is_forced) => {
+                self.begin_revocation(token, &caller, revoked, true, is_forced)
             }
-            AdminRequest::ResetClock => self.begin_clock_reset(token),
+            (AdminRequest::Reinstate(revoked), _) => {
+                self.begin_revocation(token, &caller, revoked, false, false)
+            }
+            (AdminRequest::ResetClock, _) => self.begin_clock_reset(token),
             _ => {
                 let (id, low_water) = self.shared.next_id();
                 let random = self.next_random();

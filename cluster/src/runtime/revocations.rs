@@ -5,6 +5,9 @@
 //! listener tells by one lookup whether the list has changed. It looks before the frames of a turn
 //! leave: a node that reports a revocation as applied enforces it already. Closing connections is
 //! the transport's job.
+//!
+//! Records of the kind `issuer` limit the `serial` record that follows them to those CAs. Released
+//! nodes skip them, and so refuse that serial number from every CA: too much, but never too little.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,6 +27,7 @@ use crate::admin::{AdminAnswer, AdminError};
 use crate::epoch::Epoch;
 use crate::fresh::{FreshError, Freshness};
 use crate::rights::{AUDIT, Caller, REVOKED_CLASS, Revoked};
+use crate::transport::NodeCertificate;
 use crate::wall_clock::unix_ms;
 use crate::wire::READS_ROLES;
 
@@ -31,6 +35,7 @@ use crate::wire::READS_ROLES;
 const MEMBERS: &str = "unsigned<8> number; string kind; string subject; boolean revoked; \
                        string caller; datetime at; unique tree<number> by_number;";
 const BY_NUMBER: &str = "by_number";
+const ISSUER: &str = "issuer";
 const SERIAL: &str = "serial";
 const USER: &str = "user";
 
@@ -102,6 +107,7 @@ impl Runtime {
         caller: &Caller,
         subject: &Revoked,
         is_revoked: bool,
+        is_forced: bool,
     ) -> Result<(), AdminError> {
         let subject = subject.normal().map_err(invalid)?;
         let transport = self.transport.as_ref().ok_or(AdminError::Stopped)?;
@@ -120,7 +126,13 @@ impl Runtime {
             return Err(AdminError::Unsupported { what });
         }
         let (shared, database) = (Arc::clone(&self.shared), self.applier.database().clone());
-        let entry = Entry { subject, is_revoked, caller: caller.name.clone() };
+        let issuers = match &subject {
+            Revoked::Issued { issuer, .. } => vec![issuer.clone()],
+            Revoked::Serial(_) if is_revoked => transport.present_issuers(),
+            _ => Vec::new(),
+        };
+        let nodes = if is_revoked && !is_forced { transport.node_certificates() } else { vec![] };
+        let entry = Entry { subject, issuers, nodes, is_revoked, caller: caller.name.clone() };
         let commit = move || {
             let answer = entry.commit(&shared, &database).unwrap_or_else(AdminAnswer::Refused);
             shared.tell(Command::AdminDone(token, answer));
@@ -135,6 +147,10 @@ impl Runtime {
 /// A record that is to be added.
 struct Entry {
     subject: Revoked,
+    /// The CAs that a serial number refers to; empty for all.
+    issuers: Vec<String>,
+    /// The certificates that the quorum may rest on; empty if that is not to be checked.
+    nodes: Vec<(NodeId, NodeCertificate)>,
     is_revoked: bool,
     caller: String,
 }
@@ -153,10 +169,13 @@ impl Entry {
             })?;
             if database.dictionary().class_by_name(REVOKED_CLASS).is_none() {
                 self.expect_sense(&BTreeSet::new())?;
+                self.expect_quorum(shared, &BTreeSet::new())?;
                 create_class(shared, database)?;
                 continue;
             }
             let tx = connection.begin(Access::ReadWrite, Isolation::Snapshot).map_err(invalid)?;
+            // Concurrent revocations conflict, so each check counts those before it.
+            self.expect_quorum(shared, &read(&tx).map_err(invalid)?)?;
             self.insert(&tx)?;
             let options = CommitOptions::default().acknowledge(Acknowledge::AllLive);
             let (index, confirmed) = match tx.commit_with(options) {
@@ -186,10 +205,33 @@ impl Entry {
     }
 
     fn expect_sense(&self, list: &BTreeSet<Revoked>) -> Result<(), AdminError> {
-        if self.is_revoked || list.contains(&self.subject) {
+        if self.is_revoked || list.iter().any(|stored| self.subject.takes_back(stored)) {
             return Ok(());
         }
         Err(invalid(format!("{} is not revoked", self.subject)))
+    }
+
+    /// Refuses to cut off a node that the quorum needs.
+    fn expect_quorum(&self, shared: &Shared, list: &BTreeSet<Revoked>) -> Result<(), AdminError> {
+        let own = BTreeSet::from([self.subject.clone()]);
+        if !self.nodes.iter().any(|(_, shown)| shown.is_in(&own)) {
+            return Ok(());
+        }
+        let status = shared.status().ok_or(AdminError::Stopped)?;
+        // A link keeps the certificate that it began with. A peer that reports other dates has a
+        // new one, and connects again at once.
+        let is_renewed = |node: NodeId, shown: &NodeCertificate| {
+            let member = status.members.iter().find(|member| member.info.node_id == node);
+            let present = member.and_then(|member| member.health.as_ref()?.certificates.first());
+            let dates = (shown.info.begins_unix_s, shown.info.ends_unix_s);
+            present.is_some_and(|it| (it.begins_unix_s, it.ends_unix_s) != dates)
+        };
+        let lost = self.nodes.iter().filter(|(node, shown)| {
+            (shown.is_in(&own) || shown.is_in(list)) && !is_renewed(*node, shown)
+        });
+        let lost: Vec<NodeId> = lost.map(|(node, _)| *node).collect();
+        let shortfall = status.shortfall_without(&lost).filter(|_| !lost.is_empty());
+        shortfall.map_or(Ok(()), |shortfall| Err(AdminError::WouldLoseQuorum(shortfall)))
     }
 
     fn insert(&self, tx: &Transaction<'_>) -> Result<(), AdminError> {
@@ -199,13 +241,25 @@ impl Entry {
             return Err(invalid(format!("the list has {RECORDS_MAX} entries; change the CA")));
         }
         let (kind, subject) = match &self.subject {
-            Revoked::Serial(serial) => (SERIAL, serial),
+            Revoked::Serial(serial) | Revoked::Issued { serial, .. } => (SERIAL, serial),
             Revoked::User(name) => (USER, name),
         };
+        let issuers = self.issuers.iter().map(|issuer| (ISSUER, issuer));
+        let mut records = (newest + 1..).zip(issuers.chain([(kind, subject)]));
+        records.try_for_each(|(number, (kind, subject))| self.add(tx, number, kind, subject))
+    }
+
+    fn add(
+        &self,
+        tx: &Transaction<'_>,
+        number: u64,
+        kind: &str,
+        subject: &str,
+    ) -> Result<(), AdminError> {
         let values = [
-            ("number", Value::Unsigned(newest + 1)),
+            ("number", Value::Unsigned(number)),
             ("kind", kind.into()),
-            ("subject", subject.as_str().into()),
+            ("subject", subject.into()),
             ("revoked", Value::Boolean(self.is_revoked)),
             ("caller", self.caller.as_str().into()),
             ("at", Value::DateTime((unix_ms() as i64).saturating_mul(1_000_000))),
@@ -233,20 +287,40 @@ fn newest_number(tx: &Transaction<'_>) -> Result<u64, Error> {
 }
 
 fn read(tx: &Transaction<'_>) -> Result<BTreeSet<Revoked>, Error> {
-    let mut list = BTreeSet::new();
+    let (mut list, mut issuers) = (BTreeSet::<Revoked>::new(), Vec::new());
     for (_, record) in tx.cursor(REVOKED_CLASS, BY_NUMBER)?.rows() {
-        let subject = match (record.value("kind")?, record.value("subject")?) {
-            (Value::Text(kind), Value::Text(serial)) if kind == SERIAL => Revoked::Serial(serial),
-            (Value::Text(kind), Value::Text(name)) if kind == USER => Revoked::User(name),
+        let (Value::Text(kind), Value::Text(subject)) =
+            (record.value("kind")?, record.value("subject")?)
+        else {
+            continue;
+        };
+        if kind == ISSUER {
+            issuers.push(subject);
+            continue;
+        }
+        let issuers = std::mem::take(&mut issuers);
+        let issued = |issuer| Revoked::Issued { issuer, serial: subject.clone() };
+        let subjects = match kind.as_str() {
+            SERIAL if issuers.is_empty() => vec![Revoked::Serial(subject)],
+            SERIAL => issuers.into_iter().map(issued).collect(),
+            USER => vec![Revoked::User(subject)],
             _ => continue,
         };
         if record.value("revoked")? == Value::Boolean(false) {
-            list.remove(&subject);
+            subjects.iter().for_each(|subject| take_back(&mut list, subject));
         } else {
-            list.insert(subject);
+            list.extend(subjects);
         }
     }
     Ok(list)
+}
+
+fn take_back(list: &mut BTreeSet<Revoked>, subject: &Revoked) {
+    list.remove(subject);
+    list.remove(&subject.of_any_issuer());
+    if let Revoked::Serial(serial) = subject {
+        list.retain(|it| !matches!(it, Revoked::Issued { serial: other, .. } if other == serial));
+    }
 }
 
 fn invalid(what: impl ToString) -> AdminError {

@@ -36,7 +36,7 @@ impl Runtime {
             Some(described)
         };
         let (cluster_id, epoch) = self.stamp;
-        ClusterStatus {
+        let status = ClusterStatus {
             version: env!("CARGO_PKG_VERSION").to_string(),
             cluster_id,
             epoch,
@@ -55,7 +55,8 @@ impl Runtime {
             callback_panics: self.delivery.as_ref().map_or(0, Delivery::panics),
             insecure: self.insecure,
             guests: self.guests.present(),
-        }
+        };
+        status.with_counted_readiness()
     }
 
     /// The refusals that stand in the way of a connection, by node.

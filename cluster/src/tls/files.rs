@@ -52,6 +52,7 @@ struct Configs {
     server: Option<Arc<ServerConfig>>,
     client: Arc<ClientConfig>,
     verifier: Arc<Verifier>,
+    chain: Vec<CertificateDer<'static>>,
     /// Of this side's own certificate; `None` if it is not verified.
     validity: Option<Validity>,
 }
@@ -92,9 +93,15 @@ impl Tls {
         self.generation
     }
 
-    /// The serial number in the file of this side's own certificate.
-    pub(crate) fn serial(&self) -> Option<String> {
-        Some(super::CertificateInfo::read(&self.params.cert_file_pem).ok()?.serial)
+    /// The certificates that this side shows on new connections.
+    pub(crate) fn chain(&self) -> &[CertificateDer<'static>] {
+        &self.configs.chain
+    }
+
+    /// The trusted CAs, as issuers.
+    pub(crate) fn trusted_issuers(&self) -> Vec<String> {
+        let anchors = self.configs.verifier.authorities.anchors.iter();
+        anchors.map(|anchor| super::info::fingerprint(&anchor.subject)).collect()
     }
 
     /// Until when this side's own certificate is accepted.
@@ -224,7 +231,7 @@ fn read(params: &TlsParams, own: Who, now: UnixTime) -> Result<Configs, ParamsEr
     client.enable_sni = false; // the name would reveal the node's id to an eavesdropper
     client.resumption = Resumption::disabled(); // certificates are judged on each connection
     if own == Who::User {
-        return Ok(Configs { server: None, client: Arc::new(client), verifier, validity });
+        return Ok(Configs { server: None, client: Arc::new(client), verifier, chain, validity });
     }
     let server = ServerConfig::builder_with_provider(suites.provider)
         .with_protocol_versions(&suites.versions)
@@ -235,10 +242,16 @@ fn read(params: &TlsParams, own: Who, now: UnixTime) -> Result<Configs, ParamsEr
         }
         VerifyMode::None => server.with_no_client_auth(),
     };
-    let mut server = server.with_single_cert(chain, key).map_err(unfit)?;
+    let mut server = server.with_single_cert(chain.clone(), key).map_err(unfit)?;
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
-    Ok(Configs { server: Some(Arc::new(server)), client: Arc::new(client), verifier, validity })
+    Ok(Configs {
+        server: Some(Arc::new(server)),
+        client: Arc::new(client),
+        verifier,
+        chain,
+        validity,
+    })
 }
 
 /// Verifies this side's own certificate, to report problems here before peers refuse it.

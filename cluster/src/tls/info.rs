@@ -15,7 +15,7 @@ use x509_cert::der::{AnyRef, Decode as _, Reader as _, SliceReader, Tag, Tagged 
 
 use super::pem;
 use super::who::{DOMAIN, dates, node_named};
-use crate::rights::{NAME_BYTES_MAX, UserRole, normal_serial};
+use crate::rights::{ISSUER_DIGITS, NAME_BYTES_MAX, UserRole, normal_serial};
 use crate::text::printable;
 
 /// The scheme of the URIs that limit a caller.
@@ -40,6 +40,8 @@ pub struct CertificateInfo {
     pub classes: Option<Vec<String>>,
     /// The serial number, as `openssl x509 -serial` prints it.
     pub serial: String,
+    /// A fingerprint of its issuer's name. A serial number is unique only together with it.
+    pub issuer: String,
     /// The start of its validity, seconds since the Unix epoch.
     pub begins_unix_s: u64,
     /// The end of its validity, seconds since the Unix epoch.
@@ -105,10 +107,23 @@ impl CertificateInfo {
             role,
             classes: Some(classes).filter(|classes| !classes.is_empty()),
             serial: normal_serial(&digits),
+            issuer: fingerprint(end.issuer()),
             begins_unix_s: begin.as_secs(),
             ends_unix_s: finish.as_secs(),
         })
     }
+}
+
+/// The issuers of all certificates of a chain.
+pub(crate) fn issuers(chain: &[CertificateDer<'_>]) -> Vec<String> {
+    let parsed = chain.iter().filter_map(|one| EndEntityCert::try_from(one).ok());
+    parsed.map(|one| fingerprint(one.issuer())).collect()
+}
+
+/// The start of the SHA-256 of a distinguished name. Revocations store it, so it never changes.
+pub(super) fn fingerprint(name: &[u8]) -> String {
+    let digest = ring::digest::digest(&ring::digest::SHA256, name);
+    digest.as_ref()[..ISSUER_DIGITS / 2].iter().map(|byte| format!("{byte:02X}")).collect()
 }
 
 /// The class that a URI lists; `None` if the URI is of another scheme.

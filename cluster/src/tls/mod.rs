@@ -23,6 +23,7 @@ use std::path::PathBuf;
 
 pub(crate) use error::TlsError;
 pub(crate) use files::Tls;
+pub(crate) use info::issuers;
 pub use info::{CertificateError, CertificateInfo};
 pub(crate) use who::{Who, described};
 

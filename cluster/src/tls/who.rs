@@ -98,7 +98,7 @@ fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
 /// long a CA may be used, so this type checks the dates.
 #[derive(Debug)]
 pub(super) struct Authorities {
-    anchors: Vec<TrustAnchor<'static>>,
+    pub(super) anchors: Vec<TrustAnchor<'static>>,
     /// The period of validity of each anchor.
     dates: Vec<Dates>,
     /// The certificate of each anchor.

@@ -94,7 +94,7 @@ impl Transport {
         welcome.encode(frame.writer());
         if hello.reads & READS_ROLES != 0 {
             AdminWelcome::encode_granted(
-                hello.reads & (READS_ROLES | READS_CLOCKS),
+                hello.reads & (READS_ROLES | READS_CLOCKS | crate::wire::READS_QUORUM_CHECKS),
                 frame.writer(),
             );
         }

@@ -97,6 +97,7 @@ pub(crate) use link::Place;
 pub(crate) use mpi::job as mpi_job;
 pub(crate) use options::{SocketOptions, Told, possible_keep_alive};
 pub(crate) use reach::look_aside;
+pub(crate) use rights::NodeCertificate;
 pub(crate) use socket::socket_addrs;
 pub(crate) use users::{own_process, why_closed};
 pub(crate) use waker::{Waker, task_waker};

@@ -41,6 +41,7 @@ fn name(message: &PeerMessage) -> &'static str {
         PeerMessage::Declined { .. } => "Declined",
         PeerMessage::Join { .. } => "Join",
         PeerMessage::Leave => "Leave",
+        PeerMessage::Stay(_) => "Stay",
         PeerMessage::Left { .. } => "Left",
         PeerMessage::Removed => "Removed",
         PeerMessage::Transfer { .. } => "Transfer",

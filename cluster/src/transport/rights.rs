@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock, Weak};
 
 use mio::Token;
-use quorate_consensus::Ticks;
+use quorate_consensus::{NodeId, Ticks};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use tracing::{error, info};
 
@@ -22,7 +22,7 @@ use super::{NEVER, Transport};
 use crate::error::{RejectReason, ReloadError};
 use crate::rights::{AUDIT, Caller, Revoked, UserRole, Validity};
 use crate::secret::{Proved, Secrets};
-use crate::tls::{CertificateInfo, Tls, described};
+use crate::tls::{CertificateInfo, Tls, described, issuers};
 
 /// How often the TLS files and the dates of callers' certificates are looked at, ms.
 const LOOK_EVERY_MS: Ticks = 1_000;
@@ -50,6 +50,24 @@ struct Issued {
     ends_unix_s: u64,
 }
 
+/// The certificate that a node shows.
+#[derive(Debug)]
+pub(crate) struct NodeCertificate {
+    pub(crate) info: CertificateInfo,
+    issuers: Vec<String>,
+}
+
+impl NodeCertificate {
+    fn of(chain: &[CertificateDer<'_>]) -> Option<Self> {
+        Some(Self { info: CertificateInfo::of(chain.first()?).ok()?, issuers: issuers(chain) })
+    }
+
+    /// Whether one of these revocations concerns it.
+    pub(crate) fn is_in(&self, list: &BTreeSet<Revoked>) -> bool {
+        Revoked::concerning(&self.info.serial, &self.issuers).any(|it| list.contains(&it))
+    }
+}
+
 /// The passes of a node, and the certificates that get none.
 #[derive(Debug, Default)]
 pub(super) struct Rights {
@@ -63,6 +81,11 @@ pub(super) struct Rights {
 impl Rights {
     fn has_revoked(&self, caller: &Caller) -> bool {
         caller.revocations().any(|revoked| self.revoked.contains(&revoked))
+    }
+
+    fn has_revoked_node(&self, chain: &[CertificateDer<'_>]) -> bool {
+        !self.revoked.is_empty()
+            && NodeCertificate::of(chain).is_some_and(|shown| shown.is_in(&self.revoked))
     }
 }
 
@@ -90,6 +113,31 @@ impl Transport {
     /// The certificate of that user, described for the log.
     pub(crate) fn certificate_at(&self, token: Token) -> Option<String> {
         self.connections.get(&token)?.socket.chain().first().map(described)
+    }
+
+    /// The certificates of this node and of the nodes that it is linked to.
+    pub(crate) fn node_certificates(&self) -> Vec<(NodeId, NodeCertificate)> {
+        let own =
+            self.settings.tls.iter().map(|tls| (self.settings.card.identity.node, tls.chain()));
+        let peers = self.connections.values().filter_map(|connection| match connection.state {
+            State::Open(peer) => Some((peer.identity.node, connection.socket.chain())),
+            _ => None,
+        });
+        own.chain(peers).filter_map(|(node, it)| Some((node, NodeCertificate::of(it)?))).collect()
+    }
+
+    /// The CAs to which a serial number without an issuer refers now; empty for all issuers.
+    ///
+    /// If this node's own certificate comes from an intermediate CA, others may too. Such a CA is
+    /// not among the trusted ones, and its revoked certificates must not count again under a new
+    /// root.
+    pub(crate) fn present_issuers(&self) -> Vec<String> {
+        let Some(tls) = self.settings.tls.as_ref().filter(|tls| tls.is_mutual()) else {
+            return Vec::new();
+        };
+        let trusted = tls.trusted_issuers();
+        let is_direct = issuers(tls.chain()).first().is_some_and(|own| trusted.contains(own));
+        if is_direct { trusted } else { Vec::new() }
     }
 
     /// Replaces the list of revocations, and closes the connections that it concerns.
@@ -133,7 +181,7 @@ impl Transport {
             let certified = if tls.is_mutual() { named } else { Some(UserRole::Operator) };
             caller.role = role.min(certified.ok_or(RejectReason::NoOperator)?);
             (caller.name, caller.classes) = (info.name, info.classes);
-            caller.serial = Some(info.serial);
+            (caller.serial, caller.issuers) = (Some(info.serial), issuers(&chain));
         }
         if secret.is_some_and(|secret| !self.settings.secrets.accepts(secret)) {
             return Err(RejectReason::NoSecret);
@@ -154,9 +202,7 @@ impl Transport {
 
     /// Whether the node at a connection has shown a revoked certificate.
     pub(super) fn is_revoked_node(&self, connection: &Connection) -> bool {
-        let shown = connection.socket.chain().first().filter(|_| !self.rights.revoked.is_empty());
-        let info = shown.and_then(|certificate| CertificateInfo::of(certificate).ok());
-        info.is_some_and(|info| self.rights.revoked.contains(&Revoked::Serial(info.serial)))
+        self.rights.has_revoked_node(connection.socket.chain())
     }
 
     /// When [`Transport::watch_rights`] is due next.
@@ -182,9 +228,7 @@ impl Transport {
     /// Judges all open connections by the present files, secrets and revocations.
     fn review(&mut self) {
         self.rights.generation = self.settings.tls.as_ref().map_or(0, Tls::generation);
-        let own = self.settings.tls.as_ref().filter(|_| !self.rights.revoked.is_empty());
-        let own = own.and_then(Tls::serial).map(Revoked::Serial);
-        if own.is_some_and(|own| self.rights.revoked.contains(&own)) {
+        if self.settings.tls.as_ref().is_some_and(|tls| self.rights.has_revoked_node(tls.chain())) {
             error!("this node's own certificate is revoked, so it gets no new link; renew it");
         }
         for mut issued in std::mem::take(&mut self.rights.issued) {

@@ -43,6 +43,11 @@ impl Transport {
         {
             return;
         }
+        if matches!(message, PeerMessage::Stay(_))
+            && connection.reads & crate::wire::READS_QUORUM_CHECKS == 0
+        {
+            return;
+        }
         if matches!(message, PeerMessage::Fitness(_)) && connection.reads & READS_CLAIMS == 0 {
             return;
         }

@@ -91,6 +91,10 @@ pub const READS_CLOCKS: u64 = 1 << 18;
 /// is sent a refusal instead.
 pub const READS_QUALIFIED_VOTES: u64 = 1 << 28;
 
+/// Capability: the program checks requests against the quorum that they leave. It reads forced
+/// requests, the refusals of that check, and revocations that name an issuer.
+pub const READS_QUORUM_CHECKS: u64 = 1 << 23;
+
 /// In place of a protocol version: the sender needs [`READS_NEW_WORDS`], and speaks version 1.
 /// Older nodes know no refusal for that, but an unknown version makes them ask for an update.
 pub(crate) const VERSION_NEW_WORDS: u16 = 200;
@@ -106,6 +110,7 @@ pub const READS: u64 = READS_COMPRESSED
     | READS_CLOCKS
     | READS_HEALTH
     | READS_PATCHES
+    | READS_QUORUM_CHECKS
     | READS_ROLES
     | READS_AUTOIDS
     | READS_NEW_WORDS

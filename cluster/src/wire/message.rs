@@ -13,13 +13,16 @@ use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use super::core::decode_members;
 use super::frame::FrameWriter;
-use super::handshake::{READS_CALL_LIMITS, READS_CLAIMS, READS_LOSSES, READS_QUALIFIED_VOTES};
+use super::handshake::{
+    READS_CALL_LIMITS, READS_CLAIMS, READS_LOSSES, READS_QUALIFIED_VOTES, READS_QUORUM_CHECKS,
+};
 use crate::codec::{Sink, Wire, wire_cases, wire_enum, wire_struct};
 use crate::procedure::CallRequest;
 use crate::replica::{
     Claim, DeclineReason, Fitness, Genesis, ImageHead, ImageId, ImagePiece, Lineage, PeerMessage,
     RefusalReason, Request, Roster, RosterChange, RosterError, Standing, Testimony,
 };
+use crate::shortfall::Shortfall;
 
 /// The valid terms and entry numbers of an image or a digest. Consensus counts no higher, and 0
 /// would refer to an empty log.
@@ -44,6 +47,15 @@ pub fn encode_for(reads: u64, message: &PeerMessage, frame: &mut FrameWriter) {
             if reads & READS_CALL_LIMITS == 0 =>
         {
             let request = Request::Call(Arc::new(call.for_first_release()));
+            PeerMessage::Submit { term, id, copy, request }.encode(frame);
+        }
+        PeerMessage::Submit {
+            term,
+            id,
+            copy,
+            request: Request::CheckedChange { low_water, ref change },
+        } if reads & READS_QUORUM_CHECKS == 0 => {
+            let request = Request::Change { low_water, change: change.clone() };
             PeerMessage::Submit { term, id, copy, request }.encode(frame);
         }
         PeerMessage::Standing(Standing::Claiming(claim)) if reads & READS_CLAIMS == 0 => {
@@ -99,6 +111,7 @@ wire_enum!(PeerMessage, "no such message", {
     25 => Applied { index },
     30 => Removed,
     31 => Transfer { to },
+    35 => Stay(shortfall),
     40 => Digest { epoch, entry: counted_entry, digest },
     41 => DiskTrouble(trouble: (encode_trouble, decode_trouble)),
     42 => Ranks { last, term, config },
@@ -125,6 +138,7 @@ wire_enum!(Claim, "no such claim", {
 });
 
 wire_struct!(Fitness { has_program, procedures });
+wire_struct!(Shortfall { working_rank, total_rank, needed });
 
 wire_enum!(DeclineReason, "no such reason to decline", {
     1 => NodesDiffer { node },
@@ -140,6 +154,7 @@ wire_enum!(Request, "no such request", {
     5 => Call(call: (CallRequest::encode, decode_call)),
     6 => Return,
     7 => Renew(ddl: (encode_ddl, decode_ddl)),
+    15 => CheckedChange { low_water, change: (RosterChange::encode, RosterChange::decode) },
 });
 
 wire_enum!(RefusalReason, "no such reason to refuse", {
@@ -153,6 +168,7 @@ wire_enum!(RefusalReason, "no such reason to refuse", {
     8 => Disputed,
     9 => Lost { to },
     10 => Reserved { next },
+    15 => Quorum(shortfall),
 });
 
 wire_cases!(Testimony, "no such testimony", {

@@ -1,6 +1,6 @@
 //! The events that operators' changes cause in the notify callback: replicas in one thread.
 
-use crate::support::mini::{Mini, set_rank, settings};
+use crate::support::mini::{Mini, forced, set_rank, settings};
 use quorate_cluster::replica::PeerMessage;
 use quorate_cluster::{AdminAnswer, AdminError, AdminRequest, ClusterEvent};
 use quorate_consensus::{Identity, NodeId};
@@ -82,7 +82,7 @@ fn a_change_that_has_to_wait_is_heard_of_before_it_counts() {
     mini.run(50);
     (0..3).for_each(|node| drop(of_members(&mut mini, node)));
     // Without it there would be no quorum in the next configuration.
-    let token = mini.operate(other, set_rank(away as u32, 4));
+    let token = mini.operate(other, forced(set_rank(away as u32, 4)));
     mini.run(200);
     assert!(!mini.nodes[other].answers.contains_key(&token));
     assert_eq!(of_members(&mut mini, other), [roster(away as u32, Some(4))]);

@@ -44,6 +44,7 @@ mod preparing;
 mod procedures;
 mod put_back;
 mod queues;
+mod quorum_checks;
 mod renames;
 mod renewals;
 mod restored;

@@ -1,7 +1,7 @@
 //! Members added, removed and ranked anew, leaders handed over, a cluster formed again from a
 //! survivor: replicas in one thread, with the test controlling the network.
 
-use crate::support::mini::{Mini, ranks, ready, set_rank, settings};
+use crate::support::mini::{Mini, forced, ranks, ready, set_rank, settings};
 use quorate_cluster::replica::{Input, PeerMessage, Phase, ReplicaSettings, Standing};
 use quorate_cluster::{AdminAnswer, AdminError, AdminRequest, ClusterError, ClusterEvent};
 use quorate_consensus::{Identity, NodeId};
@@ -331,7 +331,7 @@ fn one_change_out_of_reach_does_not_hold_up_the_others() {
     let [asked, gone, away] = [1, 2, 3].map(|step| (leader + step) % 4);
     (0..4).filter(|node| *node != away).for_each(|node| mini.cut(away, node));
     // Without the node itself nothing could be decided any more: that has to wait for it.
-    let waits = mini.operate(asked, set_rank(away as u32, 9));
+    let waits = mini.operate(asked, forced(set_rank(away as u32, 9)));
     mini.run(100);
     assert!(!mini.nodes[asked].answers.contains_key(&waits));
     changed(&mini.operate_now(asked, remove(gone)));
@@ -351,7 +351,7 @@ fn waiting_operator() -> (Mini, usize, usize, u64) {
     let leader = mini.leader().unwrap();
     let [asked, away] = [1, 2].map(|step| (leader + step) % 3);
     (0..3).filter(|node| *node != away).for_each(|node| mini.cut(away, node));
-    let token = mini.operate(asked, set_rank(away as u32, 9));
+    let token = mini.operate(asked, forced(set_rank(away as u32, 9)));
     mini.run(100);
     assert!(!mini.nodes[asked].answers.contains_key(&token));
     (mini, leader, asked, token)
@@ -540,7 +540,7 @@ fn a_removed_node_whose_vote_is_needed_is_in_reach_of_newcomers_too() {
     // Node 2 is lost, so the other two must both agree to anything.
     (0..2).for_each(|other| mini.cut(2, other));
     mini.run(100);
-    mini.operate(leader, remove(gone));
+    mini.operate(leader, forced(remove(gone)));
     mini.run(100);
     let mut again = settings(2, &[1, 1, 1]);
     again.identity = Identity::new(2, 999);

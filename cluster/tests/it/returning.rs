@@ -2,7 +2,7 @@
 //! node at once.
 
 use crate::support::disks::Disks;
-use crate::support::mini::{Machine, Mini, ranks, ready, set_rank, settings};
+use crate::support::mini::{Machine, Mini, forced, ranks, ready, set_rank, settings};
 use crate::support::{Node, add, amount, eventually};
 use quorate_cluster::replica::{Channel, Input, PeerMessage};
 use quorate_cluster::{AdminAnswer, AdminRequest};
@@ -39,7 +39,7 @@ fn returned(way: Way, its_rank: u32) -> Mini {
         mini.commit(0, &format!("fact {number}"));
     }
     if its_rank != 1 {
-        mini.operate(0, set_rank(1, its_rank));
+        mini.operate(0, forced(set_rank(1, its_rank)));
         mini.run(100);
     }
     mini.nodes[1].storage = None;

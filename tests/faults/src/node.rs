@@ -163,6 +163,7 @@ impl Node {
                     error,
                     AdminError::NoQuorum { .. }
                         | AdminError::NotLeader { .. }
+                        | AdminError::WouldLoseQuorum(_)
                         | AdminError::StillQuorum
                 );
                 unchanged && Instant::now() < until

@@ -48,6 +48,8 @@ pub enum Planted {
     PowerCutIgnored,
     /// A node that found its state on disk takes that for the cluster's, and says that it is ready.
     ReadyTooEarly,
+    /// The leader checks a change of members as if no node were down.
+    DownNodeCounted,
     /// A client is told of a conflict before it can see the winning commit.
     ConflictToldAtOnce,
     /// A disk that was rolled back to an earlier state goes unnoticed.
@@ -72,7 +74,7 @@ pub enum Planted {
 
 impl Planted {
     /// All of them, each with the number of seeds within which it must be found.
-    pub const ALL: [(Planted, u64); 32] = [
+    pub const ALL: [(Planted, u64); 33] = [
         (Planted::EarlyCommitWithoutTerm, 2_000),
         (Planted::EarlyCommitWithoutQuorum, 500),
         (Planted::StaleIncarnation, 500),
@@ -95,6 +97,7 @@ impl Planted {
         (Planted::SyncForgotten, 500),
         (Planted::PowerCutIgnored, 1_000),
         (Planted::ReadyTooEarly, 200),
+        (Planted::DownNodeCounted, 200),
         (Planted::ConflictToldAtOnce, 200),
         (Planted::OlderDiskAccepted, 500),
         (Planted::CutIgnored, 1_000),

@@ -236,6 +236,7 @@ fn plant(mut settings: ReplicaSettings, bug: Option<Planted>) -> ReplicaSettings
         Some(Planted::ReadIndexIsCommit) => Some(ReplicaBug::ReadIndexIsCommit),
         Some(Planted::FenceNotRemembered) => Some(ReplicaBug::FenceNotRemembered),
         Some(Planted::AllLiveIgnoresOne) => Some(ReplicaBug::AllLiveIgnoresOne),
+        Some(Planted::DownNodeCounted) => Some(ReplicaBug::DownNodeCounted),
         Some(Planted::RosterLostInImage) => Some(ReplicaBug::RosterLostInImage),
         Some(Planted::OldEpochAccepted) => Some(ReplicaBug::OldEpochAccepted),
         Some(Planted::SpeaksBeforeStored) => Some(ReplicaBug::SpeaksBeforeStored),

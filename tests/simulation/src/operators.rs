@@ -5,14 +5,16 @@
 //! * After `Changed` the roster of the node that answered holds the change.
 //! * At equal log index all nodes hold the same roster.
 //! * Every entry of any roster was requested, and not refused.
+//! * A request that would take the quorum while a node is down is refused, and changes nothing.
 //! * At the end the configuration matches the roster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_cluster::replica::{Input, Phase, Roster};
+use quorate_cluster::replica::{Input, MemberStatus, Phase, Roster};
 use quorate_cluster::{AdminAnswer, AdminError, AdminRequest};
 use quorate_consensus::NodeId;
 use quorate_engine::{CommitPath, Index, TransactionId};
+use quorate_kit::Random;
 
 use crate::judging::Place;
 use crate::node::Process;
@@ -24,6 +26,9 @@ pub(crate) const ADDED_MAX: usize = 3;
 
 /// How long a change may still take effect after its outcome became unknown, ms.
 const AFTERLIFE_MS: u64 = 5_000;
+
+/// How long it may take until all have noticed a crash, or until a mistake is refused, ms.
+const MISTAKE_MS: u64 = 20_000;
 
 /// A node in the list with which a process is started.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -275,12 +280,25 @@ impl World {
         }
         let slot = *self.rng.pick(&living);
         match self.choose_request() {
-            Some(request) => self.ask(slot, request),
+            // Forced changes can wait in the roster, which checked ones rarely do.
+            Some(request) => {
+                let is_forced = rank_of(&request).is_some() && self.operators.asked.len() % 2 == 1;
+                self.ask_as(slot, request, is_forced)
+            }
             None => Ok(()),
         }
     }
 
     pub(crate) fn ask(&mut self, slot: usize, request: AdminRequest) -> Result<(), String> {
+        self.ask_as(slot, request, false)
+    }
+
+    fn ask_as(
+        &mut self,
+        slot: usize,
+        request: AdminRequest,
+        is_forced: bool,
+    ) -> Result<(), String> {
         let random = self.rng.bits();
         let Some(process) = &self.nodes[slot] else { return Ok(()) };
         let (id, low_water) = process.path.next_id();
@@ -290,7 +308,68 @@ impl World {
         let asked = Asked { who, request: request.clone(), fate: Fate::Open, at: self.now };
         self.operators.asked.insert(token, asked);
         self.operators.unsettled.insert(id);
+        let request = if is_forced { AdminRequest::Forced(Box::new(request)) } else { request };
         self.step(slot, Input::Admin { token, request, id, low_water, random })
+    }
+
+    /// While the node `down` is down, an operator takes away another one that the quorum needs.
+    ///
+    /// # Errors
+    /// The request was not refused, or changed something.
+    pub(crate) fn make_mistake(&mut self, down: usize, rng: &mut Random) -> Result<(), String> {
+        let is_noticed = |world: &World| {
+            let knows = |process: &Process| {
+                let status = process.replica.status();
+                let is_seen = |it: &MemberStatus| it.connected && it.node.0 as usize == down;
+                status.ready && !status.members.iter().any(is_seen)
+            };
+            world.nodes.iter().flatten().all(knows) && world.roster_in_force()
+        };
+        if self.needed_voters().is_empty() {
+            return Ok(());
+        }
+        self.run_until(self.now + MISTAKE_MS, is_noticed)?;
+        let needed = self.needed_voters();
+        if needed.is_empty() || !is_noticed(self) {
+            return Ok(());
+        }
+        let living: Vec<usize> =
+            (0..self.nodes.len()).filter(|it| self.nodes[*it].is_some()).collect();
+        let (victim, asked) = (*rng.pick(&needed), *rng.pick(&living));
+        let roster = |world: &World| world.nodes[asked].as_ref()?.replica.roster().cloned();
+        let phase = |world: &World| world.nodes[victim].as_ref().map(|it| it.replica.phase());
+        let (before, node) = (roster(self), NodeId(victim as u32));
+        self.note(|| format!("node {victim} is taken away by mistake, while {down} is down"));
+        match rng.below(3) {
+            0 => self.ask(asked, AdminRequest::RemoveNode { node })?,
+            1 => self.ask(asked, AdminRequest::SetRank { node, rank: 0 })?,
+            _ => self.step(victim, Input::Detach)?,
+        }
+        let is_over =
+            |world: &World| !world.operators.is_any_open() && phase(world) == Some(Phase::Member);
+        self.run_until(self.now + MISTAKE_MS, is_over)?;
+        // A request to leave that is still on its way would be granted once `down` is back.
+        self.run_until(self.now + 100 + 40 * self.mix.delay_ms, |_| false)?;
+        if is_over(self) && roster(self) == before && self.roster_in_force() {
+            return Ok(());
+        }
+        Err(format!(
+            "taking {victim} away while {down} is down was not refused: {}",
+            self.describe()
+        ))
+    }
+
+    /// The running voters without which the other running ones are no quorum of the rest.
+    fn needed_voters(&self) -> Vec<usize> {
+        let Some(core) = self.nodes.iter().flatten().find_map(|it| it.replica.core()) else {
+            return Vec::new();
+        };
+        let voters = core.config().current.iter().map(|it| (it.identity.node.0 as usize, it.rank));
+        let (running, down): (Vec<_>, Vec<_>) =
+            voters.partition(|(slot, _)| self.nodes[*slot].is_some());
+        let [here, away] = [&running, &down].map(|it| it.iter().map(|it| it.1).sum::<u32>());
+        let is_needed = |(_, rank): &&(usize, u32)| *rank > 0 && away > 0 && here - rank <= away;
+        running.iter().filter(is_needed).map(|(slot, _)| *slot).collect()
     }
 
     /// Chooses a request. In liveness mode the core must stay a quorum by itself.

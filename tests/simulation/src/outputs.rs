@@ -38,7 +38,7 @@ impl World {
             Output::Reborn { identity } => self.reborn(slot, identity),
             Output::EndRefused(_) => {
                 self.note(|| format!("node {slot} may not leave"));
-                // It holds all the rank: it goes on, and asks again when the others have left.
+                // The quorum needs it: it goes on, and asks again when the others have left.
                 if self.stopping {
                     let life = self.lives[slot];
                     self.after(100, Event::Leave { slot, life });

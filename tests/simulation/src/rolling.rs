@@ -3,7 +3,8 @@
 //!
 //! A share of the seeds does this, once the storm is over and all nodes are back. A node leaves, is
 //! told to stop, or dies. Clients go on, and sometimes an operator gives the node another rank
-//! meanwhile. It is started again, and when it is ready:
+//! meanwhile, or tries by mistake to take another node away. It is started again, and when it is
+//! ready:
 //!
 //! * it holds everything that was acknowledged before it was started (in the storm, too);
 //! * the leader's configuration has its rank, unless that was raised after it was started;
@@ -92,6 +93,9 @@ impl World {
             };
             let wait = self.now + rng.below(400);
             self.run_until(wait, |_| false)?;
+            if rng.below(2) == 0 {
+                self.make_mistake(slot, &mut rng)?;
+            }
             self.raise_rank(slot, &mut rng)?;
             self.take_back(slot)?;
             gone = self.dispensable(Some(slot));

@@ -61,7 +61,9 @@ impl Info {
 fn failed(error: ClusterError) -> Failure {
     let code = match error {
         ClusterError::Alone => E_CLUSTER_NOT_INITIALIZED,
-        ClusterError::NoQuorum | ClusterError::LastVoter => E_CLUSTER_NOQUORUM,
+        ClusterError::NoQuorum | ClusterError::LastVoter | ClusterError::WouldLoseQuorum(_) => {
+            E_CLUSTER_NOQUORUM
+        }
         ClusterError::Ended | ClusterError::NotListening => E_CLUSTER_STOPPED,
         _ => E_CLUSTER,
     };

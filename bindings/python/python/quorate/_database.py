@@ -383,13 +383,15 @@ class Database:
         """
         return _native.add_node(self._native, address, rank)
 
-    def remove_node(self, node: int) -> None:
-        """Removes a node permanently: no quorum needs it any more."""
-        _native.remove_node(self._native, node)
+    def remove_node(self, node: int, *, force: bool = False) -> None:
+        """Removes a node permanently: no quorum needs it any more. Raises ``ClusterError`` if the
+        working nodes would be no quorum afterwards. With ``force`` the removal is logged anyway,
+        and takes effect when enough nodes are back."""
+        _native.remove_node(self._native, node, force)
 
-    def set_rank(self, node: int, rank: int) -> None:
-        """Sets a node's weight in a quorum."""
-        _native.set_rank(self._native, node, rank)
+    def set_rank(self, node: int, rank: int, *, force: bool = False) -> None:
+        """Sets a node's weight in a quorum. Checked and forced as ``remove_node`` is."""
+        _native.set_rank(self._native, node, rank, force)
 
     def set_address(self, node: int, address: str) -> None:
         """Announces a node's new address to all nodes. Start the node there afterwards."""
@@ -418,7 +420,8 @@ class Database:
         self._native.stop()
 
     def detach(self) -> None:
-        """Leaves the cluster cleanly; the other nodes go on."""
+        """Leaves the cluster cleanly; the other nodes go on. Raises ``NoQuorumError`` and stays a
+        member if the other working nodes would be no quorum; ``close`` does not check that."""
         self._native.detach()
 
     def close(self) -> None:

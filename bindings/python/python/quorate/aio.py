@@ -273,13 +273,13 @@ class Database:
         """As ``quorate.Database.add_node``."""
         return await here().call(_patient, self.blocking.add_node, address, rank)
 
-    async def remove_node(self, node: int) -> None:
+    async def remove_node(self, node: int, *, force: bool = False) -> None:
         """As ``quorate.Database.remove_node``."""
-        await here().call(_patient, self.blocking.remove_node, node)
+        await here().call(_patient, lambda: self.blocking.remove_node(node, force=force))
 
-    async def set_rank(self, node: int, rank: int) -> None:
+    async def set_rank(self, node: int, rank: int, *, force: bool = False) -> None:
         """As ``quorate.Database.set_rank``."""
-        await here().call(_patient, self.blocking.set_rank, node, rank)
+        await here().call(_patient, lambda: self.blocking.set_rank(node, rank, force=force))
 
     async def set_address(self, node: int, address: str) -> None:
         """As ``quorate.Database.set_address``."""

@@ -12,7 +12,8 @@
 //! incarnation is admitted only if it knows that it is out and still asks: it kept its state on
 //! disk, was down when it was taken out, and is back. An incarnation that was taken out because
 //! another incarnation of its node came or went did not ask for that, and may join again. A node
-//! that asked to leave stays after all if it holds all the rank.
+//! that asked to leave stays after all if it holds all the rank, or if the leader finds that the
+//! working nodes would be no quorum without it (`guard`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,6 +27,7 @@ use super::super::window::Item;
 use super::Member;
 use crate::error::ClusterError;
 use crate::event::ClusterEvent;
+use crate::shortfall::Shortfall;
 
 /// How long a node waits for goodbyes once the cluster has ended, ms.
 const LINGER_MS: Ticks = 2_000;
@@ -322,15 +324,40 @@ impl Member {
                 self.tell_left(node);
                 self.end = Some(Ok(()));
             } else if leaver == node.identity() {
-                node.ending = Ending::No;
-                self.farewell.leaving.remove(&leaver);
-                // Peers may have received this node's `Leave`.
-                node.broadcast(&PeerMessage::Join { out_as_of: EntryIndex(0) });
-                node.output(Output::EndRefused(ClusterError::LastVoter));
+                self.stay(node, ClusterError::LastVoter);
             }
             return;
         }
-        self.propose_config(node, members);
+        // The leaver asks again, and is then judged by the configuration that it would change.
+        if self.core.pending_config() || !self.core.has_committed_in_term() {
+            return;
+        }
+        match self.shortfall_after_leave(node, leaver) {
+            None => self.propose_config(node, members),
+            Some(shortfall) if leaver == node.identity() => {
+                self.stay(node, ClusterError::WouldLoseQuorum(shortfall));
+            }
+            Some(shortfall) => node.send(leaver, PeerMessage::Stay(shortfall)),
+        }
+    }
+
+    /// The leader refuses this node's `Leave`. An earlier leader's refusal no longer counts, nor
+    /// does one that the node's removal has overtaken.
+    pub(super) fn told_to_stay(&mut self, node: &mut Node, from: Identity, shortfall: Shortfall) {
+        let is_current =
+            self.core.leader() == Some(from) && self.core.config().contains(node.identity());
+        if is_current && self.end.is_none() && matches!(node.ending, Ending::Detach { .. }) {
+            self.stay(node, ClusterError::WouldLoseQuorum(shortfall));
+        }
+    }
+
+    /// Fails this node's detach; the node goes on as a member.
+    fn stay(&mut self, node: &mut Node, why: ClusterError) {
+        node.ending = Ending::No;
+        self.farewell.leaving.remove(&node.identity());
+        // Peers may have received this node's `Leave`.
+        node.broadcast(&PeerMessage::Join { out_as_of: EntryIndex(0) });
+        node.output(Output::EndRefused(why));
     }
 
     /// Notifies the nodes that left before this one. They may not know yet, and no node may remain
@@ -392,7 +419,12 @@ impl Member {
             self.tell_left(node);
             self.end = Some(Ok(()));
         } else if node.now >= deadline {
-            self.end = Some(Err(ClusterError::NoQuorum));
+            // A leader of an older release refuses by silence. Its quorum must survive that too.
+            let is_led = self.may_commit(node) && self.core.leader().is_some();
+            match self.shortfall_after_leave(node, identity).filter(|_| is_led) {
+                Some(shortfall) => self.stay(node, ClusterError::WouldLoseQuorum(shortfall)),
+                None => self.end = Some(Err(ClusterError::NoQuorum)),
+            }
         }
     }
 

@@ -47,7 +47,7 @@ pub(super) struct Leading {
     /// By identity: true if its last mark in the tail is a stop or departure, false for a return.
     marks: BTreeMap<Identity, bool>,
     /// The roster after all changes in the tail.
-    roster: Roster,
+    pub(super) roster: Roster,
     pub(super) reservations: Reservations,
     pub(super) calls: Calls,
     pub(super) barrier: Barrier,
@@ -318,7 +318,10 @@ impl Member {
             Request::Stop => self.take_mark(node, term, &Item::Stopped(from)),
             Request::Return => self.take_mark(node, term, &Item::Returned(from)),
             Request::Change { low_water, change } => {
-                self.take_change(node, from, term, (id, low_water), &change)
+                self.take_change(node, from, term, (id, low_water), &change, false)
+            }
+            Request::CheckedChange { low_water, change } => {
+                self.take_change(node, from, term, (id, low_water), &change, true)
             }
             Request::Fence(fenced) => self.take_fence(node, from, term, id, fenced),
             Request::Call(request) => self.take_call(node, from, term, id, request),
@@ -387,17 +390,23 @@ impl Member {
         term: Term,
         (id, low_water): (TransactionId, u64),
         change: &RosterChange,
+        is_checked: bool,
     ) -> Result<(), RefusalReason> {
         self.check_term(node, term)?;
         if !is_of(id.origin, from) || low_water > id.sequence {
             return Err(RefusalReason::Malformed);
         }
-        let leading = self.leading.as_mut().ok_or(RefusalReason::WrongTerm)?;
+        let leading = self.leading.as_ref().ok_or(RefusalReason::WrongTerm)?;
         if node.applier.known(&leading.tail, id) != Outcome::Unknown {
             node.counters.duplicates += 1;
             return Ok(()); // the log decides the outcome, as for the first copy
         }
-        leading.roster.clone().apply(change).map_err(RefusalReason::Roster)?;
+        let mut after = leading.roster.clone();
+        after.apply(change).map_err(RefusalReason::Roster)?;
+        if is_checked {
+            self.check_change(node, change, (&leading.roster, &after))?;
+        }
+        let leading = self.leading.as_mut().ok_or(RefusalReason::WrongTerm)?;
         leading.opened(node.now);
         leading.change(id, low_water, change);
         leading.open.push(&Item::Change { id, low_water, change: change.clone() });

@@ -4,7 +4,8 @@
 //! A change of the roster is logged like any transaction, and is never undone. The leader derives
 //! the configuration from it: it removes nodes that are no longer listed, and moves ranks, one safe
 //! step at a time, whenever a quorum of the next configuration is in reach. So a logged change
-//! takes effect as soon as it safely can, under any later leader too.
+//! takes effect as soon as it safely can, under any later leader too. Unless it is forced, the
+//! leader logs only a change that can take effect now (`guard`).
 
 use quorate_consensus::{Identity, Input as CoreInput, Member as ConfigMember, NodeId};
 
@@ -61,7 +62,7 @@ impl Member {
     fn former_place(&self, node: &Node, id: NodeId) -> NodeInfo {
         let place = id.0 as usize;
         if let Some(Some(told)) = node.told_nodes.get(place) {
-            return told.clone();
+            return NodeInfo { qrank: 0, ..told.clone() };
         }
         let known = node.settings.addresses.get(place).filter(|addr| !addr.is_empty());
         let mut first = self.genesis.members.iter().zip(&self.genesis.addresses);

@@ -28,6 +28,7 @@ mod deferred;
 mod digests;
 mod everywhere;
 mod farewell;
+mod guard;
 mod leading;
 mod log;
 mod losers;
@@ -372,6 +373,7 @@ impl Member {
             }
             PeerMessage::Installed { last } => self.image_installed(node, from, last),
             PeerMessage::Leave => self.remove_member(node, from),
+            PeerMessage::Stay(shortfall) => self.told_to_stay(node, from, shortfall),
             PeerMessage::Left { entry, term } => self.told_left(node, entry, term),
             PeerMessage::Removed => self.removed(),
             PeerMessage::Ranks { last, term, config } => {

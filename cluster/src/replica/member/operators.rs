@@ -6,9 +6,9 @@ use quorate_engine::Index;
 
 use super::super::message::{PeerMessage, Request};
 use super::super::node::{Ending, Node};
-use super::super::operator_request::{OperatorRequest, error_of_refusal, roster_change};
+use super::super::operator_request::{OperatorRequest, roster_change};
 use super::super::pending::{CommitWait, RequestKind};
-use super::super::roster::{RosterChange, RosterError};
+use super::super::roster::RosterChange;
 use super::Member;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest};
 
@@ -59,7 +59,8 @@ impl Member {
         request: AdminRequest,
     ) {
         debug_assert_ne!(request, AdminRequest::Recover, "the replica recovers, not its member");
-        let change = match roster_change(request) {
+        let (request, is_forced) = request.unforced();
+        let change = match roster_change(request.clone()) {
             Ok(change) => change,
             Err(AdminRequest::TransferLeadership { to }) => {
                 node.settled(sequence, None);
@@ -85,16 +86,26 @@ impl Member {
         let deadline = node.now + node.settings.commit_limit_ms;
         let wait = CommitWait { deadline, everywhere: false };
         let kind = RequestKind::Operator(OperatorRequest { token, change: change.clone() });
-        node.pending.insert(sequence, Request::Change { low_water, change }, kind, wait);
+        let request = if is_forced {
+            Request::Change { low_water, change }
+        } else {
+            Request::CheckedChange { low_water, change }
+        };
+        node.pending.insert(sequence, request, kind, wait);
         self.give_waiting(node);
     }
 
     /// The leader refused a change of the roster.
-    pub(super) fn roster_refused(&mut self, node: &mut Node, sequence: u64, error: RosterError) {
+    pub(super) fn roster_refused(
+        &mut self,
+        node: &mut Node,
+        sequence: u64,
+        error: impl FnOnce(&RosterChange) -> AdminError,
+    ) {
         let Some(ended) = node.pending.remove(sequence) else { return };
         // An operator that already got a timeout is not answered again.
         if let Some(RequestKind::Operator(request)) = ended.kind {
-            node.admin_refused(request.token, error_of_refusal(error, &request.change));
+            node.admin_refused(request.token, error(&request.change));
         }
         node.settled(sequence, None);
     }

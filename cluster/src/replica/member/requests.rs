@@ -9,8 +9,10 @@ use quorate_planted::plant;
 use super::super::api::{Submitted, is_of};
 use super::super::message::{PeerMessage, RefusalReason, Request};
 use super::super::node::{Ending, Node};
+use super::super::operator_request::error_of_refusal;
 use super::super::pending::{Asked, CommitWait, Ended, Freed, RequestKind};
 use super::Member;
+use crate::admin::AdminError;
 
 /// A local request that an applied item settled, by its sequence.
 pub(super) type Done = (u64, Result<Index, CommitError>);
@@ -167,7 +169,12 @@ impl Member {
                 node.counters.no_quorum += 1;
                 CommitError::NoQuorum { reason: DISPUTED.into() }
             }
-            RefusalReason::Roster(error) => return self.roster_refused(node, sequence, error),
+            RefusalReason::Roster(error) => {
+                return self.roster_refused(node, sequence, |it| error_of_refusal(error, it));
+            }
+            RefusalReason::Quorum(lack) => {
+                return self.roster_refused(node, sequence, |_| AdminError::WouldLoseQuorum(lack));
+            }
             RefusalReason::Malformed => {
                 CommitError::Rejected { reason: "the leader could not read it".into() }
             }

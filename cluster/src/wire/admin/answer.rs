@@ -7,6 +7,7 @@ use super::text;
 use crate::admin::{AdminAnswer, AdminError, Recovery};
 use crate::codec::{Wire, wire_enum, wire_struct};
 use crate::error::RejectReason;
+use crate::wire::READS_QUORUM_CHECKS;
 use crate::wire::handshake::{READS, READS_HEALTH, READS_ROLES, READS_SECRETS, reject_for};
 
 /// The longest answer, bytes.
@@ -65,6 +66,12 @@ pub fn encode_admin_answer_for(reads: u64, answer: &AdminAnswer, writer: &mut Wr
         AdminAnswer::Recovered(recovery) => {
             writer.u8(RECOVERED);
             recovery.encode(writer);
+        }
+        AdminAnswer::Refused(AdminError::WouldLoseQuorum(shortfall))
+            if reads & READS_QUORUM_CHECKS == 0 =>
+        {
+            writer.u8(REFUSED);
+            AdminError::Invalid { what: shortfall.to_string() }.encode(writer);
         }
         AdminAnswer::Refused(error) => {
             writer.u8(REFUSED);
@@ -148,6 +155,7 @@ wire_enum!(AdminError, "no such refusal", {
     14 => Stopped,
     15 => NotListening,
     16 => Denied(denied),
+    20 => WouldLoseQuorum(shortfall),
 });
 
 fn encode_limit(limit: &usize, writer: &mut Writer) {

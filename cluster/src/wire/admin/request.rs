@@ -11,6 +11,9 @@ pub const ADMIN_REQUEST_BYTES_MAX: usize = 4 << 10;
 /// The longest text in a request, bytes. Every valid address is shorter.
 pub const ADMIN_TEXT_BYTES_MAX: usize = 300;
 
+/// The tag of [`AdminRequest::Forced`] below.
+const FORCED: u8 = 15;
+
 wire_enum!(AdminRequest, "no such admin request", {
     1 => Status,
     2 => AddNode { addr: short_text, rank },
@@ -22,7 +25,22 @@ wire_enum!(AdminRequest, "no such admin request", {
     8 => Revoke(revoked),
     9 => Reinstate(revoked),
     10 => ResetClock,
+    15 => Forced(request: (encode_forced, decode_forced)),
 });
+
+fn encode_forced(request: &AdminRequest, writer: &mut Writer) {
+    let mut inner = Writer::new();
+    request.unforced().0.encode(&mut inner);
+    writer.bytes(&inner.finish());
+}
+
+/// Forced requests do not nest, so that no input decides the depth of the stack.
+fn decode_forced(reader: &mut Reader<'_>) -> Result<Box<AdminRequest>, Malformed> {
+    match reader.bytes()? {
+        [FORCED, ..] => Err(reader.malformed("a request is forced twice")),
+        bytes => decode_admin_request(bytes).map(Box::new),
+    }
+}
 
 /// Appends a request.
 pub fn encode_admin_request(request: &AdminRequest, writer: &mut Writer) {

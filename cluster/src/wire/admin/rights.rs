@@ -9,4 +9,5 @@ wire_struct!(Denied { has, needs });
 wire_enum!(Revoked, "no such revocation", {
     1 => Serial(digits: short_text),
     2 => User(name: short_text),
+    5 => Issued { issuer: short_text, serial: short_text },
 });

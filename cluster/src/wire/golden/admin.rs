@@ -58,6 +58,8 @@ fn requests() -> Vec<AdminRequest> {
         AdminRequest::Recover,
         AdminRequest::Revoke(Revoked::Serial("0A".into())),
         AdminRequest::Reinstate(Revoked::User("ann".into())),
+        AdminRequest::Revoke(Revoked::Issued { issuer: "1B".into(), serial: "0A".into() }),
+        AdminRequest::Forced(Box::new(AdminRequest::RemoveNode { node: NODE })),
     ]
 }
 
@@ -80,6 +82,11 @@ fn answers() -> Vec<AdminAnswer> {
         AdminError::TimedOut { limit_ms: 1 },
         AdminError::Stopped,
         AdminError::NotListening,
+        AdminError::WouldLoseQuorum(crate::Shortfall {
+            working_rank: 1,
+            total_rank: 2,
+            needed: NODE,
+        }),
     ];
     let others = [
         AdminAnswer::Changed { index: Index(1), node: NODE },

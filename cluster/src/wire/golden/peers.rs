@@ -23,6 +23,8 @@ use crate::wire::{self, Card, FrameWriter, Hello, Incoming, Kind, Offer, Stamp, 
 const EPOCH: Epoch = Epoch { counter: 1, bits: 2 };
 const ID: TransactionId = TransactionId { origin: 3, sequence: 4 };
 const IMAGE: ImageId = ImageId { term: Term(5), number: 6, last: EntryIndex(7) };
+const SHORTFALL: crate::Shortfall =
+    crate::Shortfall { working_rank: 1, total_rank: 2, needed: NODE };
 const NODE: NodeId = NodeId(8);
 
 pub(super) fn add(lines: &mut Lines) {
@@ -107,6 +109,7 @@ fn submissions() -> Vec<PeerMessage> {
         Request::Stop,
         Request::Return,
         Request::Change { low_water: 1, change: RosterChange::SetRank { node: NODE, rank: 2 } },
+        Request::CheckedChange { low_water: 1, change: RosterChange::Remove { node: NODE } },
         Request::Fence(TransactionId { origin: 1, sequence: 2 }),
         Request::Call(Arc::new(call)),
         Request::Renew("ddl".into()),
@@ -122,6 +125,7 @@ fn refusals() -> Vec<PeerMessage> {
         RefusalReason::SegmentFull { used_bytes: 1, needed_bytes: 2, allowed_bytes: 3 },
         RefusalReason::Malformed,
         RefusalReason::Roster(RosterError::UnknownNode { node: NODE }),
+        RefusalReason::Quorum(SHORTFALL),
         RefusalReason::FencesFull,
         RefusalReason::Disputed,
         RefusalReason::Lost { to: Index(1) },
@@ -166,6 +170,7 @@ fn others() -> Vec<PeerMessage> {
         PeerMessage::Declined { reason: DeclineReason::OtherDictionary { digest: 1 } },
         PeerMessage::Join { out_as_of: entry },
         PeerMessage::Leave,
+        PeerMessage::Stay(SHORTFALL),
         PeerMessage::Left { entry, term },
         piece(0),
         piece(2),

@@ -6,8 +6,9 @@ use quorate_cluster::{
     NodeId, OutcomeError, REVOKED_CLASS, RejectReason, Revoked, TlsParams, UserRole,
 };
 use quorate_engine::{CommitError, Error, Isolation, SchemaChangeError, TransactionId};
-use quorate_kit::certificates::{Ca, Certificate};
+use quorate_kit::certificates::{Ca, Certificate, as_ca};
 use quorate_kit::counters;
+use quorate_schema::Value;
 use rcgen::SanType;
 
 use super::changes::{count, create, put, rename};
@@ -219,4 +220,70 @@ fn a_node_with_a_revoked_certificate_is_cut_off_until_it_has_another() {
     assert_eq!(amount(cluster.db(2), "meanwhile"), None);
     ca.node(2);
     eventually("it is back", || amount(cluster.db(2), "meanwhile") == Some(1));
+}
+
+#[test]
+fn the_certificate_of_a_node_that_the_quorum_needs_is_revoked_only_by_force() {
+    let (cluster, ca) = with_tls(&[1, 1, 1]);
+    let of = |id| {
+        Revoked::Serial(CertificateInfo::read(ca.path(&format!("node-{id}.pem"))).unwrap().serial)
+    };
+    let operator = cluster.db(0).cluster().unwrap();
+    eventually("all work", || operator.status().unwrap().can_lose() == Some(1));
+    operator.revoke(of(2)).unwrap();
+    for needed in [0, 1] {
+        let refused = operator.revoke(of(needed));
+        assert!(matches!(refused, Err(AdminError::WouldLoseQuorum(_))), "{refused:?}");
+    }
+    try_add(cluster.db(1), "goes on", 1).unwrap();
+    let forcing = (operator.clone(), AdminRequest::Forced(Box::new(AdminRequest::Revoke(of(1)))));
+    std::thread::spawn(move || forcing.0.request(forcing.1));
+    eventually("it is cut off", || !operator.status().unwrap().quorum);
+}
+
+#[test]
+fn a_revocation_concerns_one_issuer_unless_an_older_release_stored_it() {
+    let (cluster, ca) = with_tls(&[1]);
+    let (address, operator) = (&cluster.addresses[0], cluster.db(0).cluster().unwrap());
+    let later = Certificate::new("a later CA", None, as_ca);
+    let [(ann, _), (bob, bobs)] = [&ca.root, &later].map(|issuer| {
+        let made = Certificate::new("a user", Some(issuer), |params| {
+            params.serial_number = Some(7.into());
+            params.subject_alt_names = vec![SanType::DnsName("reader.quorate".try_into().unwrap())];
+        });
+        let info = CertificateInfo::read(&made.pem).unwrap();
+        let tls = TlsParams::new(made.pem, made.key, ca.path("ca.pem"));
+        (
+            Credentials::default().with_tls(tls),
+            Revoked::Issued { issuer: info.issuer, serial: info.serial },
+        )
+    });
+    let refused = || [&ann, &bob].map(|user| is_refused(address, user));
+    let seven = || Revoked::Serial("7".into());
+    operator.revoke(seven()).unwrap();
+    std::fs::write(ca.path("ca.pem"), format!("{}{}", ca.root.pem, later.pem)).unwrap();
+    assert_eq!(refused(), [true, false]);
+    operator.revoke(bobs.clone()).unwrap();
+    assert_eq!(refused(), [true, true]);
+    operator.request(AdminRequest::Reinstate(bobs.clone()));
+    assert_eq!(refused(), [true, false]);
+    operator.request(AdminRequest::Reinstate(seven()));
+    assert_eq!(refused(), [false, false]);
+
+    let stored = [
+        ("number", Value::Unsigned(100)),
+        ("kind", "serial".into()),
+        ("subject", "07".into()),
+        ("revoked", Value::Boolean(true)),
+        ("caller", "an older node".into()),
+        ("at", Value::DateTime(0)),
+    ];
+    cluster
+        .db(0)
+        .transact(Isolation::Snapshot, |tx| tx.insert_values(REVOKED_CLASS, &stored))
+        .unwrap();
+    eventually("both are refused", || refused() == [true, true]);
+    operator.request(AdminRequest::Reinstate(bobs));
+    assert_eq!(refused(), [false, false]);
+    cluster.stop();
 }

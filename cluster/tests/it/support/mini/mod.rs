@@ -87,6 +87,10 @@ pub fn ready(mini: &Mini, node: usize) -> bool {
     mini.nodes[node].replica.status().ready
 }
 
+pub fn forced(request: AdminRequest) -> AdminRequest {
+    AdminRequest::Forced(Box::new(request))
+}
+
 pub fn set_rank(node: u32, rank: u32) -> AdminRequest {
     AdminRequest::SetRank { node: NodeId(node), rank }
 }

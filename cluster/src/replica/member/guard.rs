@@ -1,0 +1,100 @@
+//! The check of an operator's request against the quorum that it leaves.
+//!
+//! The leader decides. Only its links matter for commits, and it takes requests one after the
+//! other, so each check counts the changes that were accepted before it.
+//!
+//! The check protects against mistakes, and safety never depends on it: a node can fail right after
+//! it, and consensus itself refuses a configuration that is out of reach.
+
+use quorate_consensus::{Identity, Member as ConfigMember, NodeId, Ticks};
+use quorate_planted::plant;
+
+use super::super::message::RefusalReason;
+use super::super::node::Node;
+use super::super::roster::{Roster, RosterChange, RosterError};
+use super::Member;
+use crate::shortfall::{Shortfall, Voter};
+use crate::tolerance::SILENT_FROM;
+
+impl Member {
+    /// Checks a change that leads from the roster `before`, which has all logged changes, to
+    /// `after`.
+    pub(super) fn check_change(
+        &self,
+        node: &Node,
+        change: &RosterChange,
+        (before, after): (&Roster, &Roster),
+    ) -> Result<(), RefusalReason> {
+        let (RosterChange::Remove { node: about } | RosterChange::SetRank { node: about, .. }) =
+            *change
+        else {
+            return Ok(());
+        };
+        let voters = self.voters(node);
+        plant!(node.settings, DownNodeCounted, return Ok(()));
+        let is_left = |voter: &Voter| listed(after, *voter).rank > 0;
+        if voters.iter().any(|voter| voter.node == about) && !voters.iter().any(is_left) {
+            return Err(RefusalReason::Roster(RosterError::NoRank));
+        }
+        shortfall(&voters, about, before, |voter| listed(after, voter))
+            .map_or(Ok(()), |shortfall| Err(RefusalReason::Quorum(shortfall)))
+    }
+
+    /// The shortfall if `leaver` is taken out of the configuration now.
+    pub(super) fn shortfall_after_leave(&self, node: &Node, leaver: Identity) -> Option<Shortfall> {
+        if self.core.config().rank_of(leaver) == 0 {
+            return None;
+        }
+        let roster = self.leading.as_ref().map_or(&node.roster, |leading| &leading.roster);
+        let without = |voter: Voter| Voter {
+            rank: if voter.node == leaver.node { 0 } else { voter.rank },
+            ..voter
+        };
+        let voters = self.voters(node);
+        // The leaver goes at once, so the rest must be a quorum before logged changes apply too.
+        Shortfall::of(voters.iter().copied().map(without))
+            .or_else(|| shortfall(&voters, leaver.node, roster, |it| without(listed(roster, it))))
+    }
+
+    /// The voters of the newest configuration; of a joint one, those of its new half.
+    fn voters(&self, node: &Node) -> Vec<Voter> {
+        let config = self.core.config();
+        let members = config.next.as_ref().unwrap_or(&config.current);
+        let voter = |&ConfigMember { identity, rank }| Voter {
+            node: identity.node,
+            rank,
+            works: self.works(node, identity),
+        };
+        members.iter().filter(|member| member.rank > 0).map(voter).collect()
+    }
+
+    /// As in the status: it is connected, answers, and can write to its disk.
+    fn works(&self, node: &Node, who: Identity) -> bool {
+        let patience = (SILENT_FROM.as_millis() as Ticks).max(self.core.election_time());
+        let answers =
+            || self.core.progress(who).is_none_or(|it| node.now < it.last_heard + patience);
+        (who == node.identity() || node.is_linked(who) && answers())
+            && node.disk_troubles().all(|(ill, _)| ill != who.node)
+    }
+}
+
+/// The voter with the rank that a roster gives it.
+fn listed(roster: &Roster, voter: Voter) -> Voter {
+    Voter { rank: roster.rank(voter.node).unwrap_or(0), ..voter }
+}
+
+/// The shortfall once the logged changes in `before` and a request about one node are in force.
+fn shortfall(
+    voters: &[Voter],
+    about: NodeId,
+    before: &Roster,
+    after: impl Fn(Voter) -> Voter,
+) -> Option<Shortfall> {
+    let count = |rank: &dyn Fn(Voter) -> Voter| Shortfall::of(voters.iter().copied().map(rank));
+    let together = count(&after)?;
+    if count(&|voter| listed(before, voter)).is_none() {
+        return Some(together);
+    }
+    // An earlier change waits for an absent node, and must not hold up one that can do without it.
+    count(&|voter| if voter.node == about { after(voter) } else { voter })
+}
