@@ -162,6 +162,9 @@ impl<'p> Plan<'p> {
             OpenError::Rejected { .. }
             | OpenError::Timeout { .. }
             | OpenError::Cluster(ClusterError::NodesDiffer { .. }) => {
+                if !matches!(error, OpenError::Timeout { .. }) {
+                    self.program.startup.note_refusal();
+                }
                 let why = error.to_string().replace("ClusterParams.secret", "secret_file");
                 Ok(format!("it waits for its cluster: {why}"))
             }

@@ -1,5 +1,6 @@
 //! A start that takes a while, as other threads see it: what it waits for, and a way to end it.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -27,6 +28,8 @@ pub struct Startup {
     pub(crate) progress: Progress,
     /// Why no `open` is under way, and when the log last said so.
     reason: Arc<Mutex<Option<(String, Instant)>>>,
+    /// An `open` has failed because another node refused this one.
+    was_refused: Arc<AtomicBool>,
 }
 
 /// What a node that starts is doing.
@@ -38,6 +41,8 @@ pub struct Waiting {
     /// Only another node, a name server or an operator can end the wait. False while the node
     /// reads its folder or catches up.
     pub needs_others: bool,
+    /// This node and another have refused each other, so starting more nodes may not end the wait.
+    pub is_refused: bool,
 }
 
 impl From<Canceller> for Startup {
@@ -54,14 +59,20 @@ impl Startup {
 
     /// What the node is doing, if that is known. Never waits for the node.
     pub fn waiting(&self) -> Option<Waiting> {
+        let is_refused = self.was_refused.load(Ordering::Relaxed);
         let Some(opening) = self.progress.now() else {
             let reason = self.reason.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            return reason.map(|(reason, _)| Waiting { reason, needs_others: true });
+            return reason.map(|(reason, _)| Waiting { reason, needs_others: true, is_refused });
         };
         let catches_up =
             opening.status.as_ref().is_some_and(|it| it.quorum || it.phase == Phase::Joining);
         let needs_others = opening.step == OpeningStep::Waiting && !catches_up;
-        Some(Waiting { reason: opening.to_string(), needs_others })
+        let is_refused = is_refused || opening.is_refused();
+        Some(Waiting { reason: opening.to_string(), needs_others, is_refused })
+    }
+
+    pub(crate) fn note_refusal(&self) {
+        self.was_refused.store(true, Ordering::Relaxed);
     }
 
     /// Says why the node cannot start yet, in the log and on the status port, and pauses.

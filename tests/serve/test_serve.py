@@ -101,6 +101,59 @@ def test_a_waiting_node_answers_probes_and_systemd_and_ends_on_request(site):
         until(lambda: b"STOPPING=1" in systemd.recv(4096))
 
 
+def test_a_node_that_its_peers_refuse_is_not_ready_and_takes_a_new_secret_on_sighup(site):
+    for name in "right", "own":
+        (site.folder / name).write_text(f"the secret that is called {name}\n")
+    peer, node = site.node(), site.node()
+    nodes = ("--nodes", f"{peer.address},{node.address}")
+    peer.start(*nodes, "--node-id", 0, "--secret-file", "right")
+    until(lambda: "waiting for node 1" in peer.logged())
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
+        systemd.bind(f"\0{node.address}")
+        systemd.settimeout(LIMIT)
+        node.environment["NOTIFY_SOCKET"] = f"@{node.address}"
+        node.start(*nodes, "--node-id", 1, "--secret-file", "own")
+        # The second warning comes long after a node that only waits would be ready.
+        until(lambda: node.logged().count("the cluster is not ready") > 1)
+        (site.folder / "own").write_text((site.folder / "right").read_text())
+        node.signal(signal.SIGHUP)
+        assert b"serves" in when(lambda: systemd.recv(4096), lambda told: b"READY=1" in told)
+
+
+def test_a_node_that_is_only_dialled_is_not_ready_with_a_certificate_of_another_ca(site):
+    for folder in "right", "other":
+        site.quorate("cert", "ca", folder)
+        site.quorate("cert", "node", folder, 0, 1)
+    node, peer = site.node(), site.node()
+    nodes = ("--nodes", f"{node.address},{peer.address}")
+    peer.start(*nodes, "--node-id", 1, "--tls", "right")
+    until(lambda: "waiting for node 0" in peer.logged())
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
+        systemd.bind(f"\0{node.address}")
+        systemd.settimeout(LIMIT)
+        node.environment["NOTIFY_SOCKET"] = f"@{node.address}"
+        node.start(*nodes, "--node-id", 0, "--tls", "other")
+        until(lambda: node.logged().count("the cluster is not ready") > 1)
+        node.signal(signal.SIGTERM)
+        while b"STOPPING=1" not in (told := systemd.recv(4096)):
+            assert b"READY=1" not in told
+
+
+def test_a_needed_node_is_removed_only_by_force_and_says_that_its_stop_takes_the_quorum(site):
+    nodes = site.cluster()
+    when(site.status, lambda status: status["can_lose"] == 1)
+    nodes[2].stop()
+    assert "takes the quorum" not in nodes[2].logged()
+    when(site.status, lambda status: status["can_lose"] == 0)
+    for slip in ("remove", 1), ("rank", 1, 0):
+        assert "--force" in site.refusal("member", *slip)
+    site.attempt("member", "remove", 1, "--force", "--timeout", 1)
+    when(site.status, lambda status: status["members"][1]["wanted_rank"] == 0)
+    until(lambda: [node.get("/health")[0] for node in nodes[:2]] == [200, 200])
+    nodes[1].stop()
+    assert "takes the quorum" in nodes[1].logged()
+
+
 def test_a_log_that_nobody_reads_holds_nothing_up(site):
     node = site.node()
     file, node.log = node.log, site.folder / "pipe"

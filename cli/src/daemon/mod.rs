@@ -1,5 +1,5 @@
 //! What the commands that run as a service share: their log, their signals, and the reports to
-//! systemd. Nothing here knows a database.
+//! systemd. Nothing here opens a database.
 
 pub(crate) mod log;
 pub(crate) mod notify;
@@ -8,6 +8,16 @@ mod signals;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 pub(crate) use signals::{Request, Signals};
+
+/// Logs it if the end of this node stops all commits. A signal is never refused.
+pub(crate) fn warn_if_quorum_ends(cluster: &quorate::Cluster) {
+    if cluster.status().is_some_and(|status| status.quorum_needs_this_node()) {
+        tracing::warn!(
+            "this stop takes the quorum: the other working nodes hold too little rank, and commit \
+             nothing until this node or a missing one is back"
+        );
+    }
+}
 
 /// Raises the limit of open files as far as the system allows, since each client takes one.
 pub(crate) fn allow_many_files() {

@@ -4,7 +4,7 @@
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{env, io};
 
 use quorate::printable;
@@ -14,6 +14,34 @@ const STATUS_CHARS_MAX: usize = 900;
 
 /// systemd's queue is short, and full for moments while a machine boots.
 const SEND_LIMIT: Duration = Duration::from_secs(1);
+
+/// Nodes that run find or refuse each other sooner than this.
+const OTHERS_LIMIT: Duration = Duration::from_secs(3);
+
+/// The reports of a node that does not serve yet.
+///
+/// A restart of one node after the other must wait until each serves. But the other nodes of a new
+/// cluster may be started only after this start has returned. So a node that has only waited for
+/// absent nodes for a while counts as started.
+#[derive(Debug, Default)]
+pub(crate) struct Start {
+    waits_since: Option<Instant>,
+    told: Option<(bool, String)>,
+}
+
+impl Start {
+    /// Reports why the node waits, if that is news.
+    pub(crate) fn waits(&mut self, reason: String, for_absent_nodes: bool) {
+        self.waits_since = for_absent_nodes.then(|| self.waits_since.unwrap_or_else(Instant::now));
+        let now = (self.waits_since.is_some_and(|since| since.elapsed() > OTHERS_LIMIT), reason);
+        match &now {
+            _ if self.told.as_ref() == Some(&now) => {}
+            (true, reason) => ready(reason),
+            (false, reason) => status(reason),
+        }
+        self.told = Some(now);
+    }
+}
 
 /// The service has started; units that are ordered after it may start.
 pub(crate) fn ready(status: &str) {

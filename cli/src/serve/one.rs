@@ -1,13 +1,9 @@
 //! The process of one node: it obeys signals, and tells systemd how the node is.
 //!
 //! The node starts and ends in other threads, so that a signal is heard at any moment.
-//!
-//! systemd hears `READY` when the node serves, so that a restart of one node after the other waits
-//! for each. It also hears it when only other nodes can end the wait: they may be started only
-//! after this start has returned.
 
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{io, thread};
 
 use quorate_server::{Error, Node, Program, Settings, Startup};
@@ -16,14 +12,11 @@ use tracing::{error, info, warn};
 use super::advice::Advice;
 use super::{Ended, catch_signals};
 use crate::daemon::log::Log;
-use crate::daemon::{Request, notify};
+use crate::daemon::{Request, notify, warn_if_quorum_ends};
 use crate::{FAILURE, output};
 
 /// How often a node that starts is asked what it waits for.
 const LOOK: Duration = Duration::from_millis(500);
-
-/// Nodes that run find each other sooner than this.
-const OTHERS_LIMIT: Duration = Duration::from_secs(3);
 
 /// The time for an orderly end, within the 10 s that Docker allows. Acknowledged commits do not
 /// depend on it.
@@ -50,10 +43,7 @@ pub(super) fn run(
             Event::Asked(Request::Stop)
         })?;
     }
-    let startup = Startup::default();
-    let program = Program::absent().with_startup(&startup);
-    report(&sender, || Event::Started(Box::new(Node::start(settings, program))))?;
-    let Some(mut node) = await_start(&events, &startup)? else { return Ok(()) };
+    let Some(mut node) = await_start(settings, &sender, &events)? else { return Ok(()) };
     let ending = node.ending();
     report(&sender, move || Event::Left(ending.wait()))?;
     notify::ready(&format!("node {} serves at {}", node.id(), node.address()));
@@ -84,14 +74,35 @@ fn report(sender: &Sender<Event>, work: impl FnOnce() -> Event + Send + 'static)
     thread.spawn(move || drop(sender.send(work()))).map(drop)
 }
 
+fn begin_start(settings: Settings, sender: &Sender<Event>) -> io::Result<Startup> {
+    let startup = Startup::default();
+    let program = Program::absent().with_startup(&startup);
+    report(sender, || Event::Started(Box::new(Node::start(settings, program))))?;
+    Ok(startup)
+}
+
 /// Returns no node if a signal has ended the start.
-fn await_start(events: &Receiver<Event>, startup: &Startup) -> Result<Option<Node>, Ended> {
-    let (mut busy_at, mut told, mut must_reload) = (Instant::now(), None, false);
+///
+/// A start reads certificates and secrets once. So SIGHUP begins it again if the node waits for
+/// others, and is put off while the node loads or receives its data.
+fn await_start(
+    mut settings: Settings,
+    sender: &Sender<Event>,
+    events: &Receiver<Event>,
+) -> Result<Option<Node>, Ended> {
+    let mut startup = begin_start(settings.clone(), sender)?;
+    let (mut systemd, mut must_reload, mut begins_again) = (notify::Start::default(), false, false);
     loop {
         match events.recv_timeout(LOOK) {
+            Ok(Event::Started(started))
+                if begins_again && matches!(*started, Err(Error::Cancelled)) =>
+            {
+                startup = begin_start(settings.clone(), sender)?;
+                (systemd, begins_again) = (notify::Start::default(), false);
+            }
             Ok(Event::Started(started)) => {
                 let mut node = (*started)?;
-                if must_reload {
+                if must_reload || begins_again {
                     reload(&mut node);
                 }
                 return Ok(Some(node));
@@ -99,17 +110,14 @@ fn await_start(events: &Receiver<Event>, startup: &Startup) -> Result<Option<Nod
             Ok(Event::Asked(Request::Reload)) => must_reload = true,
             Err(RecvTimeoutError::Timeout) => {
                 let Some(waiting) = startup.waiting() else { continue };
-                if !waiting.needs_others {
-                    busy_at = Instant::now();
+                systemd.waits(waiting.reason, waiting.needs_others && !waiting.is_refused);
+                if (waiting.needs_others || waiting.is_refused)
+                    && std::mem::take(&mut must_reload)
+                    && let Some(newer) = read_again(&settings)
+                {
+                    (settings, begins_again) = (newer, true);
+                    startup.cancel();
                 }
-                let now = Some((busy_at.elapsed() > OTHERS_LIMIT, waiting.reason));
-                match &now {
-                    _ if now == told => {}
-                    Some((true, reason)) => notify::ready(reason),
-                    Some((false, reason)) => notify::status(reason),
-                    None => {}
-                }
-                told = now;
             }
             _ => break,
         }
@@ -124,6 +132,17 @@ fn await_start(events: &Receiver<Event>, startup: &Startup) -> Result<Option<Nod
         info!("the node has stopped before it served");
     }
     Ok(None)
+}
+
+/// The present settings, if a start would accept them.
+fn read_again(settings: &Settings) -> Option<Settings> {
+    let checked = |newer| quorate_server::check(&newer, &Program::absent()).map(|_| newer);
+    let newer = settings.read_again().and_then(checked);
+    match &newer {
+        Ok(_) => info!("settings, certificates and secrets were read again; the start begins anew"),
+        Err(error) => error!("the node waits on with its former settings: {error}"),
+    }
+    newer.ok()
 }
 
 fn reload(node: &mut Node) {
@@ -141,6 +160,7 @@ fn reload(node: &mut Node) {
 fn close(node: Node) -> Result<(), Ended> {
     let (closed, wait) = mpsc::channel();
     report(&closed, move || {
+        node.database().cluster().inspect(warn_if_quorum_ends);
         let ending = node.ending();
         drop(node);
         Event::Left(ending.wait())

@@ -113,6 +113,7 @@ fn run_member(
     let member = Member::new(settings, Arc::clone(&reconciler), ports, saved);
     let served = member.run(&identity, lobby, &probes, &listener, stop);
     if stop.is_set() {
+        crate::daemon::warn_if_quorum_ends(&reconciler.cluster);
         hand_over(&reconciler.cluster);
     }
     // Without `detach` the node keeps its rank, as a stopped ZooKeeper stays a member.
@@ -232,7 +233,7 @@ struct Watch {
 impl Watch {
     /// Returns when `goes_on`, which sleeps, is false, or when the guess has proved wrong.
     fn run(&self, goes_on: impl Fn() -> bool) {
-        let (mut asked, mut told) = (Instant::now(), String::new());
+        let (mut asked, mut start) = (Instant::now(), notify::Start::default());
         let (mut waits_since, mut may_advise) = (None, !self.is_guess);
         while goes_on() {
             if self.is_guess && self.ensemble.can_ask() && asked.elapsed() > DISCOVERY_INTERVAL {
@@ -244,15 +245,7 @@ impl Watch {
             let Some(opening) = self.progress.now() else { continue };
             let has_quorum = opening.status.as_ref().is_some_and(|status| status.quorum);
             let lacks_others = opening.step == OpeningStep::Waiting && !has_quorum;
-            let reason = opening.to_string();
-            if told != reason {
-                if lacks_others {
-                    notify::ready(&reason)
-                } else {
-                    notify::status(&reason)
-                }
-                told = reason;
-            }
+            start.waits(opening.to_string(), lacks_others && !opening.is_refused());
             waits_since = lacks_others.then(|| waits_since.unwrap_or_else(Instant::now));
             if may_advise && waits_since.is_some_and(|it| it.elapsed() >= self.patience()) {
                 may_advise = false;

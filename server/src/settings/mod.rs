@@ -238,7 +238,8 @@ impl Settings {
     }
 
     /// Reads the file again.
-    pub(crate) fn read_again(&self) -> Result<Self, Error> {
+    #[doc(hidden)]
+    pub fn read_again(&self) -> Result<Self, Error> {
         Ok(Self { is_log_taken: self.is_log_taken, ..Self::of(self.sources.clone())? })
     }
 
