@@ -1,4 +1,5 @@
 # Three nodes with TLS on one machine; see docs/operating/deploying.md.
+# After a change, `docker compose up -d` recreates all three at once. Name one node at a time.
 name: quorate
 
 x-container: &container

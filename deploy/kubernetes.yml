@@ -55,7 +55,9 @@ spec:
   replicas: 3
   # No pod becomes ready alone, so none may wait for the one before it.
   podManagementPolicy: Parallel
-  minReadySeconds: 10
+  # A rolling update ignores the disruption budget, and with Parallel it deletes a pod while another
+  # is down. Evict the pods instead, as deploying.md shows: that respects the budget.
+  updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app.kubernetes.io/name: quorate}
   template:

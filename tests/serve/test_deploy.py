@@ -207,6 +207,7 @@ def test_the_objects_of_kubernetes_fit_together() -> None:
     )
     assert SET["selector"]["matchLabels"] == budget["selector"]["matchLabels"] == labels
     assert 2 * budget["maxUnavailable"] < SET["replicas"]
+    assert SET["updateStrategy"] == {"type": "OnDelete"}, "a rolling update ignores the budget"
     names, clients = OBJECTS["Service", SET["serviceName"]], OBJECTS["Service", "quorate-client"]
     for service in names, clients:
         assert service["selector"] == labels
