@@ -16,10 +16,14 @@ pub fn memory_bytes() -> Option<u64> {
     least_limit(&|path: &Path| fs::read_to_string(path).ok())
 }
 
-/// The memory that this process has taken, in bytes; none if the system does not tell. Mapped files
-/// do not count, as the system can take their pages back.
+/// The memory that this process has taken, in bytes; none if the system does not tell. Shared
+/// memory counts, as in a cgroup. Mapped files do not, as the system can take their pages back.
 pub fn resident_bytes() -> Option<u64> {
-    bytes_in(&fs::read_to_string("/proc/self/status").ok()?, "RssAnon:")
+    resident_in(&fs::read_to_string("/proc/self/status").ok()?)
+}
+
+fn resident_in(status: &str) -> Option<u64> {
+    Some(bytes_in(status, "RssAnon:")? + bytes_in(status, "RssShmem:").unwrap_or(0))
 }
 
 /// The size in a line such as `MemTotal:   16777216 kB`.
@@ -118,6 +122,12 @@ mod tests {
             let (_, text) = files.iter().find(|(name, _)| Path::new(name) == path)?;
             Some((*text).to_owned())
         })
+    }
+
+    #[test]
+    fn shared_memory_is_resident_and_mapped_files_are_not() {
+        let status = "VmRSS:\t 7 kB\nRssAnon:\t 1 kB\nRssFile:\t 2 kB\nRssShmem:\t 4 kB\n";
+        assert_eq!(resident_in(status), Some(5 << 10));
     }
 
     #[test]
