@@ -231,6 +231,9 @@ impl Transport {
         let (mut socket, incoming, outgoing) = connection.into_parts();
         // If that fails, the listener gets events of a token that it ignores.
         let _ = socket.deregister(&self.registry);
+        // Guests and backups have time limits of their own.
+        #[cfg(target_os = "linux")]
+        socket.allow_pauses(&self.settings.options);
         let mut line = Line::new(socket, connection_epoch, incoming, outgoing);
         line.pass = Some(pass);
         let Caller { name, address: from, role, serial, .. } = line.caller();

@@ -26,7 +26,8 @@ pub(crate) struct SocketOptions {
     pub(crate) keep_alive: Duration,
     /// How many probes may go unanswered.
     pub(crate) keep_alive_probes: u32,
-    /// How long sent bytes may go unacknowledged, on systems that have this option.
+    /// How long sent bytes may go unacknowledged, on systems that have this option. It does not
+    /// apply to guests and backups.
     #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
     pub(crate) user_timeout: Duration,
     /// The warnings that were already logged.
@@ -109,6 +110,12 @@ impl SocketOptions {
         self.attempt(Setting::KeepAlive, socket.set_tcp_keepalive(&keep_alive));
         #[cfg(target_os = "linux")]
         self.attempt(Setting::UserTimeout, socket.set_tcp_user_timeout(Some(self.user_timeout)));
+    }
+
+    /// Lifts the user timeout. Linux also applies it to a live peer that has stopped reading.
+    #[cfg(target_os = "linux")]
+    pub(super) fn allow_pauses(&self, stream: &TcpStream) {
+        self.attempt(Setting::UserTimeout, SockRef::from(stream).set_tcp_user_timeout(None));
     }
 
     fn attempt(&self, setting: Setting, result: io::Result<()>) {

@@ -83,6 +83,16 @@ impl Socket {
         }
     }
 
+    /// Keeps the connection open while the other end reads nothing.
+    #[cfg(target_os = "linux")]
+    pub(super) fn allow_pauses(&self, options: &SocketOptions) {
+        match self {
+            Socket::Tcp(stream) => options.allow_pauses(stream),
+            Socket::Unix(_) | Socket::Mpi(_) => {}
+            Socket::Tls(tls) => tls.raw.allow_pauses(options),
+        }
+    }
+
     /// The address or user at the other end, described for the log.
     pub(super) fn whence(&self) -> String {
         match self {

@@ -23,8 +23,11 @@ use crate::wall_clock::unix_ms;
 use crate::wire::encode_admin_answer;
 use crate::wire::guest::worker::{Errand, Report, decoded, encoded};
 
-/// How long a worker may leave a backup unread, which holds memory here, or a commit unawaited.
+/// How long a worker may leave an answer unread, or a commit unawaited.
 const PATIENCE: Duration = Duration::from_secs(60);
+
+/// How long the reader of a backup may pause, as over the network.
+const BACKUP_PATIENCE: Duration = Duration::from_secs(600);
 
 /// How long this thread waits for a commit itself, which spares four wake-ups. A worker's thread
 /// cannot be interrupted meanwhile.
@@ -96,7 +99,11 @@ pub(super) fn serve(house: &House, mut channel: Channel, process: u32) -> io::Re
                 report(Report::Bytes, to.as_slice())?;
             }
             (Errand::Stop, _) => report(stop(house)?, &[])?,
-            (Errand::Backup { since }, _) => report(backup(house, since, &channel)?, &[])?,
+            (Errand::Backup { since }, _) => {
+                channel.socket().set_write_timeout(Some(BACKUP_PATIENCE))?;
+                report(backup(house, since, &channel)?, &[])?;
+                channel.socket().set_write_timeout(Some(PATIENCE))?;
+            }
             (Errand::Talk(name), _) => {
                 let Some(talk) = house.talks.lock().get(&name).cloned() else {
                     return report(Report::Failed(name), &[]);

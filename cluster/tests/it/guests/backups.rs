@@ -64,3 +64,20 @@ fn a_backup_that_is_not_read_gives_its_memory_to_commits() {
     assert!(error.to_string().contains("commits needed the memory"), "{error}");
     cluster.stop();
 }
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_backup_survives_a_reader_that_pauses_longer_than_a_node_may() {
+        let cluster = Cluster::start_with(&[1], |params| params.with_election(300, 50));
+        (0..8).for_each(|number| put_picture(cluster.db(0), number, 3 << 20));
+        let mut backup = ClusterBackup::begin(&cluster.addresses[0], &patient()).unwrap();
+        // A link between nodes breaks after 3 s, and a guest's after 10 s.
+        std::thread::sleep(std::time::Duration::from_secs(12));
+        backup.write_to(io::sink()).unwrap();
+        backup.confirm();
+        assert!(cluster.db(0).health().last_backup_unix_ms.is_some());
+        cluster.stop();
+    }
+}
