@@ -242,6 +242,15 @@ impl Indexes {
         tx.insert_values(PAGE, &key.chain(sectors().map(field)).collect::<Vec<_>>()).map(drop)
     }
 
+    /// The number of a file's page records, whether they count or not.
+    pub(crate) fn count_pages(
+        &self,
+        tx: &Transaction<'_>,
+        head: &Head,
+    ) -> Result<usize, quorate::Error> {
+        Ok(tx.cursor_of(&self.page)?.prefix(&[head.id.into()])?.rows().count())
+    }
+
     /// Deletes up to `most` records that do not count, from the page `from` on. Returns the page at
     /// which to go on.
     pub(crate) fn sweep(

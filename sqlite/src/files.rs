@@ -1,7 +1,7 @@
 //! The SQLite files of one database, and the connections that this process has to them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Once, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -12,7 +12,7 @@ use crate::classes::{self, Head, Indexes};
 use crate::file::{File, catch_up};
 use crate::together::{Connections, Siblings};
 use crate::turn::Turn;
-use crate::{Error, Library, commit};
+use crate::{Error, Library, abandoned, commit};
 
 const NAME_BYTES_MAX: usize = 255;
 
@@ -31,6 +31,8 @@ struct Shared {
     /// None after `close`.
     state: Mutex<Option<State>>,
     vfs: OnceLock<Result<String, Error>>,
+    /// Frees the pages that an earlier process left in a private database.
+    first_sweep: Once,
 }
 
 struct State {
@@ -49,7 +51,7 @@ pub(crate) type Slot = Mutex<Option<File>>;
 pub struct FileInfo {
     /// Its name.
     pub name: String,
-    /// Its size; 0 until the first transaction has committed, if that is a large one.
+    /// Its size.
     pub bytes: u64,
 }
 
@@ -70,8 +72,8 @@ impl Files {
             open: Vec::new(),
             connections: Connections::new(),
         };
-        let shared =
-            Arc::new(Shared { depth, state: Mutex::new(Some(state)), vfs: OnceLock::new() });
+        let (state, vfs) = (Mutex::new(Some(state)), OnceLock::new());
+        let shared = Arc::new(Shared { depth, state, vfs, first_sweep: Once::new() });
         all.push((depth, Arc::downgrade(&shared)));
         Files(shared)
     }
@@ -132,7 +134,7 @@ impl Files {
         Ok(())
     }
 
-    /// All files, in order of their names.
+    /// All files, in order of their names. A file exists from its first commit on.
     ///
     /// # Errors
     ///
@@ -146,8 +148,11 @@ impl Files {
         if classes::are_in(tx.dictionary()) {
             Indexes::of(&tx)?;
             for found in tx.scan(classes::FILE)? {
-                if let Value::Text(name) = found.1.value("name")? {
-                    files.push(FileInfo { name, bytes: Head::of(&found).bytes });
+                let bytes = Head::of(&found).bytes;
+                if bytes > 0
+                    && let Value::Text(name) = found.1.value("name")?
+                {
+                    files.push(FileInfo { name, bytes });
                 }
             }
         }
@@ -162,7 +167,22 @@ impl Files {
     ///
     /// [`Error::Missing`], [`Error::Busy`], and the errors of a commit.
     pub fn remove(&self, name: &str, timeout: Duration) -> Result<(), Error> {
-        let (slot, began) = (self.open(name, false, false)?, Instant::now());
+        self.write_locked(name, timeout, |file| {
+            file.truncate(0)?;
+            commit::commit(&mut [file])
+        })
+    }
+
+    /// Runs `write` as the file's writer, after freeing the pages that earlier writers left. Those
+    /// pages may be all that there is of the file.
+    pub(crate) fn write_locked(
+        &self,
+        name: &str,
+        timeout: Duration,
+        write: impl FnOnce(&mut File) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let ((slot, head), began) = (self.open_slot(name, false, false)?, Instant::now());
+        head.handle.ok_or_else(|| Error::Missing(name.to_owned()))?;
         let mut slot = slot.lock();
         let file = slot.as_mut().ok_or(Error::Closed)?;
         file.await_turn(&mut |waiter| {
@@ -171,8 +191,7 @@ impl Files {
         })?;
         file.begin(&mut [])?;
         file.reserve(&mut |_| false)?;
-        file.truncate(0)?;
-        commit::commit(&mut [file])?;
+        write(file)?;
         file.end();
         Ok(())
     }
@@ -217,13 +236,31 @@ impl Files {
         may_create: bool,
         is_always_fresh: bool,
     ) -> Result<Arc<Slot>, Error> {
+        let (slot, head) = self.open_slot(name, may_create, is_always_fresh)?;
+        if !may_create && head.bytes == 0 {
+            return Err(Error::Missing(name.to_owned()));
+        }
+        if may_create && self.database()?.is_private() {
+            // After a failure the pages stay for the next writer of their file.
+            self.0.first_sweep.call_once(|| drop(abandoned::sweep_all(self)));
+        }
+        Ok(slot)
+    }
+
+    /// Opens a file whether it exists or not, and returns its record too.
+    fn open_slot(
+        &self,
+        name: &str,
+        may_create: bool,
+        is_always_fresh: bool,
+    ) -> Result<(Arc<Slot>, Head), Error> {
         Files::check_name(name)?;
-        let (database, missing) = (self.database()?, || Error::Missing(name.to_owned()));
+        let database = self.database()?;
         catch_up(&database)?;
         if may_create {
             classes::add_to(&database)?;
         } else if !classes::are_in(database.dictionary()) {
-            return Err(missing());
+            return Err(Error::Missing(name.to_owned()));
         }
         let mut guard = self.0.state.lock();
         let State { turns, open, connections, .. } = guard.as_mut().ok_or(Error::Closed)?;
@@ -238,11 +275,10 @@ impl Files {
         let turn = known.map_or_else(|| Turn::new(&database, name).map(Arc::new), Ok)?;
         turns.insert(name.to_owned(), Arc::downgrade(&turn));
         let file = File::new(database, turn, is_always_fresh)?;
-        let exists = file.base.handle.is_some();
+        let head = file.base;
         let slot = Arc::new(Mutex::new(Some(file)));
         open.push(Arc::downgrade(&slot));
-        drop(guard);
-        if may_create || exists { Ok(slot) } else { Err(missing()) }
+        Ok((slot, head))
     }
 }
 

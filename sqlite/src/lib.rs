@@ -26,6 +26,7 @@
 #[doc = include_str!("../../docs/guides/sqlite.md")]
 mod manual {}
 
+mod abandoned;
 mod classes;
 mod clerk;
 mod commit;
@@ -43,6 +44,8 @@ mod turn;
 mod vfs;
 mod view;
 
+#[doc(hidden)]
+pub use abandoned::Abandoned;
 pub use classes::CLASSES;
 pub use error::Error;
 pub use files::{FileInfo, Files};

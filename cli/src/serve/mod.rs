@@ -3,6 +3,7 @@
 //! The crate `quorate-server` has the settings and the node. This module adds what belongs to a
 //! process: flags, the log, signals, systemd and the exit status.
 
+mod abandoned;
 mod advice;
 mod one;
 mod options;

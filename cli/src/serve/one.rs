@@ -44,6 +44,7 @@ pub(super) fn run(
         })?;
     }
     let Some(mut node) = await_start(settings, &sender, &events)? else { return Ok(()) };
+    let sweeper = super::abandoned::sweep(node.database())?;
     let ending = node.ending();
     report(&sender, move || Event::Left(ending.wait()))?;
     notify::ready(&format!("node {} serves at {}", node.id(), node.address()));
@@ -63,6 +64,7 @@ pub(super) fn run(
         log.mute(); // the nodes of a try end together, and the last would warn of a lost quorum
     }
     notify::stopping();
+    drop(sweeper);
     close(node)?;
     Ok(ended?)
 }

@@ -38,7 +38,7 @@ pub(super) fn import(options: &Import) -> Result<(), Failure> {
     let (files, began) = (Files::of(&opened.database), Instant::now());
     let mut target = files.connect(name)?;
     let expect_free = || {
-        if options.replace || !files.list()?.iter().any(|it| it.name == name && it.bytes > 0) {
+        if options.replace || !files.list()?.iter().any(|it| it.name == name) {
             return Ok(());
         }
         Err(refused(format!(

@@ -12,8 +12,8 @@ use quorate_sqlite::rusqlite::ffi;
 use quorate_sqlite::{CLASSES, Error, Files};
 
 use crate::failure::{Failure, status};
-use crate::output;
 use crate::source::{self, Opened, Source};
+use crate::{interrupt, output};
 use options::{Action, Export, Import};
 
 /// Runs `quorate sqlite`.
@@ -25,12 +25,12 @@ pub(crate) fn run(action: &Action) -> u8 {
     if !source::is_named(source) {
         return source::unnamed("--db PATH, --attach NAME or --node ADDR");
     }
-    status(match action {
-        Action::Import(options) => copy::import(options),
-        Action::Export(options) => copy::export(options),
-        Action::List { json, .. } => list(source, *json),
-        Action::Remove { name, .. } => remove(source, name),
-    })
+    match action {
+        Action::Import(options) => interrupt::deferring_sigterm(|| status(copy::import(options))),
+        Action::Export(options) => interrupt::deferring_sigterm(|| status(copy::export(options))),
+        Action::List { json, .. } => status(list(source, *json)),
+        Action::Remove { name, .. } => status(remove(source, name)),
+    }
 }
 
 fn list(source: &Source, is_json: bool) -> Result<(), Failure> {

@@ -7,10 +7,10 @@ use quorate_kit::Relay;
 use quorate_kit::cluster::Cluster;
 use quorate_kit::counters::{self, add};
 use quorate_kit::{side_by_side, until};
-use quorate_sqlite::rusqlite::ErrorCode;
-use quorate_sqlite::{CLASSES, Files};
+use quorate_sqlite::rusqlite::{ErrorCode, OpenFlags};
+use quorate_sqlite::{Abandoned, CLASSES, Error, Files};
 
-use crate::support::{ask, assert_tidy, code, connect, reason, records, run};
+use crate::support::{ask, assert_tidy, code, connect, load, reason, records, run};
 
 const ADD: &str = "UPDATE t SET n = n + 1";
 
@@ -177,4 +177,35 @@ fn a_database_without_room_for_a_ticket_can_be_emptied() {
     run(&connect(database), "DELETE FROM t");
     Files::of(database).remove("app", Duration::ZERO).unwrap();
     until(|| records(database) == [0; 3]);
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn the_pages_of_a_lost_writer_are_no_file_and_are_freed_without_a_write() {
+        let cluster = start(&[1]);
+        let (node, (relay, guest)) = (cluster.db(0), behind_relay(&cluster));
+        let (files, mut abandoned) = (Files::of(node), Abandoned::default());
+        let big = Files::of(&guest).connect("big").unwrap();
+        run(&big, &format!("BEGIN; CREATE TABLE t (v); {}", load(750)));
+        let staged = records(node)[1];
+        assert!(staged > 1_000, "{staged}");
+        assert_eq!(files.list().unwrap().len(), 1);
+        let opened = files.connect_with("big", OpenFlags::SQLITE_OPEN_READ_WRITE);
+        assert_eq!(opened.err(), Some(Error::Missing("big".into())));
+
+        (0..2).for_each(|_| abandoned.sweep(&files).unwrap());
+        assert_eq!(records(node)[1], staged, "the writer lives");
+
+        // What a standalone database finds after its process was killed at this moment.
+        let mut backup = Vec::new();
+        node.backup(&mut backup).unwrap();
+        let backup = quorate::Backup::read(&backup[..]).unwrap();
+        assert_tidy(&Database::restore("test", backup, Options::default()).unwrap());
+
+        relay.cut();
+        abandoned.sweep(&files).unwrap();
+        assert_eq!(records(node)[..2], [1, 2]);
+    }
 }
