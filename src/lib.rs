@@ -171,7 +171,7 @@ pub use quorate_engine::{
 };
 
 #[doc(hidden)]
-pub use quorate_cluster::{Channel, RESCUED, check_key};
+pub use quorate_cluster::{Channel, PARTS, RESCUED, check_key};
 
 pub use quorate_cluster::{
     AdminAnswer, AdminClient, AdminClientError, AdminError, AdminRequest, AttachError,

@@ -77,6 +77,8 @@ pub struct NodeHealth {
     /// Its workers, those with the oldest snapshots first. A report that comes over a connection
     /// has the first hundred.
     pub worker_list: Vec<WorkerInfo>,
+    /// Whether its data directory is encrypted; none without one, and from an earlier release.
+    pub encrypted: Option<bool>,
     /// The [fingerprint](crate::Key::fingerprint) of the key that encrypts its data directory.
     pub key_fingerprint: Option<String>,
     /// Programs get these from [`NodeHealth::problems`].
@@ -205,6 +207,7 @@ impl NodeHealth {
             opened_unix_ms: None,
             last_backup_unix_ms: statistics.last_backup_unix_ms,
             sync_latency: Latency::default(),
+            encrypted: None,
             key_fingerprint: None,
             warnings: Vec::new(),
             disk_free_bytes: None,

@@ -11,7 +11,7 @@ use quorate_log::Key;
 use tracing::warn;
 
 use crate::health::{NodeHealth, Warning};
-use crate::problem_kind::ProblemKind::{Restart, SetAside};
+use crate::problem_kind::ProblemKind::{Backup, Restart, SetAside};
 use crate::text::printable;
 
 /// How a backup is called that a server saves at its end, because its files were deleted.
@@ -26,6 +26,8 @@ pub(crate) struct Inspector {
     inodes: [Option<u64>; 3],
     /// Why the program's settings would not start it again.
     pub(crate) unfit_settings: Mutex<Option<String>>,
+    /// Why the last timed backup was not written.
+    pub(crate) backup_failure: Mutex<Option<String>>,
     found: Mutex<Vec<Warning>>,
 }
 
@@ -41,6 +43,7 @@ impl Inspector {
             files,
             inodes,
             unfit_settings: Mutex::default(),
+            backup_failure: Mutex::default(),
             found: Mutex::default(),
         };
         new.inspect();
@@ -62,6 +65,7 @@ impl Inspector {
 
     /// Adds the findings of the last inspection.
     pub(crate) fn describe(&self, health: &mut NodeHealth) {
+        health.encrypted = Some(self.durability.key.is_some());
         health.key_fingerprint = self.durability.key.as_ref().map(Key::fingerprint);
         health.warnings.extend(self.found.lock().iter().cloned());
         // The settings name the same files, so they would mostly repeat a finding.
@@ -71,6 +75,10 @@ impl Inspector {
             health
                 .warnings
                 .push(Warning::new(Restart, format!("would not start again as it is: {why}")));
+        }
+        if let Some(why) = &*self.backup_failure.lock() {
+            let text = format!("did not write its last timed backup: {why}");
+            health.warnings.push(Warning::new(Backup, text));
         }
     }
 

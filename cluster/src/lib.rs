@@ -110,4 +110,4 @@ pub use tls::{CertificateError, CertificateInfo, TlsParams, VerifyMode};
 #[doc(hidden)]
 pub use transport::Channel;
 #[doc(hidden)]
-pub use {inspector::RESCUED, quorate_durable::check_key};
+pub use {inspector::RESCUED, quorate_durable::PARTS, quorate_durable::check_key};

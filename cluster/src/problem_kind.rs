@@ -32,6 +32,8 @@ pub enum ProblemKind {
     SetAside,
     /// A node's clock, or the time in the log, differs from the cluster's time.
     Clock,
+    /// A node's last timed backup failed, or was skipped for lack of disk space.
+    Backup,
 }
 
 impl ProblemKind {
@@ -52,6 +54,7 @@ impl ProblemKind {
             Self::Restart => "restart",
             Self::SetAside => "set_aside",
             Self::Clock => "clock",
+            Self::Backup => "backup",
         }
     }
 }

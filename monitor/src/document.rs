@@ -114,6 +114,8 @@ fn node(health: &NodeHealth) -> Value {
         "index": health.index.0,
         "storage": storage,
         "storage_since_unix_ms": since_unix_ms,
+        "encrypted": health.encrypted,
+        "last_backup_unix_ms": health.last_backup_unix_ms,
         "used_bytes": health.used_bytes,
         "allowed_bytes": health.allowed_bytes,
         "commits_per_second": health.commits_per_second,

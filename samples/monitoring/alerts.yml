@@ -182,6 +182,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} takes over 90 % of its container's or machine's memory."
 
+      # A rolling encryption ends sooner.
+      - alert: QuorateNodeUnencrypted
+        expr: quorate_encrypted == 0 and on (job) max by (job) (quorate_encrypted) == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} stores unencrypted what other nodes encrypt."
+
+      - alert: QuorateBackupFailing
+        expr: max by (job) (quorate_problems{kind="backup"}) > 0
+        for: 6m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node of {{ $labels.job }} does not write its timed backups."
+
       # These two are for daily backups.
       - alert: QuorateBackupOld
         expr: time() - max by (job) (quorate_last_backup_timestamp_seconds) > 26 * 3600

@@ -6,6 +6,9 @@
 //! A file's name has its time, its node and its cluster, and a node deletes only files with its own
 //! node and cluster. So nodes may share a folder, and a cluster that began empty by mistake does
 //! not push out the backups of the one before it.
+//!
+//! A backup never takes the [`reserve`] of the log and the checkpoints. One that is skipped or
+//! fails is a problem in the status until the next is written.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, ErrorKind, Write};
@@ -14,10 +17,11 @@ use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError};
 use std::time::{Duration, SystemTime};
 
-use quorate::Database;
 use quorate::schema::calendar;
+use quorate::{BackupError, Database};
 use tracing::{error, info, warn};
 
+use crate::reserve;
 use crate::settings::Settings;
 use crate::settings::keys::{BACKUP_FOLDER, BACKUP_INTERVAL, BACKUP_KEEP};
 
@@ -27,12 +31,17 @@ const DEFAULT_KEEP: u64 = 7;
 /// The longest pause after a failure, and between two looks at the clock, which may be set.
 const LOOK_AGAIN: Duration = Duration::from_secs(300);
 
+/// How much is written between two checks of the reserve: a small part of its margin.
+const STEP_BYTES: usize = 4 << 20;
+
 /// The backups of one node.
 #[derive(Clone, Debug)]
 pub(crate) struct Backups {
     pub(crate) folder: PathBuf,
     pub(crate) interval: Duration,
     pub(crate) keep: usize,
+    /// The node's data directory.
+    data: PathBuf,
     /// The part of a name after the time.
     ending: String,
 }
@@ -43,6 +52,7 @@ impl Backups {
             folder: settings.path(BACKUP_FOLDER)?.to_owned(),
             interval: settings.time(BACKUP_INTERVAL).unwrap_or(Duration::from_secs(DAY_S)),
             keep: settings.number(BACKUP_KEEP).unwrap_or(DEFAULT_KEEP) as usize,
+            data: settings.own_folder(),
             ending: format!("-node{node}-{:08x}.backup", cluster_id >> 96),
         })
     }
@@ -56,10 +66,15 @@ impl Backups {
             let mut pause = self.pause(newest_s, time_s);
             if pause.is_zero() {
                 match self.write(database, time_s, stop) {
-                    Ok(()) => newest_s = Some(time_s),
+                    Ok(()) => {
+                        newest_s = Some(time_s);
+                        database.note_backup_failure(None);
+                    }
                     Err(_) if is_stopped(stop) => return,
-                    Err(why) => {
+                    Err(error) => {
+                        let why = explain(&error);
                         error!(folder = %self.folder.display(), "no backup was written: {why}");
+                        database.note_backup_failure(Some(why));
                         pause = self.interval;
                     }
                 }
@@ -84,10 +99,15 @@ impl Backups {
         let draft = self.folder.join(format!(".draft{}.partial", self.ending));
         let path = self.path(time_s);
         let _ = fs::remove_file(&draft);
+        self.make_room(database, time_s)?;
         quorate::forks::reserve_stdio();
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
-        let written =
-            database.backup(BufWriter::new(Draft { file, stop })).map_err(io::Error::other);
+        let check = || self.check_reserve(database, STEP_BYTES as u64);
+        let to = BufWriter::new(Draft { file, stop, check: &check, allowed_bytes: 0 });
+        let written = database.backup(to).map_err(|error| match error {
+            BackupError::Write(error) => error,
+            other => io::Error::other(other),
+        });
         let named = written.and_then(|info| fs::rename(&draft, &path).map(|()| info));
         let info = named.inspect_err(|_| drop(fs::remove_file(&draft)))?;
         File::open(&self.folder)?.sync_all()?;
@@ -100,6 +120,20 @@ impl Backups {
             warn!(folder = %self.folder.display(), %error, "an old backup could not be deleted");
         }
         Ok(())
+    }
+
+    /// Fails unless a whole backup fits. Files beyond `keep` are deleted for it: if that waited for
+    /// a success, lowering `backup_keep` would free nothing.
+    fn make_room(&self, database: &Database, now_s: u64) -> io::Result<()> {
+        let check = || self.check_reserve(database, database.statistics().used_bytes);
+        if check().is_err() && database.health().ready {
+            let _ = self.prune(now_s); // the lack of space is the cause to report
+        }
+        check()
+    }
+
+    fn check_reserve(&self, database: &Database, more_bytes: u64) -> io::Result<()> {
+        reserve::check(&self.folder, &self.data, database.statistics().used_bytes, more_bytes)
     }
 
     fn prune(&self, now_s: u64) -> io::Result<()> {
@@ -127,10 +161,25 @@ impl Backups {
     }
 }
 
+/// The cause and the next step. It names no path, because the status port would cut the text there.
+fn explain(error: &io::Error) -> String {
+    let step = match error.kind() {
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
+            "free disk space, or move backup_folder to another disk"
+        }
+        _ => "check that backup_folder is a directory that the node can write",
+    };
+    format!("{error}; {step}")
+}
+
 /// Syncs when it is flushed, so that the library counts only a stored backup as done.
 struct Draft<'s> {
     file: File,
     stop: &'s Receiver<()>,
+    /// Fails unless [`STEP_BYTES`] more fit. The data grows meanwhile, and others use the disk.
+    check: &'s dyn Fn() -> io::Result<()>,
+    /// What is left of the step that was checked last.
+    allowed_bytes: usize,
 }
 
 impl Write for Draft<'_> {
@@ -138,7 +187,13 @@ impl Write for Draft<'_> {
         if is_stopped(self.stop) {
             return Err(io::Error::other("the node stops"));
         }
-        self.file.write(bytes)
+        if self.allowed_bytes == 0 {
+            (self.check)()?;
+            self.allowed_bytes = STEP_BYTES;
+        }
+        let written = self.file.write(&bytes[..bytes.len().min(self.allowed_bytes)])?;
+        self.allowed_bytes -= written;
+        Ok(written)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -187,7 +242,22 @@ mod tests {
 
     fn hourly(folder: PathBuf) -> Backups {
         let ending = "-node1-0000002a.backup".to_owned();
-        Backups { folder, interval: Duration::from_secs(3_600), keep: 2, ending }
+        let data = folder.join("data");
+        Backups { folder, interval: Duration::from_secs(3_600), keep: 2, data, ending }
+    }
+
+    #[test]
+    fn a_backup_under_way_stops_when_the_reserve_is_reached() {
+        let (file, (_timer, stop)) = (tempfile::tempfile().unwrap(), std::sync::mpsc::channel());
+        let steps = std::cell::Cell::new(0);
+        let check = || match steps.replace(steps.get() + 1) {
+            0 | 1 => Ok(()),
+            _ => Err(ErrorKind::StorageFull.into()),
+        };
+        let mut draft = Draft { file, stop: &stop, check: &check, allowed_bytes: 0 };
+        let error = draft.write_all(&vec![0; 5 * STEP_BYTES]).unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::StorageFull);
+        assert_eq!(draft.file.metadata().unwrap().len(), 2 * STEP_BYTES as u64);
     }
 
     #[test]

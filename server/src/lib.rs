@@ -34,6 +34,7 @@ mod options;
 mod place;
 mod ports;
 mod program;
+mod reserve;
 mod settings;
 mod startup;
 mod steward;

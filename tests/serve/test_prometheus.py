@@ -73,6 +73,8 @@ CASES: list[tuple[list[Series], str]] = [
     ([{'problems{kind="restart"}': 1}], "WouldNotRestart"),
     ([{'problems{kind="set_aside"}': 1}], "CommitsSetAside"),
     ([{'problems{kind="clock"}': 1}], "WrongClock"),
+    ([{'problems{kind="backup"}': 1}], "BackupFailing"),
+    ([{"encrypted": 0}, {"encrypted": 1}], ""),  # a rolling encryption
     ([{'problems{kind="wrong_address"}': 1}], "WrongAddress"),
     ([{'problems{kind="unreachable"}': 1}], "NodesCutOff"),
     ([{"leader_changes_total": "0+1x15"}], "FlappingLeader"),
@@ -93,6 +95,8 @@ CASES: list[tuple[list[Series], str]] = [
     ([{"last_backup_timestamp_seconds": None}], ""),
 ]
 AFTER_30_HOURS: list[tuple[list[Series], str]] = [
+    ([{"encrypted": it, "last_backup_timestamp_seconds": DAY} for it in (0, 1)], "NodeUnencrypted"),
+    ([{"encrypted": 0, "last_backup_timestamp_seconds": DAY}] * 2, ""),
     ([{"last_backup_timestamp_seconds": None}], "NoBackup"),
     ([{"last_backup_timestamp_seconds": None}, {"last_backup_timestamp_seconds": DAY}], ""),
 ]

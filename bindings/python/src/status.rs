@@ -176,6 +176,7 @@ pub(crate) fn health<'py>(py: Python<'py>, health: &NodeHealth) -> PyResult<Boun
     let ends = Latency::BOUNDS_US.iter().map(|us| Some(*us as f64 / 1e6)).chain([None]);
     told.set_item("latency", ends.zip(health.latency.counts).collect::<Vec<_>>())?;
     told.set_item("problems", problems(py, &health.problems())?)?;
+    told.set_item("encrypted", health.encrypted)?;
     told.set_item("key_fingerprint", &health.key_fingerprint)?;
     told.set_item("disk_free_bytes", health.disk_free_bytes)?;
     let last_backup = health.last_backup_unix_ms.and_then(|ms| datetime_of_ms(py, ms).ok());

@@ -135,6 +135,14 @@ impl Database {
         self.engine.note_backup(at_unix_ms.min(unix_ms()));
     }
 
+    /// Shows in the status why the last timed backup was not written, with the next step.
+    #[doc(hidden)]
+    pub fn note_backup_failure(&self, why: Option<String>) {
+        if let Some(inspector) = &self.inspector {
+            *inspector.backup_failure.lock() = why;
+        }
+    }
+
     /// Opens the folder of a closed database alone for reading, as for a backup or an export.
     /// Nothing in the folder is changed, so it may be on a read-only disk. Other readers can open
     /// it at the same time, and a writer cannot. Blocks until all data is read.

@@ -63,6 +63,8 @@ pub(super) struct Checkups {
     counted: (Ticks, u64, u64),
     /// The certificates that the log has warned of, with the days that were left then.
     warned_of: Vec<(Expiry, i64)>,
+    /// The log has warned that this node is not encrypted, although another is.
+    has_warned_of_plaintext: bool,
     /// The greatest log index of the last round.
     newest: Index,
     /// Includes this node, with its log index at the moment at which it asked.
@@ -222,6 +224,16 @@ impl Runtime {
         // the future would hide every later one.
         if let Some(at) = health.last_backup_unix_ms.filter(|at| *at <= unix_ms()) {
             self.applier.database().note_backup(at);
+        }
+        let is_plain = self.keeper.as_ref().is_some_and(|it| it.inspector.durability.key.is_none());
+        if is_plain
+            && health.encrypted == Some(true)
+            && !std::mem::replace(&mut self.checkups.has_warned_of_plaintext, true)
+        {
+            warn!(
+                "this node stores its data unencrypted, although node {node} encrypts the same \
+                 data; to encrypt it, stop it, run `quorate key change`, and start it with that key"
+            );
         }
         let patient = self.checkups.nodes.entry(node).or_default();
         (patient.index, patient.round_trip) = (Some(health.index), Some(round_trip));

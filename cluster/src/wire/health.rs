@@ -36,16 +36,17 @@ const WORKERS: u8 = 3;
 /// The most workers in a report. At 13 bytes each they fit behind the longest list of guests.
 const WORKERS_MAX: usize = 100;
 
-/// The byte before the key's fingerprint and the warnings. Earlier releases stop reading here.
+/// The byte before the encryption and the warnings. Earlier releases stop reading here.
 const WARNINGS: u8 = 4;
 
 /// The kinds of warnings, by their numbers. One with an unknown number is passed over.
-const WARNING_KINDS: [ProblemKind; 5] = [
+const WARNING_KINDS: [ProblemKind; 6] = [
     ProblemKind::WrongAddress,
     ProblemKind::Restart,
     ProblemKind::SetAside,
     ProblemKind::Clock,
     ProblemKind::Procedures,
+    ProblemKind::Backup,
 ];
 
 /// The most warnings in a report. They take their room from the guests.
@@ -135,6 +136,7 @@ impl Wire for NodeHealth {
             opened_unix_ms: None,
             last_backup_unix_ms: None,
             sync_latency: Latency::default(),
+            encrypted: None,
             key_fingerprint: None,
             warnings: Vec::new(),
             disk_free_bytes: None,
@@ -193,12 +195,14 @@ fn encode_operation(health: &NodeHealth, writer: &mut Writer) {
     writer.raw(&warnings);
 }
 
-fn encode_warnings(NodeHealth { key_fingerprint, warnings, .. }: &NodeHealth) -> Vec<u8> {
-    if key_fingerprint.is_none() && warnings.is_empty() {
+fn encode_warnings(health: &NodeHealth) -> Vec<u8> {
+    let NodeHealth { encrypted, key_fingerprint, warnings, .. } = health;
+    if encrypted.is_none() && key_fingerprint.is_none() && warnings.is_empty() {
         return Vec::new();
     }
     let mut writer = Writer::new();
     writer.u8(WARNINGS);
+    encrypted.encode(&mut writer);
     encode_text(key_fingerprint.as_deref().unwrap_or_default(), &mut writer);
     writer.u8(warnings.len().min(WARNINGS_MAX) as u8);
     for Warning { kind, text } in warnings.iter().take(WARNINGS_MAX) {
@@ -233,6 +237,7 @@ fn decode_operation(health: &mut NodeHealth, reader: &mut Reader<'_>) -> Result<
         tag = reader.u8().ok();
     }
     if tag == Some(WARNINGS) {
+        health.encrypted = Wire::decode(reader)?;
         health.key_fingerprint = Some(text(reader)?).filter(|it| !it.is_empty());
         for _ in 0..reader.u8()? {
             let (kind, text) = (WARNING_KINDS.get(usize::from(reader.u8()?)), text(reader)?);

@@ -12,7 +12,7 @@ use crate::document::{STATES, state};
 use crate::facts::{Absence, Facts};
 
 /// These kinds are served with a count of 0 too, so that a graph of them has no gaps.
-const KINDS: [ProblemKind; 14] = [
+const KINDS: [ProblemKind; 15] = [
     ProblemKind::NoQuorum,
     ProblemKind::Storage,
     ProblemKind::WrongAddress,
@@ -27,6 +27,7 @@ const KINDS: [ProblemKind; 14] = [
     ProblemKind::Restart,
     ProblemKind::SetAside,
     ProblemKind::Clock,
+    ProblemKind::Backup,
 ];
 
 /// The body of `/metrics`. Without facts it only says that the node does not answer.

@@ -6,7 +6,7 @@ use super::text::Text;
 
 /// These need no database, so they are there while it is being read, and while it hangs.
 pub(super) fn process(text: &mut Text) {
-    text.gauge("process_resident_bytes", "The memory of the process, without mapped files.");
+    text.gauge("process_resident_bytes", "The private and shared memory of the process.");
     text.known(MemoryBudget::resident_bytes());
     text.gauge("process_limit_bytes", "The memory of the container, or else of the machine.");
     text.known(MemoryBudget::of_machine().memory_bytes());
@@ -23,6 +23,8 @@ pub(super) fn node(text: &mut Text, health: &NodeHealth) {
     text.histogram("sync_latency_seconds", help, &health.sync_latency);
     text.gauge("disk_free_bytes", "The room on the file system of this node's log.");
     text.known(health.disk_free_bytes);
+    text.gauge("encrypted", "Whether this node's data directory is encrypted.");
+    text.known(health.encrypted.map(u8::from));
     text.gauge("guests", "The guests that this node serves.").value(health.guests);
     text.gauge("certificate_expiry_timestamp_seconds", "When a certificate of this node ends.");
     for certificate in &health.certificates {

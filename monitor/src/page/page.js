@@ -251,6 +251,26 @@ function certificates({ node, health }) {
   });
 }
 
+function lastBackup(facts) {
+  const at = facts.own.last_backup_unix_ms;
+  const tone = facts.problems.some((it) => it.kind === "backup") ? "warn" : "";
+  if (at == null) return entry("last backup", tone, "none known");
+  const date = new Date(at).toLocaleString([], { hourCycle: "h23" });
+  const age = duration(Math.max(1, (Date.now() - at) / 1000));
+  return entry("last backup", tone, `${age} ago`, element("small", {}, date));
+}
+
+/** A node without a disk, or of an earlier release, has no entry. */
+function encryption(members) {
+  const known = members.filter((it) => it.state === "up" && it.health?.encrypted != null);
+  const isExpected = known.some((it) => it.health.encrypted);
+  return known.map(({ node, health }) => {
+    const owner = node == null ? "data directory" : `node ${node}`;
+    if (health.encrypted) return entry(owner, "", "encrypted");
+    return entry(owner, isExpected ? "warn" : "", "not encrypted");
+  });
+}
+
 /** Lists the entries of all nodes that answer. A list without any is hidden with its heading. */
 function showList(id, members, entriesOf) {
   const entries = members.filter((it) => it.state === "up" && it.health).flatMap(entriesOf);
@@ -271,6 +291,7 @@ function show(facts) {
   fill(byId("span"), `Last ${Math.ceil(spanMs() / 1000)} seconds`);
   fill(byId("plots"), ...plots(facts));
   fill(byId("classes"), ...facts.classes.map((it) => entry(it.name, "", count(it.records))));
+  fill(byId("protection"), lastBackup(facts), ...encryption(members));
   showList("workers", facts.members, workers);
   showList("guests", facts.members, guests);
   showList("certificates", facts.members, certificates);

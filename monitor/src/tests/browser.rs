@@ -148,6 +148,9 @@ mod slow {
         browser.call("Page.navigate", json!({"url": format!("http://{}/", monitor.address())}));
         browser.wait_for("verdict", "can lose 1 more node");
         browser.wait_for("database", name);
+        browser.wait_for("protection", "none known");
+        nodes[1].db.backup(std::io::sink()).expect("it is written");
+        browser.wait_for("protection", "s ago");
         assert_eq!(browser.value("document.images.length"), 0);
         eventually("commits show in the plots", || {
             let _ = insert(&database, "tea");

@@ -76,6 +76,8 @@ class Health(TypedDict):
     latency: list[tuple[float | None, int]]
     """A histogram of the commits in a cluster: each bucket's upper end, and its count."""
     problems: list[Problem]
+    encrypted: bool | None
+    """Whether its data directory is encrypted; None without one, and from an earlier release."""
     key_fingerprint: str | None
     disk_free_bytes: int | None
     last_backup: datetime | None

@@ -35,7 +35,7 @@ silent_seconds and health, which is that node's last report or null: version, ph
 index, storage (ok, memory, full or failing), storage_since_unix_ms, storage_error, used_bytes, \
 allowed_bytes, memory_bytes, commits_per_second, commits, conflicts, failures, leader_changes, \
 misplaced_at (its own address, if the list has another), unreachable (the nodes that it lacks), \
-key_fingerprint, \
+encrypted (null without a disk, or from an earlier release), key_fingerprint, \
 disk_free_bytes, last_backup_unix_ms, guests (their number), certificates (for each: kind, \
 which is node or ca, ends_unix_s and days_left), workers (their number) and worker_list (for \
 each: process and oldest_snapshot).";

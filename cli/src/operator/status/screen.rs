@@ -1,8 +1,8 @@
 //! The status for people: the verdict and the problems first, then the table of the nodes.
 
-use quorate::{ClusterStatus, NodeHealth, NodeId, Role};
+use quorate::{ClusterStatus, NodeHealth, NodeId, Role, StorageState};
 
-use super::words::wrap;
+use super::words::{ago, now_unix_ms, wrap};
 use super::{cluster_id, log_entries, table};
 
 pub(super) fn screen(status: &ClusterStatus, width: usize) -> String {
@@ -12,8 +12,9 @@ pub(super) fn screen(status: &ClusterStatus, width: usize) -> String {
     };
     let parts = [
         wrapped(heading(status)),
-        wrapped(problems.collect()),
+        wrapped(problems.chain(unencrypted(status)).collect()),
         table::figures(status, width),
+        wrapped([last_backup(status)].into_iter().chain(encryption(status)).collect()),
         wrapped(reports(status).filter_map(certificates).collect()),
         table::guests(status, width),
         wrapped(reports(status).filter_map(unlisted_guests).collect()),
@@ -63,6 +64,42 @@ fn heading(status: &ClusterStatus) -> Vec<String> {
 fn reports(status: &ClusterStatus) -> impl Iterator<Item = (NodeId, &NodeHealth)> {
     let connected = status.members.iter().filter(|member| member.connected);
     connected.filter_map(|member| Some((member.info.node_id, member.health.as_ref()?)))
+}
+
+fn last_backup(status: &ClusterStatus) -> String {
+    let newest = reports(status).filter_map(|(_, health)| health.last_backup_unix_ms).max();
+    let age = newest.map_or("none known".to_owned(), |at| ago(at, now_unix_ms()));
+    format!("last backup: {age}")
+}
+
+/// One line if no node is encrypted, and otherwise one for each node with a disk.
+fn encryption(status: &ClusterStatus) -> Vec<String> {
+    let on_disk = || reports(status).filter(|(_, it)| it.storage != StorageState::Memory);
+    if on_disk().all(|(_, health)| health.encrypted == Some(false)) {
+        return on_disk().take(1).map(|_| "encryption at rest: off".to_owned()).collect();
+    }
+    let line = |(node, health): (NodeId, &NodeHealth)| {
+        let state = match (health.encrypted, &health.key_fingerprint) {
+            (Some(true), Some(key)) => format!("on, key {key}"),
+            (Some(false), _) => "off".to_owned(),
+            _ => "not reported".to_owned(),
+        };
+        format!("encryption of node {node}: {state}")
+    };
+    on_disk().map(line).collect()
+}
+
+/// Not a problem: scripts wait for `--check` between the nodes of a rolling encryption.
+fn unencrypted(status: &ClusterStatus) -> impl Iterator<Item = String> {
+    let nodes = |wanted| reports(status).filter(move |(_, it)| it.encrypted == Some(wanted));
+    let encrypted = nodes(true).next();
+    nodes(false).filter_map(move |(node, _)| {
+        Some(format!(
+            "WARNING: node {node} stores its data unencrypted, although node {} encrypts the same \
+             data; to encrypt it, stop it, run `quorate key change`, and start it with that key",
+            encrypted?.0
+        ))
+    })
 }
 
 /// A line and not a column, since scripts may read the table of the nodes.

@@ -38,6 +38,14 @@ pub(super) fn since(unix_ms: u64, now_unix_ms: u64) -> String {
     }
 }
 
+pub(super) fn ago(unix_ms: u64, now_unix_ms: u64) -> String {
+    let past_ms = now_unix_ms.saturating_sub(unix_ms);
+    let units = [(DAY_MS, "days"), (3_600_000, "hours"), (60_000, "minutes")];
+    let unit = units.into_iter().find(|(unit_ms, _)| past_ms >= 2 * unit_ms);
+    let (unit_ms, name) = unit.unwrap_or((1_000, "s"));
+    format!("{} {name} ago", past_ms / unit_ms)
+}
+
 /// Breaks a line at spaces, but not within a command in backticks, which people copy.
 pub(super) fn wrap(text: &str, width: usize) -> String {
     let text = quorate::printable(text);
@@ -71,6 +79,12 @@ mod tests {
         let then = 20_000 * DAY_MS + 3_490_000;
         assert_eq!([since(then, 0), since(then, then + DAY_MS - 1)], ["since 00:58 UTC"; 2]);
         assert_eq!(since(then, then + DAY_MS), "for 24 hours");
+    }
+
+    #[test]
+    fn an_age_has_the_greatest_unit_that_fits_twice() {
+        let ages = [0, 120_999, 121_000, 2 * DAY_MS, 9 * DAY_MS].map(|now| ago(1_000, now));
+        assert_eq!(ages, ["0 s ago", "119 s ago", "2 minutes ago", "47 hours ago", "8 days ago"]);
     }
 
     #[test]

@@ -83,6 +83,7 @@ fn health() -> impl Strategy<Value = NodeHealth> {
                 opened_unix_ms: commits_per_second,
                 last_backup_unix_ms: ready.then_some(n[1]),
                 sync_latency: Latency { counts, sum_us: n[2] },
+                encrypted: commits_per_second.map(|_| ready),
                 key_fingerprint: Some("passphrase".to_owned()),
                 warnings: vec![crate::health::Warning::new(
                     crate::ProblemKind::Clock,

@@ -121,6 +121,7 @@ fn health(phase: Phase, role: Role, storage: StorageState) -> NodeHealth {
         opened_unix_ms: None,
         last_backup_unix_ms: None,
         sync_latency: Latency::default(),
+        encrypted: None,
         key_fingerprint: None,
         warnings: Vec::new(),
         disk_free_bytes: None,
