@@ -27,6 +27,10 @@ pub const CLOCK_FRESH_MS: Ticks = 2_000;
 /// Clocks that are this close agree. A reading may be off by as much, for its time on the network.
 const AGREE_NS: u64 = CLOCK_FRESH_MS * 1_000_000;
 
+/// A clock that the log has passed by more than this is wrong. Right clocks can be some seconds
+/// behind the log: it may hold another leader's own time, or one that ran on without readings.
+const PASSED_MS: u64 = 60_000;
+
 /// What a node knows of time. Times are nanoseconds since the Unix epoch; they are `None`
 /// without fresh readings from a quorum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -117,7 +121,7 @@ impl Replica {
     }
 
     /// The time of the newest applied call, ms since the Unix epoch.
-    pub(crate) fn logged_time_ms(&self) -> u64 {
+    pub fn logged_time_ms(&self) -> u64 {
         self.node.logged_time_ms
     }
 
@@ -150,8 +154,9 @@ impl Replica {
         let reached_ns = of_quorum(core.config(), shown, i64::ge).max();
         plant!(node.settings, SweepsByOwnClock, reached_ns = Some(unix_ns));
         let about_ns = of_quorum(core.config(), by_now.clone(), i64::ge).max();
-        let stamp_ns = of_quorum(core.config(), by_now, i64::le).min();
-        let now_ns = node.present(unix_ns, about_ns.zip(stamp_ns));
+        let stamp_ns = of_quorum(core.config(), by_now.clone(), i64::le).min();
+        let likely_ns = earliest_plausible(by_now.map(|(_, time)| time), node.logged_time_ms);
+        let now_ns = node.present(unix_ns, about_ns.zip(stamp_ns), likely_ns);
         let own_lead_ns = node.own_lead(unix_ns, stamp_ns);
         plant!(node.settings, StampsByOwnClock, stamp_ns = Some(unix_ns));
         ClusterTime {
@@ -190,7 +195,8 @@ impl Node {
     }
 
     /// See [`ClusterTime::now_ns`]. A quorum has reached the first bound and not passed the second.
-    fn present(&mut self, own_ns: i64, bounds: Option<(i64, i64)>) -> Option<i64> {
+    /// `likely_ns` counts if the clocks have not agreed since this node's start.
+    fn present(&mut self, own_ns: i64, bounds: Option<(i64, i64)>, likely_ns: i64) -> Option<i64> {
         let run_on = self.agreed_time.map(|(at, then_ns)| {
             then_ns.saturating_add_unsigned((self.now - at).saturating_mul(1_000_000))
         });
@@ -200,10 +206,7 @@ impl Node {
             self.agreed_time = Some((self.now, low));
             return Some(prefer_own(low));
         }
-        // In doubt the earlier time is the safe one, unless the log has passed it already.
-        let logged_ns = i128::from(self.logged_time_ms) * 1_000_000;
-        let likely = if logged_ns - i128::from(low) > i128::from(AGREE_NS) { high } else { low };
-        Some(prefer_own(run_on.unwrap_or(likely).min(high).max(low)))
+        Some(prefer_own(run_on.unwrap_or(likely_ns).min(high).max(low)))
     }
 
     /// See [`ClusterTime::own_lead_ns`]. All clocks may have been set forward together, so only
@@ -233,6 +236,13 @@ impl Node {
     }
 }
 
+/// The earliest clock that the log has not passed; `i64::MAX` if it has passed all. In doubt the
+/// earlier time is the safe one, because the logged time never goes back.
+fn earliest_plausible(clocks_ns: impl Iterator<Item = i64>, logged_ms: u64) -> i64 {
+    let least_ns = (i128::from(logged_ms) - i128::from(PASSED_MS)) * 1_000_000;
+    clocks_ns.filter(|time| i128::from(*time) >= least_ns).min().unwrap_or(i64::MAX)
+}
+
 /// The times among `clocks` to which the clocks of a quorum stand in the relation `holds`.
 fn of_quorum(
     config: &Config,
@@ -245,4 +255,20 @@ fn of_quorum(
         let agrees = |member| clocks.iter().any(|(who, own)| *who == member && holds(own, &time));
         config.is_quorum(agrees).then_some(time)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_clock_that_is_behind_does_not_make_one_that_is_ahead_count() {
+        let choose = |clocks_s: &[i64], logged_s: u64| {
+            let clocks_ns = clocks_s.iter().map(|time_s| time_s * 1_000_000_000);
+            earliest_plausible(clocks_ns, logged_s * 1_000) / 1_000_000_000
+        };
+        assert_eq!(choose(&[0, 5_000, 9_000], 4_000), 5_000, "three of five, two of them wrong");
+        assert_eq!(choose(&[5_000, 9_000], 5_004), 5_000, "the last leader was a little ahead");
+        assert_eq!(choose(&[0, 5_000], 4_000), 5_000);
+    }
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_consensus::{Role, Ticks};
+use quorate_consensus::Role;
 use quorate_engine::Database;
 use quorate_forks::Thread;
 
@@ -14,7 +14,6 @@ use crate::admin::{AdminAnswer, AdminError};
 use crate::health::Warning;
 use crate::problem_kind::ProblemKind;
 use crate::procedure::{CallBatch, CallError, CallRequest};
-use crate::replica::CLOCK_FRESH_MS;
 use crate::sweeper::{Order, Sweeper, Sweeping};
 use crate::wire::READS_CLOCKS;
 
@@ -29,8 +28,8 @@ pub(super) struct Timing {
     cluster_ms: Option<u64>,
     /// No quorum of the clocks agreed, so this one may be the right one.
     is_disputed: bool,
-    /// The batches that wait for the cluster's time, and since when.
-    waiting: Vec<(Ticks, CallBatch)>,
+    /// The batches that wait for the cluster's time.
+    waiting: Vec<CallBatch>,
 }
 
 impl Shared {
@@ -55,12 +54,14 @@ impl Runtime {
         self.timing.cluster_ms = time.about_ns.and(time.now_ms());
         let spread_ns = time.about_ns.zip(time.stamp_ns).map_or(0, |(a, b)| a.abs_diff(b));
         self.timing.is_disputed = spread_ns / 1_000_000 > SKEW_MAX_MS;
-        let Some(&(since, _)) = self.timing.waiting.first() else { return };
-        if time.now_ns.is_none() && now < since + CLOCK_FRESH_MS && self.do_all_tell_clocks() {
+        self.timing.waiting.retain(|batch| self.replica.batch_context(batch.number).is_some());
+        // This node's own clock counts only beside a release that tells none. A leader that hears
+        // no quorum could not commit the batch now anyway, but might later, with a wrong time.
+        if self.timing.waiting.is_empty() || time.now_ns.is_none() && self.do_all_tell_clocks() {
             return;
         }
         let now_ms = time.now_ms().unwrap_or(self.timing.own_ms);
-        for (_, mut batch) in self.timing.waiting.drain(..) {
+        for mut batch in self.timing.waiting.drain(..) {
             if let Some(context) = self.replica.batch_context(batch.number) {
                 batch.time_floor_ms = batch.time_floor_ms.max(now_ms);
                 self.runner.run(context, batch);
@@ -70,7 +71,7 @@ impl Runtime {
 
     /// Runs a batch of calls at the cluster's time. Right after a start it waits for that.
     pub(super) fn run_batch(&mut self, batch: CallBatch) {
-        self.timing.waiting.push((self.now(), batch));
+        self.timing.waiting.push(batch);
         self.compare_clocks();
         if !self.timing.waiting.is_empty() {
             self.replica.want_clocks();

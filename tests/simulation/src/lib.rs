@@ -39,6 +39,7 @@ mod traffic;
 mod transport;
 mod two_faults;
 mod waits;
+mod wall_clocks;
 mod work;
 mod world;
 

@@ -35,6 +35,7 @@ use crate::rolling::Rolling;
 use crate::slowness::Elections;
 use crate::transport::Frame;
 use crate::waits::Waits;
+use crate::wall_clocks::WallClocks;
 use crate::work::{Effort, Working};
 
 /// Something that is going to happen.
@@ -79,6 +80,8 @@ pub(crate) struct World {
     pub(crate) effort: Effort,
     /// The wall clocks, if records expire.
     pub(crate) clocks: Option<Clocks>,
+    /// The wall clocks in some of the other runs.
+    pub(crate) wall_clocks: Option<WallClocks>,
     /// How often the program was changed so far; none if it stays as it is.
     releases: Option<usize>,
     /// Calls are spread over several queues.
@@ -141,6 +144,7 @@ impl World {
         let has_keys = options.disks && seed.is_multiple_of(7) && options.bug.is_none();
         Self {
             operators,
+            wall_clocks: WallClocks::of(seed, &mix, options),
             rng,
             mix,
             options: options.clone(),

@@ -149,6 +149,7 @@ impl World {
             self.hear(slot, &outputs, has_ended)?;
         }
         self.attend_expiry(slot, &mut outputs)?;
+        self.attend_wall_clock(slot, &mut outputs)?;
         self.attend_claims(slot, &mut outputs);
         for output in outputs {
             self.obey(slot, output)?;
