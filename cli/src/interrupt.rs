@@ -20,8 +20,8 @@ pub(crate) fn catch(has_prompt: bool) {
     let _ = flag::register(SIGINT, Arc::clone(&RAISED));
 }
 
-/// Lets SIGTERM raise the flag, so that `work` can clean up. Unless its exit status is 0, the signal
-/// then ends the process, as a supervisor expects. `work` must not block without a limit.
+/// Lets SIGTERM raise the flag, so that `work` can clean up. Unless its exit status is 0, the
+/// signal then ends the process, as a supervisor expects. `work` must not block without a limit.
 pub(crate) fn deferring_sigterm(work: impl FnOnce() -> u8) -> u8 {
     let is_terminated = Arc::<AtomicBool>::default();
     // A second signal must not end the process: `timeout` sends two at once.
