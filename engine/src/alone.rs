@@ -54,12 +54,13 @@ pub(crate) fn commit(
     if !local_reads.is_empty() {
         writer.check_local_reads(read, local_reads)?;
     }
-    if writer.root().index == write_set.snapshot {
-        writer.expect_room(write_set.byte_delta)?;
+    let verdict = if writer.root().index == write_set.snapshot {
+        writer.expect_room(write_set.byte_delta)
     } else {
         let footprint = footprint.get_or_insert_with(|| footprint_of(&write_set));
-        writer.decide_at_once(write_set.snapshot, write_set.isolation, footprint, reads)?;
-    }
+        writer.decide_at_once(write_set.snapshot, write_set.isolation, footprint, reads)
+    };
+    shared.expiry.review(verdict, &writer.sweeps, (write_set.snapshot, &write_set, reads))?;
     drop((snapshot, open_writer));
     writer.make_room(&write_set)?;
     let given = writer

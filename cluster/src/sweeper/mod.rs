@@ -199,6 +199,10 @@ impl Timekeeper for Post {
         }
         may_wait
     }
+
+    fn gives_way(&self) -> bool {
+        true
+    }
 }
 
 impl std::fmt::Debug for Post {

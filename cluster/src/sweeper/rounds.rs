@@ -3,6 +3,7 @@
 //! While nobody else commits, or a writer waits, full batches follow each other. Otherwise it
 //! makes way: a batch takes about as long as a commit. Only in a flood of commits in memory are
 //! batches larger and spaced out, since fewer than one commit in a hundred then meets one.
+//! A class rests while the engine has paused it for a transaction that its sweeps defeated.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::SeqCst;
@@ -110,6 +111,9 @@ impl Rounds<'_> {
     /// Returns how long the class can be left alone; `None` until the data or the leader changes.
     fn attend(&mut self, backlog: Backlog, traffic: Traffic) -> Option<Duration> {
         let time = Some(self.post.time(backlog.is_local)).filter(|time| time.sweeps)?;
+        if backlog.is_paused {
+            return Some(GATHER);
+        }
         if backlog.has_work(time.reached_ns) {
             return Some(self.sweep(backlog, time.reached_ns, traffic));
         }

@@ -4,7 +4,9 @@ use quorate_cluster::{
     AdminClient, AdminRequest, AttachOptions, Backup, CallOptions, Database, Durability,
     GuestOptions, Options,
 };
-use quorate_engine::{Access, DatabaseParams, Interest, Isolation, Subscription};
+use quorate_engine::{
+    Access, CommitError, DatabaseParams, Interest, Isolation, Subscription, Transaction,
+};
 use quorate_kit::cluster::{Cluster, Node};
 use quorate_kit::{Clock, PATIENCE, poll, until};
 use quorate_schema::{Dictionary, Value};
@@ -198,5 +200,83 @@ fn one_clock_that_is_ahead_moves_no_time_and_a_wrong_time_can_be_reset() {
     let mut operator = AdminClient::connect(&cluster.addresses[0], PATIENCE).unwrap();
     operator.request(&AdminRequest::ResetClock).unwrap();
     assert_eq!(day(), 0);
+    cluster.stop();
+}
+
+/// Sets a field of all records of a class. The record that is due at `second` expires meanwhile.
+fn update_all_beside_a_sweep(
+    db: &Database,
+    class: &str,
+    (clock, second): (&Clock, i64),
+    await_sweep: impl FnOnce(u64),
+) -> Result<(), CommitError> {
+    let mut con = db.connect().unwrap();
+    let tx = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+    let handles: Vec<_> = tx.scan(class).unwrap().map(|(handle, _)| handle).collect();
+    for handle in &handles {
+        tx.update_fields(*handle, &[("flag", Value::Signed(second))]).unwrap();
+    }
+    clock.set(second * SECOND);
+    await_sweep(handles.len() as u64);
+    tx.commit().map(drop)
+}
+
+const FLAGGED: &str = "declare database d;
+    class Lease { datetime until; int8 flag; expires<until>; };
+    local class Own { datetime until; int8 flag; expires<until>; };
+    class Other { datetime until; expires<until>; };
+    local class OwnOther { datetime until; expires<until>; };";
+
+/// One record of `class` is due at each second from `first` on. `other` is swept by the same thread.
+fn sweeps_give_way(db: &Database, [class, other]: [&str; 2], clock: &Clock, first: i64) {
+    const RECORDS: i64 = 4000;
+    let due = |at: i64| if at < 2 { (first + at) * SECOND } else { i64::MAX / 2 };
+    let insert = |tx: &Transaction<'_>, at| {
+        tx.insert_values(class, &[("until", Value::DateTime(due(at)))]).map(drop)
+    };
+    db.transact(Isolation::Snapshot, |tx| (0..RECORDS).try_for_each(|at| insert(tx, at))).unwrap();
+    let lost = update_all_beside_a_sweep(db, class, (clock, first), |records| {
+        until(|| count(db, class) < records);
+    });
+    assert_eq!(lost, Err(CommitError::Conflict));
+    let before = count(db, class);
+    let again = update_all_beside_a_sweep(db, class, (clock, first + 1), |_| {
+        for _ in 0..2 {
+            put(db, other, first + 1);
+            until(|| count(db, other) == 0);
+        }
+    });
+    assert_eq!(again, Ok(()));
+    until(|| count(db, class) == before - 1);
+}
+
+#[test]
+fn the_sweeper_of_a_standalone_database_gives_way_to_a_writer_that_it_has_defeated() {
+    let folder = tempfile::tempdir().unwrap();
+    let on_disk = Options::default().durable(Durability::sync(folder.path()));
+    for (number, options) in [Options::default(), on_disk].into_iter().enumerate() {
+        let (clock, name) = (Clock::default(), format!("way-{}-{number}", std::process::id()));
+        let options = options.clock(clock.reader()).shared(&name);
+        let db = Database::open("d", Dictionary::parse(FLAGGED).unwrap(), options).unwrap();
+        sweeps_give_way(&db, ["Lease", "Other"], &clock, 10);
+        sweeps_give_way(&db, ["Own", "OwnOther"], &clock, 20);
+        let worker = Database::attach(&name, AttachOptions::default()).unwrap();
+        sweeps_give_way(&worker, ["Lease", "Other"], &clock, 30);
+    }
+}
+
+#[test]
+fn the_sweeper_of_a_cluster_gives_way_to_a_writer_on_any_node_or_guest() {
+    let clock = Clock::default();
+    let given = clock.clone();
+    let cluster = Cluster::start_by(&[1, 1], move |params| {
+        Node::open("d", FLAGGED, Options::from(params).clock(given.reader()))
+    });
+    let patient = GuestOptions::default().with_timeout(PATIENCE);
+    let guest = Database::visit(&cluster.addresses[1], patient).unwrap();
+    for (db, first) in [(cluster.db(0), 10), (cluster.db(1), 20), (&guest, 30)] {
+        sweeps_give_way(db, ["Lease", "Other"], &clock, first);
+    }
+    drop(guest);
     cluster.stop();
 }

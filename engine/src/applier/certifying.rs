@@ -63,21 +63,26 @@ impl Applier {
         now: u64,
     ) -> Result<(), Refusal> {
         debug_assert_eq!(footprint.id, write_set.id, "the footprint of another write set");
-        let mut writer = self.database.shared.writer.lock();
+        let shared = &self.database.shared;
+        let mut writer = shared.writer.lock();
         let certified = writer.certify(tail, submission, footprint);
         let certified = certified.and_then(|()| writer.make_room(write_set));
+        let is_reserved = certified.is_ok() && !reservations.admit(submission, footprint, now);
+        let certified = if is_reserved { Err(Refusal::Conflict) } else { certified };
+        let asked = (submission.snapshot, write_set, &submission.reads);
+        let certified = shared.expiry.review(certified, &writer.sweeps, asked);
+        if certified.is_ok() && write_set.is_expiry {
+            writer.sweeps.note(tail.next(), write_set);
+        }
         drop(writer);
         match certified {
-            Ok(()) if reservations.admit(submission, footprint, now) => {
-                reservations.admitted(submission);
-                Ok(())
-            }
-            Ok(()) | Err(Refusal::Conflict | Refusal::SnapshotTooOld { .. }) => {
+            Ok(()) => reservations.admitted(submission),
+            Err(Refusal::Conflict | Refusal::SnapshotTooOld { .. }) => {
                 reservations.lost(submission, footprint, now);
-                Err(certified.err().unwrap_or(Refusal::Conflict))
             }
-            Err(refusal) => Err(refusal),
+            Err(_) => {}
         }
+        certified
     }
 
     /// The log index that a transaction lost against, after [`Applier::certify_fairly`] refused it

@@ -6,9 +6,10 @@
 //! ```
 //!
 //! The layer above takes these steps, and is the [`Timekeeper`]. Commits of programs pass through
-//! `waiting` and `stamps`, but only under a schema with a rule.
+//! `waiting`, `stamps` and `pauses`, but only under a schema with a rule.
 
 mod pace;
+mod pauses;
 mod stamps;
 mod waiting;
 
@@ -19,11 +20,12 @@ use quorate_schema::{ClassDef, ClassId, Dictionary, IndexId, RecordRef, Value};
 use quorate_store::{Entries, Stored};
 
 pub use pace::{Pace, Swept};
+pub(crate) use pauses::RecentSweeps;
 
 use crate::database::Shared;
 use crate::store::{ClassView, class_in};
 use crate::writer::Writer;
-use crate::{CommitError, Database};
+use crate::{CommitError, Database, Index, ReadSet, Refusal, WriteSet};
 
 /// Gives a database the time, and sweeps it. Times are nanoseconds since the Unix epoch. Local
 /// classes go by the machine's clock, and the others by their cluster's.
@@ -45,6 +47,12 @@ pub trait Timekeeper: Send + Sync + 'static {
     fn hurry(&self, _is_local: bool) -> bool {
         false
     }
+
+    /// True if its sweeps pause for a transaction that they have defeated. A pause goes by the real
+    /// clock, so a simulation has none.
+    fn gives_way(&self) -> bool {
+        false
+    }
 }
 
 /// What the rules of one class are going to delete.
@@ -59,6 +67,8 @@ pub struct Backlog {
     pub due_ns: Option<i64>,
     /// How many records it has beyond its `keep`.
     pub surplus: u64,
+    /// Its sweeps give way to a transaction that they have defeated, and would be refused.
+    pub is_paused: bool,
 }
 
 impl Backlog {
@@ -79,6 +89,7 @@ pub(crate) struct Expiry {
     expired: AtomicU64,
     /// Of replicated classes, and of local ones.
     accounts: [waiting::Account; 2],
+    pub(crate) pauses: pauses::Pauses,
 }
 
 #[doc(hidden)]
@@ -109,7 +120,8 @@ impl Shared {
             let table = class_in(&version, class);
             let due_ns = by_deadline(dictionary, class, table).next().map(|(due_ns, _)| due_ns);
             let surplus = surplus(dictionary, class, table);
-            Backlog { class: class.id, is_local: class.local, due_ns, surplus }
+            let is_paused = self.expiry.pauses.holds(class.id);
+            Backlog { class: class.id, is_local: class.local, due_ns, surplus, is_paused }
         };
         dictionary.classes().iter().filter(|it| has_rule(dictionary, it.id)).map(backlog).collect()
     }
@@ -124,6 +136,27 @@ impl Shared {
 }
 
 impl Expiry {
+    /// Passes on the certifier's verdict on a write set, unless it is a sweep that must give way.
+    /// `snapshot` is in the order of the write set's kind of classes.
+    #[inline]
+    pub(crate) fn review(
+        &self,
+        verdict: Result<(), Refusal>,
+        sweeps: &RecentSweeps,
+        (snapshot, write_set, reads): (Index, &WriteSet<'_>, &ReadSet),
+    ) -> Result<(), Refusal> {
+        match verdict {
+            Ok(()) => return self.pauses.admit(write_set, reads),
+            Err(Refusal::Conflict) if self.timekeeper.get().is_some_and(|it| it.gives_way()) => {
+                for class in sweeps.winners(snapshot, write_set, reads) {
+                    self.pauses.begin(class, write_set, reads);
+                }
+            }
+            Err(_) => {}
+        }
+        verdict
+    }
+
     #[inline(never)]
     pub(crate) fn published(&self, writer: &mut Writer) {
         let [replicated, local] = std::mem::take(&mut writer.expired);

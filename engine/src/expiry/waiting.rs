@@ -72,8 +72,12 @@ impl Shared {
             if !owes && !lacks_room {
                 return false;
             }
+            if lacks_room {
+                self.expiry.pauses.end_all();
+            }
             let (now_ns, mut backlogs) = (time.now_ns(is_local), self.backlogs());
-            backlogs.retain(|it| it.is_local == is_local && it.has_work(Some(now_ns)));
+            backlogs
+                .retain(|it| it.is_local == is_local && !it.is_paused && it.has_work(Some(now_ns)));
             let is_far = |it: &Backlog| it.surplus > SURPLUS_MAX || it.lag_ms(now_ns) > LAG_MAX_MS;
             let waits = backlogs.iter().any(|it| lacks_room || is_far(it))
                 && !account.is_stalled.load(Relaxed)

@@ -329,6 +329,12 @@ impl Transaction<'_> {
             // The winning commit may not be visible yet. The commit path waits for that.
             return Ok(());
         }
+        if decided == Err(Refusal::Conflict)
+            && !writer.sweeps.winners(self.snapshot(), &write_set, reads).is_empty()
+        {
+            // Sweeps give way only to a loser that the leader has seen.
+            return Ok(());
+        }
         decided.map_err(Refusal::into_commit_error)
     }
 
@@ -347,7 +353,7 @@ impl Transaction<'_> {
             local_reads: state.local_reads.clone(),
         };
         let (applied, index) = shared.keep_writer(&submission.write_set, |writer| {
-            let applied = writer.commit_local(self.dictionary(), &submission, shared.key_points);
+            let applied = writer.commit_local(self.dictionary(), &submission, shared);
             // Publish even after a conflict, so that a retry sees the winning commit.
             shared.publish(writer);
             (applied, writer.root().index)

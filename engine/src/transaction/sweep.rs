@@ -52,7 +52,11 @@ impl Transaction<'_> {
         self.retries =
             RetryHistory { attempts: pace.losses, series: SERIES | u64::from(class.id.0) };
         let records = draft.changes.len();
+        let shared = self.shared;
         let result = if records == 0 { Ok(()) } else { self.commit_sweep(draft) };
+        if result.is_ok() && !has_more {
+            shared.expiry.pauses.caught_up(class.id);
+        }
         Swept { records, has_more, is_for_keep, result }
     }
 

@@ -180,7 +180,7 @@ impl Workers {
                 reads: ReadSet::clone(&parcel.reads),
                 local_reads: ReadSet::clone(&parcel.local_reads),
             };
-            let applied = writer.commit_local(opened.dictionary, &submission, shared.key_points);
+            let applied = writer.commit_local(opened.dictionary, &submission, shared);
             shared.publish(writer);
             let (index, given) =
                 (writer.root().index, Some(applied.map_err(Refusal::into_commit_error)?));
@@ -206,6 +206,8 @@ impl Workers {
         let Opened { parcel, dictionary, write_set } = opened;
         let decided =
             writer.decide_at_once(read.index, write_set.isolation, &footprint, &parcel.reads);
+        let asked = (read.index, &write_set, &*parcel.reads);
+        let decided = shared.expiry.review(decided, &writer.sweeps, asked);
         decided.and_then(|()| writer.make_room(&write_set)).map_err(Refusal::into_commit_error)?;
         let index = writer.root().index.next();
         let given = Some(writer.apply_as(true, dictionary, index, &write_set).map_err(rejected)?);

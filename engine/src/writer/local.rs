@@ -6,7 +6,7 @@ use quorate_schema::Dictionary;
 
 use super::{LOCAL, Writer, used};
 use crate::certify::{self, Budget, Request};
-use crate::digest::KeyPoints;
+use crate::database::Shared;
 use crate::events::At;
 use crate::store::{Given, Root, Step};
 use crate::write_set::WriteSet;
@@ -43,14 +43,14 @@ impl Writer {
         &mut self,
         dictionary: &Dictionary,
         submission: &LocalSubmission,
-        points: KeyPoints,
+        shared: &Shared,
     ) -> Result<Vec<Given>, Refusal> {
         self.expect_dictionary(&submission.read)?;
         let write_set = WriteSet::decode_local(&submission.write_set, dictionary)
             .expect("this process has encoded or checked the write set");
         debug_assert_eq!(write_set.isolation, submission.isolation, "the header disagrees");
         debug_assert_eq!(write_set.snapshot, submission.read.index, "the header disagrees");
-        let footprint = write_set.footprint_in(dictionary, points);
+        let footprint = write_set.footprint_in(dictionary, shared.key_points);
         let request = Request {
             snapshot: submission.read.local_index,
             isolation: submission.isolation,
@@ -62,7 +62,9 @@ impl Writer {
             allowed_bytes: self.room.allowed_local_bytes(),
         };
         let local_index = self.local_base.last().next();
-        certify::certify(&self.local_base, &self.no_tail, request, budget)?;
+        let verdict = certify::certify(&self.local_base, &self.no_tail, request, budget);
+        let asked = (request.snapshot, &write_set, request.reads);
+        shared.expiry.review(verdict, &self.local_sweeps, asked)?;
         self.check_replicated_reads(submission, &footprint)?;
         self.expect_memory(footprint.byte_delta)?;
         let given = self.apply_local(dictionary, local_index, &write_set)?;
@@ -92,6 +94,7 @@ impl Writer {
         self.feed.stage(at, write_set, noted, &given, region);
         if write_set.is_expiry {
             self.expired[LOCAL] += write_set.changes.len() as u64;
+            self.local_sweeps.note(local_index, write_set);
         }
         // Local classes are not part of the state that nodes compare.
         self.root.local_index = local_index;

@@ -24,6 +24,7 @@ use smallvec::SmallVec;
 
 use crate::certify::{self, Base, Budget, Request};
 use crate::events::{At, Feed};
+use crate::expiry::RecentSweeps;
 use crate::guest::{self, Taps};
 use crate::outcome::ExactlyOnce;
 use crate::renewal::Preparation;
@@ -71,6 +72,9 @@ pub(crate) struct Writer {
     pub(crate) taps: Taps,
     /// The records that sweeps have deleted in each region since the last version.
     pub(crate) expired: [u64; REGIONS],
+    /// The newest sweeps of replicated classes, and of local ones.
+    pub(crate) sweeps: RecentSweeps,
+    local_sweeps: RecentSweeps,
 }
 
 impl Writer {
@@ -112,6 +116,8 @@ impl Writer {
             feed,
             taps: Taps::default(),
             expired: [0; REGIONS],
+            sweeps: RecentSweeps::default(),
+            local_sweeps: RecentSweeps::default(),
         })
     }
 
@@ -462,6 +468,7 @@ impl Writer {
         self.root.used_bytes = used_bytes;
         if write_set.is_expiry {
             self.expired[REPLICATED] += write_set.changes.len() as u64;
+            self.sweeps.note(index, write_set);
         }
         let keeps_outcome = !is_alone;
         plant!(self.params, ExactlyOnceForgotten, keeps_outcome = false);
