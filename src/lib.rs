@@ -191,6 +191,8 @@ pub use quorate_cluster::{
 
 // For the crates that are built on this one.
 #[doc(hidden)]
+pub use quorate_engine::{DISK_IS_FULL, Remedy, Written};
+#[doc(hidden)]
 pub use {
     quorate_cluster::printable, quorate_engine::MemoryBudget, quorate_engine::MultiplyHasher,
     quorate_engine::SearchProgress,

@@ -39,6 +39,7 @@ impl Coordination {
         options.validate()?;
         let indexes = Indexes::of(database)?;
         let node = NodeState::new(database.clone(), indexes, options)?;
+        database.add_remedies("tree", crate::tree::remedies::of_writes);
         if !database.is_guest() {
             leader::register(database, indexes, &node.timekeeper);
             guest::host::offer(&node);

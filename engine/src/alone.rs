@@ -60,6 +60,7 @@ pub(crate) fn commit(
         let footprint = footprint.get_or_insert_with(|| footprint_of(&write_set));
         writer.decide_at_once(write_set.snapshot, write_set.isolation, footprint, reads)
     };
+    let verdict = verdict.or_else(|refusal| writer.try_reserve(refusal, None, &write_set));
     shared.expiry.review(verdict, &writer.sweeps, (write_set.snapshot, &write_set, reads))?;
     drop((snapshot, open_writer));
     writer.make_room(&write_set)?;

@@ -213,6 +213,11 @@ impl Applier {
         self.database.shared.writer.lock().allowed_bytes()
     }
 
+    /// How far remedies may take [`Applier::used_bytes`] beyond [`Applier::allowed_bytes`].
+    pub fn reserve_bytes(&self) -> u64 {
+        crate::reserve::reserve_bytes(self.allowed_bytes())
+    }
+
     /// The outcome of a transaction in the working state.
     pub fn outcome(&self, id: TransactionId) -> Outcome {
         self.database.shared.writer.lock().exactly_once().outcome(id)

@@ -49,6 +49,7 @@ mod pending;
 #[cfg(feature = "planted-bugs")]
 mod planted;
 mod renewal;
+mod reserve;
 mod ring;
 mod room;
 mod stages;
@@ -89,6 +90,8 @@ pub use params::DatabaseParams;
 #[cfg(feature = "planted-bugs")]
 pub use planted::Bug;
 pub use quorate_schema::bytes::Malformed;
+#[doc(hidden)]
+pub use reserve::{DISK_IS_FULL, Remedy, RemedyRule, Written};
 pub use ring::Ring;
 pub use statistics::{ClassStatistics, Counted, IndexStatistics, Statistics};
 pub use tasks::wake_task;

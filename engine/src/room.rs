@@ -11,6 +11,7 @@
 //! this node really uses, with old versions, bounds the certifier's admissions. A write set in the
 //! log is applied beyond both; the oldest readers end instead (`writer::readers`).
 
+use crate::reserve::reserve_bytes;
 use crate::{DatabaseParams, MemoryBudget};
 
 /// The size that a segment may always have, regardless of the machine and of other databases.
@@ -75,15 +76,18 @@ impl Room {
 
     /// How large the segment may become if no node is to get more than it can hold.
     ///
-    /// A node that is already too small for the data does not count: refusing all writes would not
-    /// help it.
+    /// A node that is already too small for the data, even with its reserve, does not count:
+    /// refusing all writes would not help it.
     fn common_bytes(&self, used_bytes: u64) -> u64 {
         debug_assert!(self.peers.is_sorted(), "the smallest of {:?} must come first", self.peers);
         if self.shared_bytes.is_none() {
             return self.segment_bytes;
         }
         let peers = self.peers.iter().map(|peer| LEAST_BYTES.max(*peer));
-        let holds_all = |peer: &u64| replicated_part(*peer) >= used_bytes;
+        let holds_all = |peer: &u64| {
+            let allowed_bytes = replicated_part(*peer);
+            allowed_bytes + reserve_bytes(allowed_bytes) >= used_bytes
+        };
         peers.into_iter().find(holds_all).map_or(self.segment_bytes, |p| p.min(self.segment_bytes))
     }
 
@@ -220,6 +224,7 @@ mod tests {
         let mut room = share(8 * GIB);
         room.meet(vec![16 * GIB, 2 * GIB, 4 * GIB]);
         assert_eq!(room.allowed_bytes(0), replicated_part(2 * GIB));
+        assert_eq!(room.allowed_bytes(replicated_part(2 * GIB) + MIB), replicated_part(2 * GIB));
         // The smallest node cannot hold this much, so it must have joined later, and is ignored.
         assert_eq!(room.allowed_bytes(2 * GIB), replicated_part(4 * GIB));
         assert_eq!(room.allowed_bytes(4 * GIB), replicated_part(8 * GIB));

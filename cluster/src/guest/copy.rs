@@ -114,7 +114,8 @@ impl Copy {
     /// No leader knows a guest's limit, so the guest keeps it itself.
     fn expect_room(&self, used_bytes: u64) -> io::Result<()> {
         let allowed_bytes = self.applier.allowed_bytes();
-        if used_bytes <= allowed_bytes {
+        if used_bytes <= allowed_bytes || used_bytes - allowed_bytes <= self.applier.reserve_bytes()
+        {
             return Ok(());
         }
         Err(io::Error::other(TooSmall { allowed_bytes: Some(allowed_bytes) }))

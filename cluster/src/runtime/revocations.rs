@@ -15,7 +15,7 @@ use std::sync::Arc;
 use quorate_consensus::NodeId;
 use quorate_engine::{
     Access, Acknowledge, CommitError, CommitOptions, Connection, Database, Error, Index, Isolation,
-    SchemaChangeError, Transaction,
+    Remedy, SchemaChangeError, Transaction,
 };
 use quorate_forks::Thread;
 use quorate_schema::Value;
@@ -56,6 +56,14 @@ pub(super) struct Revocations {
 }
 
 impl Revocations {
+    /// Lets revocations use the reserve: the writer that has filled a database must be revocable.
+    pub(super) fn of(database: &Database) -> Self {
+        database.add_remedies(REVOKED_CLASS, |writes| {
+            writes.iter().all(|it| it.class == REVOKED_CLASS).then_some(Remedy::Operator)
+        });
+        Self::default()
+    }
+
     /// The list, if it differs from the one that was returned last.
     fn changed(&mut self, database: &Database) -> Result<Option<BTreeSet<Revoked>>, Error> {
         if database.dictionary().class_by_name(REVOKED_CLASS).is_none() {

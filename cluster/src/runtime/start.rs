@@ -181,7 +181,7 @@ impl Runtime {
             random: birth.random | 1,
             admin_requests: AdminRequests::new(params.stop_limit_ms),
             guests: Guests::new(params),
-            revocations: Revocations::default(),
+            revocations: Revocations::of(applier.database()),
             network: params.nw_type,
             allows_remote: params.insecure || params.tls.is_some(),
             insecure: checked.danger().is_some(),

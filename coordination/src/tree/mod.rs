@@ -20,6 +20,7 @@ pub(crate) mod journal;
 mod quota;
 mod read;
 mod records;
+pub(crate) mod remedies;
 mod restore;
 mod sessions;
 mod write;

@@ -11,7 +11,7 @@ use crate::error::{Error, ErrorCode};
 use crate::path::QUOTA_PATH;
 
 const LIMITS: &str = "/zookeeper_limits";
-const USAGE: &str = "/zookeeper_stats";
+pub(super) const USAGE: &str = "/zookeeper_stats";
 
 /// The subtree that a znode named `leaf` under `/zookeeper/quota` speaks of.
 fn subject<'p>(path: &'p str, leaf: &str) -> Option<&'p str> {
@@ -52,11 +52,13 @@ impl<'t> TreeWriter<'t> {
         Ok(innermost)
     }
 
-    /// Refuses growth beyond a hard limit or into the last part of the memory.
+    /// Refuses growth into the last part of the memory.
+    pub(super) fn expect_memory(&self, path: &str) -> Result<(), Error> {
+        if self.rules.is_full { Err(ErrorCode::QuotaExceeded.at(path)) } else { Ok(()) }
+    }
+
+    /// Refuses growth beyond a hard limit.
     pub(super) fn expect_room(&self, path: &str, znodes: i64, bytes: i64) -> Result<(), Error> {
-        if self.rules.is_full && (znodes > 0 || bytes > 0) {
-            return Err(ErrorCode::QuotaExceeded.at(path));
-        }
         let Some((limits, usage)) = self.quota(path)? else { return Ok(()) };
         let measures = [("count", "countHardLimit", znodes), ("bytes", "byteHardLimit", bytes)];
         for (name, hard_name, change) in measures {

@@ -7,6 +7,7 @@ use quorate::{Handle, Lookup, Value};
 
 use super::read::Tree;
 use super::records::{Family, Node, data_value, length, node_values};
+use super::remedies;
 use super::writer::TreeWriter;
 use crate::acl::{self, Acl};
 use crate::error::{Error, ErrorCode};
@@ -74,11 +75,15 @@ impl TreeWriter<'_> {
             return Err(ErrorCode::NoChildrenForEphemerals.at(&path));
         }
         expect_size(&path, data)?;
+        let is_ephemeral = mode.lifetime == Lifetime::Ephemeral;
+        if remedies::of_create(&path, data.map_or(0, <[u8]>::len), is_ephemeral).is_none() {
+            self.expect_memory(&path)?;
+        }
         self.expect_room(&path, 1, length(data).into())?;
         let (zxid, time) = (self.zxid(), self.time_ms);
         let mut stat = Stat { czxid: zxid, mzxid: zxid, pzxid: zxid, ..Stat::default() };
         (stat.ctime, stat.mtime, stat.data_length) = (time, time, length(data));
-        if mode.lifetime == Lifetime::Ephemeral {
+        if is_ephemeral {
             self.expect_room_for_ephemeral(&path)?;
             stat.ephemeral_owner = self.caller.session;
         }
@@ -101,6 +106,9 @@ impl TreeWriter<'_> {
         let node = self.open(path, Acl::WRITE)?;
         expect_size(path, data)?;
         let growth = i64::from(length(data) - node.own.data_length);
+        if growth > 0 {
+            self.expect_memory(path)?;
+        }
         self.expect_room(path, 0, growth)?;
         let version = next_version(path, node.own.version, version)?;
         self.charge_quota(path, 0, growth)?;
@@ -120,8 +128,8 @@ impl TreeWriter<'_> {
             acl::resolve(acl, self.caller.ids).ok_or_else(|| ErrorCode::InvalidAcl.at(path))?;
         let node = self.open(path, Acl::ADMIN)?;
         let aversion = next_version(path, node.own.aversion, version)?;
-        if self.rules.is_full && *acl != *Acl::OPEN {
-            return Err(ErrorCode::QuotaExceeded.at(path));
+        if *acl != *Acl::OPEN {
+            self.expect_memory(path)?;
         }
         let number = self.use_acl(&acl)?;
         self.count_acl(node.acl, -1)?;

@@ -20,7 +20,7 @@ pub(crate) struct Rules {
     pub(crate) allows_ttl: bool,
     pub(crate) allows_ephemerals: bool,
     pub(crate) enforces_quotas: bool,
-    /// The memory is nearly used up: the rest is kept for sessions and deletions.
+    /// The memory is nearly used up: the rest is kept for sessions, locks and deletions.
     pub(crate) is_full: bool,
     pub(crate) max_ephemerals: i64,
     pub(crate) max_sessions: i64,

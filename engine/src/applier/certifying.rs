@@ -28,7 +28,8 @@ impl Applier {
         };
         let footprint = write_set.footprint_in(dictionary, shared.key_points);
         let mut writer = shared.writer.lock();
-        writer.certify(tail, submission, &footprint)?;
+        let certified = writer.certify(tail, submission, &footprint);
+        certified.or_else(|refusal| writer.try_reserve(refusal, Some(tail), &write_set))?;
         writer.make_room(&write_set)?;
         Ok(footprint)
     }
@@ -65,8 +66,10 @@ impl Applier {
         debug_assert_eq!(footprint.id, write_set.id, "the footprint of another write set");
         let shared = &self.database.shared;
         let mut writer = shared.writer.lock();
-        let certified = writer.certify(tail, submission, footprint);
-        let certified = certified.and_then(|()| writer.make_room(write_set));
+        let certified = (writer.certify(tail, submission, footprint))
+            .or_else(|refusal| writer.try_reserve(refusal, Some(tail), write_set))
+            .and_then(|()| reservations.expect_disk(|| writer.remedy(write_set)))
+            .and_then(|()| writer.make_room(write_set));
         let is_reserved = certified.is_ok() && !reservations.admit(submission, footprint, now);
         let certified = if is_reserved { Err(Refusal::Conflict) } else { certified };
         let asked = (submission.snapshot, write_set, &submission.reads);

@@ -51,7 +51,7 @@ pub use tail::Tail;
 
 use thiserror::Error;
 
-use crate::{CommitError, Index, Isolation, Outcome};
+use crate::{CommitError, DISK_IS_FULL, Index, Isolation, Outcome};
 
 /// Why a transaction may not enter the log. A refused submission leaves no trace.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -84,6 +84,9 @@ pub enum Refusal {
         /// The bytes that may be used.
         allowed_bytes: u64,
     },
+    /// The room that is left on disk is reserved for remedies.
+    #[error("{DISK_IS_FULL}")]
+    DiskFull,
     /// A transaction with its id is in the log already, or settled: this is a repeat, and the
     /// first answer counts.
     #[error("a transaction with its id entered the log before: {0:?}")]
@@ -101,6 +104,7 @@ impl Refusal {
             Refusal::SegmentFull { used_bytes, needed_bytes, allowed_bytes } => {
                 CommitError::SegmentFull { used_bytes, needed_bytes, allowed_bytes }
             }
+            Refusal::DiskFull => CommitError::NotStored { reason: DISK_IS_FULL.to_owned() },
             Refusal::Conflict | Refusal::SnapshotTooNew { .. } | Refusal::Known(_) => {
                 CommitError::Conflict
             }

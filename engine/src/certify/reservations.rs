@@ -26,7 +26,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use super::footprint::{Footprint, RangeRead, ReadSet, adder_point};
-use crate::{Isolation, Submission};
+use crate::{Isolation, Refusal, Remedy, Submission};
 
 /// After this many losses, a transaction's next loss is noted, and the loss after that gets it a
 /// reservation.
@@ -49,6 +49,8 @@ type Series = (u128, u64);
 pub struct Reservations {
     limit: u64,
     claims: BTreeMap<Series, Claim>,
+    /// See [`Reservations::admit_from`].
+    least: Option<Remedy>,
 }
 
 /// One loser.
@@ -66,7 +68,21 @@ struct Claim {
 impl Reservations {
     /// Starts without reservations. Each later reservation lasts at most `limit` ticks.
     pub fn new(limit: u64) -> Reservations {
-        Reservations { limit, claims: BTreeMap::new() }
+        Reservations { limit, claims: BTreeMap::new(), least: None }
+    }
+
+    /// Reserves the room that is left on disk for this remedy and greater ones; `None` ends that.
+    pub fn admit_from(&mut self, least: Option<Remedy>) {
+        self.least = least;
+    }
+
+    /// Refuses a write set for which the room on disk is not reserved.
+    #[inline]
+    pub(crate) fn expect_disk(
+        &self,
+        remedy: impl FnOnce() -> Option<Remedy>,
+    ) -> Result<(), Refusal> {
+        if self.least.is_some() && remedy() < self.least { Err(Refusal::DiskFull) } else { Ok(()) }
     }
 
     /// How many reservations are in force at `now`.

@@ -325,6 +325,7 @@ impl Transaction<'_> {
         let decided = writer.expect_dictionary(&self.snapshot.meta).and_then(|()| {
             writer.decide_at_once(self.snapshot(), self.isolation, &footprint, reads)
         });
+        let decided = decided.or_else(|refusal| writer.try_reserve(refusal, None, &write_set));
         if decided.is_err() && writer.root().index.0 > shared.visible.load(Ordering::Acquire) {
             // The winning commit may not be visible yet. The commit path waits for that.
             return Ok(());

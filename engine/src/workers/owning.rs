@@ -206,6 +206,7 @@ impl Workers {
         let Opened { parcel, dictionary, write_set } = opened;
         let decided =
             writer.decide_at_once(read.index, write_set.isolation, &footprint, &parcel.reads);
+        let decided = decided.or_else(|refusal| writer.try_reserve(refusal, None, &write_set));
         let asked = (read.index, &write_set, &*parcel.reads);
         let decided = shared.expiry.review(decided, &writer.sweeps, asked);
         decided.and_then(|()| writer.make_room(&write_set)).map_err(Refusal::into_commit_error)?;

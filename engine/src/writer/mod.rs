@@ -28,6 +28,7 @@ use crate::expiry::RecentSweeps;
 use crate::guest::{self, Taps};
 use crate::outcome::ExactlyOnce;
 use crate::renewal::Preparation;
+use crate::reserve::{Remedies, Remedy};
 use crate::room::Room;
 use crate::store::{self, Given, LargeDigests, REPLICATED, Root, Step, Tallies};
 use crate::workers::{note_of, words_of};
@@ -56,6 +57,7 @@ pub(crate) struct Writer {
     #[cfg(feature = "planted-bugs")]
     params: DatabaseParams,
     pub(crate) room: Room,
+    pub(crate) remedies: Remedies,
     readers: Readers,
     pub(crate) large: LargeDigests,
     /// The log index of the newest schema change.
@@ -108,6 +110,7 @@ impl Writer {
             params,
             readers: Readers::new(&room, is_alone),
             room,
+            remedies: Remedies::default(),
             large: LargeDigests::default(),
             renewed: Index(0),
             preparation: None,
@@ -277,6 +280,32 @@ impl Writer {
     pub(crate) fn expect_room(&mut self, byte_delta: i64) -> Result<(), Refusal> {
         certify::check_budget(&self.base, &self.no_tail, byte_delta, self.budget())?;
         self.expect_memory(byte_delta)
+    }
+
+    /// Takes back a refusal for lack of memory, if the write set is a remedy that fits the reserve.
+    /// Memory is checked last, so the write set has no conflict.
+    #[cold]
+    pub(crate) fn try_reserve(
+        &mut self,
+        refusal: Refusal,
+        tail: Option<&Tail>,
+        write_set: &WriteSet<'_>,
+    ) -> Result<(), Refusal> {
+        let is_full = matches!(refusal, Refusal::SegmentFull { .. });
+        let Some(remedy) = is_full.then(|| self.remedy(write_set)).flatten() else {
+            return Err(refusal);
+        };
+        let allowed_bytes = remedy.limit_bytes(self.allowed_bytes());
+        let (tail, budget) =
+            (tail.unwrap_or(&self.no_tail), Budget { allowed_bytes, ..self.budget() });
+        let fits = certify::check_budget(&self.base, tail, write_set.byte_delta, budget).is_ok()
+            && (remedy == Remedy::Operator || self.expect_memory(0).is_ok());
+        if fits { Ok(()) } else { Err(refusal) }
+    }
+
+    /// Which remedy a write set under the present dictionary is.
+    pub(crate) fn remedy(&self, write_set: &WriteSet<'_>) -> Option<Remedy> {
+        self.remedies.of(self.feed.dictionary(), write_set)
     }
 
     fn budget(&self) -> Budget {
@@ -490,7 +519,8 @@ impl Writer {
     ) -> Result<Result<(), Malformed>, Refusal> {
         debug_assert!(!write_set.is_own, "own write set {} needs no trial", write_set.id);
         let (snapshot, reads) = (write_set.snapshot, ReadSet::default());
-        match self.decide_at_once(snapshot, Isolation::Snapshot, footprint, &reads) {
+        let decided = self.decide_at_once(snapshot, Isolation::Snapshot, footprint, &reads);
+        match decided.or_else(|refusal| self.try_reserve(refusal, None, write_set)) {
             // The leader finds the same conflict, and has to count it for its reservations.
             Err(Refusal::Conflict) => return Ok(Ok(())),
             decided => decided.and_then(|()| self.make_room(write_set))?,

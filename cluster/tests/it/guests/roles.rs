@@ -171,6 +171,30 @@ fn is_refused(address: &str, credentials: &Credentials) -> bool {
 }
 
 #[test]
+fn an_operator_revokes_and_changes_members_in_a_full_database() {
+    let ca = Ca::new();
+    let files = [0, 1].map(|id| ca.node(id));
+    let small = || quorate_engine::DatabaseParams::default().with_segment_size_bytes(256 << 10);
+    let cluster = Cluster::start_by(&[1, 1], move |params| {
+        let tls = files[params.node_id as usize].clone();
+        counters::open(quorate_cluster::Options::from(params.with_tls(tls)).database(small()))
+    });
+    let ann = user(&ca, "ann", UserRole::Writer, &[]);
+    let guest = Database::visit(&cluster.addresses[1], options(&ann)).unwrap();
+    let mut names = 0..;
+    for width in [5000, 100, 1] {
+        while try_add(&guest, &format!("{:width$}", names.next().unwrap()), 1).is_ok() {}
+    }
+    for id in [0, 1] {
+        let operator = cluster.db(id).cluster().unwrap();
+        assert_eq!(operator.revoke(Revoked::User("ann".into())), Ok(Vec::new()));
+        operator.set_rank(NodeId(id), 2).unwrap();
+    }
+    assert!(is_refused(&cluster.addresses[0], &ann));
+    assert!(matches!(try_add(cluster.db(0), "more", 1), Err(CommitError::SegmentFull { .. })));
+}
+
+#[test]
 fn a_revocation_ends_open_connections_on_all_nodes_and_reaches_those_that_were_away() {
     let (mut cluster, ca) = with_tls(&[1, 1, 1]);
     let addresses = cluster.addresses.clone();

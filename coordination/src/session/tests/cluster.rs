@@ -211,6 +211,48 @@ fn a_full_database_refuses_growth_and_still_deletes() {
     until(|| grow(200_000).is_ok());
 }
 
+/// Inserts records of the application until not even the shortest fits.
+fn fill_with_orders(node: &Node) {
+    for bytes in [20_000, 500, 0] {
+        let item = [("item", "x".repeat(bytes).into())];
+        let insert = |tx: &quorate::Transaction<'_>| tx.insert_values("Order", &item);
+        while node.tree.database().transact(quorate::Isolation::Snapshot, insert).is_ok() {}
+    }
+}
+
+#[test]
+fn a_new_consumer_drains_a_queue_in_a_database_without_a_free_byte() {
+    let params = DatabaseParams::default().with_segment_size_bytes(1 << 20);
+    let standalone = Node::open(Options::default().database(params.clone()));
+    let nodes = three_nodes_with(&params, |_| {});
+    for node in [&standalone, &nodes[1]] {
+        let producer = crate::recipes::LockingQueue::new(&node.local(), "/jobs");
+        producer.put_all(&[&b""[..]; 50], 100).unwrap();
+        fill_with_orders(node);
+        assert_eq!(code(producer.put(b"")), ErrorCode::QuotaExceeded);
+        let consumer = crate::recipes::LockingQueue::new(&node.local(), "/jobs");
+        for _ in 0..50 {
+            let job = consumer.try_get().unwrap().unwrap();
+            fill_with_orders(node);
+            job.consume().unwrap();
+        }
+        assert!(consumer.is_empty().unwrap());
+    }
+}
+
+#[test]
+fn locks_leave_room_for_sessions_and_queues() {
+    let params = DatabaseParams::default().with_segment_size_bytes(1 << 20);
+    let node = Node::open(Options::default().database(params));
+    let greedy = node.local();
+    crate::recipes::LockingQueue::new(&greedy, "/jobs").put(b"").unwrap();
+    let lock = || greedy.create("/", None, Acl::OPEN, CreateMode::EPHEMERAL.sequential());
+    fill_with_orders(&node);
+    assert!((1..1000).contains(&std::iter::from_fn(|| lock().ok()).take(1000).count()));
+    let consumer = crate::recipes::LockingQueue::new(&node.local(), "/jobs");
+    consumer.try_get().unwrap().unwrap().consume().unwrap();
+}
+
 #[test]
 fn after_recover_zxids_jump_and_a_suspended_session_goes_on() {
     let [leader, follower, survivor] = three_nodes(|_| {});
