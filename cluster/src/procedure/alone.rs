@@ -192,8 +192,11 @@ impl Queue {
 const BATCH_TIME: Duration = Duration::from_millis(50);
 
 fn was_too_much(error: &Error) -> bool {
-    use CommitError::{Expired, SegmentFull, TooLarge};
-    matches!(error, Error::Commit(TooLarge { .. } | SegmentFull { .. } | Expired { .. }))
+    use CommitError::{Expired, NotStored, SegmentFull, TooLarge};
+    matches!(
+        error,
+        Error::Commit(TooLarge { .. } | SegmentFull { .. } | Expired { .. } | NotStored { .. })
+    )
 }
 
 /// The outcome of one call; it has no answer if its transaction could not begin.

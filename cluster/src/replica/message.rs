@@ -346,6 +346,11 @@ pub enum RefusalReason {
 }
 
 impl RefusalReason {
+    /// The disks' reserves are only for remedies. It has a form that released nodes read, and that
+    /// no memory limit gives.
+    pub(super) const DISK_FULL: Self =
+        Self::SegmentFull { used_bytes: 0, needed_bytes: 0, allowed_bytes: 0 };
+
     /// This reason as sent to a node of the first release, which knows fewer reasons.
     #[must_use]
     pub fn for_first_release(self) -> Self {

@@ -36,6 +36,7 @@ mod offline;
 mod operator_request;
 mod pending;
 mod preparation;
+pub(crate) mod reserve;
 mod roster;
 mod sample;
 mod status;

@@ -218,6 +218,15 @@ impl Node {
     /// The nodes with a disk that currently refuses writes, and why: this node and its linked
     /// peers.
     pub(super) fn disk_troubles(&self) -> impl Iterator<Item = (NodeId, &String)> {
+        self.disk_reports().filter(|(_, why)| super::reserve::least_remedy(why).is_none())
+    }
+
+    /// Likewise those with a full disk that still stores from its reserve.
+    pub(super) fn disk_reserves(&self) -> impl Iterator<Item = (NodeId, &String)> {
+        self.disk_reports().filter(|(_, why)| super::reserve::least_remedy(why).is_some())
+    }
+
+    fn disk_reports(&self) -> impl Iterator<Item = (NodeId, &String)> {
         let own = (self.identity().node, &self.disk_trouble);
         let linked = self.links.iter().map(|(node, link)| (*node, &link.disk_trouble));
         std::iter::once(own).chain(linked).filter_map(|(node, why)| Some((node, why.as_ref()?)))

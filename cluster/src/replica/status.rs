@@ -26,6 +26,8 @@ impl Replica {
         waiting_for.extend(self.node.disk_troubles().map(|(node, trouble)| {
             (node, format!("its disk, which takes nothing for now: {trouble}"))
         }));
+        let reserves = self.node.disk_reserves();
+        waiting_for.extend(reserves.map(|(node, report)| (node, format!("room, as {report}"))));
         Status {
             phase: self.phase(),
             role: member.map_or(Role::Follower, |member| member.core().role()),

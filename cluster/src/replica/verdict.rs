@@ -92,6 +92,7 @@ pub(super) fn reason(refusal: Refusal) -> RefusalReason {
         Refusal::SegmentFull { used_bytes, needed_bytes, allowed_bytes } => {
             RefusalReason::SegmentFull { used_bytes, needed_bytes, allowed_bytes }
         }
+        Refusal::DiskFull => RefusalReason::DISK_FULL,
         _ => RefusalReason::Conflict,
     }
 }

@@ -24,7 +24,7 @@ use super::command::Command;
 use super::shared::Shared;
 use crate::disk;
 use crate::inspector::Inspector;
-use crate::replica::{Checkpoint, Memory, Persist};
+use crate::replica::{Checkpoint, Memory, Persist, reserve};
 use crate::storage::{CheckpointWriter, DiskWatch, Ending, Storage};
 
 /// How often the committed and synced positions are recorded.
@@ -97,6 +97,7 @@ impl Keeper {
             asks: Pauses::new(MARK_EVERY, Duration::from_secs(60)),
             ask_after: now,
             trouble: None,
+            shortage: None,
             tries: Pauses::new(Duration::from_millis(10), Duration::from_millis(500)),
         };
         let thread = Thread::named("quorate-keeper");
@@ -184,6 +185,8 @@ struct Keeping {
     ask_after: Instant,
     asks: Pauses,
     trouble: Option<Trouble>,
+    /// What the replica was last told about the reserve.
+    shortage: Option<String>,
     tries: Pauses,
 }
 
@@ -204,6 +207,7 @@ enum Next {
 impl Keeping {
     fn run(mut self, jobs: &Receiver<Job>) {
         let _guard = Guard(Arc::clone(&self.shared));
+        self.storage.keep_reserve();
         let failure = loop {
             match self.turn(jobs) {
                 Ok(Next::GoOn) => {}
@@ -306,11 +310,24 @@ impl Keeping {
 
     fn relax(&mut self) {
         self.tries.reset();
-        let Some(trouble) = self.trouble.take() else { return };
-        info!("this node stores again");
-        if trouble.is_told {
-            self.shared.tell(Command::DiskTrouble(None));
+        let trouble = self.trouble.take().inspect(|_| info!("this node stores again"));
+        if self.note_shortage() || trouble.is_some_and(|trouble| trouble.is_told) {
+            self.shared.tell(Command::DiskTrouble(self.shortage.clone()));
         }
+    }
+
+    /// True if the state of the reserve has changed.
+    fn note_shortage(&mut self) -> bool {
+        let shortage = self.storage.shortage().as_ref().map(reserve::report);
+        if shortage == self.shortage {
+            return false;
+        }
+        match &shortage {
+            Some(report) => warn!("{report}; free some room, or enlarge the disk"),
+            None => info!("the disk has room again"),
+        }
+        self.shortage = shortage;
+        true
     }
 
     fn patience(&self) -> Duration {

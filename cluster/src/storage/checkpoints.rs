@@ -121,6 +121,9 @@ impl Storage {
         // log goes on from the other.
         let generation = self.life.generation;
         let last = |slot: &Slot| slot.label.filter(|l| l.generation == generation).map(|l| l.last);
+        if self.log.shortage().is_some() && last(&self.slots[0]) != last(&self.slots[1]) {
+            self.schedule.hurry();
+        }
         if let Some(last) = self.slots.iter().map(last).min().flatten() {
             self.log.release(last.0);
             self.is_unsynced = true; // a release counts from the next sync on

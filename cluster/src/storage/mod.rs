@@ -8,7 +8,8 @@
 //! ```
 //!
 //! A disk may accept no writes for a while, because it is full or away. Repeating the call then
-//! stores the rest.
+//! stores the rest. On a full disk the log first draws on its reserve, for any entry: the leader
+//! sees to it that these are remedies (`replica::reserve`).
 //!
 //! When a node's state comes from elsewhere (a cluster begins, an image arrives, an epoch begins) a
 //! new *disk generation* is stored: first a checkpoint, then the record that makes it current. So
@@ -35,7 +36,7 @@ use std::sync::Arc;
 
 use quorate_consensus::{EntryIndex, HardState, Incarnation, LogEnd};
 use quorate_durable::Schedule;
-use quorate_log::{Disk, Entry, Log, LogError, Params};
+use quorate_log::{Disk, Entry, Log, LogError, Params, Shortage};
 use quorate_planted::plant;
 use tracing::warn;
 
@@ -52,6 +53,9 @@ pub(crate) use watch::DiskWatch;
 
 /// The most bytes of entries in one write, unless a single [`Persist`] is larger.
 const BATCH_BYTES_MAX: usize = 64 << 20;
+
+/// The least reserve. It also takes the commits that are under way when the disk fills up.
+const RESERVE_BYTES: u64 = 1 << 20;
 
 /// How a node's disk is used.
 #[derive(Clone, Copy, Debug)]
@@ -170,6 +174,16 @@ impl Storage {
         self.cut_from.is_some()
     }
 
+    /// Holds room back for a full disk from now on.
+    pub(crate) fn keep_reserve(&mut self) {
+        self.log.keep_reserve(RESERVE_BYTES);
+    }
+
+    /// What the reserve lacks; `None` if it is whole.
+    pub(crate) fn shortage(&self) -> Option<Shortage> {
+        self.log.shortage()
+    }
+
     /// Stores everything in the queue, in order, and empties it. With `is_sync`, blocks until all
     /// of it is on stable storage. Returns the newest sequence stored.
     ///
@@ -258,7 +272,13 @@ impl Storage {
             let written = entries.iter().zip(rests);
             let written = written.map(|(entry, bytes)| Entry { term: entry.term.0, bytes });
             let written: Vec<Entry<'_>> = written.collect();
-            match self.log.write_behind(first, &heads, &written, self.begins_anew) {
+            let appended = loop {
+                match self.log.write_behind(first, &heads, &written, self.begins_anew) {
+                    Err(error) if self.log.draw_reserve(bytes as u64, &error) => {}
+                    appended => break appended,
+                }
+            };
+            match appended {
                 // The log has them, and writes them again with the next sync.
                 Err(LogError::Unsure { .. }) => self.is_unsure = true,
                 appended => appended?,
@@ -266,6 +286,9 @@ impl Storage {
             self.begins_anew = false;
             self.is_unsynced = true;
             self.schedule.grown(bytes as u64);
+            if self.log.shortage().is_some() {
+                self.schedule.hurry(); // checkpoints free files of the log
+            }
             self.show_schedule();
         }
         self.commit = commit;

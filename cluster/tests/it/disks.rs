@@ -30,7 +30,7 @@ fn a_node_with_few_records_takes_little_room() {
         all_have(&nodes, round);
         for node in &nodes {
             let bytes = bytes_in(&disks.path(node.id));
-            assert!(bytes < 600 << 10, "node {} has {bytes} bytes", node.id);
+            assert!(bytes < (600 + 960) << 10, "node {} has {bytes} bytes", node.id);
         }
         stop(nodes);
     }

@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
-use quorate::{CallError, CallHandle, CallOptions, CommitError, Database};
+use quorate::{CallError, CallHandle, CallOptions, CommitError, DISK_IS_FULL, Database};
 
 use crate::options::REQUEST_BYTES_MAX;
 use crate::tree::Rules;
@@ -88,6 +88,12 @@ impl Call {
                 if !self.rules.is_full =>
             {
                 self.rules.is_full = true;
+            }
+            // The cluster still takes other writes, so waiting would hold up those that make room.
+            Poll::Ready(Err(CallError::NoQuorum { reason }))
+                if reason.starts_with(DISK_IS_FULL) =>
+            {
+                return Some(Err(CallError::Commit(CommitError::NotStored { reason })));
             }
             Poll::Ready(Err(
                 CallError::NoQuorum { .. }

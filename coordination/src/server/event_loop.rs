@@ -307,7 +307,7 @@ impl EventLoop {
                 | CallError::Panicked { .. }
                 | CallError::TimedOut { .. }
                 | CallError::TooLarge { .. }
-                | CallError::Commit(CommitError::SegmentFull { .. }),
+                | CallError::Commit(CommitError::SegmentFull { .. } | CommitError::NotStored { .. }),
             ) => Outcome::Rejected,
             Err(_) => Outcome::Lost,
         });

@@ -5,7 +5,10 @@
 //! written but could not be synced may or may not be on disk. It is *undecided*: the log rewrites
 //! it until a sync succeeds, and until then no later commit is stored. A caller that does not wait
 //! that long gets [`CommitError::InDoubt`].
+//!
+//! On a full disk only remedies are stored; see `reserve`.
 
+mod reserve;
 mod stand_in;
 
 use std::io;
@@ -15,8 +18,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use quorate_engine::{
-    Acknowledged, Applier, Certified, CommitError, Index, Refusal, Reservations, SchemaChangeError,
-    Tail, TransactionId, Unwritten,
+    Acknowledged, Applier, Certified, CommitError, Index, Refusal, Remedy, Reservations,
+    SchemaChangeError, Tail, TransactionId, Unwritten,
 };
 use quorate_forks::Thread;
 use quorate_log::{Entry, Log, LogError};
@@ -85,7 +88,9 @@ impl Keeper {
         watch: FileWatch,
         durability: &Durability,
     ) -> io::Result<Keeper> {
-        let Files { log, checkpoints, grown_bytes } = files;
+        let Files { mut log, checkpoints, grown_bytes } = files;
+        log.keep_reserve(reserve::LEAST_BYTES);
+        let full = reserve::shortage_of(&log);
         let mut checkpoints =
             Checkpoints::new(checkpoints, (&log, grown_bytes), durability, &applier);
         checkpoints.schema_changed(schema.schema.since);
@@ -105,6 +110,7 @@ impl Keeper {
             unsynced_since: None,
             undecided: None,
             trouble: Trouble::default(),
+            full,
             marked_at: now,
             has_failed: false,
             reservations: Reservations::new(RESERVE_MS),
@@ -263,6 +269,8 @@ struct Storing {
     unsynced_since: Option<Instant>,
     undecided: Option<Undecided>,
     trouble: Trouble,
+    /// Why only remedies are stored.
+    full: Option<LogError>,
     /// The time of the last [`Log::mark`].
     marked_at: Instant,
     /// The log cannot be written any more, or holds a commit that could not be applied.
@@ -334,6 +342,10 @@ impl Storing {
         let is_synced = !self.has_failed && self.sync().is_ok();
         if !is_synced || self.has_failed {
             return Err(unavailable(self.path.trouble().unwrap_or_else(|| "a sync failed".into())));
+        }
+        self.restore_reserve();
+        if let Some(error) = &self.full {
+            return Err(unavailable(error.to_string()));
         }
         if !self.schema.schema.may_change() {
             return Err(unavailable("checkpoints keep failing; make room on their disk".into()));
@@ -428,7 +440,7 @@ impl Storing {
 
     /// Records that the disk works.
     fn relax(&mut self) {
-        if self.trouble.ends() {
+        if self.full.is_none() && self.trouble.ends() {
             info!("the disk works again");
             self.path.set_trouble(None);
         }
@@ -474,6 +486,11 @@ impl Storing {
         {
             return self.put_off(waiting, &error);
         }
+        self.restore_reserve();
+        self.certify_and_store(waiting)
+    }
+
+    fn certify_and_store(&mut self, waiting: Vec<Waiting>) -> Vec<Waiting> {
         let first = self.applier.applied().next();
         let admitted = self.certify(first, waiting);
         if admitted.is_empty() {
@@ -489,6 +506,9 @@ impl Storing {
             return Vec::new();
         };
         self.worry(&error);
+        if !is_logged && self.turn_to_reserve(&admitted, &error) {
+            return self.certify_and_store(admitted);
+        }
         if !is_logged {
             return self.put_off(admitted, &error);
         }
@@ -505,6 +525,7 @@ impl Storing {
     fn certify(&mut self, first: Index, waiting: Vec<Waiting>) -> Vec<Waiting> {
         let mut tail = Tail::new(first);
         let now = self.start.elapsed().as_millis() as u64;
+        self.reservations.admit_from(self.full.is_some().then_some(Remedy::Drain));
         let mut admitted = Vec::with_capacity(waiting.len());
         for waiting in waiting {
             let submission = &waiting.submission;
@@ -527,6 +548,7 @@ impl Storing {
                         rival => self.losers.push(sequence, error, rival.is_none()),
                     }
                 }
+                Err(Refusal::DiskFull) => self.refuse_for_room(waiting),
                 Err(refusal) => {
                     self.path.answer(submission.id.sequence, Err(refusal.into_commit_error()));
                 }
@@ -648,6 +670,7 @@ impl Storing {
         }
         self.watch.inspect();
         let marked = self.log.lock().mark();
+        self.full = reserve::shortage_of(&self.log.lock());
         match marked {
             Err(error) => self.worry(&error),
             Ok(()) if self.undecided.is_none() && self.unsynced_since.is_none() => self.relax(),

@@ -13,6 +13,7 @@ use quorate_planted::plant;
 
 use crate::disk::{Disk, File};
 use crate::handle::{Handle, sync};
+use crate::log::is_reserve;
 use crate::samples::Samples;
 
 /// A locked folder that serves as a [`Disk`]. It stays the folder that was opened, even if it is
@@ -202,7 +203,7 @@ impl Disk for Folder {
 
     fn missing(&self) -> Vec<String> {
         let expected = self.expected();
-        let lost = expected.iter().filter(|(name, open)| {
+        let lost = expected.iter().filter(|(name, _)| !is_reserve(name)).filter(|(name, open)| {
             let Some(open) = open.upgrade() else { return self.handle.has_lost(name, None) };
             // A write that hangs must not hold up the status.
             self.handle.has_lost(name, Some(&open.file))

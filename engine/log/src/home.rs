@@ -130,7 +130,7 @@ impl Home {
         for part in parts {
             let from = self.handle.folder(part)?;
             let mut names = from.files()?;
-            names.retain(|name| !OWN.contains(&&**name));
+            names.retain(|name| !OWN.contains(&&**name) && !crate::log::is_reserve(name));
             for name in &names {
                 bytes += from.file(name)?.metadata()?.len();
             }

@@ -59,7 +59,7 @@ pub use error::LogError;
 pub use folder::Folder;
 pub use home::Home;
 pub use key::{Key, KeyError};
-pub use log::{Entry, Log, Params};
+pub use log::{Entry, Log, Params, Shortage};
 pub use new_file::NewFile;
 pub use pieces::Pieces;
 #[cfg(feature = "planted-bugs")]

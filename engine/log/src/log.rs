@@ -4,7 +4,7 @@
 //! reused once stable storage records that their batches are no longer needed. The first file is
 //! short, and new ones grow with the log, up to a limit. So a log takes at most twice the room that
 //! it needs, and soon has long files. Free files are removed once they take more than twice the
-//! room of those in use.
+//! room of those in use. A log may also hold room back for a full disk (`reserve.rs`).
 //!
 //! A temporary error (see `error.rs`) leaves the log as it was, or with batches that must be
 //! rewritten before the next batch (`unsynced.rs`).
@@ -13,6 +13,7 @@
 //! two are in `unsynced`; a file is not reused before the state file says that no batch in it is
 //! needed.
 
+mod reserve;
 mod rewrite;
 
 use std::cell::RefCell;
@@ -32,6 +33,10 @@ use crate::recovery::{Chain, Entries, Recovered, Span, add, recover, skim};
 use crate::state::{self, Marks, StateFile};
 use crate::unsynced::{Unsynced, Unwritten, Written, put};
 use crate::{LogError, Seal, Sealer};
+use reserve::Reserve;
+
+pub use reserve::Shortage;
+pub(crate) use reserve::is_reserve;
 
 /// How a log uses its disk.
 #[derive(Clone, Copy, Debug)]
@@ -124,6 +129,7 @@ pub struct Log {
     /// The disk still shows that the log was cut.
     is_cut: bool,
     has_ended: bool,
+    reserve: Reserve,
 }
 
 /// The name of a file by its number.
@@ -138,7 +144,10 @@ fn number_of(name: &str) -> Option<u32> {
 
 /// True if a file with this name is the log's.
 pub(crate) fn is_own(name: &str) -> bool {
-    name == state::NAME || disk::OWN.contains(&name) || number_of(name).is_some()
+    name == state::NAME
+        || disk::OWN.contains(&name)
+        || is_reserve(name)
+        || number_of(name).is_some()
 }
 
 type Files = BTreeMap<u32, Box<dyn File>>;
@@ -318,6 +327,7 @@ impl Log {
             is_stale: false,
             is_cut: false,
             has_ended: false,
+            reserve: Reserve::default(),
         })
     }
 
@@ -367,7 +377,8 @@ impl Log {
 
     /// Records the newest synced batch, so that damage to it is not mistaken for a torn write, and
     /// records which batches were released. Call it when there is nothing else to write, and before
-    /// closing the log. Blocks for two syncs of a small file, and removes a file that is to spare.
+    /// closing the log. Blocks for two syncs of a small file, removes a file that is to spare, and
+    /// restores the reserve.
     ///
     /// # Errors
     ///
@@ -376,25 +387,35 @@ impl Log {
         if self.state.marks != self.marks() {
             self.save()?;
         }
+        self.shrink_reserve();
+        self.restore_reserve();
         let removed = self.remove_spare_file();
         self.noting(removed)
     }
 
     /// Gives room back after a time in which the log was long. One file a call keeps it short.
     fn remove_spare_file(&mut self) -> Result<(), LogError> {
-        let in_use = [self.end.map(|end| end.file), Some(self.state.marks.file)];
-        let free = self.files.iter().filter(|(number, used)| {
-            used.newest < self.needed.max(1) && !in_use.contains(&Some(**number))
-        });
-        let free_bytes: u64 = free.clone().map(|(_, used)| used.bytes).sum();
+        let free_bytes: u64 = self.free_files().map(|(_, bytes)| bytes).sum();
         let kept_bytes = (2 * (self.all_bytes() - free_bytes)).max(self.params.file_bytes / 2);
+        let shortest = self.free_files().min_by_key(|(_, bytes)| *bytes);
+        let Some((number, _)) = shortest.filter(|_| free_bytes > kept_bytes) else { return Ok(()) };
+        self.remove_free_file(number)
+    }
+
+    /// The numbers and lengths of the files that may be removed.
+    fn free_files(&self) -> impl Iterator<Item = (u32, u64)> {
+        let in_use = [self.end.map(|end| end.file), Some(self.state.marks.file)];
         // The remains of a cut write are evidence until the cut is accepted.
-        let may_remove = free_bytes > kept_bytes && !self.is_cut;
-        let spare = free.min_by_key(|(_, used)| used.bytes).filter(|_| may_remove);
-        let Some((&number, _)) = spare else { return Ok(()) };
+        let free = self.files.iter().filter(move |(number, used)| {
+            used.newest < self.needed.max(1) && !in_use.contains(&Some(**number)) && !self.is_cut
+        });
+        free.map(|(number, used)| (*number, used.bytes))
+    }
+
+    fn remove_free_file(&mut self, number: u32) -> Result<(), LogError> {
         // As before a file is reused, the state file must say that its batches are not needed.
         self.go_on()?;
-        self.state.store()?;
+        self.save_marks()?;
         // After another error the file may be gone or not. The next opening finds it if it is not.
         let removed = self.disk.remove(&name_of(number));
         if !removed.is_err_and(|error| error.kind() == io::ErrorKind::Unsupported) {
@@ -655,6 +676,7 @@ impl Log {
         let mut bytes = least.max(wanted.min(self.params.file_bytes));
         let recent = self.spans.iter().rev().take(15).map(|span| span.bytes).chain([least]);
         let are_long = recent.clone().sum::<u64>() / recent.count() as u64 >= LONG_BATCH_BYTES;
+        self.grow_reserve(all_bytes + bytes);
         loop {
             match self.add_file_of(bytes, are_long) {
                 Err(LogError::Full { .. }) if bytes > least.max(SHORT_FILE_BYTES) => {

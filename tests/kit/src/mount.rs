@@ -1,6 +1,8 @@
 //! Mounts a second disk that only the calling test sees. Root can do that, and on some systems any
 //! user can as the root of a namespace. Elsewhere the test is skipped.
 
+use std::fs::File;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, thread};
@@ -53,12 +55,29 @@ impl Mounts {
 
     /// Mounts an empty disk in memory at a folder. If that fails, the test is skipped.
     pub fn disk_at(&self, folder: &Path) -> Option<Mounted> {
-        let mounted = Command::new("mount").args(["-t", "tmpfs", "none"]).arg(folder).status();
+        self.disk_of("50%", folder)
+    }
+
+    /// As [`Mounts::disk_at`], with a size such as `8m`.
+    pub fn disk_of(&self, size: &str, folder: &Path) -> Option<Mounted> {
+        let options = ["-t", "tmpfs", "-o", &format!("size={size}"), "none"];
+        let mounted = Command::new("mount").args(options).arg(folder).status();
         if !mounted.is_ok_and(|status| status.success()) {
             skip("no disk can be mounted, though there is a namespace for it");
             return None;
         }
         Some(Mounted(folder.to_owned()))
+    }
+}
+
+impl Mounted {
+    /// Takes all free room, as another program would. Removing the returned file frees it.
+    pub fn fill(&self) -> PathBuf {
+        let path = self.0.join("ballast");
+        let file = File::options().create(true).append(true).open(&path);
+        let mut file = file.expect("an empty file takes no room");
+        while file.write_all(&[7; 4096]).is_ok() {}
+        path
     }
 }
 

@@ -403,7 +403,7 @@ impl Member {
         let Some(leading) = &mut self.leading else { return };
         node.counters.batches_lost += 1;
         let queue = leading.calls.queue(queue);
-        let full = matches!(refusal, Refusal::SegmentFull { .. });
+        let full = matches!(refusal, Refusal::SegmentFull { .. } | Refusal::DiskFull);
         if full && calls.len() > 1 {
             queue.alone = calls.len();
             return queue.again(calls);

@@ -106,6 +106,7 @@ impl Member {
         if !is_large {
             node.applier.spend(effort_us);
         }
+        self.spare_disk_reserves(node);
         match request {
             Deferred::Request(from, id, request) => self.take(node, from, id, request, large),
             Deferred::Batch(ran) => self.take_batch(node, ran, large),

@@ -11,7 +11,7 @@ use std::mem::replace;
 use std::ops::Range;
 use std::sync::Arc;
 
-use quorate_consensus::{Body, Entry, Identity, Input as CoreInput, Payload, Term, Ticks};
+use quorate_consensus::{Body, Entry, Identity, Input as CoreInput, NodeId, Payload, Term, Ticks};
 use quorate_engine::{
     Certified, DecodedWriteSet, Index, Outcome, Reservations, Submission, Tail, TransactionId,
     WriteSet, effort_us,
@@ -23,6 +23,7 @@ use super::super::api::{NEVER, is_of};
 use super::super::job::Asked;
 use super::super::message::{PeerMessage, RefusalReason, Request};
 use super::super::node::Node;
+use super::super::reserve;
 use super::super::roster::{Roster, RosterChange};
 use super::super::sample::sample;
 use super::super::verdict::{self, Loss};
@@ -330,6 +331,24 @@ impl Member {
         if let Err(reason) = refusal {
             self.refuse(node, from, id, term, reason);
         }
+    }
+
+    /// Has the next request certified by the room that a quorum's disks have.
+    pub(super) fn spare_disk_reserves(&mut self, node: &Node) {
+        let Some(leading) = &mut self.leading else { return };
+        let of_report = |(id, report): (_, &String)| Some((id, reserve::least_remedy(report)?));
+        let reserves: Vec<_> = node.disk_reserves().filter_map(of_report).collect();
+        if reserves.is_empty() {
+            return leading.reservations.admit_from(None);
+        }
+        let is_quorum_without = |full: &[NodeId]| {
+            self.core.config().is_quorum(|voter: Identity| {
+                (voter == node.identity() || node.is_linked(voter))
+                    && !full.contains(&voter.node)
+                    && node.disk_troubles().all(|(ill, _)| ill != voter.node)
+            })
+        };
+        leading.reservations.admit_from(reserve::least_of_quorum(&reserves, is_quorum_without));
     }
 
     /// While the state is disputed, nothing new is built on it. A request that is already in the

@@ -159,6 +159,11 @@ impl Member {
             RefusalReason::SnapshotTooOld { floor } => {
                 CommitError::SnapshotTooOld { floor: Index(floor) }
             }
+            RefusalReason::DISK_FULL => {
+                node.counters.no_quorum += 1;
+                let reason = super::super::reserve::refusal(node.disk_reserves());
+                CommitError::NoQuorum { reason }
+            }
             RefusalReason::SegmentFull { used_bytes, needed_bytes, allowed_bytes } => {
                 CommitError::SegmentFull { used_bytes, needed_bytes, allowed_bytes }
             }

@@ -194,6 +194,48 @@ fn an_operator_revokes_and_changes_members_in_a_full_database() {
     assert!(matches!(try_add(cluster.db(0), "more", 1), Err(CommitError::SegmentFull { .. })));
 }
 
+mod slow {
+    use quorate_cluster::{Durability, Options};
+    use quorate_kit::mount::Mounts;
+
+    use super::*;
+
+    #[test]
+    fn an_operator_revokes_and_changes_members_when_deletes_have_used_up_their_reserve() {
+        let Some(mounts) = Mounts::private() else { return };
+        let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
+        let disks = folders.iter().map(|folder| mounts.disk_of("8m", folder.path()));
+        let Some(disks) = disks.collect::<Option<Vec<_>>>() else { return };
+        let (ca, paths) = (Ca::new(), folders.each_ref().map(|folder| folder.path().join("db")));
+        let files = [0, 1, 2].map(|id| ca.node(id));
+        let cluster = Cluster::start_by(&[1, 1, 1], move |params| {
+            let id = params.node_id as usize;
+            let options = Options::from(params.with_tls(files[id].clone()));
+            counters::open(options.durable(Durability::sync(&paths[id])))
+        });
+        let db = cluster.db(1);
+        let insert = |tx: &quorate_engine::Transaction<'_>, number: u32| {
+            tx.insert_values("Counter", &[("name", format!("{number:200}").into())]).map(drop)
+        };
+        db.transact(Isolation::Snapshot, |tx| (0..2000).try_for_each(|at| insert(tx, at))).unwrap();
+        disks.iter().for_each(|disk| drop(disk.fill()));
+        while try_add(db, "more", 1).is_ok() {}
+        let delete = || {
+            disks.iter().for_each(|disk| drop(disk.fill()));
+            db.transact(Isolation::Snapshot, |tx| tx.delete(tx.scan("Counter")?.next().unwrap().0))
+        };
+        let deleted = std::iter::from_fn(|| delete().ok()).count();
+        assert!(deleted > 100, "{deleted}");
+        assert!(delete().unwrap_err().to_string().contains("only for operators"));
+
+        let operator = db.cluster().unwrap();
+        operator.revoke(Revoked::User("ann".into())).unwrap();
+        operator.set_rank(NodeId(0), 2).unwrap();
+        operator.remove_node(NodeId(2)).unwrap();
+        eventually("the node is out", || db.cluster_status().unwrap().members.len() == 2);
+    }
+}
+
 #[test]
 fn a_revocation_ends_open_connections_on_all_nodes_and_reaches_those_that_were_away() {
     let (mut cluster, ca) = with_tls(&[1, 1, 1]);

@@ -88,6 +88,7 @@ fn a_full_tree_lets_clients_connect_and_make_room() {
     let client = rig.connect(1);
     assert_eq!(rig.ask(client, &create("/b")), Err(QuotaExceeded));
     assert_eq!(rig.ask(client, &set("/a", b"1234")), Err(QuotaExceeded));
+    let ephemeral = |path| create_as(path, CreateMode::EPHEMERAL);
     rig.must(client, &[create("/taken"), ephemeral("/taken/job"), ephemeral("/lock")]);
     rig.must(client, &[set("/a", b"12"), delete("/a")]);
 }
