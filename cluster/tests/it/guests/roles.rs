@@ -219,7 +219,7 @@ mod slow {
         };
         db.transact(Isolation::Snapshot, |tx| (0..2000).try_for_each(|at| insert(tx, at))).unwrap();
         disks.iter().for_each(|disk| drop(disk.fill()));
-        while try_add(db, "more", 1).is_ok() {}
+        (0..).find(|number| try_add(db, &number.to_string(), 1).is_err());
         let delete = || {
             disks.iter().for_each(|disk| drop(disk.fill()));
             db.transact(Isolation::Snapshot, |tx| tx.delete(tx.scan("Counter")?.next().unwrap().0))
