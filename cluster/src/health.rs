@@ -147,6 +147,12 @@ impl StorageState {
         names(Errno::ENOSPC) || names(Errno::EDQUOT)
     }
 
+    /// Whether the disk is full, and its node still votes and stores remedies from its reserve.
+    pub(crate) fn is_on_reserve(&self) -> bool {
+        let least_remedy = crate::replica::reserve::least_remedy;
+        matches!(self, Self::Stuck { reason, .. } if least_remedy(reason).is_some())
+    }
+
     /// True if it is stuck because its files were deleted.
     #[doc(hidden)]
     pub fn has_lost_files(&self) -> bool {

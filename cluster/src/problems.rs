@@ -58,9 +58,9 @@ impl NodeHealth {
             found.push((ProblemKind::Storage, text));
         } else if let StorageState::Stuck { reason, .. } = &self.storage {
             let step = if self.storage.is_full() { "make room on" } else { "check" };
-            let text = format!(
-                "{subject} stores nothing: {reason}; {step} its disk, and it goes on by itself"
-            );
+            let state = if self.storage.is_on_reserve() { "lacks room" } else { "stores nothing" };
+            let text =
+                format!("{subject} {state}: {reason}; {step} its disk, and it goes on by itself");
             found.push((ProblemKind::Storage, text));
         }
         let percent = (100 * u128::from(self.used_bytes)).checked_div(self.allowed_bytes.into());
