@@ -44,7 +44,7 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Programs have one for each document, tenant or test.
+/// Programs have one for each document, tenant or test. 192 KiB are the reserve for a full disk.
 #[test]
 fn a_small_database_takes_little_room() {
     let place = tempfile::tempdir().unwrap();
@@ -54,7 +54,7 @@ fn a_small_database_takes_little_room() {
         let (db, _keeper) = opened.unwrap();
         insert_sized(&db, number, 100).unwrap();
         let bytes: usize = content(place.path()).values().map(Vec::len).sum();
-        assert!(bytes < 200 << 10, "{bytes} bytes for {number} records and one more");
+        assert!(bytes < (200 + 192) << 10, "{bytes} bytes for {number} records and one more");
     }
 }
 
