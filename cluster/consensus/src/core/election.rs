@@ -468,11 +468,11 @@ impl Core {
         campaign.ask_at = ask_at;
         let campaign = campaign.clone();
         let needs_all = self.needs_all(&campaign);
-        for member in self.deciding_config().identities() {
+        for &member in &self.connected {
             let counts = needs_all || self.config().rank_of(member) > 0;
             let is_final = campaign.refused.contains(&member)
                 || campaign.granted.contains(&member) && !campaign.qualified.contains(&member);
-            if counts && !is_final && self.connected.contains(&member) {
+            if counts && !is_final {
                 self.send(member, term, body.clone(), self.hard_sequence, out);
             }
         }

@@ -20,7 +20,8 @@
 //!
 //! "Every member" includes learners, and the members of the previous configuration while the newest
 //! is not committed. A learner may have got a rank in the lost entries, and the previous
-//! configuration may have elected another leader.
+//! configuration may have elected another leader. Every connected peer must vote too, and votes
+//! for the member on its node. A peer that has no log yet counts as having voted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -158,8 +159,12 @@ impl Core {
         }
         let mut members = self.deciding_config().identities();
         plant!(self.settings, LearnersIgnored, members.retain(|it| self.config().rank_of(*it) > 0));
-        plant!(self.settings, QualifiedVoteCounts, members.clear());
-        members.into_iter().all(|who| has_voted(who) || self.has_no_log(who))
+        plant!(self.settings, QualifiedVoteCounts, return true);
+        // A node may run as another incarnation, which can have a newer log too.
+        let running = || self.connected.iter().chain([&self.identity]);
+        members.retain(|member| !running().any(|who| who.node == member.node));
+        let mut all = members.iter().chain(running());
+        all.all(|who| has_voted(*who) || self.stateless.contains(who))
     }
 
     /// Whether the campaign may need every member's vote.
@@ -173,12 +178,5 @@ impl Core {
             return self.may_have_had_more_than(self.log.end());
         }
         campaign.qualified.contains(&voter)
-    }
-
-    /// Whether this member waits for its first state, or its node runs as another incarnation.
-    fn has_no_log(&self, member: Identity) -> bool {
-        let mut running = self.connected.iter().chain([&self.identity]);
-        self.stateless.contains(&member)
-            || running.any(|other| other.node == member.node && *other != member)
     }
 }

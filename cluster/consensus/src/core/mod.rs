@@ -384,10 +384,12 @@ impl Core {
         config.is_quorum(holds)
     }
 
-    /// Whether a campaign may need this node, although the newest configuration has dropped it.
+    /// Whether the campaign needs this node's vote, even if it is no member.
     fn may_need_vote_of(&self, who: Identity) -> bool {
-        matches!(self.state, State::PreCandidate(_) | State::Candidate(_))
-            && self.deciding_config().contains(who)
+        let (State::PreCandidate(campaign) | State::Candidate(campaign)) = &self.state else {
+            return false;
+        };
+        self.connected.contains(&who) && self.needs_all(campaign)
     }
 
     /// The single entry for messages: checks shape, sender and term, then dispatches by kind.

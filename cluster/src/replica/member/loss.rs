@@ -4,7 +4,7 @@
 use quorate_consensus::{Input as CoreInput, LogEnd, NodeId};
 
 use super::super::message::Standing;
-use super::super::node::Node;
+use super::super::node::{Link, Node};
 use super::Member;
 use crate::reason::QuorumReason;
 
@@ -21,11 +21,12 @@ impl Member {
         self.core.accept_loss();
     }
 
-    /// A learner that waits for its first state cannot vote, so no election may wait for it.
+    /// A peer that waits for its first state cannot vote, so no election may wait for it.
     pub(super) fn note_stateless(&mut self, node: &Node) {
-        let links = node.links.values();
-        let joining = links.filter(|link| matches!(link.standing, Some(Standing::Joining { .. })));
-        self.core.set_stateless(joining.map(|link| link.identity).collect());
+        let is_stateless =
+            |link: &&Link| !matches!(link.standing, None | Some(Standing::Member(..)));
+        let stateless = node.links.values().filter(is_stateless);
+        self.core.set_stateless(stateless.map(|link| link.identity).collect());
     }
 
     /// While some log is in doubt: the connected peer with the newest log, if it is newer than this

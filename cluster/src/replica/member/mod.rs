@@ -346,6 +346,7 @@ impl Member {
         match message {
             PeerMessage::Core(message) => self.receive_core(node, from, message),
             PeerMessage::Standing(Standing::Blank | Standing::Claiming(_)) => {
+                self.note_stateless(node);
                 // The peer missed the standing, or restarted. It needs it to start or join.
                 node.send(from, PeerMessage::Standing(self.standing(node)));
             }

@@ -136,17 +136,19 @@ fn a_cut_node_follows_its_leader_without_an_image_or_an_election() {
 
 #[test]
 fn a_waiting_quorum_names_the_risk_and_the_one_command() {
-    let mini = cut_and_waiting();
-    let address = &settings(1, &[1; 3]).addresses[1];
-    for node in [0, 1] {
+    let (mut mini, mut disks) = acknowledged_by_two();
+    tear(&disks[0]);
+    restart(&mut mini, 0, &mut disks[0]);
+    assert!(!is_ready_within(&mut mini, &[0, 2], 3_000));
+    for node in [0, 2] {
         let status = mini.nodes[node].replica.status();
         let why = &status.waiting_for[0].1;
         assert!(!status.quorum && why.contains("as node 0 may have lost"), "{why}");
-        assert!(
-            why.contains("start node 2") && why.ends_with(&format!("--from {address}`")),
-            "{why}"
-        );
+        assert!(why.contains("start node 1") && why.contains("`quorate recover --from "), "{why}");
     }
+    let recovers =
+        |node| matches!(mini.operate_now(node, AdminRequest::Recover), AdminAnswer::Recovered(_));
+    assert!([2, 0].into_iter().any(recovers), "a quorum that cannot elect refuses `recover`");
 }
 
 #[test]
