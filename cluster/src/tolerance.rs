@@ -21,10 +21,12 @@ impl ClusterMember {
         self.connected && self.silent_for.is_some_and(|time| time >= SILENT_FROM)
     }
 
-    /// Whether it is connected, answers, and can write to its disk.
+    /// Whether it is connected, answers, and can write to its disk, if only to the reserve.
     fn responds(&self) -> bool {
         let storage = self.health.as_ref().map(|health| &health.storage);
-        self.connected && !self.is_silent() && !matches!(storage, Some(StorageState::Stuck { .. }))
+        let is_stuck =
+            |it: &StorageState| matches!(it, StorageState::Stuck { .. }) && !it.is_on_reserve();
+        self.connected && !self.is_silent() && !storage.is_some_and(is_stuck)
     }
 
     /// Whether its vote can be counted on. A node that stops votes until all have stopped.
@@ -42,7 +44,7 @@ impl ClusterStatus {
     /// How many more nodes may fail, whichever they are, while commits go on; none if they cannot
     /// go on now. A node that is silent or stores nothing counts as failed.
     pub fn can_lose(&self) -> Option<u32> {
-        if !self.quorum || self.shortfall_now().is_some() {
+        if !self.quorum || self.members.is_empty() || self.shortfall_now().is_some() {
             return None;
         }
         let rank = |member: &ClusterMember| u64::from(member.rank);
