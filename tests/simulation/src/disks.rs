@@ -50,7 +50,7 @@ pub(crate) struct Keeping {
     /// The replica knows that nothing can be stored for now.
     is_in_trouble: bool,
     /// The incarnation that doubts this disk.
-    pub(crate) doubted: Option<Incarnation>,
+    doubted: Option<Incarnation>,
     /// A memory that ends the doubt, until it is on disk.
     end_of_doubt: Option<Memory>,
 }
@@ -204,6 +204,10 @@ impl Keeping {
         }
     }
 
+    pub(crate) fn doubt(&mut self, incarnation: Incarnation) {
+        self.doubted = Some(incarnation);
+    }
+
     pub(crate) fn past(&self) -> Past {
         self.storage.past()
     }
@@ -216,7 +220,10 @@ impl Keeping {
     ) -> Result<Option<Stored>, String> {
         self.storage.keep_entries(keep_bytes as u64);
         let loaded = self.storage.load(incarnation, applier);
-        loaded.map_err(|error| format!("a disk cannot be read: {error}"))
+        let loaded = loaded.map_err(|error| format!("a disk cannot be read: {error}"))?;
+        let has_doubt = loaded.as_ref().is_some_and(|stored| stored.memory.has_doubt());
+        self.doubted = has_doubt.then_some(Incarnation(incarnation));
+        Ok(loaded)
     }
 }
 

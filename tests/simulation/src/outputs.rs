@@ -106,9 +106,7 @@ impl World {
                 let is_cut = process.replica.core().is_some_and(|core| core.bound().is_some());
                 if provenance.trust == Trust::InQuestion || is_cut {
                     let keeping = process.keeping.as_mut();
-                    keeping
-                        .into_iter()
-                        .for_each(|it| it.doubted = Some(process.identity.incarnation));
+                    keeping.into_iter().for_each(|it| it.doubt(process.identity.incarnation));
                     self.report.disks.in_question += 1;
                     self.copies.note_unsure(slot);
                 }

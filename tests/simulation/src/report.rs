@@ -313,6 +313,7 @@ impl Report {
             "outcomes_fenced" | "calls_done" => 20,
             "roster_changes" => 40,
             "ranks_changed" | "nodes_added" | "transfers_done" => 10,
+            "joint_leader_losses" if has_disks => 2,
             "nodes_removed" | "joint_leader_losses" => 5,
             "majorities_lost" | "recoveries" | "lost_with_majority" => 4,
             "recovered_apart" | "reborn" | "kept_by_survivor" => 1,
