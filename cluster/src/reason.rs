@@ -175,9 +175,11 @@ fn describe_risk(
         Nodes(damaged)
     )?;
     if missing.is_empty() {
-        f.write_str("all nodes are there, so wait for the election")?;
+        f.write_str(
+            "all nodes run, so an election follows, unless a node has to be upgraded first",
+        )?;
     } else {
-        write!(f, "start {}, which may have them", Nodes(missing))?;
+        write!(f, "start {} with its own data, which may have them", Nodes(missing))?;
     }
     write!(f, ". To continue without them: `quorate recover --from {recover_at}`")
 }

@@ -32,7 +32,8 @@ impl ClusterMember {
     /// Whether its vote can be counted on. A node that stops votes until all have stopped.
     fn works(&self) -> bool {
         let phase = self.health.as_ref().map(|health| health.phase);
-        self.responds() && !matches!(phase, Some(Phase::Joining | Phase::Ended))
+        let is_full = self.health.as_ref().is_some_and(|health| health.storage.is_on_reserve());
+        self.responds() && !is_full && !matches!(phase, Some(Phase::Joining | Phase::Ended))
     }
 
     fn voter(&self, works: bool) -> Voter {

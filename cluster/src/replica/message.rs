@@ -146,6 +146,9 @@ pub enum PeerMessage {
         /// The entry.
         entry: EntryIndex,
     },
+    /// Answers a pre-vote: the sender has no state and no disk, so the log of its node's earlier
+    /// incarnation is gone. Sent only to peers that understand it.
+    Diskless,
     /// The sender's disk currently refuses writes, for this reason; `None` when it works again.
     /// Sent only to peers that understand it: see [`READS_DISKS`](crate::wire::READS_DISKS).
     DiskTrouble(Option<String>),

@@ -48,7 +48,9 @@ mod words;
 
 use std::sync::Arc;
 
-use quorate_consensus::{EntryIndex, Identity, Incarnation, NodeId, Term, Ticks};
+use quorate_consensus::{
+    EntryIndex, Identity, Incarnation, Message, MessageBody, NodeId, Term, Ticks,
+};
 use quorate_engine::{Applier, CommitError, Index};
 use quorate_planted::plant;
 use quorate_schema::Dictionary;
@@ -443,6 +445,7 @@ impl Replica {
             identity: peer,
             standing: None,
             provenance,
+            is_diskless: false,
             disk_trouble: None,
             ranks: Default::default(),
             told_fitness: None,
@@ -496,6 +499,12 @@ impl Replica {
             let link = self.node.links.get_mut(&from.node).expect("linked, as just checked");
             link.disk_trouble = trouble.as_deref().map(as_text);
             return;
+        }
+        if let PeerMessage::Core(Message { body: MessageBody::PreVote { .. }, .. }) = message
+            && !matches!(self.stage, Stage::Member(_))
+            && !self.node.settings.is_durable
+        {
+            return self.node.send(from, PeerMessage::Diskless);
         }
         if let PeerMessage::Fitness(fitness) = message {
             return self.node.hear_fitness(from.node, fitness);

@@ -46,6 +46,8 @@ pub(super) struct Link {
     pub(super) standing: Option<Standing>,
     /// The peer's account of the state that it started with, if its release sends one.
     pub(super) provenance: Option<Provenance>,
+    /// The peer has said that it has no disk.
+    pub(super) is_diskless: bool,
     /// Why the peer's disk currently refuses writes.
     pub(super) disk_trouble: Option<String>,
     pub(super) ranks: super::member::ranks::Exchanged,

@@ -269,6 +269,8 @@ impl Replica {
                               forms the cluster again from this node";
                 reasons.push((node, reason.to_string()));
             }
+            let risk = member.commits_at_risk_aside(&self.node);
+            reasons.extend(risk.map(|risk| (own, format!("a decision: {risk}"))));
             if let reason @ QuorumReason::Disputed { .. } = member.quorum_reason(&self.node) {
                 reasons.push((own, format!("an end of the dispute: {reason}")));
             }

@@ -64,6 +64,7 @@ fn name(message: &PeerMessage) -> &'static str {
         PeerMessage::AskDisk => "AskDisk",
         PeerMessage::Disk(_) => "Disk",
         PeerMessage::Holds { .. } => "Holds",
+        PeerMessage::Diskless => "Diskless",
         PeerMessage::Working => "Working",
         PeerMessage::DiskTrouble(_) => "DiskTrouble",
     }

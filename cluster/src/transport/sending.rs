@@ -15,7 +15,8 @@ use super::{Transport, protocol};
 use crate::replica::{Channel, PeerMessage};
 use crate::wire::{
     Card, Checkup, FrameWriter, Kind, LONG_PAYLOAD_BYTES, PAYLOAD_BYTES_MAX, READS_CLAIMS,
-    READS_COMPRESSED, READS_DISKS, READS_HEALTH, READS_NEW_WORDS, READS_WORKING, Stamp, encode_for,
+    READS_COMPRESSED, READS_DISKS, READS_HEALTH, READS_NEW_WORDS, READS_QUALIFIED_VOTES,
+    READS_WORKING, Stamp, encode_for,
 };
 
 impl Transport {
@@ -49,6 +50,9 @@ impl Transport {
             return;
         }
         if matches!(message, PeerMessage::Fitness(_)) && connection.reads & READS_CLAIMS == 0 {
+            return;
+        }
+        if *message == PeerMessage::Diskless && connection.reads & READS_QUALIFIED_VOTES == 0 {
             return;
         }
         // While entries still wait here, there is no need to ask whether they have arrived.

@@ -88,7 +88,7 @@ pub const READS_NEW_WORDS: u64 = 1 << 17;
 pub const READS_CLOCKS: u64 = 1 << 18;
 
 /// Capability: the program reads the votes of a node that may have lost entries. A peer without it
-/// is sent a refusal instead.
+/// is sent a refusal instead, and is not told that a node has no disk.
 pub const READS_QUALIFIED_VOTES: u64 = 1 << 28;
 
 /// Capability: the program checks requests against the quorum that they leave. It reads forced

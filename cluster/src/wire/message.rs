@@ -121,6 +121,7 @@ wire_enum!(PeerMessage, "no such message", {
     50 => AskDisk,
     51 => Disk(testimony),
     52 => Holds { entry },
+    55 => Diskless,
     70 => Working,
 });
 

@@ -185,7 +185,7 @@ fn settings(
         silence_ms: 1_000,
         stop_limit_ms: 30_000,
         departed_after_ms: 1_000,
-        accept_loss_after_ms: 0,
+        accept_loss_after_ms: mix.accept_loss_after_ms,
         image_piece_bytes: mix.image_piece_bytes,
         image_piece_objects: mix.image_piece_objects,
         image_rate_bytes_per_s: 0,

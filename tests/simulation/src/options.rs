@@ -109,6 +109,8 @@ pub struct Mix {
     pub unstored_bytes: usize,
     /// Mean time between single links that stay down; 0 for none.
     pub lone_link_every_ms: u64,
+    /// The setting of that name, for processes that start from now on.
+    pub accept_loss_after_ms: u64,
     /// Mean time between times when a node's links carry little; 0 for none.
     pub narrow_every_ms: u64,
     /// Mean time between power cuts that strike every node; 0 for none.
@@ -205,6 +207,7 @@ impl Mix {
             unstored_bytes: 0,
             lone_link_every_ms: 0,
             narrow_every_ms: 0,
+            accept_loss_after_ms: 0,
             blackout_every_ms: 0,
             put_back_every_ms: 0,
             damaged_end_every_ms: 0,

@@ -33,6 +33,8 @@ pub struct Disks {
     pub came_back_at_once: u64,
     /// Those after which a connected quorum had to wait.
     pub waited_for_commits: u64,
+    /// Runs in which a quorum waited for a lost disk, until its operator accepted the loss.
+    pub losses_accepted: u64,
     /// Nodes that doubted their disk.
     pub in_question: u64,
     /// Nodes that came back between their promise to form the cluster and their first state.
@@ -382,6 +384,7 @@ impl Disks {
             ("damaged_ends", &mut self.damaged_ends),
             ("came_back_at_once", &mut self.came_back_at_once),
             ("waited_for_commits", &mut self.waited_for_commits),
+            ("losses_accepted", &mut self.losses_accepted),
             ("in_question", &mut self.in_question),
             ("came_back_promised", &mut self.came_back_promised),
             ("came_back_same", &mut self.came_back_same),

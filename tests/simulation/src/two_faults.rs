@@ -28,7 +28,14 @@ impl World {
         let count = self.mix.ranks.len();
         let (damaged, dead) = (rng.below(count as u64) as usize, rng.below(count as u64) as usize);
         let are_all_synced = self.mix.is_sync && (0..count).all(|slot| self.has_disk(slot));
-        if rng.below(ONE_IN) > 0 || !are_all_synced || damaged == dead || !self.can_lose(damaged) {
+        // A process that accepts losses would not wait.
+        let waits = self.report.disks.losses_accepted == 0;
+        if rng.below(ONE_IN) > 0
+            || !waits
+            || !are_all_synced
+            || damaged == dead
+            || !self.can_lose(damaged)
+        {
             return Ok(false);
         }
         self.rolling.begin_load(self.report.acknowledged);
@@ -81,6 +88,35 @@ impl World {
             }
         };
         Err(format!("{wrong}: {}", self.describe()))
+    }
+
+    /// A quorum with a cut log waits for a voter that has lost its disk. Once the storm is over, an
+    /// operator who reads that restarts the cut nodes with `accept_loss_after_ms`. The storm takes
+    /// no commit's last copy, so none may be missing afterwards.
+    pub(crate) fn give_up_lost_disks(&mut self) -> Result<(), String> {
+        if !self.mix.disks {
+            return Ok(());
+        }
+        let commits = |world: &World| world.cores().any(Core::has_committed_in_term);
+        let settled = self.now + LIMIT_MS / 2;
+        self.run_until(settled + LIMIT_MS, |world| world.now >= settled && commits(world))?;
+        let is_running = |who| self.nodes.iter().flatten().any(|it| it.identity == who);
+        let lacks_voter =
+            |core: &Core| !core.deciding_config().identities().into_iter().all(is_running);
+        if !self.cores().any(|core| core.blocked_by().is_some() && lacks_voter(core)) {
+            return Ok(());
+        }
+        self.report.disks.losses_accepted += 1;
+        self.mix.accept_loss_after_ms = 2_000;
+        for slot in 0..self.nodes.len() {
+            let core = self.nodes[slot].as_ref().and_then(|process| process.replica.core());
+            if core.is_some_and(|core| core.bound().is_some()) {
+                self.crash(slot, Loss::Killed);
+                self.restart(slot)?;
+            }
+        }
+        self.mix.accept_loss_after_ms = 0;
+        Ok(())
     }
 
     fn cores(&self) -> impl Iterator<Item = &Core> {

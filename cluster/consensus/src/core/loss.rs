@@ -20,8 +20,8 @@
 //!
 //! "Every member" includes learners, and the members of the previous configuration while the newest
 //! is not committed. A learner may have got a rank in the lost entries, and the previous
-//! configuration may have elected another leader. Every connected peer must vote too, and votes
-//! for the member on its node. A peer that has no log yet counts as having voted.
+//! configuration may have elected another leader. Every connected peer must vote too, as it may be
+//! a newer incarnation of a member. The driver excuses those that can have no log to offer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,14 +55,15 @@ impl Core {
         self.bound
     }
 
-    /// Gives up the lost entries. Commits that only absent members still hold can be overwritten.
-    pub fn accept_loss(&mut self) {
-        self.bound = self.bound.min(Some(self.log.end()));
+    /// Gives up the lost entries beyond `newest`, the newest log of a connected peer. Commits that
+    /// only absent members still hold can be overwritten.
+    pub fn accept_loss(&mut self, newest: LogEnd) {
+        self.bound = self.bound.min(Some(newest.max(self.log.end())));
     }
 
-    /// Names the connected peers that have no log yet, and so cannot vote.
-    pub fn set_stateless(&mut self, peers: BTreeSet<Identity>) {
-        self.stateless = peers;
+    /// Names the members and peers that rule 3 does not wait for.
+    pub fn excuse_voters(&mut self, excused: BTreeSet<Identity>) {
+        self.excused = excused;
     }
 
     /// The newest configuration, joined with the previous one while it is not committed.
@@ -157,14 +158,16 @@ impl Core {
         if !self.is_quorum(has_voted) {
             return false;
         }
-        let mut members = self.deciding_config().identities();
-        plant!(self.settings, LearnersIgnored, members.retain(|it| self.config().rank_of(*it) > 0));
+        let members = self.deciding_config().identities();
+        plant!(
+            self.settings,
+            LearnersIgnored,
+            members =
+                Vec::from_iter(members.into_iter().filter(|it| self.config().rank_of(*it) > 0))
+        );
         plant!(self.settings, QualifiedVoteCounts, return true);
-        // A node may run as another incarnation, which can have a newer log too.
-        let running = || self.connected.iter().chain([&self.identity]);
-        members.retain(|member| !running().any(|who| who.node == member.node));
-        let mut all = members.iter().chain(running());
-        all.all(|who| has_voted(*who) || self.stateless.contains(who))
+        let mut all = members.iter().chain(&self.connected);
+        all.all(|who| has_voted(*who) || self.excused.contains(who))
     }
 
     /// Whether the campaign may need every member's vote.

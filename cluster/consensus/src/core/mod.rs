@@ -70,8 +70,8 @@ pub struct Core {
     /// The end of the newest log that this node may have had; see `loss`.
     bound: Option<LogEnd>,
     connected: BTreeSet<Identity>,
-    /// See [`Core::set_stateless`].
-    stateless: BTreeSet<Identity>,
+    /// See [`Core::excuse_voters`].
+    excused: BTreeSet<Identity>,
     vetoed: bool,
     /// See [`Core::set_reserves`].
     reserves: BTreeSet<Identity>,
@@ -197,7 +197,7 @@ impl Core {
             following: Following::default(),
             bound: None,
             connected: BTreeSet::new(),
-            stateless: BTreeSet::new(),
+            excused: BTreeSet::new(),
             vetoed: false,
             reserves: BTreeSet::new(),
             election_at: now,

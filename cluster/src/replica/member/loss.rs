@@ -1,10 +1,13 @@
 //! A member whose disk may have lost entries: its inputs to the core, which has the rules, and the
 //! explanation while a quorum waits for that reason. Must never decide a vote.
 
-use quorate_consensus::{Input as CoreInput, LogEnd, NodeId};
+use std::collections::BTreeSet;
+
+use quorate_consensus::{Identity, Input as CoreInput, LogEnd, NodeId};
 
 use super::super::message::Standing;
 use super::super::node::{Link, Node};
+use super::super::witness::Trust;
 use super::Member;
 use crate::reason::QuorumReason;
 
@@ -17,38 +20,79 @@ impl Member {
         self.drive(node, forgotten);
     }
 
-    pub(in super::super) fn accept_loss(&mut self) {
-        self.core.accept_loss();
+    pub(in super::super) fn accept_loss(&mut self, node: &Node) {
+        let ends = linked_ends(node).chain(reported_ends(node));
+        self.core.accept_loss(ends.map(|(end, _)| end).max().unwrap_or_default());
     }
 
-    /// A peer that waits for its first state cannot vote, so no election may wait for it.
-    pub(super) fn note_stateless(&mut self, node: &Node) {
+    pub(super) fn told_diskless(node: &mut Node, from: Identity) {
+        node.links.entry(from.node).and_modify(|link| link.is_diskless = true);
+    }
+
+    /// Runs before each tick, so that a campaign sees the present links.
+    pub(super) fn excuse_voters(&mut self, node: &Node) {
+        let excused =
+            if self.core.leader().is_none() { self.excused(node) } else { BTreeSet::new() };
+        self.core.excuse_voters(excused);
+    }
+
+    /// Those that no election waits for: peers without state, which cannot vote, and members whose
+    /// node runs as another incarnation, if their log is known to be gone.
+    fn excused(&self, node: &Node) -> BTreeSet<Identity> {
+        let config = self.core.deciding_config();
+        // A voter that merely runs with an empty or damaged directory may still have its log.
+        let is_gone = |member: &Identity| {
+            let (running, trust, is_diskless) = match node.links.get(&member.node) {
+                Some(link) => (link.identity, link.provenance.map(|it| it.trust), link.is_diskless),
+                None if member.node != node.identity().node => return false,
+                None => (node.identity(), Some(node.witness.trust()), false),
+            };
+            let is_restored = trust == Some(Trust::Cleared);
+            running != *member && (config.rank_of(*member) == 0 || is_diskless || is_restored)
+        };
         let is_stateless =
             |link: &&Link| !matches!(link.standing, None | Some(Standing::Member(..)));
-        let stateless = node.links.values().filter(is_stateless);
-        self.core.set_stateless(stateless.map(|link| link.identity).collect());
+        let stateless = node.links.values().filter(is_stateless).map(|link| link.identity);
+        config.identities().into_iter().filter(is_gone).chain(stateless).collect()
     }
 
     /// While some log is in doubt: the connected peer with the newest log, if it is newer than this
     /// node's. A peer that is gone does not count, as an operator must be able to go on without it.
     pub(in super::super) fn peer_with_more(&self, node: &Node) -> Option<NodeId> {
         let is_in_doubt = self.core.bound().is_some() || self.core.blocked_by().is_some();
-        let links = node.links.iter().filter(|_| is_in_doubt);
-        let linked = links.filter_map(|(id, link)| Some((link.ranks.peers_end()?, *id)));
-        let reported = node.witness.reports.iter().map(|(id, report)| (report.end, *id));
-        let (end, peer) = linked.chain(reported).max()?;
+        let linked = linked_ends(node).filter(|_| is_in_doubt);
         let (last, last_term) = self.core.last();
-        (end > (last_term, last)).then_some(peer)
+        let newest =
+            linked.chain(reported_ends(node)).max().filter(|(end, _)| *end > (last_term, last));
+        newest.map(|(_, peer)| peer).or_else(|| node.witness.restored_peer_beyond(last))
     }
 
     /// [`QuorumReason::CommitsAtRisk`] if lost entries keep a connected quorum from electing.
     pub(in super::super) fn commits_at_risk(&self, node: &Node) -> Option<QuorumReason> {
         let damaged = self.core.blocked_by()?.into_iter().map(|who| who.node).collect();
-        let members = self.core.deciding_config().identities().into_iter().map(|who| who.node);
-        let is_absent = |id: &NodeId| *id != node.identity().node && !node.links.contains_key(id);
-        let mut missing: Vec<NodeId> = members.filter(is_absent).collect();
-        missing.dedup();
-        Some(self.risk(node, damaged, missing))
+        Some(self.risk(node, damaged, self.awaited_members(node)))
+    }
+
+    /// The same if this node would have a quorum with the peers whose disks are in question.
+    pub(in super::super) fn commits_at_risk_aside(&self, node: &Node) -> Option<QuorumReason> {
+        let is_aside = |who: &Identity| node.witness.is_aside(who.node);
+        let is_here = |who| who == node.identity() || node.is_linked(who) || is_aside(&who);
+        let damaged = self.core.config().identities().into_iter().filter(is_aside);
+        let is_blocked = !self.core.connected_quorum() && self.core.config().is_quorum(is_here);
+        is_blocked.then(|| {
+            self.risk(node, damaged.map(|who| who.node).collect(), self.awaited_members(node))
+        })
+    }
+
+    /// The members that do not run with their data.
+    fn awaited_members(&self, node: &Node) -> Vec<NodeId> {
+        let excused = self.excused(node);
+        let is_here = |who: &Identity| {
+            *who == node.identity() || node.is_linked(*who) || node.witness.is_aside(who.node)
+        };
+        let members = self.core.deciding_config().identities().into_iter();
+        let awaited = members.filter(|who| !is_here(who) && !excused.contains(who));
+        BTreeSet::from_iter(awaited.map(|who| who.node)).into_iter().collect()
     }
 
     pub(in super::super) fn risk(
@@ -61,4 +105,14 @@ impl Member {
         let recover_at = node.roster.get(newest).map(|it| it.addr.clone()).unwrap_or_default();
         QuorumReason::CommitsAtRisk { damaged, missing, index: node.applier.applied(), recover_at }
     }
+}
+
+/// The ends of the linked peers' logs, which they tell while they know no leader.
+fn linked_ends(node: &Node) -> impl Iterator<Item = (LogEnd, NodeId)> {
+    node.links.iter().filter_map(|(id, link)| Some((link.ranks.peers_end()?, *id)))
+}
+
+/// The ends that peers have reported to this node while it is in question.
+fn reported_ends(node: &Node) -> impl Iterator<Item = (LogEnd, NodeId)> {
+    node.witness.reports.iter().map(|(id, report)| (report.end, *id))
 }

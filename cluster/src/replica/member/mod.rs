@@ -233,7 +233,6 @@ impl Member {
         for peer in peers {
             member.drive(node, CoreInput::PeerUp { peer });
         }
-        member.note_stateless(node);
         member.announce(node);
         node.broadcast(&PeerMessage::Standing(member.standing(node)));
         member
@@ -281,6 +280,7 @@ impl Member {
     }
 
     pub(super) fn tick(&mut self, node: &mut Node, random: u64) {
+        self.excuse_voters(node);
         self.drive(node, CoreInput::Tick { random });
         if self.has_diverged() {
             return;
@@ -324,7 +324,6 @@ impl Member {
 
     pub(super) fn link_broke(&mut self, node: &mut Node, peer: Identity) {
         self.joiners.remove(&peer);
-        self.note_stateless(node);
         self.farewell.link_broke(peer);
         self.reads.link_broke(peer);
         self.everywhere.link_broke(peer, node.now);
@@ -346,14 +345,10 @@ impl Member {
         match message {
             PeerMessage::Core(message) => self.receive_core(node, from, message),
             PeerMessage::Standing(Standing::Blank | Standing::Claiming(_)) => {
-                self.note_stateless(node);
                 // The peer missed the standing, or restarted. It needs it to start or join.
                 node.send(from, PeerMessage::Standing(self.standing(node)));
             }
-            PeerMessage::Standing(_) => {
-                self.note_stateless(node);
-                self.admit(node);
-            }
+            PeerMessage::Standing(_) => self.admit(node),
             PeerMessage::Join { out_as_of } => self.join_asked(node, from, out_as_of),
             PeerMessage::Submit { term, request: Request::Renew(text), .. }
                 if notice::is_notice(&text) =>
@@ -384,6 +379,7 @@ impl Member {
                 self.asked_to_lead(node, from);
             }
             PeerMessage::Transfer { to } => self.hand_over(node, to),
+            PeerMessage::Diskless => Self::told_diskless(node, from),
             PeerMessage::Working => self.told_working(node, from),
             PeerMessage::Goodbye => self.farewell.goodbye_from(from),
             PeerMessage::AskApplied { index } => self.applied_asked(node, from, index),

@@ -237,6 +237,17 @@ impl Witness {
         self.earlier_releases.extend(is_earlier.then_some(peer));
     }
 
+    pub(super) fn trust(&self) -> Trust {
+        self.says.trust
+    }
+
+    /// A peer in question whose log goes beyond this entry. Its handshake gives no term.
+    pub(super) fn restored_peer_beyond(&self, last: EntryIndex) -> Option<NodeId> {
+        let unasked = self.aside.iter().filter(|_| !self.is_in_question());
+        let ends = unasked.filter_map(|(node, aside)| Some((aside.says?.end, *node)));
+        ends.max().filter(|(end, _)| *end > last).map(|(_, node)| node)
+    }
+
     pub(super) fn is_in_question(&self) -> bool {
         self.says.trust == Trust::InQuestion
     }

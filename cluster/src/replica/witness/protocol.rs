@@ -21,6 +21,10 @@ const HOLDS_EVERY_MS: Ticks = 1_000;
 /// The shortest interval between two periodic writes of the peers' `Holds` reports, ms.
 const STORE_EVERY_MS: Ticks = 10_000;
 
+/// A restored node that stops waiting skips this many terms, which absent nodes may have used. Two
+/// histories with the same term could not be told apart.
+const UNKNOWN_TERMS: u64 = 1 << 12;
+
 impl Replica {
     /// A peer has connected, with its provenance if its release sends one. The connection becomes a
     /// link, unless one of the two nodes is in question.
@@ -243,7 +247,7 @@ impl Replica {
             "acknowledged commits may be lost: accept_loss_after has passed, and this node no \
              longer waits for the nodes that may have the end of its log"
         );
-        member.accept_loss();
+        member.accept_loss(&self.node);
     }
 
     /// The newest [`Output::Remember`] is on disk, and does not put this node in question. A
@@ -395,6 +399,9 @@ impl Replica {
         let is_complete = self.silent_witnesses().is_empty();
         if !is_complete && !self.has_waited_enough(is_blocking) {
             return;
+        }
+        if let (CoreInput::Forgot { term, .. }, false) = (&mut forgotten, is_complete) {
+            term.0 += UNKNOWN_TERMS;
         }
         if let Stage::Member(member) = &mut self.stage {
             member.disk_was_restored(&mut self.node, forgotten);

@@ -152,6 +152,47 @@ fn a_waiting_quorum_names_the_risk_and_the_one_command() {
 }
 
 #[test]
+fn an_empty_directory_does_not_answer_for_the_disk_that_is_not_mounted() {
+    let (mut mini, mut disks) = acknowledged_by_two();
+    tear(&disks[0]);
+    restart(&mut mini, 0, &mut disks[0]);
+    restart(&mut mini, 1, &mut Machine::default());
+    assert!(!is_ready_within(&mut mini, &ALL, 3_000));
+    assert_eq!(mini.leader(), None);
+    let why = &mini.nodes[0].replica.status().waiting_for[0].1;
+    assert!(why.contains("start node 1 with its own data"), "{why}");
+    restart(&mut mini, 1, &mut disks[1]);
+    assert!(is_ready_within(&mut mini, &ALL, 20_000));
+    assert!(mini.nodes.iter().all(|node| node.knows("acknowledged")));
+}
+
+#[test]
+fn a_sound_node_leaves_the_recovery_to_a_copy_with_a_longer_log() {
+    let (mut mini, mut disks) = acknowledged_by_two();
+    disks[0].log.copy_files();
+    restart(&mut mini, 0, &mut disks[0]);
+    assert!(!is_ready_within(&mut mini, &[0, 2], 1_000));
+    let status = mini.nodes[2].replica.status();
+    assert!(status.waiting_for.iter().any(|(_, why)| why.contains("may be missing")), "{status:?}");
+    let answer = mini.operate_now(2, AdminRequest::Recover);
+    assert!(format!("{answer:?}").contains("`recover` on node 0"), "{answer:?}");
+}
+
+#[test]
+fn a_restored_node_that_stops_waiting_uses_no_term_of_an_absent_one() {
+    let (mut mini, mut disks) = running(&[1; 3]);
+    let checkpoints = [0, 1].map(|which| disks[0].checkpoints[which].copy());
+    let mut earlier = Machine { log: disks[0].log.copy(), checkpoints };
+    earlier.log.copy_files();
+    [0, 1].into_iter().for_each(|node| restart(&mut mini, node, &mut disks[node]));
+    assert!(is_ready_within(&mut mini, &[0, 1], 5_000));
+    let absent = mini.nodes[1].replica.status().term;
+    restart_with(&mut mini, 0, &mut earlier, 1_000);
+    assert!(is_ready_within(&mut mini, &[0, 2], 5_000));
+    assert!(mini.nodes[2].replica.status().term > absent);
+}
+
+#[test]
 fn the_setting_ends_the_wait_only_after_a_quorum_has_waited_that_long() {
     for is_copied in [false, true] {
         let (mut mini, mut disks) = acknowledged_by_two();

@@ -67,6 +67,7 @@ impl World {
             return Err(format!("no operator could recover the cluster: {}", self.describe()));
         }
         self.calm_down();
+        self.give_up_lost_disks()?;
         self.become_whole()?;
         self.expire_all()?;
         self.restart_in_turn(seed)?;

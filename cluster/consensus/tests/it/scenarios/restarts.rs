@@ -136,7 +136,7 @@ fn a_restored_node_that_accepts_the_loss_does_not_vote_twice() {
     let mut core = Core::new(Settings::default(), id(0), start, 0);
     let (term, mut out) = (Term(3), Vec::new());
     core.step(0, Input::Forgot { bound: (term, EntryIndex::UNKNOWN), term }, &mut out);
-    core.accept_loss();
+    core.accept_loss(Default::default());
     let body = MessageBody::Vote { last: EntryIndex(5), last_term: Term(2), transfer: false };
     core.step(0, Input::Receive { from: id(1), message: Message { term, body } }, &mut out);
     let Some(Output::Send { message, .. }) = out.last() else { panic!("{out:?}") };
