@@ -333,8 +333,8 @@ mod tests {
                 let Some(name) = argument.get_long() else { continue };
                 // A variable must not turn the backup of a folder into that of a cluster.
                 let is_chosen = matches!((command.get_name(), name), ("save", "node" | "attach"));
-                // Nor may one decide who gets or loses which rights.
-                let is_right = ["role", "classes", "user"].contains(&name);
+                // Nor may one decide who gets or loses which rights, or force a refused change.
+                let is_right = ["role", "classes", "user", "force"].contains(&name);
                 // Nor change the code that a build generates.
                 let is_built = command.get_name() == "compile";
                 // QUORATE_KEY_FILE names a key of TLS.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_consensus::{NodeId, Role};
 use quorate_durable::FILES_ARE_GONE;
-use quorate_engine::{Index, Statistics, WorkerInfo};
+use quorate_engine::{DISK_IS_FULL, Index, Remedy, Statistics, WorkerInfo};
 
 use crate::expiry::Expiry;
 use crate::phase::Phase;
@@ -149,7 +149,6 @@ impl StorageState {
 
     /// Whether the disk is full, and its node still votes and stores remedies from its reserve.
     pub(crate) fn is_on_reserve(&self) -> bool {
-        let least_remedy = crate::replica::reserve::least_remedy;
         matches!(self, Self::Stuck { reason, .. } if least_remedy(reason).is_some())
     }
 
@@ -158,6 +157,18 @@ impl StorageState {
     pub fn has_lost_files(&self) -> bool {
         matches!(self, Self::Stuck { reason, .. } if reason.starts_with(FILES_ARE_GONE))
     }
+}
+
+/// What follows [`DISK_IS_FULL`] in a report, for each least remedy: a wire format.
+pub(crate) const RESERVE_REPORTS: [(Remedy, &str); 2] = [
+    (Remedy::Drain, ", and its reserve is only for deletes, queue consumers and operators"),
+    (Remedy::Operator, ", and the rest of its reserve is only for operators"),
+];
+
+/// The least remedy for which a disk with this trouble has room; `None` if it stores nothing.
+pub(crate) fn least_remedy(trouble: &str) -> Option<Remedy> {
+    let rest = trouble.strip_prefix(DISK_IS_FULL)?;
+    RESERVE_REPORTS.iter().find(|(_, words)| rest.starts_with(words)).map(|(remedy, _)| *remedy)
 }
 
 /// A histogram of durations.

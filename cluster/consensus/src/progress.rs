@@ -26,7 +26,8 @@ pub(crate) enum Pace {
     Image,
 }
 
-/// Invariants: `matched < next`; `in_flight` never falls and is empty unless the pace is `Replicate`.
+/// Invariants: `matched < next`; `in_flight` never falls and is empty unless the pace is
+/// `Replicate`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Progress {
     /// The newest entry known to match and to be durable there. Counts in quorums.

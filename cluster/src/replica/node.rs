@@ -27,6 +27,7 @@ use crate::error::OutcomeError;
 use crate::event::ClusterEvent;
 use crate::event::NodeInfo;
 use crate::fresh::FreshError;
+use crate::health::least_remedy;
 use crate::procedure::{CallAnswer, CallError, CallResult, Procedures};
 
 /// Always keep this much log, however small the state is, so that a brief network outage needs no
@@ -220,12 +221,12 @@ impl Node {
     /// The nodes with a disk that currently refuses writes, and why: this node and its linked
     /// peers.
     pub(super) fn disk_troubles(&self) -> impl Iterator<Item = (NodeId, &String)> {
-        self.disk_reports().filter(|(_, why)| super::reserve::least_remedy(why).is_none())
+        self.disk_reports().filter(|(_, why)| least_remedy(why).is_none())
     }
 
     /// Likewise those with a full disk that still stores from its reserve.
     pub(super) fn disk_reserves(&self) -> impl Iterator<Item = (NodeId, &String)> {
-        self.disk_reports().filter(|(_, why)| super::reserve::least_remedy(why).is_some())
+        self.disk_reports().filter(|(_, why)| least_remedy(why).is_some())
     }
 
     fn disk_reports(&self) -> impl Iterator<Item = (NodeId, &String)> {

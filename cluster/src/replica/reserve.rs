@@ -3,29 +3,19 @@
 //! A follower must store whatever the leader logs. So the leader decides: once no quorum has room,
 //! it admits only remedies (`quorate_engine::Remedy`).
 //!
-//! The node reports this as trouble with its disk, in words that this module recognises. Released
+//! The node reports this as trouble with its disk, in words that `health` recognises. Released
 //! nodes take it for a disk that stores nothing, so they too refuse commits that would need it.
 
 use quorate_consensus::NodeId;
 use quorate_engine::{DISK_IS_FULL, Remedy};
 use quorate_log::Shortage;
 
-/// What follows [`DISK_IS_FULL`] in a report, for each least remedy: a wire format.
-const REPORTS: [(Remedy, &str); 2] = [
-    (Remedy::Drain, ", and its reserve is only for deletes, queue consumers and operators"),
-    (Remedy::Operator, ", and the rest of its reserve is only for operators"),
-];
+use crate::health::RESERVE_REPORTS;
 
 /// The trouble that a node reports while it lacks a part of its reserve.
 pub(crate) fn report(shortage: &Shortage) -> String {
-    let (_, words) = REPORTS[usize::from(shortage.is_last)];
+    let (_, words) = RESERVE_REPORTS[usize::from(shortage.is_last)];
     format!("{DISK_IS_FULL}{words}: {}", shortage.error)
-}
-
-/// The least remedy for which a disk with this trouble has room; `None` if it stores nothing.
-pub(crate) fn least_remedy(trouble: &str) -> Option<Remedy> {
-    let rest = trouble.strip_prefix(DISK_IS_FULL)?;
-    REPORTS.iter().find(|(_, words)| rest.starts_with(words)).map(|(remedy, _)| *remedy)
 }
 
 /// The least remedy that a quorum has room for; `None` if a quorum has room for every write.
@@ -54,6 +44,7 @@ pub(super) fn refusal<'a>(mut reports: impl Iterator<Item = (NodeId, &'a String)
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::health::least_remedy;
 
     #[test]
     fn the_best_quorum_decides() {

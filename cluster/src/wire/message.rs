@@ -65,7 +65,7 @@ pub fn encode_for(reads: u64, message: &PeerMessage, frame: &mut FrameWriter) {
             term,
             body: MessageBody::QualifiedAnswer { pre_vote, granted },
         }) if reads & READS_QUALIFIED_VOTES == 0 => {
-            // A granted pre-vote names the proposed term, which a refusal would make the peer enter.
+            // A granted pre-vote names the proposed term, which a refusal would impose.
             let term = if pre_vote && granted { Term(term.0 - 1) } else { term };
             let body = match pre_vote {
                 true => MessageBody::PreVoteAnswer { granted: false },

@@ -227,7 +227,7 @@ const FLAGGED: &str = "declare database d;
     class Other { datetime until; expires<until>; };
     local class OwnOther { datetime until; expires<until>; };";
 
-/// One record of `class` is due at each second from `first` on. `other` is swept by the same thread.
+/// One record of `class` is due at each second from `first` on. The same thread sweeps `other`.
 fn sweeps_give_way(db: &Database, [class, other]: [&str; 2], clock: &Clock, first: i64) {
     const RECORDS: i64 = 4000;
     let due = |at: i64| if at < 2 { (first + at) * SECOND } else { i64::MAX / 2 };

@@ -307,7 +307,8 @@ impl EventLoop {
                 | CallError::Panicked { .. }
                 | CallError::TimedOut { .. }
                 | CallError::TooLarge { .. }
-                | CallError::Commit(CommitError::SegmentFull { .. } | CommitError::NotStored { .. }),
+                | CallError::Commit(CommitError::SegmentFull { .. })
+                | CallError::Commit(CommitError::NotStored { .. }),
             ) => Outcome::Rejected,
             Err(_) => Outcome::Lost,
         });

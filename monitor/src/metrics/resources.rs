@@ -6,7 +6,7 @@ use super::text::Text;
 
 /// These need no database, so they are there while it is being read, and while it hangs.
 pub(super) fn process(text: &mut Text) {
-    text.gauge("process_resident_bytes", "The private and shared memory of the process.");
+    text.gauge("process_resident_bytes", "The memory of the process, with shared memory.");
     text.known(MemoryBudget::resident_bytes());
     text.gauge("process_limit_bytes", "The memory of the container, or else of the machine.");
     text.known(MemoryBudget::of_machine().memory_bytes());

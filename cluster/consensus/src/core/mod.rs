@@ -3,7 +3,8 @@
 //! The rules are split by the state they own: `election` (terms, votes, deadlines), `replication`
 //! (the leader's side of the log), `following` (the follower's side), `membership` (proposals and
 //! configurations), `durability` (staged changes and `Persist`), `loss` (disks that lost entries)
-//! and `patience` (waits that follow the machine). This file owns the dispatch of inputs and the accessors.
+//! and `patience` (waits that follow the machine). This file owns the dispatch of inputs and the
+//! accessors.
 
 mod canonical;
 mod durability;

@@ -33,6 +33,7 @@ use super::calls::Calls;
 use super::deferred::{Certifying, Deferred};
 use super::renewal::Barrier;
 use super::under_way::UnderWay;
+use crate::health::least_remedy;
 
 /// How many refusals are remembered per origin. This exceeds the requests that one origin can have
 /// in flight, and only a request that was in flight together with a refused copy can be another
@@ -336,7 +337,7 @@ impl Member {
     /// Has the next request certified by the room that a quorum's disks have.
     pub(super) fn spare_disk_reserves(&mut self, node: &Node) {
         let Some(leading) = &mut self.leading else { return };
-        let of_report = |(id, report): (_, &String)| Some((id, reserve::least_remedy(report)?));
+        let of_report = |(id, report): (_, &String)| Some((id, least_remedy(report)?));
         let reserves: Vec<_> = node.disk_reserves().filter_map(of_report).collect();
         if reserves.is_empty() {
             return leading.reservations.admit_from(None);

@@ -38,7 +38,10 @@ fn an_entry_that_takes_long_is_sent_once() {
         if has_reconnected {
             world.step(0, Input::PeerUp { peer: id(2) });
         }
-        let has_entries = |body: &MessageBody| matches!(body, MessageBody::Append { entries, .. } if !entries.is_empty());
+        let has_entries = |body: &MessageBody| match body {
+            MessageBody::Append { entries, .. } => !entries.is_empty(),
+            _ => false,
+        };
         let mut slow = Vec::new();
         for _ in 0..1_000 {
             while !world.packets.is_empty() {
