@@ -229,10 +229,13 @@ fn one_node_on_a_full_disk() {
     let mut there = 0;
     for _ in 0..2 {
         fill(&place);
-        for number in there..there + 250 {
-            insert(first, number).unwrap();
+        // The third node stays ready until the log's reserve is used up too.
+        let least = there + 250;
+        while there < least || third.cluster_status().unwrap().ready {
+            assert!(there < least + 20_000, "the reserve has no end");
+            insert(first, there).unwrap();
+            there += 1;
         }
-        there += 250;
         thread::sleep(Duration::from_secs(4)); // longer than anything may hold the node up
         let status = third.cluster_status().unwrap();
         assert!(status.counters.images_installed <= 4, "{status:?}");

@@ -171,6 +171,7 @@ fn others() -> Vec<PeerMessage> {
         PeerMessage::Join { out_as_of: entry },
         PeerMessage::Leave,
         PeerMessage::Stay(SHORTFALL),
+        PeerMessage::Diskless,
         PeerMessage::Left { entry, term },
         piece(0),
         piece(2),
