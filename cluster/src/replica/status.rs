@@ -252,31 +252,7 @@ impl Replica {
             return vec![(own, format!("a decision: {risk}"))];
         }
         if !self.has_quorum(member) {
-            let absent = |node: &NodeId| *node != own && !self.node.links.contains_key(node);
-            for node in self.node.roster.iter().map(|(node, _)| node).filter(absent) {
-                let Some(mut reason) = self.why_needed(member, node) else { continue };
-                if self.node.witness.is_aside(node) {
-                    reason = format!(
-                        "{SET_ASIDE} its disk was put back to an earlier state, or its files were \
-                         copied: it waits until all other nodes are there"
-                    );
-                }
-                reasons.push((node, reason));
-            }
-            for node in member.without_their_data(&self.node) {
-                let reason = "connected, but without the data it had, and its rank is needed: \
-                              start it with that data; if it is lost, only `recover` helps, which \
-                              forms the cluster again from this node";
-                reasons.push((node, reason.to_string()));
-            }
-            let risk = member.commits_at_risk_aside(&self.node);
-            reasons.extend(risk.map(|risk| (own, format!("a decision: {risk}"))));
-            if let reason @ QuorumReason::Disputed { .. } = member.quorum_reason(&self.node) {
-                reasons.push((own, format!("an end of the dispute: {reason}")));
-            }
-            if self.node.vetoed {
-                reasons.push((own, "its quorum callback, which forbids commits".to_string()));
-            }
+            reasons.extend(self.waits_for_quorum(member));
         }
         let joins = "to take the state of the new cluster, and its rank";
         reasons.extend(self.node.awaited_voters.iter().map(|node| (*node, joins.to_owned())));
@@ -286,6 +262,38 @@ impl Replica {
             reasons.extend(awaited.map(|node| (node, reads.to_owned())));
         }
         reasons.extend(self.waits_to_arrive(member).map(|reason| (own, reason.to_string())));
+        reasons
+    }
+
+    /// What this member lacks for a quorum.
+    fn waits_for_quorum(&self, member: &Member) -> Vec<(NodeId, String)> {
+        let own = self.node_id();
+        let mut reasons = Vec::new();
+        let absent = |node: &NodeId| *node != own && !self.node.links.contains_key(node);
+        for node in self.node.roster.iter().map(|(node, _)| node).filter(absent) {
+            let Some(mut reason) = self.why_needed(member, node) else { continue };
+            if self.node.witness.is_aside(node) {
+                reason = format!(
+                    "{SET_ASIDE} its disk was put back to an earlier state, or its files were \
+                     copied: it waits until all other nodes are there"
+                );
+            }
+            reasons.push((node, reason));
+        }
+        for node in member.without_their_data(&self.node) {
+            let reason = "connected, but without the data it had, and its rank is needed: \
+                          start it with that data; if it is lost, only `recover` helps, which \
+                          forms the cluster again from this node";
+            reasons.push((node, reason.to_string()));
+        }
+        let risk = member.commits_at_risk_aside(&self.node);
+        reasons.extend(risk.map(|risk| (own, format!("a decision: {risk}"))));
+        if let reason @ QuorumReason::Disputed { .. } = member.quorum_reason(&self.node) {
+            reasons.push((own, format!("an end of the dispute: {reason}")));
+        }
+        if self.node.vetoed {
+            reasons.push((own, "its quorum callback, which forbids commits".to_string()));
+        }
         reasons
     }
 
