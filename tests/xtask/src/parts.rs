@@ -104,7 +104,7 @@ pub(crate) const LONG: &[Part] = &[
         commands: &[
             &["xtask", "sim", "--seeds", "1000"],
             &["xtask", "sim", "--seeds", "1000", "--disks"],
-            &["xtask", "sim", "--seeds", "100", "--expiry"],
+            &["xtask", "sim", "--seeds", "200", "--expiry"],
             &["xtask", "sim", "--seeds", "30", "--indexes"],
         ],
         ..USUAL
