@@ -123,8 +123,13 @@ def test_one_of_two_nodes_goes_on_while_the_other_restarts() -> None:
 
 def test_a_node_that_the_quorum_needs_stays() -> None:
     with LocalCluster(3, SCHEMA) as cluster:
+
+        def can_lose(node: int) -> int | None:
+            status = cluster[node].status()
+            return status["can_lose"] if status else None
+
         cluster.kill(2)
-        until(lambda: all((cluster[node].status() or {}).get("can_lose") == 0 for node in (0, 1)))
+        until(lambda: all(can_lose(node) == 0 for node in (0, 1)))
         with pytest.raises(quorate.NoQuorumError, match="stays a member"):
             cluster[1].detach()
         with pytest.raises(quorate.ClusterError, match="force=True"):
