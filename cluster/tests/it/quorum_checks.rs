@@ -30,7 +30,7 @@ fn a_change_that_would_take_the_quorum_is_refused_and_logs_nothing() {
     let before = mini.nodes[leader].replica.applied();
     for asked in [leader, other] {
         let lower = set_rank(other as u32, 0);
-        for request in [remove(other), remove(leader), lower, set_rank(down as u32, 2)] {
+        for request in [remove(other), remove(leader), lower] {
             let answer = mini.operate_now(asked, request);
             let AdminAnswer::Refused(AdminError::WouldLoseQuorum(lack)) = answer else {
                 panic!("{answer:?}")
@@ -42,6 +42,16 @@ fn a_change_that_would_take_the_quorum_is_refused_and_logs_nothing() {
     for harmless in [remove(down), remove(other)] {
         assert!(matches!(mini.operate_now(leader, harmless), AdminAnswer::Changed { .. }));
     }
+}
+
+#[test]
+fn a_higher_rank_for_an_absent_node_waits_for_it_and_commits_go_on() {
+    let (mut mini, [leader, other, down]) = with_one_down();
+    mini.operate(leader, set_rank(down as u32, 5));
+    mini.run(100);
+    let shown = mini.nodes[leader].replica.status().members[down].clone();
+    assert_eq!((shown.rank, shown.wanted_rank), (1, 5));
+    mini.commit(other, "goes on");
 }
 
 #[test]

@@ -36,6 +36,12 @@ impl Member {
         if voters.iter().any(|voter| voter.node == about) && !voters.iter().any(is_left) {
             return Err(RefusalReason::Roster(RosterError::NoRank));
         }
+        // A higher rank for an absent node waits for that node, and the quorum stays meanwhile.
+        let is_raised = |voter: &Voter| listed(after, *voter).rank > voter.rank;
+        let is_absent = about != node.identity().node && !node.links.contains_key(&about);
+        if is_absent && voters.iter().any(|voter| voter.node == about && is_raised(voter)) {
+            return Ok(());
+        }
         shortfall(&voters, about, before, |voter| listed(after, voter))
             .map_or(Ok(()), |shortfall| Err(RefusalReason::Quorum(shortfall)))
     }
