@@ -26,6 +26,17 @@ pub(crate) struct Voter {
     pub(crate) works: bool,
 }
 
+/// Counts the voters with a full disk (`true`) as failed, unless the others are no quorum anyway.
+/// Then only remedies are committed, and a full disk does for those.
+pub(crate) fn with_full_disks(voters: Vec<(Voter, bool)>) -> Vec<Voter> {
+    let strictly =
+        |&(voter, is_full): &(Voter, bool)| Voter { works: voter.works && !is_full, ..voter };
+    match Shortfall::of(voters.iter().map(strictly)) {
+        None => voters.iter().map(strictly).collect(),
+        Some(_) => voters.into_iter().map(|(voter, _)| voter).collect(),
+    }
+}
+
 impl Shortfall {
     /// `None` if the working voters are a quorum, or if no voter has a rank.
     pub(crate) fn of(voters: impl IntoIterator<Item = Voter>) -> Option<Self> {

@@ -9,7 +9,7 @@ use quorate_consensus::NodeId;
 
 use crate::health::StorageState;
 use crate::phase::Phase;
-use crate::shortfall::{Shortfall, Voter};
+use crate::shortfall::{Shortfall, Voter, with_full_disks};
 use crate::status::{ClusterMember, ClusterStatus};
 
 /// A connected node that leaves a query unanswered for this long counts as silent.
@@ -32,8 +32,11 @@ impl ClusterMember {
     /// Whether its vote can be counted on. A node that stops votes until all have stopped.
     fn works(&self) -> bool {
         let phase = self.health.as_ref().map(|health| health.phase);
-        let is_full = self.health.as_ref().is_some_and(|health| health.storage.is_on_reserve());
-        self.responds() && !is_full && !matches!(phase, Some(Phase::Joining | Phase::Ended))
+        self.responds() && !matches!(phase, Some(Phase::Joining | Phase::Ended))
+    }
+
+    fn is_full(&self) -> bool {
+        self.health.as_ref().is_some_and(|health| health.storage.is_on_reserve())
     }
 
     fn voter(&self, works: bool) -> Voter {
@@ -50,7 +53,8 @@ impl ClusterStatus {
         }
         let rank = |member: &ClusterMember| u64::from(member.rank);
         let total: u64 = self.members.iter().map(rank).sum();
-        let mut ranks: Vec<u64> = self.members.iter().filter(|it| it.works()).map(rank).collect();
+        let working = self.members.iter().filter(|it| it.works() && !it.is_full());
+        let mut ranks: Vec<u64> = working.map(rank).collect();
         ranks.sort_unstable();
         // The greatest ranks may be the ones to fail, so the smallest must make the quorum.
         let mut held = 0;
@@ -74,10 +78,13 @@ impl ClusterStatus {
     /// The shortfall if these nodes failed: by the ranks in force, or by those that operators have
     /// asked for.
     pub(crate) fn shortfall_without(&self, lost: &[NodeId]) -> Option<Shortfall> {
-        let now = |it: &ClusterMember| it.voter(it.works() && !lost.contains(&it.info.node_id));
-        let soon = |it: &ClusterMember| Voter { rank: it.info.qrank, ..now(it) };
-        let voters = || self.members.iter().filter(|member| member.rank > 0);
-        Shortfall::of(voters().map(now)).or_else(|| Shortfall::of(voters().map(soon)))
+        let members = self.members.iter().filter(|member| member.rank > 0);
+        let voters = members.clone().map(|it| (it.voter(it.works()), it.is_full())).collect();
+        let without = |it: Voter| Voter { works: it.works && !lost.contains(&it.node), ..it };
+        let now = with_full_disks(voters).into_iter().map(without);
+        let soon =
+            now.clone().zip(members).map(|(voter, it)| Voter { rank: it.info.qrank, ..voter });
+        Shortfall::of(now).or_else(|| Shortfall::of(soon))
     }
 
     /// Takes `ready` back if the connected voters are a quorum, but too few of them respond.

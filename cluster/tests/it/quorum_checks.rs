@@ -45,6 +45,20 @@ fn a_change_that_would_take_the_quorum_is_refused_and_logs_nothing() {
 }
 
 #[test]
+fn a_full_node_counts_only_if_the_nodes_with_room_are_no_quorum_anyway() {
+    const FULL: &str = "the disk is full, and the rest of its reserve is only for operators";
+    let mut mini = Mini::start(&[1; 3]);
+    let leader = mini.leader().unwrap();
+    let [other, full] = others(leader);
+    mini.step(full, Input::DiskTrouble(Some(FULL.into())));
+    mini.run(50);
+    assert!(is_refused(&mini.operate_now(leader, remove(other))));
+    mini.step(other, Input::DiskTrouble(Some(FULL.into())));
+    mini.run(50);
+    assert!(matches!(mini.operate_now(leader, remove(other)), AdminAnswer::Changed { .. }));
+}
+
+#[test]
 fn a_higher_rank_for_an_absent_node_waits_for_it_and_commits_go_on() {
     let (mut mini, [leader, other, down]) = with_one_down();
     mini.operate(leader, set_rank(down as u32, 5));

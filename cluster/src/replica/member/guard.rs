@@ -13,7 +13,7 @@ use super::super::message::RefusalReason;
 use super::super::node::Node;
 use super::super::roster::{Roster, RosterChange, RosterError};
 use super::Member;
-use crate::shortfall::{Shortfall, Voter};
+use crate::shortfall::{Shortfall, Voter, with_full_disks};
 use crate::tolerance::SILENT_FROM;
 
 impl Member {
@@ -66,12 +66,11 @@ impl Member {
     fn voters(&self, node: &Node) -> Vec<Voter> {
         let config = self.core.config();
         let members = config.next.as_ref().unwrap_or(&config.current);
-        let voter = |&ConfigMember { identity, rank }| Voter {
-            node: identity.node,
-            rank,
-            works: self.works(node, identity),
+        let voter = |&ConfigMember { identity, rank }| {
+            let is_full = node.disk_reserves().any(|(full, _)| full == identity.node);
+            (Voter { node: identity.node, rank, works: self.works(node, identity) }, is_full)
         };
-        members.iter().filter(|member| member.rank > 0).map(voter).collect()
+        with_full_disks(members.iter().filter(|member| member.rank > 0).map(voter).collect())
     }
 
     /// As in the status: it is connected, answers, and can write to its disk.
