@@ -111,7 +111,7 @@ impl Replica {
             return Err(AdminError::Stopped);
         }
         // A node in question cannot use its quorum, even if its own rank alone is one.
-        if member.has_quorum() && !self.node.witness.is_in_question() {
+        if member.has_quorum(&self.node) && !self.node.witness.is_in_question() {
             let lacks = member.lack_by_newer_ranks(&self.node).is_some();
             let Some((peer, _)) = member.newer_ranks(&self.node).filter(|_| lacks) else {
                 return Err(AdminError::StillQuorum);

@@ -449,7 +449,7 @@ impl Core {
     }
 
     /// Asks all connected voters that have not answered yet; answers can get lost. A qualified
-    /// answer can change, and makes the other members' votes matter too.
+    /// answer makes every member's vote matter, and the wait may be long. So all are asked again.
     fn ask(&mut self, out: &mut Vec<Output>) {
         let ask_at =
             self.now.saturating_add(self.ask_interval() + self.spread(self.ask_interval()));
@@ -471,7 +471,7 @@ impl Core {
         for &member in &self.connected {
             let counts = needs_all || self.config().rank_of(member) > 0;
             let is_final = campaign.refused.contains(&member)
-                || campaign.granted.contains(&member) && !campaign.qualified.contains(&member);
+                || campaign.granted.contains(&member) && !needs_all;
             if counts && !is_final {
                 self.send(member, term, body.clone(), self.hard_sequence, out);
             }

@@ -89,6 +89,14 @@ impl Core {
         is_blocked.then(|| members.filter(|who| lacks(*who)).collect())
     }
 
+    /// The connected voters that have not granted this node's pre-vote. As a rule, each of them
+    /// follows a leader or has a newer log.
+    pub fn unwilling_voters(&self) -> Vec<Identity> {
+        let State::PreCandidate(campaign) = &self.state else { return Vec::new() };
+        let unwilling = self.connected.difference(&campaign.granted).copied();
+        unwilling.filter(|who| self.config().rank_of(*who) > 0).collect()
+    }
+
     /// This node's answer to a node whose disk was restored.
     pub fn report(&self) -> Report {
         Report { end: self.log.end(), term: self.term(), config: self.deciding_config() }

@@ -61,15 +61,32 @@ impl Member {
     pub(in super::super) fn peer_with_more(&self, node: &Node) -> Option<NodeId> {
         let is_in_doubt = self.core.bound().is_some() || self.core.blocked_by().is_some();
         let linked = linked_ends(node).filter(|_| is_in_doubt);
-        let (last, last_term) = self.core.last();
         let newest =
-            linked.chain(reported_ends(node)).max().filter(|(end, _)| *end > (last_term, last));
-        newest.map(|(_, peer)| peer).or_else(|| node.witness.restored_peer_beyond(last))
+            linked.chain(reported_ends(node)).max().filter(|(end, _)| *end > self.log_end());
+        // A peer of an earlier release may not have told the end of its log.
+        let unwilling = || self.blocked_by(node).and(self.core.unwilling_voters().pop());
+        newest.map(|(_, peer)| peer).or_else(|| Some(unwilling()?.node))
+    }
+
+    /// The damaged members that keep a connected quorum from electing. `None` beside a peer that
+    /// refuses this node without a newer log: it follows a leader, so the cluster works.
+    pub(super) fn blocked_by(&self, node: &Node) -> Option<Vec<Identity>> {
+        let damaged = self.core.blocked_by()?;
+        let is_led = |peer: &Identity| {
+            let end = node.links.get(&peer.node).and_then(|link| link.ranks.peers_end());
+            end <= Some(self.log_end()) && !node.witness.is_earlier_release(peer.node)
+        };
+        (!self.core.unwilling_voters().iter().any(is_led)).then_some(damaged)
+    }
+
+    fn log_end(&self) -> LogEnd {
+        let (last, last_term) = self.core.last();
+        (last_term, last)
     }
 
     /// [`QuorumReason::CommitsAtRisk`] if lost entries keep a connected quorum from electing.
     pub(in super::super) fn commits_at_risk(&self, node: &Node) -> Option<QuorumReason> {
-        let damaged = self.core.blocked_by()?.into_iter().map(|who| who.node).collect();
+        let damaged = self.blocked_by(node)?.into_iter().map(|who| who.node).collect();
         Some(self.risk(node, damaged, self.awaited_members(node)))
     }
 
@@ -112,7 +129,7 @@ fn linked_ends(node: &Node) -> impl Iterator<Item = (LogEnd, NodeId)> {
     node.links.iter().filter_map(|(id, link)| Some((link.ranks.peers_end()?, *id)))
 }
 
-/// The ends that peers have reported to this node while it is in question.
+/// The ends that peers have reported while they or this node are in question.
 fn reported_ends(node: &Node) -> impl Iterator<Item = (LogEnd, NodeId)> {
     node.witness.reports.iter().map(|(id, report)| (report.end, *id))
 }

@@ -252,8 +252,8 @@ impl Member {
     }
 
     /// True if this node and its connected peers are a quorum that can elect a leader.
-    pub(super) fn has_quorum(&self) -> bool {
-        self.core.connected_quorum() && self.core.blocked_by().is_none()
+    pub(super) fn has_quorum(&self, node: &Node) -> bool {
+        self.core.connected_quorum() && self.blocked_by(node).is_none()
     }
 
     pub(super) fn abandoned_windows(&self) -> u64 {
@@ -482,7 +482,7 @@ impl Member {
 
     /// True if a commit can be asked for here.
     pub(super) fn may_commit(&self, node: &Node) -> bool {
-        !node.vetoed && self.can_store(node) && self.has_quorum() && !self.digests.is_disputed()
+        !node.vetoed && self.can_store(node) && self.has_quorum(node) && !self.digests.is_disputed()
     }
 
     pub(super) fn next_wakeup(&self, node: &Node) -> Ticks {

@@ -131,7 +131,7 @@ impl Memory {
     }
 }
 
-/// A witness's answer to a node in question.
+/// A witness's answer to a node in question. That node sends a `Log` too.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Testimony {
     /// The receiver once had more than it reports now. Sent unsolicited.
@@ -187,7 +187,7 @@ pub(super) struct Witness {
     is_unstored: bool,
     stored_at: Ticks,
     aside: BTreeMap<NodeId, Aside>,
-    /// While this node is in question: each peer's newest answer.
+    /// The newest account of its log from each peer that is set aside.
     pub(super) reports: BTreeMap<NodeId, Report>,
     asked_at: Ticks,
     /// The peers whose release does not read qualified votes.
@@ -237,15 +237,12 @@ impl Witness {
         self.earlier_releases.extend(is_earlier.then_some(peer));
     }
 
-    pub(super) fn trust(&self) -> Trust {
-        self.says.trust
+    pub(super) fn is_earlier_release(&self, peer: NodeId) -> bool {
+        self.earlier_releases.contains(&peer)
     }
 
-    /// A peer in question whose log goes beyond this entry. Its handshake gives no term.
-    pub(super) fn restored_peer_beyond(&self, last: EntryIndex) -> Option<NodeId> {
-        let unasked = self.aside.iter().filter(|_| !self.is_in_question());
-        let ends = unasked.filter_map(|(node, aside)| Some((aside.says?.end, *node)));
-        ends.max().filter(|(end, _)| *end > last).map(|(_, node)| node)
+    pub(super) fn trust(&self) -> Trust {
+        self.says.trust
     }
 
     pub(super) fn is_in_question(&self) -> bool {
@@ -300,7 +297,7 @@ impl Witness {
 
     pub(super) fn assert_invariants(&self, node: &Node) {
         let Provenance { trust, end, .. } = self.says;
-        debug_assert!(self.reports.is_empty() || self.is_in_question(), "reports while {trust:?}");
+        debug_assert!(self.reports.keys().all(|id| self.is_aside(*id)), "a linked peer's report");
         debug_assert!(
             !self.is_catching_up || trust == Trust::Cleared,
             "catching up while {trust:?}"

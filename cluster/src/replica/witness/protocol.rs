@@ -316,9 +316,10 @@ impl Replica {
     fn ask_witness(&mut self, peer: Identity) {
         debug_assert!(self.node.witness.is_in_question(), "{peer:?} is asked without a doubt");
         self.node.output(Output::send(peer, PeerMessage::AskDisk));
+        self.testify(peer); // so that both know whose log is newer, if it comes to `recover`
     }
 
-    /// Answers a peer in question.
+    /// Tells a peer that is set aside what this node has.
     fn testify(&mut self, peer: Identity) {
         debug_assert!(self.node.witness.is_aside(peer.node), "a testimony for linked {peer:?}");
         let Stage::Member(member) = &self.stage else {
@@ -352,7 +353,9 @@ impl Replica {
                 let (genesis, epoch) = (member.genesis().clone(), self.node.epoch);
                 self.be_reborn(genesis, epoch);
             }
-            (&Testimony::Log { last, last_term, term, ref config, .. }, Trust::InQuestion) => {
+            (&Testimony::Log { last, last_term, term, ref config, .. }, _)
+                if !self.node.is_linked(from) =>
+            {
                 let report = Report { end: (last_term, last), term, config: config.clone() };
                 self.node.witness.reports.insert(from.node, report);
                 self.look_at_testimonies();
@@ -390,11 +393,12 @@ impl Replica {
         let mut forgotten = core.forgotten(&witness.reports);
         // An earlier release cannot use this node's qualified vote, so its own rule holds.
         if let CoreInput::Forgot { bound, .. } = &mut forgotten
-            && witness.aside.keys().any(|peer| witness.earlier_releases.contains(peer))
+            && witness.aside.keys().any(|peer| witness.is_earlier_release(*peer))
         {
             *bound = witness.reports.values().map(|report| report.end).max().unwrap_or_default();
         }
-        let is_here = |who: Identity| who == core.identity() || witness.is_aside(who.node);
+        let has_log = |node| witness.aside.get(&node).is_some_and(|it: &Aside| !it.is_stateless);
+        let is_here = |who: Identity| who == core.identity() || has_log(who.node);
         let is_blocking = core.newest_config(&witness.reports).is_quorum(is_here);
         let is_complete = self.silent_witnesses().is_empty();
         if !is_complete && !self.has_waited_enough(is_blocking) {

@@ -179,6 +179,66 @@ fn a_sound_node_leaves_the_recovery_to_a_copy_with_a_longer_log() {
 }
 
 #[test]
+fn a_copy_with_a_longer_log_of_an_older_term_leaves_the_recovery_to_the_sound_node() {
+    let (mut mini, mut disks) = running(&[1; 3]);
+    let copied = mini.leader().unwrap();
+    let [sound, dead] = others(copied);
+    mini.hold(move |from, _, _| from == copied);
+    for number in 0..5 {
+        let stale = format!("stale {number} {}", "x".repeat(200_000));
+        mini.submit(copied, &stale);
+        mini.run(10);
+    }
+    [sound, dead].into_iter().for_each(|node| mini.cut(copied, node));
+    mini.release();
+    mini.run(2_000);
+    mini.commit(sound, "acknowledged");
+    mini.cut(sound, dead);
+    disks[copied].log.copy_files();
+    restart(&mut mini, copied, &mut disks[copied]);
+    assert!(!is_ready_within(&mut mini, &[copied, sound], 1_000));
+    let last = |node: usize| mini.nodes[node].replica.core().unwrap().last().0;
+    assert!(last(copied) > last(sound), "the copy's log is not longer");
+    assert!(matches!(mini.operate_now(copied, AdminRequest::Recover), AdminAnswer::Refused(_)));
+    assert!(matches!(mini.operate_now(sound, AdminRequest::Recover), AdminAnswer::Recovered(_)));
+    assert!(mini.nodes[sound].knows("acknowledged"));
+}
+
+#[test]
+fn a_cut_node_refuses_to_recover_beside_the_follower_of_a_leader_that_it_does_not_reach() {
+    // The leader may also come only after the follower has given its pre-vote.
+    for has_waited in [false, true] {
+        let (mut mini, mut disks) = acknowledged_by_two();
+        tear(&disks[0]);
+        restart(&mut mini, 0, &mut disks[0]);
+        if has_waited {
+            assert!(!is_ready_within(&mut mini, &[0, 2], 1_000));
+        }
+        mini.link(1, 2);
+        mini.run_until("node 1 leads", |mini| mini.leader() == Some(1));
+        if !has_waited {
+            mini.meet(0, 2);
+        }
+        mini.run(400);
+        assert_eq!(mini.leader(), Some(1));
+        let status = mini.nodes[0].replica.status();
+        assert!(!format!("{status:?}").contains("may be missing"), "{status:?}");
+        let answer = mini.operate_now(0, AdminRequest::Recover);
+        assert_eq!(answer, AdminAnswer::Refused(AdminError::StillQuorum), "{has_waited}");
+    }
+}
+
+#[test]
+fn the_setting_does_not_count_an_empty_directory_towards_the_waiting_quorum() {
+    let (mut mini, mut disks) = acknowledged_by_two();
+    disks[0].log.copy_files();
+    restart_with(&mut mini, 0, &mut disks[0], 2_000);
+    restart(&mut mini, 1, &mut Machine::default());
+    assert!(!is_ready_within(&mut mini, &[0, 1], 3_000));
+    assert!(!is_ready_within(&mut mini, &[0, 2], 1_900));
+}
+
+#[test]
 fn a_restored_node_that_stops_waiting_uses_no_term_of_an_absent_one() {
     let (mut mini, mut disks) = running(&[1; 3]);
     let checkpoints = [0, 1].map(|which| disks[0].checkpoints[which].copy());
