@@ -119,7 +119,7 @@ keys! {
     ELECTION_TIMEOUT "election_timeout" Kind::Time("20ms", "10m"), "TIME"
         "The leader's silence that starts an election; default 1s";
     ACCEPT_LOSS_AFTER "accept_loss_after" Kind::Time("1s", "24h"), "TIME"
-        "Stop waiting for nodes that may hold commits which this disk lost; default never";
+        "Stop waiting for nodes that may hold commits which this disk lost; default no limit";
 }
 
 /// The key that a wrong name most likely stands for.
