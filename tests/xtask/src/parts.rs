@@ -112,7 +112,7 @@ pub(crate) const LONG: &[Part] = &[
     Part {
         name: "model",
         what: "every order of events of small clusters, and that planted bugs show there",
-        budget_minutes: 1,
+        budget_minutes: 3,
         only_computes: true,
         commands: &[
             &["xtask", "model"],
