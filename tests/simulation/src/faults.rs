@@ -198,7 +198,10 @@ impl World {
         for core in cores.filter(counts) {
             any = true;
             let soon = self.with_rank_of(victim, core.config());
-            if [core.config(), &soon]
+            // A power cut takes back a configuration that is not stored yet.
+            let may_go_back = self.mix.disks && core.durable() < core.last().0;
+            let stored = if may_go_back { core.committed_config().1 } else { core.config() };
+            if [core.config(), &soon, stored]
                 .iter()
                 .any(|config| !config.is_quorum(|identity| identities.contains(&identity)))
             {
