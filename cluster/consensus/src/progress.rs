@@ -77,6 +77,21 @@ impl Progress {
         self.in_flight.clear();
     }
 
+    /// Waits for an image. A probe that is under way may yet make that needless.
+    pub(crate) fn await_image(&mut self) {
+        self.next = self.newest_sent().next();
+        self.pace = Pace::Image;
+        self.in_flight.clear();
+    }
+
+    fn newest_sent(&self) -> EntryIndex {
+        let before_next = EntryIndex(self.next.0 - 1);
+        match self.pace {
+            Pace::Probe { sent: Some(sent) } => sent.max(before_next),
+            _ => before_next,
+        }
+    }
+
     /// The newest entry known to have arrived, stored or not.
     pub(crate) fn held(&self) -> EntryIndex {
         self.received.unwrap_or(self.matched)
@@ -106,11 +121,10 @@ impl Progress {
             Pace::Image => held >= base,
         };
         if found {
+            let sent = self.newest_sent();
             self.next = held.next();
             // A heartbeat has overtaken the probe, whose entries will fit too.
-            if let Pace::Probe { sent: Some(sent) } = self.pace
-                && sent > held
-            {
+            if sent > held {
                 self.in_flight.push_back(sent);
                 self.next = sent.next();
             }

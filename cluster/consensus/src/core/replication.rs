@@ -357,8 +357,7 @@ impl Core {
         }
         let previous = EntryIndex(progress.next.0 - 1);
         if self.log.term_at(previous).is_none() {
-            progress.in_flight.clear();
-            progress.pace = Pace::Image;
+            progress.await_image();
             out.push(Output::NeedImage { to });
             return false;
         }
@@ -408,7 +407,7 @@ impl Core {
         let Some(progress) = leading.progress.get_mut(&to) else { return };
         let probed = EntryIndex(progress.next.0 - 1);
         if matches!(progress.pace, Pace::Probe { .. }) && probed < base {
-            progress.pace = Pace::Image;
+            progress.await_image();
             out.push(Output::NeedImage { to });
         }
         let previous = match &mut progress.pace {
