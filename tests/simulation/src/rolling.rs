@@ -97,7 +97,13 @@ impl World {
                 self.make_mistake(slot, &mut rng)?;
             }
             self.raise_rank(slot, &mut rng)?;
+            let before = self.listed_ranks();
             self.take_back(slot)?;
+            // A late request has changed the roster, which need not be in force yet.
+            if self.listed_ranks() != before {
+                gone = None;
+                break;
+            }
             gone = self.dispensable(Some(slot));
             if let Some(other) = gone {
                 self.lose_another(other)?;
@@ -207,6 +213,10 @@ impl World {
     fn listed_rank(&self, slot: usize) -> Option<u32> {
         let (_, leader) = self.leader()?;
         leader.replica.roster()?.rank(NodeId(slot as u32))
+    }
+
+    fn listed_ranks(&self) -> Vec<Option<u32>> {
+        (0..self.nodes.len()).map(|slot| self.listed_rank(slot)).collect()
     }
 
     /// A node cannot wait for a change of its rank that is committed while it starts: it may be

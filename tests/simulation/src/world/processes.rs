@@ -85,7 +85,11 @@ impl World {
         // formed: nodes with different schemas refuse to form one.
         let is_next = self.lives[slot] > 1 && (self.formed || !self.mix.disks);
         self.releases = self.releases.map(|release| release + usize::from(is_next));
-        let dictionary = release_of(self.releases.unwrap_or(0), &self.options);
+        // A disk that holds only a promise is still forming its cluster.
+        let is_forming =
+            keeping.as_ref().is_some_and(|it| matches!(it.past(), Past::Promised { .. }));
+        let release = self.releases.filter(|_| !is_forming).unwrap_or(0);
+        let dictionary = release_of(release, &self.options);
         let mut process =
             Process::start(identity, mix, list, bug, &dictionary, seed, clock, keeping)?;
         process.replica.take_jobs(self.effort.step_us);
