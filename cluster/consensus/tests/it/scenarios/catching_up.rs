@@ -5,7 +5,7 @@ use quorate_consensus::{
 };
 
 use super::{is_clean, isolate, led_by_first, noop, refusal, window};
-use crate::world::{World, id, members};
+use crate::world::{Packet, World, id, members};
 
 #[test]
 fn a_follower_that_does_not_answer_gets_a_bounded_number_of_appends() {
@@ -59,6 +59,41 @@ fn an_entry_that_takes_long_is_sent_once() {
         world.run(100);
         assert_eq!((world.core(2).term(), world.core(2).commit()), (term, world.core(0).last().0));
     }
+}
+
+/// The log is compacted while a probe is under way, so the leader asks for an image meanwhile.
+#[test]
+fn a_probe_is_not_repeated_after_compaction() {
+    let mut world = led_by_first(&[1, 1, 1]);
+    // Returns the number of entries that it has delivered.
+    let deliver = |world: &mut World, is_lost: fn(&Packet) -> bool| {
+        let mut count = 0;
+        while !world.packets.is_empty() {
+            let packet = world.packets.remove(0);
+            if is_lost(&packet) {
+                continue;
+            }
+            if let MessageBody::Append { entries, .. } = &packet.message.body {
+                count += entries.len();
+            }
+            world.deliver(packet);
+        }
+        count
+    };
+    world.propose(0);
+    deliver(&mut world, |packet| packet.from == id(2));
+    let upto = world.core(2).last().0;
+    world.step(0, Input::PeerDown { peer: id(2) });
+    world.propose(0);
+    world.settle();
+    world.step(0, Input::PeerUp { peer: id(2) });
+    let probe = std::mem::take(&mut world.packets);
+    world.step(0, Input::Compact { upto });
+    world.pass(Settings::default().heartbeat_interval);
+    assert_eq!(deliver(&mut world, |_| false), 0, "the probe has all that the follower lacks");
+    world.packets = probe;
+    world.settle();
+    assert_eq!(world.core(2).last(), world.core(0).last());
 }
 
 #[test]
