@@ -30,7 +30,8 @@ pub struct Persist {
     /// The write must be stored before the node does or sends anything else, because other nodes
     /// will build on this beginning.
     pub must_wait: bool,
-    /// The node's term and vote, if they changed.
+    /// The node's term and vote, if they changed. A beginning always has them, as the writes before
+    /// it may never be stored.
     pub hard: Option<HardState>,
     /// Entries without gaps. They replace the stored entries from the first of them on.
     pub entries: Vec<Entry>,

@@ -266,7 +266,8 @@ impl Storage {
             self.save_life(Life { hard, ..self.life })?;
         }
         if let Some(first) = entries.first().map(|entry| entry.index.0) {
-            let generation = self.life.generation;
+            let Life { generation, hard, .. } = self.life;
+            debug_assert!(entries.iter().all(|it| it.term <= hard.term), "{hard:?} is too old");
             let encoded = entries.iter().map(|entry| encode_entry(generation, &entry.body));
             let (heads, rests): (Vec<_>, Vec<_>) = encoded.unzip();
             let written = entries.iter().zip(rests);

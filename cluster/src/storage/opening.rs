@@ -238,7 +238,12 @@ impl Storage {
         let known = memory::read(&*self.disk, self.life.incarnation);
         self.memory = known.map_err(LogError::disk("reading the memory of other nodes"))?;
         let is_same = matches!(self.past, Past::Same { .. });
-        let end = stored.log.entries.last().map_or(stored.last, |entry| entry.index);
+        let last = stored.log.entries.last().map(|entry| (entry.term, entry.index));
+        let (term, end) = last.unwrap_or((stored.head.last_term, stored.last));
+        // Earlier releases could store an image without the term that came before it.
+        if term > self.life.hard.term {
+            self.life.hard = HardState { term, vote: None };
+        }
         self.doubt_the_end(end);
         let (hard, commit) = (self.life.hard, self.life.commit.min(end).max(stored.last));
         // A new incarnation has not voted yet.

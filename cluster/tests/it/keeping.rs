@@ -108,6 +108,49 @@ fn depose(mini: &mut Mini) -> (usize, Vec<usize>) {
     (old, others)
 }
 
+/// The write of a new term still waits for the returned node's disk, and an image makes it void.
+fn overtaken_by_an_image(disks: &[Machine]) -> (Mini, usize) {
+    let mut mini = Mini::open_with(&[1, 1, 1], disks, true, |own| own.log_keep_bytes = 1);
+    mini.link_all();
+    mini.commit_when_ready("early");
+    let (old, others) = depose(&mut mini);
+    for number in 0..50 {
+        mini.commit(others[0], &format!("new {number}"));
+    }
+    mini.nodes[old].stalled = true;
+    mini.hold(|_, _, message| matches!(message, PeerMessage::Image(_)));
+    others.iter().for_each(|other| mini.link(old, *other));
+    mini.run_until("a term", |mini| mini.nodes[old].queue.iter().any(|it| it.hard.is_some()));
+    mini.release();
+    let has_image = |mini: &Mini| mini.nodes[old].queue.iter().any(|it| it.beginning.is_some());
+    mini.run_until("an image", has_image);
+    (mini, old)
+}
+
+#[test]
+fn a_term_is_stored_although_an_image_overtakes_it() {
+    let disks = machines(3);
+    let (mut mini, node) = overtaken_by_an_image(&disks);
+    let image = mini.nodes[node].queue.iter().rfind(|it| it.beginning.is_some()).unwrap();
+    assert_eq!(image.hard, Some(mini.nodes[node].replica.core().unwrap().hard_state()));
+    mini.nodes[node].stalled = false;
+    mini.commit_when_ready("late");
+}
+
+#[test]
+fn a_term_that_an_earlier_release_lost_to_an_image_is_stored_at_the_next_start() {
+    let disks = machines(3);
+    let (mut mini, node) = overtaken_by_an_image(&disks);
+    mini.nodes[node].queue.iter_mut().for_each(|persist| persist.hard = None);
+    mini.store(node);
+    mini.nodes[node].storage = None;
+    mini.reboot(settings(node as u32, &[1, 1, 1]), disks[node].open(true, 1));
+    assert!(is_ready_within(&mut mini, &[0, 1, 2], 10_000));
+    mini.commit((node + 1) % 3, "late");
+    // The storage asserts that it has the term of each entry.
+    mini.run_until("it has the entry", |mini| mini.nodes[node].knows("late"));
+}
+
 /// A checkpoint of applied entries is on disk before the entries are: the stale tail that they
 /// replace is read behind it.
 #[test]

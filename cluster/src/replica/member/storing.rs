@@ -56,8 +56,7 @@ impl Member {
 
     /// Stores a state that came from elsewhere. No message that rests on it may be sent earlier.
     pub(super) fn persist_beginning(&mut self, node: &mut Node) {
-        let hard = Some(self.core.hard_state());
-        self.persist_with(node, (hard, None), true, self.is_origin);
+        self.persist_with(node, (None, None), true, self.is_origin);
         self.persisted_before = node.persisting;
     }
 
@@ -98,7 +97,7 @@ impl Member {
             sequence: node.persisting,
             beginning: begins_anew.then(|| self.checkpoint(node)),
             must_wait,
-            hard,
+            hard: if begins_anew { Some(self.core.hard_state()) } else { hard },
             entries,
             commit: self.core.commit(),
         }));
