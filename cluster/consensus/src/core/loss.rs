@@ -66,8 +66,12 @@ impl Core {
         self.excused = excused;
     }
 
-    /// The newest configuration, joined with the previous one while it is not committed.
+    /// The newest configuration, joined with the previous one while it is not committed. For a
+    /// restored node it is that of the newest reported log, until its own log is as new.
     pub fn deciding_config(&self) -> Config {
+        if let Some(newer) = self.reported.as_ref().filter(|report| report.end > self.log.end()) {
+            return newer.config.clone();
+        }
         let (index, newest) = self.log.config();
         let is_settled = index <= self.commit || newest.is_joint();
         plant!(self.settings, PreviousMembersIgnored, is_settled = true);
@@ -117,6 +121,11 @@ impl Core {
         members
     }
 
+    /// Keeps the report of the newest log, as it may name members that this node has forgotten.
+    pub fn keep_newest(&mut self, reports: &BTreeMap<NodeId, Report>) {
+        self.reported = reports.values().max_by_key(|report| report.end).cloned();
+    }
+
     /// The input with which a restored node takes part again, once it has these reports.
     pub fn forgotten(&self, reports: &BTreeMap<NodeId, Report>) -> Input {
         let term = reports.values().map(|report| report.term).fold(self.term(), Term::max);
@@ -153,7 +162,7 @@ impl Core {
         let Some(bound) = self.bound else { return };
         let stored = (self.log.term_at(self.durable).unwrap_or_default(), self.durable);
         if stored >= bound && self.is_term_durable() {
-            self.bound = None;
+            (self.bound, self.reported) = (None, None);
         }
     }
 

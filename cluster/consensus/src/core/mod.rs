@@ -70,6 +70,8 @@ pub struct Core {
     following: Following,
     /// The end of the newest log that this node may have had; see `loss`.
     bound: Option<LogEnd>,
+    /// See [`Core::keep_newest`]. It ends with the bound.
+    reported: Option<Report>,
     connected: BTreeSet<Identity>,
     /// See [`Core::excuse_voters`].
     excused: BTreeSet<Identity>,
@@ -197,6 +199,7 @@ impl Core {
             state: State::Follower,
             following: Following::default(),
             bound: None,
+            reported: None,
             connected: BTreeSet::new(),
             excused: BTreeSet::new(),
             vetoed: false,

@@ -17,6 +17,7 @@ impl Member {
     }
 
     pub(in super::super) fn disk_was_restored(&mut self, node: &mut Node, forgotten: CoreInput) {
+        self.core.keep_newest(&node.witness.reports);
         self.drive(node, forgotten);
     }
 
@@ -79,7 +80,7 @@ impl Member {
         (!self.core.unwilling_voters().iter().any(is_led)).then_some(damaged)
     }
 
-    fn log_end(&self) -> LogEnd {
+    pub(super) fn log_end(&self) -> LogEnd {
         let (last, last_term) = self.core.last();
         (last_term, last)
     }

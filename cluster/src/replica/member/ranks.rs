@@ -50,10 +50,9 @@ impl Member {
     /// While no leader is known: the connected node with the newest log and its ranks, if that log
     /// is newer than this node's and the ranks differ.
     pub(in super::super) fn newer_ranks<'n>(&self, node: &'n Node) -> Option<(NodeId, &'n Config)> {
-        let (last, term) = self.core.last();
         let heard = node.links.iter().filter_map(|(id, it)| Some((*id, it.ranks.heard.as_ref()?)));
         let (peer, (end, config)) = heard.max_by_key(|(_, (end, _))| *end)?;
-        let is_news = *end > (term, last) && config != self.core.config();
+        let is_news = *end > self.log_end() && config != self.core.config();
         (is_news && self.core.leader().is_none()).then_some((peer, config))
     }
 

@@ -199,6 +199,7 @@ impl Cluster {
         let core = &self.nodes[place].core;
         if core.unreported(reports).is_empty() {
             let input = core.forgotten(reports);
+            Arc::make_mut(&mut self.nodes[place]).core.keep_newest(reports);
             model.tally.note(Event::RestoredCleared);
             self.doubts[place] = Doubt::Cleared;
             self.input(model, place, input, Reach::Nobody);

@@ -2,7 +2,7 @@
 
 use quorate_consensus::{
     Config, Core, EntryIndex, HardState, Identity, Input, Member, Message, MessageBody, Output,
-    Settings, Start, Term,
+    Report, Settings, Start, Term,
 };
 
 use super::{append, is_clean, kill, leader_with_old_entry, led_by_first, noop, refusal};
@@ -128,6 +128,34 @@ fn a_node_that_forgot_entries_elects_nobody_without_them() {
     assert_eq!(world.core(forgetful).bound(), None);
     assert!(world.core(away).commit() > last);
     is_clean(&world);
+}
+
+/// Its copy is from the time when it was the only member.
+#[test]
+fn a_restored_node_waits_for_members_that_only_reports_name() {
+    let start = Start::genesis(Config::new(members(&[1])).unwrap());
+    let mut core = Core::new(Settings::default(), id(0), start, 0);
+    let (term, config) = (Term(2), Config::new(members(&[1, 1, 1])).unwrap());
+    let report = Report { end: (term, EntryIndex(9)), term, config };
+    let reports = [1, 2].map(|node| (id(node).node, report.clone())).into();
+    let mut out = Vec::new();
+    core.keep_newest(&reports);
+    core.step(0, core.forgotten(&reports), &mut out);
+    let mut pass = |core: &mut Core, seconds: std::ops::Range<u64>| {
+        for now in seconds.map(|second| second * 1_000) {
+            core.step(now, Input::Tick { random: 0 }, &mut out);
+            for output in std::mem::take(&mut out) {
+                if let Output::Persist { sequence, .. } = output {
+                    core.step(now, Input::Persisted { sequence }, &mut Vec::new());
+                }
+            }
+        }
+    };
+    pass(&mut core, 1..10);
+    assert_eq!((core.leader(), core.blocked_by()), (None, Some(vec![id(0)])));
+    core.accept_loss(Default::default());
+    pass(&mut core, 10..20);
+    assert_eq!((core.leader(), core.deciding_config().identities()), (Some(id(0)), vec![id(0)]));
 }
 
 #[test]
