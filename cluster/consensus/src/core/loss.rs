@@ -61,6 +61,15 @@ impl Core {
         self.bound = self.bound.min(Some(newest.max(self.log.end())));
     }
 
+    /// Whether a quorum is connected and has no leader. A restored node must also reach a quorum of
+    /// the newest reported log, or the others may be committing without it.
+    pub fn is_quorum_waiting(&self) -> bool {
+        let is_here = |who| who == self.identity || self.connected.contains(&who);
+        self.leader().is_none()
+            && self.connected_quorum()
+            && self.newer_report().is_none_or(|newer| newer.config.is_quorum(is_here))
+    }
+
     /// Names the members and peers that rule 3 does not wait for.
     pub fn excuse_voters(&mut self, excused: BTreeSet<Identity>) {
         self.excused = excused;
@@ -69,7 +78,7 @@ impl Core {
     /// The newest configuration, joined with the previous one while it is not committed. For a
     /// restored node it is that of the newest reported log, until its own log is as new.
     pub fn deciding_config(&self) -> Config {
-        if let Some(newer) = self.reported.as_ref().filter(|report| report.end > self.log.end()) {
+        if let Some(newer) = self.newer_report() {
             return newer.config.clone();
         }
         let (index, newest) = self.log.config();
@@ -130,6 +139,10 @@ impl Core {
     pub fn forgotten(&self, reports: &BTreeMap<NodeId, Report>) -> Input {
         let term = reports.values().map(|report| report.term).fold(self.term(), Term::max);
         Input::Forgot { bound: (term, EntryIndex::UNKNOWN), term }
+    }
+
+    fn newer_report(&self) -> Option<&Report> {
+        self.reported.as_ref().filter(|report| report.end > self.log.end())
     }
 
     /// This node may have forgotten entries up to `bound`, and votes up to `term`.

@@ -215,7 +215,7 @@ impl Replica {
             return;
         }
         if core.bound().is_some() {
-            let is_blocking = core.leader().is_none() && core.connected_quorum();
+            let is_blocking = core.is_quorum_waiting();
             if self.has_waited_enough(is_blocking) {
                 self.accept_loss();
             }

@@ -153,6 +153,10 @@ fn a_restored_node_waits_for_members_that_only_reports_name() {
     };
     pass(&mut core, 1..10);
     assert_eq!((core.leader(), core.blocked_by()), (None, Some(vec![id(0)])));
+    assert!(!core.is_quorum_waiting(), "the other two may be committing");
+    let mut with_peer = core.clone();
+    with_peer.step(10_000, Input::PeerUp { peer: id(1) }, &mut Vec::new());
+    assert!(with_peer.is_quorum_waiting());
     core.accept_loss(Default::default());
     pass(&mut core, 10..20);
     assert_eq!((core.leader(), core.deciding_config().identities()), (Some(id(0)), vec![id(0)]));
