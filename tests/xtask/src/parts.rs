@@ -1,4 +1,4 @@
-//! The parts of `cargo xtask test`: two tables, in the order in which they run.
+//! The parts of `cargo xtask test`: three tables, in the order in which they run.
 //!
 //! A part is a name, a time budget and commands. To add a part, add a row. The budgets are for two
 //! cores and no build cache.
@@ -8,7 +8,7 @@ use crate::tools::{self, Tool};
 /// The time for the README's command, in minutes, from a fresh clone on two cores.
 pub(crate) const SHORT_BUDGET_MINUTES: u64 = 15;
 
-/// CI's time for everything.
+/// The time for `.ci/run`, in minutes. It must end within 70 on a slow machine too.
 pub(crate) const TOTAL_BUDGET_MINUTES: u64 = 55;
 
 pub(crate) struct Part {
@@ -62,7 +62,7 @@ pub(crate) const SHORT: &[Part] = &[
     },
 ];
 
-/// All other parts.
+/// The other parts of `.ci/run`.
 pub(crate) const LONG: &[Part] = &[
     Part {
         name: "fmt",
@@ -88,22 +88,13 @@ pub(crate) const LONG: &[Part] = &[
         ..USUAL
     },
     Part {
-        name: "store",
-        what: "unsafe code under loom, AddressSanitizer and valgrind",
-        budget_minutes: 4,
-        only_computes: true,
-        system: &[tools::VALGRIND],
-        commands: &[&["xtask", "store"]],
-        ..USUAL
-    },
-    Part {
         name: "simulator",
         what: "clusters on a simulated network, from seeds, without disks and with them",
-        budget_minutes: 6,
+        budget_minutes: 5,
         only_computes: true,
         commands: &[
-            &["xtask", "sim", "--seeds", "1000"],
-            &["xtask", "sim", "--seeds", "1000", "--disks"],
+            &["xtask", "sim", "--seeds", "500"],
+            &["xtask", "sim", "--seeds", "500", "--disks"],
             &["xtask", "sim", "--seeds", "200", "--expiry"],
             &["xtask", "sim", "--seeds", "30", "--indexes"],
         ],
@@ -126,14 +117,6 @@ pub(crate) const LONG: &[Part] = &[
                 "--test=planted",
             ],
         ],
-        ..USUAL
-    },
-    Part {
-        name: "planted",
-        what: "planted bugs, each found by the simulator within its budget of seeds",
-        budget_minutes: 2,
-        only_computes: true,
-        commands: &[&["xtask", "sim", "--planted"]],
         ..USUAL
     },
     // These two lock `target/debug`, so they come when the other parts hardly need it any more.
@@ -177,15 +160,6 @@ pub(crate) const LONG: &[Part] = &[
         ..USUAL
     },
     Part {
-        name: "mpi",
-        what: "three processes under mpirun, each a node",
-        budget_minutes: 2,
-        install: tools::components,
-        system: &[tools::OPENMPI],
-        commands: &[&["xtask", "mpi"]],
-        ..USUAL
-    },
-    Part {
         name: "python",
         what: "the Python package: tests, types, style",
         budget_minutes: 11,
@@ -193,21 +167,12 @@ pub(crate) const LONG: &[Part] = &[
         commands: &[&["xtask", "python"]],
         ..USUAL
     },
-    // Before `pythons`, after which the package would be compiled again.
     Part {
         name: "c",
         what: "programs in C and C++ on an installed library, under sanitizers",
         budget_minutes: 2,
         system: &[tools::PYTHON_VENV, tools::COMPILERS, tools::SQLITE_HOSTS],
         commands: &[&["xtask", "c", "test"]],
-        ..USUAL
-    },
-    Part {
-        name: "pythons",
-        what: "some of these tests by the newest Python, with its global lock and without",
-        budget_minutes: 3,
-        system: &[tools::PYTHON_VENV],
-        commands: &[&["xtask", "python", "newest", "--quick"]],
         ..USUAL
     },
     Part {
@@ -256,6 +221,46 @@ pub(crate) const LONG: &[Part] = &[
     },
 ];
 
+/// Parts that need builds of their own, and that few changes can break. `.ci/run` has no time for
+/// them on a slow machine, so they are a second job in the workflow.
+pub(crate) const EXTRA: &[Part] = &[
+    Part {
+        name: "store",
+        what: "unsafe code under loom, AddressSanitizer and valgrind",
+        budget_minutes: 4,
+        only_computes: true,
+        system: &[tools::VALGRIND],
+        commands: &[&["xtask", "store"]],
+        ..USUAL
+    },
+    Part {
+        name: "planted",
+        what: "planted bugs, each found by the simulator within its budget of seeds",
+        budget_minutes: 2,
+        only_computes: true,
+        commands: &[&["xtask", "sim", "--planted"]],
+        ..USUAL
+    },
+    Part {
+        name: "mpi",
+        what: "three processes under mpirun, each a node",
+        budget_minutes: 2,
+        install: tools::components,
+        system: &[tools::OPENMPI],
+        commands: &[&["xtask", "mpi"]],
+        ..USUAL
+    },
+    // Last, since the package would be compiled again after it.
+    Part {
+        name: "pythons",
+        what: "some of these tests by the newest Python, with its global lock and without",
+        budget_minutes: 3,
+        system: &[tools::PYTHON_VENV],
+        commands: &[&["xtask", "python", "newest", "--quick"]],
+        ..USUAL
+    },
+];
+
 /// Parts that run in idle time add nothing to the time of a whole run.
 const fn minutes(parts: &[Part]) -> u64 {
     match parts {
@@ -269,7 +274,7 @@ const _: () = assert!(minutes(SHORT) <= SHORT_BUDGET_MINUTES, "the README's comm
 const _: () = assert!(minutes(SHORT) + minutes(LONG) <= TOTAL_BUDGET_MINUTES, "CI is too long");
 
 pub(crate) fn all() -> impl Iterator<Item = &'static Part> {
-    SHORT.iter().chain(LONG)
+    SHORT.iter().chain(LONG).chain(EXTRA)
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use std::sync::{Mutex, mpsc};
 use std::time::{Duration, Instant};
 use std::{iter, thread};
 
-use crate::parts::{self, LONG, Part, SHORT, SHORT_BUDGET_MINUTES, TOTAL_BUDGET_MINUTES};
+use crate::parts::{self, EXTRA, LONG, Part, SHORT, SHORT_BUDGET_MINUTES, TOTAL_BUDGET_MINUTES};
 use crate::process::{self, Scratch};
 use crate::tools::{self, Tool};
 use crate::{building, skipped};
@@ -38,12 +38,15 @@ pub(crate) struct Options {
     /// Run only these parts
     #[arg(group = "choice")]
     parts: Vec<String>,
-    /// Run the long parts too, as CI does. Some need root and system packages
+    /// Run the long and the extra parts too. Some need root and system packages
     #[arg(long, group = "choice")]
     all: bool,
     /// Run only the long parts
     #[arg(long, group = "choice")]
     long: bool,
+    /// Run only the extra parts
+    #[arg(long, group = "choice")]
+    extra: bool,
     /// Only name the parts, with their time budgets and system packages
     #[arg(long, group = "choice")]
     list: bool,
@@ -65,6 +68,7 @@ impl Options {
         Ok(match self {
             Options { all: true, .. } => parts::all().collect(),
             Options { long: true, .. } => LONG.iter().collect(),
+            Options { extra: true, .. } => EXTRA.iter().collect(),
             Options { parts, .. } if parts.is_empty() => SHORT.iter().collect(),
             _ => parts::all().filter(|part| self.parts.iter().any(|it| it == part.name)).collect(),
         })
@@ -103,8 +107,10 @@ fn list() -> String {
         }
     };
     lines.extend(SHORT.iter().map(describe));
-    lines.push(format!("\n`--all` adds these, and takes {TOTAL_BUDGET_MINUTES} minutes at most:"));
+    lines.push(format!("\n`--long`, {TOTAL_BUDGET_MINUTES} minutes together with those:"));
     lines.extend(LONG.iter().map(describe));
+    lines.push("\n`--extra`:".to_owned());
+    lines.extend(EXTRA.iter().map(describe));
     lines.join("\n") + "\n"
 }
 
@@ -265,10 +271,12 @@ mod tests {
     }
 
     #[test]
-    fn the_two_commands_of_ci_are_all_parts() {
+    fn the_three_commands_of_ci_are_all_parts() {
         let short = names(Options::default());
         let long = names(Options { long: true, ..Options::default() });
-        assert_eq!([short, long].concat(), names(Options { all: true, ..Options::default() }));
+        let extra = names(Options { extra: true, ..Options::default() });
+        let all = names(Options { all: true, ..Options::default() });
+        assert_eq!([short, long, extra].concat(), all);
         assert_eq!(names(Options::of(&["deny", "tidy"])), ["tidy", "deny"]);
     }
 
