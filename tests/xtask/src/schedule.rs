@@ -85,7 +85,8 @@ pub(crate) fn test(options: &Options) -> Result<(), String> {
     let start = Instant::now();
     let may_install = options.install || tools::may_install();
     let installed = find_packages(&parts, may_install);
-    let uses_idle_time = (options.all || options.long) && process::has_idle_priority();
+    let is_long = options.all || options.long || options.extra;
+    let uses_idle_time = is_long && process::has_idle_priority();
     let (beside, ahead): (Vec<_>, Vec<_>) =
         parts.iter().partition(|part| uses_idle_time && part.only_computes);
     let reports = run_side_by_side(&ahead, &beside, may_install);
