@@ -93,6 +93,23 @@ fn a_power_cut_in_async_mode_is_not_forgotten_by_a_change_to_sync() {
     assert!(!has_leader_within(&mut mini, 10_000), "neither has the acknowledged commit");
 }
 
+/// The question was sent on an earlier connection, by a peer that is no longer in question.
+#[test]
+fn a_late_question_about_a_disk_does_not_keep_a_new_node_from_its_leader() {
+    let disks = machines(3);
+    let mut mini = formed(&[1, 1, 1], &disks, true);
+    let leader = mini.leader().unwrap();
+    let (node, from) = ((leader + 1) % 3, mini.nodes[leader].identity);
+    let mut own = settings(node as u32, &[1, 1, 1]);
+    own.identity = Identity::new(node as u32, 777);
+    mini.reboot(own, Machine::default().open(true, 1));
+    mini.meet(node, leader);
+    mini.step(node, Input::Receive { from, message: PeerMessage::AskDisk });
+    mini.run(100);
+    assert!(mini.nodes[node].wants_links);
+    assert!(is_ready_within(&mut mini, &[0, 1, 2], 10_000));
+}
+
 /// A leader is cut off with entries that no other node gets, until the others elect a new leader.
 fn depose(mini: &mut Mini) -> (usize, Vec<usize>) {
     let old = mini.leader().unwrap();

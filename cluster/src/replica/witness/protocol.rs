@@ -149,8 +149,11 @@ impl Replica {
             // asked before it was cleared.
             _ => match aside.and_then(|aside| aside.told_at) {
                 Some(told_at) if self.node.now >= told_at + ASK_EVERY_MS => self.accuse(from),
-                None if !self.node.witness.is_in_question() => self.testify(from),
-                _ => {}
+                None if self.node.witness.is_in_question() => {}
+                None if matches!(self.stage, Stage::Member(_)) => self.testify(from),
+                // Only a testimony makes the peer reconnect, and a node without state has none.
+                None => self.relink(),
+                Some(_) => {}
             },
         }
         true
@@ -362,8 +365,7 @@ impl Replica {
             }
             // The question is resolved, but the sender does not know that and has dropped the link.
             (Testimony::Log { .. } | Testimony::Replaced, _) if self.node.is_linked(from) => {
-                self.break_links();
-                self.node.output(Output::Relink);
+                self.relink();
             }
             _ => {}
         }
@@ -458,6 +460,11 @@ impl Replica {
         let says = witness.says;
         self.remember();
         self.node.output(Output::Provenance(says));
+        self.node.output(Output::Relink);
+    }
+
+    fn relink(&mut self) {
+        self.break_links();
         self.node.output(Output::Relink);
     }
 
