@@ -151,8 +151,6 @@ pub use quorate_cluster::doctor;
 pub use quorate_cluster::forks;
 #[cfg(feature = "mpi")]
 pub use quorate_cluster::mpi;
-#[doc(hidden)]
-pub use quorate_engine::condvar;
 #[doc(inline)]
 pub use quorate_schema as schema;
 pub use quorate_schema::{
@@ -171,7 +169,9 @@ pub use quorate_engine::{
 };
 
 #[doc(hidden)]
-pub use quorate_cluster::{Channel, PARTS, RESCUED, check_key};
+pub use quorate_cluster::{
+    Channel, Client, ClientId, Departure, PARTS, RESCUED, ServiceRequest, check_key,
+};
 
 pub use quorate_cluster::{
     AdminAnswer, AdminClient, AdminClientError, AdminError, AdminRequest, AttachError,

@@ -5,8 +5,8 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{self, Path};
 
-use parking_lot::Mutex;
 use quorate_durable::{BEFORE_RECOVERY, Durability, FileWatch, Inspect, PARTS};
+use quorate_forks::locks::Mutex;
 use quorate_log::Key;
 use tracing::warn;
 

@@ -91,6 +91,8 @@ pub use procedure::{
     CallError, CallHandle, CallOptions, CallRequest, CallResult, Clock, Hindrances, Procedure,
     Procedures, QueueOptions, RUN_LIMIT, RanBatch,
 };
+#[doc(hidden)]
+pub use procedure::{Client, ClientId, Departure, ServiceRequest};
 pub use progress::{Opening, OpeningStep, Progress};
 pub use quorate_consensus::{NodeId, Role};
 pub use quorate_durable::doctor;

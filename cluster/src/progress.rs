@@ -4,8 +4,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use quorate_consensus::NodeId;
+use quorate_forks::locks::Mutex;
 
 use crate::status::{ClusterStatus, WaitingFor, list};
 

@@ -9,7 +9,7 @@ use std::task::{Wake, Waker};
 use std::thread::{self, JoinHandle, Thread};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use quorate::forks::locks::Mutex;
 use quorate::{
     Access, BeginError, CallError, ClusterMember, ClusterStatus, Connection, Database, Isolation,
     NodeId, Phase, StorageState,

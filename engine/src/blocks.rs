@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+use quorate_forks::locks::Mutex;
 use quorate_schema::ClassId;
 
 use crate::clock;
@@ -72,51 +72,51 @@ impl Blocks {
     /// Takes up to `count` numbers from `least` on, and gives up the smaller ones. `counter` is the
     /// next autoid of the class, as far as the caller knows.
     pub(crate) fn take(&self, owner: Owner, least: u64, count: u64, counter: u64) -> Range<u64> {
-        let (mut block, now) = (self.block(owner), clock::now());
-        let Range { start, end } = block.free;
-        let is_outdated = counter > end && now - block.reserved_at > FRESH;
-        let first = if is_outdated { end } else { least.clamp(start, end) };
-        let taken = first..end.min(first.saturating_add(count));
-        block.free.start = taken.end;
-        block.count(taken.end - taken.start, now);
-        taken
+        self.with_block(owner, |block, now| {
+            let Range { start, end } = block.free;
+            let is_outdated = counter > end && now - block.reserved_at > FRESH;
+            let first = if is_outdated { end } else { least.clamp(start, end) };
+            let taken = first..end.min(first.saturating_add(count));
+            block.free.start = taken.end;
+            block.count(taken.end - taken.start, now);
+            taken
+        })
     }
 
     /// The numbers of the class that are left.
     pub(crate) fn free(&self, owner: Owner) -> Range<u64> {
-        self.block(owner).free.clone()
+        self.with_block(owner, |block, _| block.free.clone())
     }
 
     /// How many numbers a reservation should have beyond those that are needed now.
     pub(crate) fn spare(&self, owner: Owner) -> u64 {
-        let mut block = self.block(owner);
-        block.count(0, clock::now());
-        (block.demand.0 / TAKEN_PER_SPARE).min(SPARE_MAX)
+        self.with_block(owner, |block, now| {
+            block.count(0, now);
+            (block.demand.0 / TAKEN_PER_SPARE).min(SPARE_MAX)
+        })
     }
 
     /// Keeps the rest of a reservation whose first `taken` numbers the caller uses.
     pub(crate) fn keep(&self, owner: Owner, reserved: Range<u64>, taken: u64) {
         self.is_used.store(true, Ordering::Relaxed);
-        let (mut block, now) = (self.block(owner), clock::now());
-        block.count(taken, now);
-        // Another thread may have reserved greater numbers meanwhile.
-        if reserved.start >= block.free.end {
-            (block.free, block.reserved_at) = (reserved.start + taken..reserved.end, now);
-        }
+        self.with_block(owner, |block, now| {
+            block.count(taken, now);
+            // Another thread may have reserved greater numbers meanwhile.
+            if reserved.start >= block.free.end {
+                (block.free, block.reserved_at) = (reserved.start + taken..reserved.end, now);
+            }
+        });
     }
 
-    fn block(&self, owner: Owner) -> MappedMutexGuard<'_, Block> {
-        let empty = || {
-            let now = clock::now();
-            Block { owner, free: 0..0, reserved_at: now, demand: (0, now) }
-        };
-        MutexGuard::map(self.blocks.lock(), |blocks| {
-            let block = blocks.entry(owner.class).or_insert_with(empty);
-            if block.owner != owner {
-                *block = empty();
-            }
-            block
-        })
+    fn with_block<T>(&self, owner: Owner, work: impl FnOnce(&mut Block, Instant) -> T) -> T {
+        let mut blocks = self.blocks.lock();
+        let now = clock::now();
+        let empty = || Block { owner, free: 0..0, reserved_at: now, demand: (0, now) };
+        let block = blocks.entry(owner.class).or_insert_with(empty);
+        if block.owner != owner {
+            *block = empty();
+        }
+        work(block, now)
     }
 }
 

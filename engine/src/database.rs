@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use quorate_forks::locks::Mutex;
 use quorate_planted::plant;
 use quorate_schema::Dictionary;
 use quorate_store::{Reading, Versions};

@@ -10,7 +10,7 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use parking_lot::Mutex;
+use quorate_forks::locks::Mutex;
 use quorate_schema::Dictionary;
 
 use crate::dictionary_digest;

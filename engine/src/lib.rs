@@ -25,8 +25,6 @@ mod budget;
 mod certify;
 mod clock;
 mod commit_path;
-#[doc(hidden)]
-pub mod condvar;
 mod connection;
 mod database;
 mod dictionaries;

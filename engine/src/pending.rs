@@ -1,7 +1,7 @@
 //! Passes the numbers that new records got from the applier to the waiting transaction.
 
 use foldhash::HashMap;
-use parking_lot::Mutex;
+use quorate_forks::locks::Mutex;
 
 use crate::TransactionId;
 use crate::store::Given;

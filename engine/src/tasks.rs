@@ -14,10 +14,8 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use std::{io, thread};
 
-use parking_lot::Mutex;
 use quorate_forks::Thread;
-
-use crate::condvar::Condvar;
+use quorate_forks::locks::{Condvar, Mutex};
 
 /// The most threads of one database, even if it allows more connections.
 const THREADS_MAX: u32 = 256;

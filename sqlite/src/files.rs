@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Once, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use quorate::forks::locks::Mutex;
 use quorate::{Access, Database, Isolation, Value, forks};
 use rusqlite::{Connection, OpenFlags};
 

@@ -12,8 +12,8 @@ use std::ffi::c_int;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use quorate::Freshness;
+use quorate::forks::locks::Mutex;
 use rusqlite::ffi;
 
 use crate::file::File;

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use quorate::forks::locks::Mutex;
 use quorate::{AttachOptions, Credentials, Database, GuestError, GuestOptions, TlsParams, forks};
 
 use crate::{CLASSES, Error, Files, classes};
@@ -103,12 +103,12 @@ impl Place {
         });
         if is_lost && visit.retried.is_none_or(|at| at.elapsed() > REVISIT) {
             visit.retried = Some(Instant::now());
-            if let Ok(database) =
-                parking_lot::MutexGuard::unlocked(&mut visit, || self.open(name, may_create))
-                && database
-                    .connect_internal()?
-                    .fresh(quorate::Freshness::Linearizable, None)
-                    .is_ok()
+            if let Ok(database) = quorate::forks::locks::MutexGuard::unlocked(&mut visit, || {
+                self.open(name, may_create)
+            }) && database
+                .connect_internal()?
+                .fresh(quorate::Freshness::Linearizable, None)
+                .is_ok()
             {
                 return Ok(visit.files.insert(Files::of(&database)).clone());
             }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::ffi::c_int;
 use std::sync::{Arc, Weak};
 
-use parking_lot::Mutex;
+use quorate::forks::locks::Mutex;
 use rusqlite::ffi;
 
 use crate::Error;

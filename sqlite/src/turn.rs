@@ -8,9 +8,8 @@ use std::sync::Arc;
 use std::thread::Thread;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use quorate::Database;
-use quorate::condvar::Condvar;
+use quorate::forks::locks::{Condvar, Mutex};
 
 use crate::{Error, classes, clerk};
 

@@ -7,7 +7,7 @@ use std::ffi::{c_char, c_int};
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use quorate::forks::locks::Mutex;
 use rusqlite::ffi::{self, sqlite3_file, sqlite3_vfs};
 
 use crate::library::{bytes, c_string};

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use quorate::forks::locks::Mutex;
 use quorate::{Access, CommitError, Connection, Database, Isolation, Transaction};
 use self_cell::{MutBorrow, self_cell};
 

@@ -25,8 +25,11 @@ const BANS: &[Ban] = &[
     },
     Ban { needle: "Instant::now", folders: PURE, instead: "time passed in by the caller" },
     Ban { needle: "SystemTime::now", folders: PURE, instead: "time passed in by the caller" },
-    Ban { needle: "parking_lot::Condvar", folders: FORKED, instead: FORK_SAFE },
-    Ban { needle: "parking_lot::{Condvar", folders: FORKED, instead: FORK_SAFE },
+    Ban {
+        needle: "parking_lot",
+        folders: &["bindings/", "cluster/", "coordination/", "engine/", "sql", "server/"],
+        instead: "`forks::locks`: a child that is forked while a thread waits would crash",
+    },
     Ban {
         needle: "thread::Builder",
         folders: &["bindings/", "cluster/", "coordination/", "engine/", "monitor/", "server/"],
@@ -38,13 +41,6 @@ const BANS: &[Ban] = &[
     Ban { needle: "io::pipe", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
     Ban { needle: "unistd::pipe", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
 ];
-
-const FORK_SAFE: &str =
-    "that of the engine or of `std`: a child that is forked during this one's wait can crash";
-
-/// Folders whose threads sleep in programs that fork.
-const FORKED: &[&str] =
-    &["bindings/", "cluster/src/", "coordination/src/", "engine/src/", "engine/durable/src/"];
 
 /// Folders that write to sockets in a process where SIGPIPE may be deadly.
 const WITH_SOCKETS: &[&str] = &["cluster/", "coordination/", "monitor/", "bindings/"];

@@ -87,6 +87,7 @@ const LAYERS: &[Layer] = &[
             ("SystemTime", NO_CLOCK),
         ],
     },
+    Layer { folder: "engine/forks/src/locks.rs", ours: &[], foreign: Some(&["nix"]), words: &[] },
     Layer {
         folder: "engine/forks/",
         ours: &[],

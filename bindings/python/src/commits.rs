@@ -4,9 +4,9 @@ use std::pin::Pin;
 use std::task::Context;
 use std::time::Instant;
 
-use parking_lot::Mutex;
 use pyo3::prelude::*;
 use quorate::TransactionId;
+use quorate::forks::locks::Mutex;
 
 use crate::callers::is_greenlet;
 use crate::errors::OrRaise;

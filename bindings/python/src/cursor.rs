@@ -5,9 +5,9 @@ use std::ops::Bound as Limit;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use parking_lot::Mutex;
 use pyo3::prelude::*;
 use pyo3::types::{PyCapsule, PyTuple};
+use quorate::forks::locks::Mutex;
 use quorate::schema::{IndexId, IndexKind, Type};
 use quorate::{Error, Handle, Lookup, Position, Record, Value};
 

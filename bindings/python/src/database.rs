@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use parking_lot::Mutex;
 use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
+use quorate::forks::locks::Mutex;
 use quorate::{
     Access, CallError, CallOptions, ConnectError, Connection, FreshError, Freshness, Index,
     Interest, Isolation, Lookup, OpenError, Options, TransactionId,
@@ -596,7 +596,7 @@ impl Drop for Database {
             let_go(status::take_monitors(&self.monitors), self.process);
         }
         let_go(std::mem::take(&mut self.sessions), self.process);
-        let_go(self.tree.get_mut().take(), self.process);
+        let_go(self.tree.write().take(), self.process);
         let_go(self.node.get_mut().take(), self.process);
         let_go(std::mem::take(self.idle.get_mut()), self.process);
         let_go(self.inner.get_mut().take(), self.process);

@@ -3,9 +3,9 @@
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
+use quorate::forks::locks::Mutex;
 use quorate::{Event, EventKind, Interest, Lagged, Subscription};
 
 use crate::callers::is_greenlet;

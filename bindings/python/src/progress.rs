@@ -2,8 +2,8 @@
 
 use std::task::{Context, Poll};
 
-use parking_lot::Mutex;
 use pyo3::prelude::*;
+use quorate::forks::locks::Mutex;
 use quorate::{Index, Subscription};
 
 use crate::database::Database;

@@ -2,9 +2,9 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use parking_lot::Mutex;
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
+use quorate::forks::locks::Mutex;
 use quorate::{Error, Handle, Record, Rect, SearchProgress};
 
 use crate::cursor::was_there;

@@ -5,9 +5,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
+use quorate::forks::locks::Mutex;
 use quorate::{
     ClusterMember, ClusterStatus, Expiry, GuestInfo, Latency, NodeHealth, NodeId, Problem, Role,
     StorageState,

@@ -8,10 +8,10 @@ use std::sync::{Arc, OnceLock};
 use std::thread::{self, ThreadId};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use pyo3::exceptions::{PyResourceWarning, PyTypeError};
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
+use quorate::forks::locks::Mutex;
 use quorate::{
     Access, Acknowledge, CommitOptions, Connection, Error, Isolation, TransactionId, Value,
 };

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::thread;
 
-use parking_lot::Mutex;
+use quorate_forks::locks::Mutex;
 
 use crate::error::ClusterError;
 use crate::runtime::{Runtime, Shared};

@@ -6,7 +6,8 @@ use std::time::Duration;
 use super::Database;
 use super::route::Route;
 use crate::guest::{Guest, GuestError, GuestOptions, GuestStatus};
-use crate::procedure::{CallHandle, CallOptions, CallRequest};
+use crate::procedure::{CallHandle, CallOptions, CallRequest, ClientId, Departure, ServiceRequest};
+use crate::rights::UserRole;
 use crate::sweeper::{Order, Sweeper, Sweeping};
 
 impl Database {
@@ -71,7 +72,41 @@ impl Database {
         name: &str,
         service: impl Fn(&[u8]) -> Vec<u8> + Send + Sync + 'static,
     ) {
-        self.procedures.services.offer(name, Arc::new(service));
+        self.offer_deferred_service(name, UserRole::Writer, move |request| {
+            let answer = service(request.bytes());
+            request.answer(answer);
+        });
+    }
+
+    /// As [`Database::offer_service`], for clients with at least this role. `service` must return
+    /// quickly, but may keep the request and answer it later.
+    #[doc(hidden)]
+    pub fn offer_deferred_service(
+        &self,
+        name: &str,
+        least_role: UserRole,
+        service: impl Fn(ServiceRequest) + Send + Sync + 'static,
+    ) {
+        self.procedures.services.offer(name, least_role, Arc::new(service));
+    }
+
+    /// Calls `listener` when a guest or worker leaves this database. It replaces an earlier one of
+    /// this name, and has the same duties as a service. Clients that lose their connections because
+    /// this database closes are not reported as ended.
+    #[doc(hidden)]
+    pub fn on_departure(
+        &self,
+        name: &str,
+        listener: impl Fn(ClientId, Departure) + Send + Sync + 'static,
+    ) {
+        self.procedures.services.listen(name, Arc::new(listener));
+    }
+
+    /// The id by which services know this database.
+    #[doc(hidden)]
+    pub fn client_id(&self) -> ClientId {
+        let own = || self.procedures.services.own_client().id;
+        self.guest().map_or_else(own, |guest| guest.desk.client_id)
     }
 
     /// Asks a service of the node that this guest visits; any other database asks itself. Never
@@ -85,7 +120,7 @@ impl Database {
         let services = &self.procedures.services;
         let ask = |request| match self.guest() {
             Some(guest) => guest.desk.ask_service(request, limit),
-            None => Ok(CallHandle::done(services.answer(&request, self.visible_index()))),
+            None => services.ask(request, services.own_client(), &self.engine),
         };
         let asked = CallRequest::new(name, bytes, CallOptions::default()).and_then(ask);
         asked.unwrap_or_else(|error| CallHandle::done(Err(error)))

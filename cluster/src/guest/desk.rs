@@ -6,13 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, MutexGuard};
 use quorate_consensus::NodeId;
-use quorate_engine::condvar::Condvar;
 use quorate_engine::{
     Access, Acknowledge, BeginError, CommitError, CommitOptions, CommitPath, CommitTicket, Index,
     Outcome, SchemaChangeError, Submission, TransactionId,
 };
+use quorate_forks::locks::{Condvar, Mutex, MutexGuard};
 use quorate_schema::bytes::Writer;
 
 use super::calls::Call;
@@ -24,7 +23,7 @@ use crate::cancel::Canceller;
 use crate::error::{OutcomeError, RejectReason};
 use crate::fresh::{FreshError, Freshness};
 use crate::limits::WRITE_SET_BYTES_MAX;
-use crate::procedure::{Budget, CallError, CallHandle, CallRequest, QueueId};
+use crate::procedure::{Budget, CallError, CallHandle, CallRequest, ClientId, QueueId};
 use crate::runtime::Slot;
 use crate::transport::Waker;
 use crate::wire::guest::{Change, Request};
@@ -48,6 +47,7 @@ pub(crate) struct Desk {
     waker: Arc<Waker>,
     pub(super) timeout: Duration,
     pub(super) read_only: bool,
+    pub(crate) client_id: ClientId,
     /// Counts the ids of [`NOWHERE`].
     refused: AtomicU64,
     budget: Arc<Budget>,
@@ -85,6 +85,7 @@ impl Desk {
             waker,
             timeout: options.timeout,
             read_only: options.read_only,
+            client_id: ClientId::random(),
             refused,
             budget: Budget::new(CALLS_BYTES_MAX),
         }
@@ -224,7 +225,7 @@ impl Desk {
         request: CallRequest,
         limit: Duration,
     ) -> Result<CallHandle, CallError> {
-        self.may_call()?;
+        self.expect_rights()?;
         let (handle, reply) = CallHandle::pending(None);
         let request = Request::Service(Arc::new(request));
         self.ask(Question::new(request, Reply::Service(reply), limit.min(LIMIT_MAX)));
@@ -237,6 +238,10 @@ impl Desk {
                 "this guest or worker is read-only; nothing was written, leave out read_only";
             return Err(CallError::Refused { message: message.to_owned() });
         }
+        self.expect_rights()
+    }
+
+    fn expect_rights(&self) -> Result<(), CallError> {
         if self.state.lock().is_revoked {
             return Err(CommitError::Denied { reason: RejectReason::Revoked.to_string() }.into());
         }

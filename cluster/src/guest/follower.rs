@@ -53,6 +53,7 @@ pub(super) struct Follower {
     options: GuestOptions,
     questions: Questions,
     line: Option<Line>,
+    node_takes_ids: bool,
     /// The address that the program gave, and those that the cluster lists.
     given: String,
     listed: Vec<String>,
@@ -87,6 +88,7 @@ impl Follower {
             options,
             questions: Questions::default(),
             line: None,
+            node_takes_ids: false,
             given: address.to_owned(),
             listed: Vec::new(),
             cluster_id: 0,
@@ -108,6 +110,11 @@ impl Follower {
         loop {
             let mut state = self.desk.state();
             if state.is_leaving {
+                drop(state);
+                if let Some(line) = self.line.as_mut().filter(|_| self.node_takes_ids) {
+                    // If it is lost, the node waits for the timeouts.
+                    let _ = line.send(FromGuest::Goodbye.encode()).and_then(|()| line.flush());
+                }
                 return;
             }
             state.questions.drain(..).for_each(|question| self.questions.add(question));
@@ -247,12 +254,23 @@ impl Follower {
     }
 
     fn adopt(&mut self, found: Found) {
-        let Found { mut line, node, address, admitted, asked_at, takes_changes, takes_calls } =
-            found;
+        let Found {
+            mut line,
+            node,
+            address,
+            admitted,
+            asked_at,
+            takes_changes,
+            takes_calls,
+            takes_ids,
+        } = found;
         self.leave_node();
         (self.classes, self.questions.node_takes_changes) = (admitted.classes, takes_changes);
         self.questions.node_takes_calls = takes_calls;
-        if let Err(error) = self.watch.add(&mut line) {
+        self.node_takes_ids = takes_ids;
+        let identify = FromGuest::Identify(self.desk.client_id.0).encode();
+        let identified = if takes_ids { line.send(identify) } else { Ok(()) };
+        if let Err(error) = identified.and_then(|()| self.watch.add(&mut line)) {
             return self.lose(&error.to_string());
         }
         info!(node = node.0, address, "the guest follows a node");

@@ -26,7 +26,7 @@ use crate::wire::guest::{Answer, FromGuest, Request};
 
 /// The most requests that may be under way in each [lane](Question::lane), apart from those whose
 /// id is reserved already.
-const UNDER_WAY_MAX: [usize; 4] = [64, 256, 16, usize::MAX];
+const UNDER_WAY_MAX: [usize; 4] = [64, 256, 272, usize::MAX];
 
 /// The pause before the outcome of a commit is asked for again.
 const AGAIN: Duration = Duration::from_millis(100);

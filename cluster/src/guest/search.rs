@@ -11,7 +11,7 @@ use crate::credentials::Credentials;
 use crate::error::RejectReason;
 use crate::transport::Line;
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Visit};
-use crate::wire::{READS_GUEST_CALLS, READS_GUEST_CHANGES, READS_GUESTS};
+use crate::wire::{READS_CLIENT_IDS, READS_GUEST_CALLS, READS_GUEST_CHANGES, READS_GUESTS};
 
 /// A node that admitted the guest, and is sending its image.
 pub(super) struct Found {
@@ -25,6 +25,8 @@ pub(super) struct Found {
     pub(super) takes_changes: bool,
     /// Whether it takes their calls.
     pub(super) takes_calls: bool,
+    /// Whether it takes their ids and goodbyes.
+    pub(super) takes_ids: bool,
 }
 
 /// Tries `address`, then the others of the options. The error is that of `address`.
@@ -85,6 +87,7 @@ fn ask(
     let (client, admitted) = knock(address, timeout, credentials, visit, READS_GUESTS)?;
     let (node, takes_changes) = (client.node(), client.is_granted(READS_GUEST_CHANGES));
     let takes_calls = client.is_granted(READS_GUEST_CALLS);
+    let takes_ids = client.is_granted(READS_CLIENT_IDS);
     let line = client.into_line().map_err(GuestError::Io)?;
     Ok(Found {
         line,
@@ -94,6 +97,7 @@ fn ask(
         asked_at,
         takes_changes,
         takes_calls,
+        takes_ids,
     })
 }
 
@@ -105,8 +109,8 @@ pub(super) fn knock(
     visit: &Visit,
     needed: u64,
 ) -> Result<(AdminClient, Admitted), GuestError> {
-    let (addr, wanted) =
-        (address.to_owned(), READS_GUESTS | READS_GUEST_CHANGES | READS_GUEST_CALLS | needed);
+    let addr = address.to_owned();
+    let wanted = READS_GUESTS | READS_GUEST_CHANGES | READS_GUEST_CALLS | READS_CLIENT_IDS | needed;
     let mut client = AdminClient::dial(address, timeout, credentials, wanted)?;
     if !client.is_granted(needed) {
         return Err(GuestError::Unsupported { addr });

@@ -14,12 +14,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, RwLock};
 use quorate_engine::{
     Access, BeginError, CommitError, ConnectError, Connection, Database, Error, Index, Isolation,
     Transaction, TransactionId,
 };
 use quorate_forks::Thread;
+use quorate_forks::locks::{Mutex, RwLock};
 
 use super::batch::{BatchContext, Call};
 use super::{

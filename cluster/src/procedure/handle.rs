@@ -7,9 +7,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use parking_lot::Mutex;
 use quorate_engine::TransactionId;
-use quorate_engine::condvar::Condvar;
+use quorate_forks::locks::{Condvar, Mutex};
 use tracing::warn;
 
 use super::limits::Permit;

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use quorate_consensus::NodeId;
+use quorate_forks::locks::Mutex;
 
 use crate::health::Hindrance;
 

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use quorate_forks::locks::Mutex;
 
 use super::{
     ARGUMENTS, CALL_BYTES_CEILING, CALL_BYTES_MAX, CallError, CallOptions, CallRequest, QueueId,

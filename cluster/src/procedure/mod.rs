@@ -36,6 +36,7 @@ pub(crate) use alone::Alone;
 pub(crate) use handle::{Called, Reply};
 pub(crate) use limits::{Budget, Permit};
 pub(crate) use queues::QueueId;
+pub use services::{Client, ClientId, Departure, ServiceRequest};
 
 /// The most bytes of a call's arguments, and of its answer, unless [`CallOptions::max_bytes`] sets
 /// another limit.

@@ -6,7 +6,7 @@
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use quorate_forks::locks::Mutex;
 
 use crate::health::Warning;
 use crate::problem_kind::ProblemKind;

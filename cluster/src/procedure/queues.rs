@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use parking_lot::{Mutex, RwLock};
+use quorate_forks::locks::{Mutex, RwLock};
 
 use super::batch::BatchContext;
 use super::overruns::Overruns;

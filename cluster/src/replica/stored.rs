@@ -7,9 +7,9 @@
 use std::fmt;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use quorate_consensus::{Entry, EntryIndex, HardState, Identity};
 use quorate_engine::ImageStream;
+use quorate_forks::locks::Mutex;
 
 use super::message::ImageHead;
 use super::witness::Memory;

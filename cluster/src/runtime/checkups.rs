@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use quorate_consensus::{NodeId, Ticks};
 use quorate_engine::Index;
+use quorate_forks::locks::Mutex;
 use tracing::{info, warn};
 
 use super::Runtime;

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
-use parking_lot::Mutex;
 use quorate_forks::Thread;
+use quorate_forks::locks::Mutex;
 use tracing::error;
 
 use crate::event::ClusterEvent;

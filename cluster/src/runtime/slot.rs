@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::task;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use quorate_engine::{Acknowledged, CommitError, CommitTicket, Index, Outcome, wake_task};
+use quorate_forks::locks::Mutex;
 
 use super::wakeups::cohort::Cohort;
 use crate::error::OutcomeError;

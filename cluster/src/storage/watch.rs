@@ -9,8 +9,8 @@ use std::io;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use quorate_durable::Disks;
+use quorate_forks::locks::Mutex;
 use quorate_log::{Disk, File, Seal};
 
 use crate::health::Latency;

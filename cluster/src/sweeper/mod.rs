@@ -16,9 +16,9 @@ use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use quorate_engine::{CommitError, Database, Timekeeper};
 use quorate_forks::Thread;
+use quorate_forks::locks::Mutex;
 use tracing::warn;
 
 use crate::replica::{CLOCK_FRESH_MS, ClusterTime};

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::Mutex;
 use quorate_consensus::NodeId;
+use quorate_forks::locks::Mutex;
 use quorate_schema::bytes::Reader;
 
 use super::link::slot;

@@ -80,6 +80,9 @@ pub const READS_CLAIMS: u64 = 1 << 15;
 /// In a guest's hello and in its welcome: the program knows calls and services for guests.
 pub const READS_GUEST_CALLS: u64 = 1 << 16;
 
+/// In a guest's hello and in its welcome: the program knows clients' ids and goodbyes.
+pub const READS_CLIENT_IDS: u64 = 1 << 32;
+
 /// Capability: the program reads schemas with new words (`Dictionary::has_new_words`). No node or
 /// guest without it is admitted while the cluster's schema has any.
 pub const READS_NEW_WORDS: u64 = 1 << 17;

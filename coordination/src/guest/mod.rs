@@ -24,7 +24,7 @@ use std::task::{Context, Poll};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use quorate::forks::locks::Mutex;
 use quorate::{CallError, CallHandle, CallResult, Database};
 
 use self::account::{Account, Sent};

@@ -12,8 +12,8 @@ pub(crate) mod writes;
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use quorate::Database;
+use quorate::forks::locks::Mutex;
 
 use crate::error::Error;
 use crate::heartbeat::Timekeeper;

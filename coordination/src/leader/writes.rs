@@ -5,7 +5,7 @@
 //! requests of the call nothing. The answer may end early, but not before its first frame; the
 //! caller sends the other requests again.
 
-use parking_lot::Mutex;
+use quorate::forks::locks::Mutex;
 
 use super::Leader;
 use crate::acl::Id;

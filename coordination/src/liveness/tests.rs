@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use parking_lot::Mutex;
 use proptest::prelude::*;
+use quorate::forks::locks::Mutex;
 use quorate::{Database, DatabaseParams, Isolation};
 
 use super::report::{ENTRIES_MAX, Report};

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use parking_lot::RwLock;
 use quorate::forks::Thread;
+use quorate::forks::locks::RwLock;
 
 use super::place::{PAUSE, Place, if_exists, is_transient};
 use super::wait::{Bell, Deadline};

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use quorate::forks::locks::Mutex;
 
 use super::place::{Place, if_exists, sequence_number};
 use super::wait::Deadline;

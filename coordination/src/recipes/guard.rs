@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use quorate::forks::locks::Mutex;
 
 use super::claim::Claim;
 use super::place::{PAUSE, Place};

@@ -5,8 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::task::{Context, Wake, Waker};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-use quorate::condvar::Condvar;
+use quorate::forks::locks::{Condvar, Mutex};
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Deadline(Option<Instant>);

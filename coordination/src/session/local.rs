@@ -8,8 +8,8 @@ use std::task::{Context, Poll, Waker};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, MutexGuard};
 use quorate::forks::Thread;
+use quorate::forks::locks::{Mutex, MutexGuard};
 use quorate::{CallError, Connection, Interest, Outcome, Subscription, TransactionId};
 
 use super::lease::Moment;

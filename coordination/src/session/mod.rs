@@ -26,7 +26,7 @@ use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use quorate::forks::locks::Mutex;
 
 pub use self::lease::Lease;
 use self::lease::Moment;

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Sender, bounded};
 use mio::{Events, Poll, Token, Waker};
-use parking_lot::Mutex;
 use quorate::forks::Thread;
+use quorate::forks::locks::Mutex;
 
 use super::lease::Moment;
 use super::shared::{SessionState, Shared, Status};

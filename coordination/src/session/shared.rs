@@ -3,8 +3,7 @@
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, MutexGuard};
-use quorate::condvar::Condvar;
+use quorate::forks::locks::{Condvar, Mutex, MutexGuard};
 
 use super::lease::Moment;
 use super::options::SessionOptions;

@@ -16,12 +16,12 @@ use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use quorate_engine::{
     Acknowledged, Applier, Certified, CommitError, Index, Refusal, Remedy, Reservations,
     SchemaChangeError, Tail, TransactionId, Unwritten,
 };
 use quorate_forks::Thread;
+use quorate_forks::locks::Mutex;
 use quorate_log::{Entry, Log, LogError};
 use quorate_planted::plant;
 use quorate_schema::Dictionary;

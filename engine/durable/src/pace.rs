@@ -7,8 +7,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-use quorate_engine::condvar::Condvar;
+use quorate_forks::locks::{Condvar, Mutex};
 
 /// At first the writer rests this many times as long as it works. Three nodes that write
 /// checkpoints on one machine with two processors then use a tenth of the machine together.

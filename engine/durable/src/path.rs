@@ -5,12 +5,11 @@ use std::sync::{Arc, OnceLock};
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-use quorate_engine::condvar::Condvar;
 use quorate_engine::{
     Access, Acknowledge, Acknowledged, BeginError, CommitError, CommitOptions, CommitPath,
     CommitTicket, Index, Submission, TransactionId, wake_task,
 };
+use quorate_forks::locks::{Condvar, Mutex};
 
 use crate::keeper::StandIn;
 use crate::renewal::Renewal;

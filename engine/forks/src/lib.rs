@@ -25,6 +25,8 @@
 #![allow(unsafe_code)] // handlers of forks are registered with the C library, which calls them
 
 pub mod floats;
+#[doc(hidden)]
+pub mod locks;
 mod memory;
 mod passing;
 mod sending;

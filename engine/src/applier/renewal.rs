@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use parking_lot::MutexGuard;
+use quorate_forks::locks::MutexGuard;
 use quorate_schema::Dictionary;
 
 use super::{Applier, Unwritten};

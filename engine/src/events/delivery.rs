@@ -11,14 +11,13 @@ use std::task::Waker;
 use std::thread::{self, ThreadId};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use quorate_forks::Thread;
+use quorate_forks::locks::{Condvar, Mutex};
 use thiserror::Error;
 
 use super::Event;
 use super::queue::{Queue, wait_until};
 use super::subscription::{Lagged, Source};
-use crate::condvar::Condvar;
 use crate::transaction::panic_message;
 use crate::{Error, Index, clock};
 

@@ -30,7 +30,7 @@ mod subscription;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::MutexGuard;
+use quorate_forks::locks::MutexGuard;
 
 pub(crate) use delivery::Delivery;
 pub use delivery::{DeliveryError, Observer, ObserverPanicked};

@@ -10,11 +10,10 @@ use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Instant;
 
-use parking_lot::{Mutex, MutexGuard};
+use quorate_forks::locks::{Condvar, Mutex, MutexGuard};
 
 use super::event::{Change, Event};
 use crate::Index;
-use crate::condvar::Condvar;
 
 /// The capacity of a queue.
 #[derive(Clone, Copy, Debug)]

@@ -182,7 +182,7 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::task::{Wake, Waker};
 
-    use parking_lot::{Condvar, Mutex};
+    use quorate_forks::locks::{Condvar, Mutex};
     use quorate_schema::{Dictionary, Value};
 
     use super::*;

@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use quorate_forks::locks::Mutex;
 use quorate_schema::ClassId;
 
 use crate::digest::record_point;

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 
-use parking_lot::Mutex;
+use quorate_forks::locks::Mutex;
 use quorate_schema::Dictionary;
 
 use super::part;

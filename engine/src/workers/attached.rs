@@ -4,8 +4,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use quorate_forks::Descriptor;
+use quorate_forks::locks::Mutex;
 use quorate_schema::Dictionary;
 use quorate_store::{Mirror, Reading, SESSIONS_MAX};
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Release;
 use std::sync::mpsc::{self, Receiver};
 
-use parking_lot::Mutex;
+use quorate::forks::locks::Mutex;
 use quorate::{
     ClusterError, ClusterEvent, Connection, Error, ListenerHandle, NodeInfo, StorageState,
 };

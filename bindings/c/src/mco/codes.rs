@@ -3,7 +3,7 @@
 use std::ffi::c_int;
 use std::fmt::Display;
 
-use parking_lot::Mutex;
+use quorate::forks::locks::Mutex;
 
 use crate::border::border;
 use crate::results::{self, Answer, Failure};

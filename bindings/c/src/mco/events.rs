@@ -8,7 +8,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
-use parking_lot::{Mutex, RwLock};
+use quorate::forks::locks::{Mutex, RwLock};
 use quorate::schema::EventKind;
 use quorate::{Database, Interest, Subscription};
 
@@ -84,7 +84,7 @@ pub(super) fn announce(object: Obj, change: EventKind, when: c_int) -> Answer {
         session.handlers += 1;
         Ok((Arc::clone(&session.instance), object.class(tx), session.trans()))
     })?;
-    let _running = instance.events.running.read_recursive();
+    let _running = instance.events.running.read();
     let handlers = instance.events.handlers.lock().clone();
     let result = class.events.iter().try_for_each(|event| {
         let kind = match (event.kind, change) {
@@ -152,7 +152,15 @@ unsafe extern "C" fn quorate_mco_unregister(
         t.with(|session, tx| {
             session.writing(tx)?;
             let events = &session.instance.events;
-            let _idle = (session.handlers == 0).then(|| events.running.write());
+            // A waiting writer would keep out the handlers that a running handler causes.
+            let _idle = (session.handlers == 0).then(|| {
+                loop {
+                    match events.running.try_write() {
+                        Some(idle) => break idle,
+                        None => std::thread::park_timeout(std::time::Duration::from_micros(100)),
+                    }
+                }
+            });
             let mut all = events.handlers.lock();
             let before = all.len();
             all.retain(|it| it.event != event || !ptr::fn_addr_eq(it.function, function));

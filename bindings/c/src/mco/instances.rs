@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use quorate::forks::locks::Mutex;
 use quorate::{AttachOptions, Database, forks};
 
 use super::cluster::Node;
@@ -84,7 +84,7 @@ impl Instance {
     pub(super) fn close(&self) -> Answer {
         let sessions = self.sessions.lock();
         if *sessions > 0 {
-            let text = format_args!("`{}` has {sessions} connections, so disconnect", self.name);
+            let text = format_args!("`{}` has {} connections, so disconnect", self.name, *sessions);
             return Err(refused(E_OPENED_SESSIONS, text));
         }
         aside(|| {

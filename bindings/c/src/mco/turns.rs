@@ -7,8 +7,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use parking_lot::lock_api::RawMutex as _;
-use parking_lot::{Mutex, RawMutex};
+use quorate::forks::locks::{Condvar, Mutex};
 use quorate::{Channel, Database};
 
 use super::codes::{E_NOINSTANCE, E_TRANSACT, refused};
@@ -26,8 +25,7 @@ thread_local! {
 
 pub(super) struct Turns {
     pub(super) are_taken: bool,
-    /// Raw, since it is held from one call to another.
-    turn: RawMutex,
+    passed: Condvar,
     /// The address of its thread's `THREAD`.
     holder: Mutex<Option<usize>>,
     owner: Option<Mutex<Channel>>,
@@ -35,7 +33,7 @@ pub(super) struct Turns {
 
 impl Turns {
     pub(super) fn new(are_taken: bool) -> Turns {
-        Turns { are_taken, turn: RawMutex::INIT, holder: Mutex::new(None), owner: None }
+        Turns { are_taken, passed: Condvar::new(), holder: Mutex::new(None), owner: None }
     }
 
     pub(super) fn at_owner(database: &Database) -> Answer<Turns> {
@@ -61,15 +59,17 @@ impl Turns {
             return Ok(false);
         }
         let this = Some(THREAD.with(|own| std::ptr::from_ref(own).addr()));
-        if !self.turn.try_lock() {
-            if *self.holder.lock() == this {
+        let mut holder = self.holder.lock();
+        while holder.is_some() {
+            if *holder == this {
                 let text =
                     "this thread writes on another connection, so end that transaction first";
                 return Err(refused(E_TRANSACT, text));
             }
-            self.turn.lock();
+            self.passed.wait(&mut holder);
         }
-        *self.holder.lock() = this;
+        *holder = this;
+        drop(holder);
         let asked = self.owner.iter().map(Mutex::lock).try_for_each(|mut owner| {
             owner.send(&[0], &[]).and_then(|()| owner.receive().map(drop))
         });
@@ -78,12 +78,12 @@ impl Turns {
 
     /// Does nothing unless the turn is taken.
     pub(super) fn pass(&self) {
-        if self.holder.lock().take().is_some() {
+        let mut holder = self.holder.lock();
+        if holder.take().is_some() {
             if let Some(owner) = &self.owner {
                 let _ = owner.lock().send(&[0], &[]); // the next `take` reports a lost owner
             }
-            // SAFETY: it is locked while there is a holder, and any thread may unlock it.
-            unsafe { self.turn.unlock() };
+            self.passed.notify_one();
         }
     }
 }

@@ -17,8 +17,8 @@ use std::hash::BuildHasherDefault;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use parking_lot::Mutex;
 use pyo3::prelude::*;
+use quorate::forks::locks::Mutex;
 use quorate::{Handle, MultiplyHasher};
 
 use crate::errors::OrRaise;

@@ -5,9 +5,9 @@
 
 use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList, PyTuple};
+use quorate::forks::locks::{Mutex, MutexGuard};
 use quorate_sql::Batch;
 
 use super::session::{SqlSession, in_use, misuse};

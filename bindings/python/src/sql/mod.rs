@@ -16,9 +16,9 @@ mod values;
 
 use std::sync::Weak;
 
-use parking_lot::Mutex;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
+use quorate::forks::locks::Mutex;
 
 pub(crate) use self::cursor::SqlCursor;
 pub(crate) use self::running::Interrupter;

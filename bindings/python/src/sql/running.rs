@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use pyo3::prelude::*;
+use quorate::forks::locks::Mutex;
 use quorate_sql::{Error, ErrorKind, Session};
 
 use super::shape::{Inserts, Kind, Shape};

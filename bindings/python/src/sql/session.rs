@@ -4,10 +4,10 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
-use parking_lot::{Mutex, MutexGuard};
 use pyo3::prelude::*;
 use pyo3::types::{PyList, PyTuple};
 use quorate::Connection;
+use quorate::forks::locks::{Mutex, MutexGuard};
 use quorate_sql::{AwaitedRow, Batch};
 
 use super::cursor::Aside;

@@ -7,9 +7,9 @@ mod watch;
 
 use std::sync::{Arc, Weak};
 
-use parking_lot::{Mutex, RwLock};
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
+use quorate::forks::locks::{Mutex, RwLock};
 use quorate_coordination::{self as tree, Coordination, Error, TreeOptions};
 
 pub(crate) use self::options::tree_options;

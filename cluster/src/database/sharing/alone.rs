@@ -16,7 +16,7 @@ use quorate_forks::Thread;
 
 use super::super::Database;
 use super::host::{Answering, answer};
-use crate::procedure::{Alone, CallHandle, CallRequest, QueueId};
+use crate::procedure::{Alone, CallHandle, CallRequest, Client, ClientId, QueueId};
 use crate::wire::guest::{Answer, FromGuest, FromNode, Request, Standing};
 
 pub(super) const THREAD: &str = "quorate-requests";
@@ -37,6 +37,7 @@ pub(super) struct AloneRequests<'s, 'e> {
     alone: &'e Alone,
     scope: &'s Scope<'s, 'e>,
     waker: Waker,
+    client: Arc<Client>,
     lanes: BTreeMap<Lane, Sender<Job<'s>>>,
     /// By token: the calls that wait for the disk.
     calls: Vec<(u64, CallHandle)>,
@@ -49,18 +50,34 @@ impl<'s, 'e> AloneRequests<'s, 'e> {
         (database, alone): (&'e Database, &'e Alone),
         scope: &'s Scope<'s, 'e>,
         waker: Waker,
+        process: u32,
     ) -> Self {
+        let client = Arc::new(Client::process(ClientId::random(), process));
         let (lanes, calls, answers) = Default::default();
-        Self { database, alone, scope, waker, lanes, calls, answers, of_lanes: mpsc::channel() }
+        Self {
+            database,
+            alone,
+            scope,
+            waker,
+            client,
+            lanes,
+            calls,
+            answers,
+            of_lanes: mpsc::channel(),
+        }
     }
 
     fn begin(&mut self, token: u64, request: Request) -> io::Result<()> {
         let database = self.database;
         let known = match request {
             Request::Fresh { .. } => Answer::Fresh(Ok(())),
-            Request::Service(request) => Answer::Call(
-                database.procedures.services.answer(&request, database.visible_index()),
-            ),
+            Request::Service(request) => {
+                let request = Arc::unwrap_or_clone(request);
+                let asked = database.procedures.services.ask(request, &self.client, database);
+                self.calls
+                    .push((token, asked.unwrap_or_else(|error| CallHandle::done(Err(error)))));
+                return Ok(());
+            }
             Request::Call { request, .. } => {
                 return self.call(token, Arc::unwrap_or_clone(request));
             }
@@ -121,7 +138,8 @@ impl Answering for AloneRequests<'_, '_> {
                 self.answers
                     .extend([FromNode::Pong(at_ms, Standing::default()), FromNode::Receiving]);
             }
-            FromGuest::Heard(_) => {}
+            FromGuest::Identify(id) => Arc::make_mut(&mut self.client).id = ClientId(id),
+            FromGuest::Heard(_) | FromGuest::Goodbye => {}
             _ => return Err(io::Error::other("a message for a node")),
         }
         Ok(())

@@ -7,12 +7,12 @@ use std::sync::{Arc, mpsc};
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use quorate_durable::{BackupError, BackupInfo, backup_giving_way};
 use quorate_engine::{
     Acknowledge, CommitError, CommitHandle, CommitOptions, Committed, Index, TransactionId, Workers,
 };
 use quorate_forks::Thread;
+use quorate_forks::locks::Mutex;
 use quorate_schema::bytes::Writer;
 
 use super::House;

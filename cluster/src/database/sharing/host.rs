@@ -19,6 +19,7 @@ use quorate_forks::{receive_descriptors, send_descriptors};
 use super::super::route::Route;
 use super::House;
 use super::alone::AloneRequests;
+use crate::procedure::{ClientId, Departure};
 use crate::runtime::{Host, Requests, UNSENT_BYTES_MAX};
 use crate::transport::{Channel, Line, Watch, task_waker};
 use crate::wire::guest::worker::{GREETING, Offer, encoded};
@@ -57,6 +58,8 @@ struct Served<'h> {
     reaches: Vec<(u64, Index, Instant, Duration)>,
     /// The answers that wait behind events.
     answers: Vec<FromNode>,
+    client: Option<ClientId>,
+    said_goodbye: bool,
 }
 
 pub(super) fn serve(house: &House, channel: Channel, process: u32) -> io::Result<()> {
@@ -64,8 +67,17 @@ pub(super) fn serve(house: &House, channel: Channel, process: u32) -> io::Result
     let mut line = admit(house, channel, process)?;
     watch.add(&mut line)?;
     let (relay, (commits, reaches, answers)) = (Relay::new(&house.workers), Default::default());
-    let served =
-        Served { house, line, waker: task_waker(&waker), relay, commits, reaches, answers };
+    let mut served = Served {
+        house,
+        line,
+        waker: task_waker(&waker),
+        relay,
+        commits,
+        reaches,
+        answers,
+        client: None,
+        said_goodbye: false,
+    };
     let ended = match database.route.clone() {
         Route::Cluster { shared, procedures, budget, .. } => {
             let host =
@@ -73,12 +85,27 @@ pub(super) fn serve(house: &House, channel: Channel, process: u32) -> io::Result
             served.run(watch, &mut Requests::new(&host))
         }
         Route::Alone(alone) => thread::scope(|scope| {
-            served
-                .run(watch, &mut AloneRequests::new((database, &alone), scope, task_waker(&waker)))
+            served.run(
+                watch,
+                &mut AloneRequests::new((database, &alone), scope, task_waker(&waker), process),
+            )
         }),
         Route::Guest(_) => unreachable!("a guest is opened without `Options`"),
     };
-    house.workers.list(); // frees its snapshots if its process has ended
+    // Listing also frees the snapshots of a process that has ended.
+    let is_gone = |_| {
+        thread::park_timeout(NAP);
+        house.workers.list().iter().all(|worker| worker.process != process)
+    };
+    if let Some(client) = served.client {
+        let services = &database.procedures.services;
+        if !matches!(database.route, Route::Cluster { .. }) {
+            services.announce(client, Departure::Disconnected);
+        }
+        if served.said_goodbye || (0..20).any(is_gone) {
+            services.announce(client, Departure::Ended);
+        }
+    }
     ended
 }
 
@@ -104,7 +131,7 @@ fn admit(house: &House, channel: Channel, process: u32) -> io::Result<Line> {
 }
 
 impl Served<'_> {
-    fn run(mut self, mut watch: Watch, requests: &mut dyn Answering) -> io::Result<()> {
+    fn run(&mut self, mut watch: Watch, requests: &mut dyn Answering) -> io::Result<()> {
         loop {
             self.line.excuse_silence(); // a frozen worker goes on later
             let has_read = self.line.read()?;
@@ -122,6 +149,11 @@ impl Served<'_> {
                             Duration::from_millis(limit_ms),
                         ));
                     }
+                    FromGuest::Identify(id) => {
+                        self.client = Some(ClientId(id));
+                        requests.hear(FromGuest::Identify(id))?;
+                    }
+                    FromGuest::Goodbye => self.said_goodbye = true,
                     other => requests.hear(other)?,
                 }
             }

@@ -24,9 +24,9 @@ use std::thread::{self, JoinHandle, ThreadId};
 use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, poll};
-use parking_lot::Mutex;
 use quorate_engine::{WorkerInfo, Workers};
 use quorate_forks::Thread;
+use quorate_forks::locks::Mutex;
 use quorate_forks::{Descriptor, Unshared, receive_descriptors};
 use socket2::SockRef;
 use tracing::{debug, warn};

@@ -10,12 +10,12 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use quorate_durable::{BackupError, BackupInfo};
 use quorate_engine::{
     Acknowledge, Acknowledged, CommitError, CommitOptions, CommitTicket, Handed, Index, Owner,
     TransactionId,
 };
+use quorate_forks::locks::Mutex;
 use quorate_forks::{Descriptor, send_descriptors};
 
 use super::super::UNNAMED;

@@ -107,6 +107,7 @@ impl Tether {
         })?;
         self.cluster_id = cluster_id;
         let mut line = channel.into_line()?;
+        line.send(FromGuest::Identify(self.errands.desk.client_id.0).encode())?;
         self.watch.add(&mut line)?;
         self.errands.set_door(door.map(|door| (door, offer.names_commits)));
         (self.line, self.due_at) = (Some(line), asked_at);
@@ -128,6 +129,11 @@ impl Tether {
         loop {
             let mut state = self.errands.desk.state();
             if state.is_leaving {
+                drop(state);
+                if let Some(line) = &mut self.line {
+                    // If it is lost, the owner waits for the end of this process.
+                    let _ = line.send(FromGuest::Goodbye.encode()).and_then(|()| line.flush());
+                }
                 return;
             }
             state.questions.drain(..).for_each(|question| self.questions.add(question));

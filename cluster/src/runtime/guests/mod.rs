@@ -9,6 +9,7 @@
 //! does not know that guests exist: their commits and calls are those of this node.
 
 mod backup;
+mod feed;
 mod requests;
 mod visit;
 
@@ -26,7 +27,9 @@ use crate::procedure::Budget;
 use crate::transport::{Waker, Watch};
 use crate::wall_clock::unix_ms;
 use crate::wire::guest::Standing;
-use crate::wire::{READS_GUEST_CALLS, READS_GUEST_CHANGES, READS_NEW_WORDS, WANTS_BACKUP};
+use crate::wire::{
+    READS_CLIENT_IDS, READS_GUEST_CALLS, READS_GUEST_CHANGES, READS_NEW_WORDS, WANTS_BACKUP,
+};
 
 pub(crate) use requests::Requests;
 pub(crate) use visit::{Host, UNSENT_BYTES_MAX};
@@ -91,7 +94,8 @@ impl Runtime {
         if self.guests.running(is_backup).count() >= limit as usize {
             return self.transport().refuse_guest(token, limit);
         }
-        let granted = reads & (READS_GUEST_CALLS | READS_GUEST_CHANGES | WANTS_BACKUP);
+        let granted =
+            reads & (READS_CLIENT_IDS | READS_GUEST_CALLS | READS_GUEST_CHANGES | WANTS_BACKUP);
         let Some(line) = self.transport().release_guest(token, version, granted) else { return };
         self.guests.count += 1;
         let caller = line.caller().clone();

@@ -30,7 +30,7 @@ use super::super::{Shared, unavailable};
 use super::visit::{Host, TICK, UNSENT_BYTES_MAX};
 use crate::error::OutcomeError;
 use crate::fresh::{FreshError, Freshness};
-use crate::procedure::{CallError, CallHandle, CallRequest};
+use crate::procedure::{CallError, CallHandle, CallRequest, Client, ClientId, Departure};
 use crate::reason::QuorumReason;
 use crate::rights::{AUDIT, Denied, REVOKED_CLASS};
 use crate::transport::{Line, task_waker};
@@ -66,6 +66,8 @@ pub(crate) struct Requests<'h> {
     waker: task::Waker,
     /// The node's count of long work when the guest was last told of it, and the time then.
     worked: (u64, Instant),
+    client: Arc<Client>,
+    departure: Departure,
 }
 
 enum Awaited {
@@ -95,7 +97,20 @@ impl<'h> Requests<'h> {
         let (under_way, queued, reserved) = Default::default();
         let waker = task_waker(&host.waker);
         let worked = (host.shared.excused_ms.load(Ordering::Relaxed), Instant::now());
-        Self { host, under_way, queued, reserved, ping: None, was_denied: false, waker, worked }
+        let client = Arc::new(Client::guest(ClientId::random(), &host.caller));
+        let departure = Departure::Disconnected;
+        Self {
+            host,
+            under_way,
+            queued,
+            reserved,
+            ping: None,
+            was_denied: false,
+            waker,
+            worked,
+            client,
+            departure,
+        }
     }
 
     /// True if a commit waits for room. This thread is not woken when there is room, so it polls.
@@ -113,6 +128,14 @@ impl<'h> Requests<'h> {
                 self.ping = Some((at_ms, slot));
             }
             FromGuest::Ping(_) => {}
+            FromGuest::Identify(id) => {
+                let client = Arc::make_mut(&mut self.client);
+                client.id = ClientId(id);
+                if self.host.number == 0 {
+                    client.name.clone_from(&self.host.caller.address);
+                }
+            }
+            FromGuest::Goodbye => self.departure = Departure::Ended,
             FromGuest::Heard(id) => {
                 if self.reserved.get(&id.sequence).is_some_and(|reservation| reservation.id == id) {
                     self.reserved.remove(&id.sequence);
@@ -232,10 +255,10 @@ impl<'h> Requests<'h> {
                 self.call(id, request, limit).map_or_else(refused, Awaited::Call)
             }
             Request::Service(request) => {
-                let visible = self.host.applier.database().visible_index();
-                Awaited::Known(Answer::Call(
-                    self.host.procedures.services.answer(&request, visible),
-                ))
+                let (request, database) =
+                    (Arc::unwrap_or_clone(request), self.host.applier.database());
+                let asked = self.host.procedures.services.ask(request, &self.client, database);
+                asked.map_or_else(|error| Awaited::Known(Answer::Call(Err(error))), Awaited::Call)
             }
         }
     }
@@ -372,6 +395,7 @@ impl<'h> Requests<'h> {
 
 impl Drop for Requests<'_> {
     fn drop(&mut self) {
+        self.host.procedures.services.announce(self.client.id, self.departure);
         let until = Instant::now() + GRACE;
         // Also the unused ids: the guest cannot know whether its commit has arrived.
         for sequence in self.reserved.keys() {

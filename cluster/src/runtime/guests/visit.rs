@@ -1,21 +1,19 @@
 //! The thread that serves one guest: admits it, and sends it an image and the commits after that.
-//!
-//! More is taken from the tap only while little waits for the socket. So a slow guest fills its
-//! tap, which ends at its limit; the guest then gets a new image once it reads again.
 
 use std::io;
 use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, MutexGuard};
-use quorate_engine::{Applier, Tap, TapEnd, Tapped};
+use quorate_engine::Applier;
 use quorate_forks::Thread;
+use quorate_forks::locks::{Mutex, MutexGuard};
 use quorate_schema::Dictionary;
-use tracing::{info, warn};
+use tracing::info;
 
 use super::super::Shared;
 use super::backup;
+use super::feed::{Feed, PAUSE, TAKES_A_TURN, TOO_OLD};
 use super::requests::Requests;
 use crate::procedure::{Budget, Procedures};
 use crate::rights::{AUDIT, Caller, UserRole};
@@ -25,21 +23,12 @@ use crate::wire::guest::{Admitted, FromGuest, FromNode, Standing, Visit, stored_
 /// Nothing more is queued for the socket while this many bytes wait for it.
 pub(crate) const UNSENT_BYTES_MAX: usize = 1 << 20;
 
-/// The most items that are taken from the tap before the guest's messages are read again.
-const TAKES_A_TURN: usize = 4096;
-
 /// The longest wait, after which silence is noticed.
 pub(super) const TICK: Duration = Duration::from_millis(500);
 
 /// While commits flow the thread looks for more after this long, so that the listener need not wake
 /// it for each.
 const NAP: Duration = Duration::from_millis(1);
-
-/// The pause before a guest that fell behind gets its next image.
-const PAUSE: Duration = Duration::from_millis(250);
-
-const TOO_OLD: &str = "its schema has rules of expiry, or nocase, vector, prefix or spatial \
-                       indexes, which the guest's release cannot read; upgrade the guest";
 
 /// The node, as the thread of one guest needs it.
 pub(crate) struct Host {
@@ -93,7 +82,11 @@ impl Host {
 
     /// The stored names of the classes that the guest may read, among those that it has chosen;
     /// `None` for all. Rights go by present names, which a schema change can pass to other classes.
-    fn readable(&self, dictionary: &Dictionary, chosen: Option<&[String]>) -> Option<Vec<String>> {
+    pub(super) fn readable(
+        &self,
+        dictionary: &Dictionary,
+        chosen: Option<&[String]>,
+    ) -> Option<Vec<String>> {
         let Some(listed) = &self.caller.classes else { return chosen.map(<[_]>::to_vec) };
         let mut names = stored_names(dictionary, listed);
         names.retain(|name| chosen.is_none_or(|chosen| chosen.contains(name)));
@@ -117,14 +110,6 @@ impl Host {
         self.audit(&format!("refused a guest: {why}"));
         Some(if self.knows_roles { FromNode::Denied(why) } else { FromNode::Unable(why) })
     }
-}
-
-/// The data on its way to the guest.
-struct Feed {
-    /// The chosen classes, by their stored names.
-    classes: Option<Vec<String>>,
-    tap: Option<Tap>,
-    next_tap_at: Instant,
 }
 
 /// Serves a guest until it goes or the node ends. `arrival` is the node's cluster, if it holds its
@@ -155,7 +140,7 @@ fn run(
         line.flush()?;
         return Err(io::Error::other("this node cannot serve it"));
     };
-    let feed = Feed { classes, tap: None, next_tap_at: Instant::now() };
+    let feed = Feed::new(classes);
     let line = Mutex::new(line);
     thread::scope(|scope| {
         let (_is_serving, has_ended) = mpsc::channel();
@@ -272,47 +257,4 @@ fn admit(host: &Host, visit: &Visit, (cluster_id, standing): (Option<u128>, Stan
     let classes = host.readable(dictionary, classes.as_deref());
     let (name, ddl) = (host.applier.database().name().to_owned(), dictionary.to_kept_ddl());
     FromNode::Admitted(Admitted { cluster_id, name, ddl, classes, standing })
-}
-
-impl Feed {
-    /// Queues the tap's items, as far as there is room; returns how many it took.
-    fn send(&mut self, host: &Host, line: &mut Line) -> io::Result<usize> {
-        let (mut taken, mut reached) = (0, None);
-        while taken < TAKES_A_TURN && line.unsent_bytes() < UNSENT_BYTES_MAX {
-            match self.tap.as_mut().map(Tap::take) {
-                None if Instant::now() < self.next_tap_at || reached.is_some() => break,
-                None => line.send(self.open(host)?.encode())?,
-                Some(Tapped::Piece(piece)) => line.send(FromNode::Piece(piece).encode())?,
-                Some(Tapped::Commit(index, write_set)) => {
-                    reached = None;
-                    line.send(FromNode::Commit(index, write_set).encode())?;
-                }
-                Some(Tapped::Reached(index)) => reached = Some(index),
-                Some(Tapped::Ended(end)) => {
-                    self.tap = None;
-                    if end == TapEnd::Behind {
-                        warn!(from = line.whence(), "a guest fell behind, and starts again");
-                        self.next_tap_at = Instant::now() + PAUSE;
-                    }
-                }
-                Some(_) => break,
-            }
-            taken += 1;
-        }
-        reached.map_or(Ok(()), |index| line.send(FromNode::Reached(index).encode()))?;
-        Ok(taken)
-    }
-
-    fn open(&mut self, host: &Host) -> io::Result<FromNode> {
-        let waker = Arc::clone(&host.waker);
-        let tap = host.applier.tap(host.queue_bytes, move || drop(waker.wake()));
-        if tap.dictionary().has_new_words() && !host.knows_words {
-            return Err(io::Error::other(TOO_OLD)); // its next visit is told so
-        }
-        let tap = self.tap.insert(tap);
-        if let Some(classes) = host.readable(tap.dictionary(), self.classes.as_deref()) {
-            tap.choose(&classes);
-        }
-        Ok(FromNode::Image(tap.dictionary().to_kept_ddl()))
-    }
 }

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use parking_lot::MutexGuard;
 use quorate_engine::{
     Access, Acknowledge, BeginError, CommitError, CommitOptions, CommitPath, CommitTicket,
     DecodedWriteSet, Submission, TransactionId, effort_us,
 };
+use quorate_forks::locks::MutexGuard;
 
 use super::super::command::Command;
 use super::super::slot::{CommitResult, CommitSlot, Slot};

@@ -22,9 +22,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, MutexGuard};
 use quorate_engine::CommitError;
-use quorate_engine::condvar::Condvar;
+use quorate_forks::locks::{Condvar, Mutex, MutexGuard};
 
 use super::admin::AdminReply;
 use super::command::Command;

@@ -22,8 +22,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use quorate_consensus::Ticks;
+use quorate_forks::locks::Mutex;
 
 use crate::error::ClusterError;
 use crate::runtime::{Input, Runtime, waiting_failed};

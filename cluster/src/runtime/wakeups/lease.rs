@@ -27,9 +27,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use quorate_engine::CommitTicket;
-use quorate_engine::condvar::Condvar;
+use quorate_forks::locks::{Condvar, Mutex};
 
 use crate::backoff::{Backoff, Rest};
 use crate::runtime::slot::{CommitResult, CommitSlot};

@@ -17,7 +17,7 @@ use std::io::IoSlice;
 use std::sync::Arc;
 
 use mio::Token;
-use parking_lot::Mutex;
+use quorate_forks::locks::Mutex;
 use tracing::warn;
 
 use super::super::Ready;

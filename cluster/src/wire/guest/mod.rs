@@ -55,6 +55,10 @@ pub(crate) enum FromGuest {
     Heard(TransactionId),
     /// The changes that a worker's subscribers want from now on.
     Wish(Arc<[u8]>),
+    /// The client's id, before its first request; only for a node with `READS_CLIENT_IDS`.
+    Identify(u128),
+    /// The client ends for good; only for a node with `READS_CLIENT_IDS`.
+    Goodbye,
 }
 
 /// A guest's first message.
@@ -99,7 +103,9 @@ impl Request {
             Self::Fresh { .. } | Self::Reach { .. } => UserRole::Reader,
             // A question for an outcome can keep another caller's transaction from committing.
             Self::Reserve | Self::Submit { .. } | Self::Outcome(_) => UserRole::Writer,
-            Self::Call { .. } | Self::Service(_) | Self::Await { .. } => UserRole::Writer,
+            Self::Call { .. } | Self::Await { .. } => UserRole::Writer,
+            // Each service has a least role of its own.
+            Self::Service(_) => UserRole::Reader,
             Self::Change(_) => UserRole::Operator,
         }
     }
@@ -219,6 +225,8 @@ wire_cases!(FromGuest, "no message of a guest", {
     12 (token, id: transaction_id, has_limit)
         => [Self::Ask(token, Request::Await { id, has_limit })],
     13 (token, index, limit_ms) => [Self::Ask(token, Request::Reach { index, limit_ms })],
+    14 (id) => [Self::Identify(id)],
+    15 () => [Self::Goodbye],
 });
 
 wire_enum!(FromNode, "no message of a node to a guest", {

@@ -1,6 +1,6 @@
 //! Two servers on one database, whose every step the test takes itself.
 
-use parking_lot::Mutex;
+use quorate::forks::locks::Mutex;
 use quorate::{Access, Database, DatabaseParams, Isolation};
 
 use crate::acl::Acl;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
-use parking_lot::Mutex;
+use quorate::forks::locks::Mutex;
 
 use super::*;
 use crate::session::tests::three_nodes;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 
-use parking_lot::Mutex;
+use quorate::forks::locks::Mutex;
 use quorate_monitor::http::{self, Signal};
 
 use super::admin::{self, AdminOptions, Question};

@@ -15,7 +15,7 @@ use std::net::TcpStream;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use quorate::forks::locks::Mutex;
 use rustls::crypto::CryptoProvider;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::SingleCertAndKey;

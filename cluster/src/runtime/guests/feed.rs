@@ -1,0 +1,79 @@
+//! The data on its way to one guest: an image, and the commits after it.
+//!
+//! More is taken from the tap only while little waits for the socket. So a slow guest fills its
+//! tap, which ends at its limit; the guest then gets a new image once it reads again.
+
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use quorate_engine::{Tap, TapEnd, Tapped};
+use tracing::warn;
+
+use super::visit::{Host, UNSENT_BYTES_MAX};
+use crate::transport::Line;
+use crate::wire::guest::FromNode;
+
+/// The most items that are taken from the tap before the guest's messages are read again.
+pub(super) const TAKES_A_TURN: usize = 4096;
+
+/// The pause before a guest that fell behind gets its next image.
+pub(super) const PAUSE: Duration = Duration::from_millis(250);
+
+pub(super) const TOO_OLD: &str = "its schema has rules of expiry, or nocase, vector, prefix or spatial \
+     indexes, which the guest's release cannot read; upgrade the guest";
+
+/// The data on its way to the guest.
+pub(super) struct Feed {
+    /// The chosen classes, by their stored names.
+    classes: Option<Vec<String>>,
+    pub(super) tap: Option<Tap>,
+    next_tap_at: Instant,
+}
+
+impl Feed {
+    pub(super) fn new(classes: Option<Vec<String>>) -> Self {
+        Self { classes, tap: None, next_tap_at: Instant::now() }
+    }
+
+    /// Queues the tap's items, as far as there is room; returns how many it took.
+    pub(super) fn send(&mut self, host: &Host, line: &mut Line) -> io::Result<usize> {
+        let (mut taken, mut reached) = (0, None);
+        while taken < TAKES_A_TURN && line.unsent_bytes() < UNSENT_BYTES_MAX {
+            match self.tap.as_mut().map(Tap::take) {
+                None if Instant::now() < self.next_tap_at || reached.is_some() => break,
+                None => line.send(self.open(host)?.encode())?,
+                Some(Tapped::Piece(piece)) => line.send(FromNode::Piece(piece).encode())?,
+                Some(Tapped::Commit(index, write_set)) => {
+                    reached = None;
+                    line.send(FromNode::Commit(index, write_set).encode())?;
+                }
+                Some(Tapped::Reached(index)) => reached = Some(index),
+                Some(Tapped::Ended(end)) => {
+                    self.tap = None;
+                    if end == TapEnd::Behind {
+                        warn!(from = line.whence(), "a guest fell behind, and starts again");
+                        self.next_tap_at = Instant::now() + PAUSE;
+                    }
+                }
+                Some(_) => break,
+            }
+            taken += 1;
+        }
+        reached.map_or(Ok(()), |index| line.send(FromNode::Reached(index).encode()))?;
+        Ok(taken)
+    }
+
+    fn open(&mut self, host: &Host) -> io::Result<FromNode> {
+        let waker = Arc::clone(&host.waker);
+        let tap = host.applier.tap(host.queue_bytes, move || drop(waker.wake()));
+        if tap.dictionary().has_new_words() && !host.knows_words {
+            return Err(io::Error::other(TOO_OLD)); // its next visit is told so
+        }
+        let tap = self.tap.insert(tap);
+        if let Some(classes) = host.readable(tap.dictionary(), self.classes.as_deref()) {
+            tap.choose(&classes);
+        }
+        Ok(FromNode::Image(tap.dictionary().to_kept_ddl()))
+    }
+}
