@@ -169,9 +169,7 @@ pub use quorate_engine::{
 };
 
 #[doc(hidden)]
-pub use quorate_cluster::{
-    Channel, Client, ClientId, Departure, PARTS, RESCUED, ServiceRequest, check_key,
-};
+pub use quorate_cluster::{Client, ClientId, Departure, PARTS, RESCUED, ServiceRequest, check_key};
 
 pub use quorate_cluster::{
     AdminAnswer, AdminClient, AdminClientError, AdminError, AdminRequest, AttachError,

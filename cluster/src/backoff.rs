@@ -11,6 +11,12 @@ const REST_MAX: Duration = Duration::from_secs(4);
 /// After this many waits in time, the late ones before them are forgiven.
 const FORGIVEN_AFTER: u32 = 256;
 
+/// How long a [`Spin`] looks before its thread sleeps.
+const SPIN: Duration = Duration::from_micros(100);
+
+/// A spin that took this long has lost the processor to another program.
+const LATE: Duration = Duration::from_millis(1);
+
 /// Exponential backoff: after each failed try, twice as many chances are skipped.
 #[derive(Debug, Default)]
 pub(crate) struct Backoff {
@@ -62,5 +68,31 @@ impl Rest {
         } else {
             self.length = Duration::ZERO;
         }
+    }
+}
+
+/// Looks for a message of another process for a moment, as long as that pays. Waking two sleeping
+/// processors takes longer than a worker's commit itself.
+#[derive(Debug, Default)]
+pub(crate) struct Spin {
+    tries: Backoff,
+    rest: Rest,
+}
+
+impl Spin {
+    /// True if `look` has found the message.
+    pub(crate) fn briefly(&mut self, mut look: impl FnMut() -> bool) -> bool {
+        let start = Instant::now();
+        if self.rest.lasts_at(start) || !self.tries.may_try() {
+            return false;
+        }
+        let mut has_come = false;
+        while !has_come && start.elapsed() < SPIN {
+            std::thread::yield_now(); // the other end may need this processor
+            has_come = look();
+        }
+        self.tries.tried(!has_come);
+        self.rest.waited(start, Instant::now(), LATE);
+        has_come
     }
 }

@@ -23,6 +23,7 @@ mod admin;
 mod backoff;
 mod cancel;
 mod client;
+mod clients;
 mod codec;
 mod counters;
 mod credentials;
@@ -33,13 +34,11 @@ mod error;
 mod event;
 mod expiry;
 mod fresh;
-mod guest;
 mod health;
 mod inspector;
 mod limits;
 mod params;
 mod phase;
-mod place;
 #[cfg(feature = "planted-bugs")]
 mod planted;
 mod problem_kind;
@@ -52,6 +51,7 @@ mod rights;
 mod runtime;
 mod secret;
 mod shortfall;
+mod slot;
 mod status;
 pub mod storage;
 mod sweeper;
@@ -66,6 +66,8 @@ pub use address::NetworkType;
 pub use admin::{AdminAnswer, AdminError, AdminRequest, Recovery};
 pub use cancel::Canceller;
 pub use client::{AdminClient, AdminClientError};
+pub use clients::guest::{AttachOptions, ClusterBackup, GuestError, GuestOptions, GuestStatus};
+pub use clients::place::{AttachError, ShareError};
 pub use counters::Counters;
 pub use credentials::Credentials;
 pub use database::{
@@ -76,14 +78,12 @@ pub use error::{ClusterError, MpiError, OutcomeError, ParamsError, RejectReason,
 pub use event::{ClusterEvent, NodeInfo, NotifyCallback, QuorumCallback};
 pub use expiry::Expiry;
 pub use fresh::{FreshError, Freshness};
-pub use guest::{AttachOptions, ClusterBackup, GuestError, GuestOptions, GuestStatus};
 pub use health::{GuestInfo, Hindrance, Latency, NodeHealth, StorageState};
 pub use limits::{NODES_MAX, RANK_TOTAL_MAX};
 #[cfg(feature = "mpi")]
 pub use mpi;
 pub use params::{Checked, ClusterNodeParams, ClusterParams};
 pub use phase::Phase;
-pub use place::{AttachError, ShareError};
 pub use problem_kind::ProblemKind;
 pub use problems::Problem;
 pub use procedure::{
@@ -109,7 +109,5 @@ pub use shortfall::Shortfall;
 pub use status::{ClusterMember, ClusterStatus, WaitingFor};
 pub use text::printable;
 pub use tls::{CertificateError, CertificateInfo, TlsParams, VerifyMode};
-#[doc(hidden)]
-pub use transport::Channel;
 #[doc(hidden)]
 pub use {inspector::RESCUED, quorate_durable::PARTS, quorate_durable::check_key};

@@ -1,5 +1,7 @@
 //! Limits that several layers share: parameters, commits, the roster and the wire format.
 
+use std::time::Duration;
+
 /// The most nodes a cluster can list.
 pub const NODES_MAX: usize = 32;
 
@@ -15,3 +17,6 @@ pub(crate) const WINDOW_BYTES_MAX: u64 = 16 << 20;
 /// The longest write set, bytes: with the greatest window, or with the longest read set it may
 /// travel with, it fits a frame.
 pub(crate) const WRITE_SET_BYTES_MAX: usize = 64 << 20;
+
+/// The longest time limit: practically unlimited, and deadlines do not overflow.
+pub(crate) const LIMIT_MAX: Duration = Duration::from_secs(86_400 * 365);

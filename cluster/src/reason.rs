@@ -155,8 +155,8 @@ impl fmt::Display for QuorumReason {
             Self::Guest { why } => f.write_str(why),
             Self::Full { in_flight } => write!(
                 f,
-                "{in_flight} commits are under way, as many as conn_pool_factor allows, and none \
-                 got through in time; try again"
+                "{in_flight} commits are under way, as many as conn_pool_factor allows, and this \
+                 one got no room in time; try again later"
             ),
         }
     }

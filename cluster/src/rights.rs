@@ -3,10 +3,13 @@
 //! These are plain values. Certificates and secrets give a caller its role, the transport admits
 //! and expels callers, and the code that carries out a request checks it with [`Caller::require`].
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
+use quorate_schema::Dictionary;
 use thiserror::Error;
+use tracing::info;
 
 use crate::text::printable;
 
@@ -108,6 +111,12 @@ impl Caller {
     /// Checks that the caller has this role or a higher one.
     pub(crate) fn require(&self, needs: UserRole) -> Result<(), Denied> {
         if self.role >= needs { Ok(()) } else { Err(Denied { has: self.role, needs }) }
+    }
+
+    /// Logs something that this caller has done or tried.
+    pub(crate) fn audit(&self, what: &str) {
+        let Self { name, address: from, role, serial, .. } = self;
+        info!(target: AUDIT, caller = %name, from, %role, serial, "{what}");
     }
 
     /// Whether a revocation, in its stored spelling, concerns this caller's certificate.
@@ -271,6 +280,29 @@ fn checked_serial(serial: &str) -> Result<String, String> {
 
 fn is_hex(text: &str) -> bool {
     text.bytes().all(|digit| digit.is_ascii_hexdigit())
+}
+
+/// The names that a change has removed and added, for the audit log: `-orders.note +orders.remark`.
+pub(crate) fn described_change(before: &Dictionary, after: &Dictionary) -> String {
+    let names = |dictionary: &Dictionary| {
+        let mut names = BTreeSet::new();
+        for class in dictionary.live_classes() {
+            let fields = dictionary.live_fields(class).map(|(_, field)| &field.name);
+            let members = fields.chain(class.indexes.iter().map(|index| &index.name));
+            let parts = members.map(|name| format!(".{name}")).chain([String::new()]);
+            names.extend(parts.map(|part| (class.name.clone(), part)));
+        }
+        names
+    };
+    let (before, after, mut words) = (names(before), names(after), Vec::new());
+    for (sign, with, without) in [('-', &before, &after), ('+', &after, &before)] {
+        for (class, part) in with.difference(without) {
+            if part.is_empty() || without.contains(&(class.clone(), String::new())) {
+                words.push(format!("{sign}{class}{part}"));
+            }
+        }
+    }
+    words.join(" ")
 }
 
 #[cfg(test)]

@@ -17,8 +17,8 @@ pub trait CommitPath: Send + Sync + 'static {
     /// May a transaction begin? Called first in [`Connection::begin`](crate::Connection::begin).
     fn admit(&self, access: Access) -> Result<(), BeginError>;
 
-    /// Submits a transaction. May block until there is room among the pending commits, but not for
-    /// the outcome, which the ticket reports. The commit continues if the ticket is dropped.
+    /// Submits a transaction. May block while the queue of commits is full, but not for the
+    /// outcome, which the ticket reports. The commit continues if the ticket is dropped.
     ///
     /// # Errors
     ///
@@ -99,6 +99,12 @@ pub trait CommitTicket: Send + Sync {
     fn wake_later(&self, task: Waker) {
         task.wake();
     }
+
+    /// The id in the log of the commit that was submitted with `submitted`. A path whose ids are
+    /// provisional blocks until it has the real one, and gives `None` if there will be none.
+    fn id(&self, submitted: TransactionId) -> Option<TransactionId> {
+        Some(submitted)
+    }
 }
 
 /// The ticket of a submission with an immediate outcome.
@@ -156,6 +162,9 @@ pub struct CommitOptions {
     /// the work to that wait.
     #[doc(hidden)]
     pub is_awaited: bool,
+    /// The thread serves many clients, so a full queue refuses the commit instead of blocking.
+    #[doc(hidden)]
+    pub is_for_client: bool,
 }
 
 impl CommitOptions {

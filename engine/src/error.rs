@@ -158,10 +158,9 @@ pub enum CommitError {
     },
     /// The cluster cannot order commits now; the transaction was refused before it entered any log
     /// and will not commit.
-    #[error(
-        "no quorum: {reason}; the transaction entered no log and will not commit, run it again \
-         once there is a quorum"
-    )]
+    ///
+    /// Overload is reported in this way too; see [`CommitError::is_overloaded`].
+    #[error("{}", no_quorum(reason))]
     NoQuorum {
         /// Why, for people.
         reason: String,
@@ -232,6 +231,18 @@ impl CommitError {
     /// again cannot commit it twice.
     pub fn is_retryable(&self) -> bool {
         matches!(self, CommitError::Conflict | CommitError::SnapshotTooOld { .. })
+    }
+
+    /// True for a `NoQuorum` whose cause is that too many commits wait. Nothing was written; pause
+    /// before the next try.
+    pub fn is_overloaded(&self) -> bool {
+        matches!(self, CommitError::NoQuorum { reason } if reason.starts_with(OVERLOADED))
+    }
+
+    /// The error for which [`CommitError::is_overloaded`] is true.
+    #[doc(hidden)]
+    pub fn overloaded(cause: impl std::fmt::Display) -> CommitError {
+        CommitError::NoQuorum { reason: format!("{OVERLOADED}{cause}") }
     }
 }
 
@@ -424,6 +435,19 @@ impl Error {
     pub fn is_retryable(&self) -> bool {
         matches!(self, Error::Commit(error) if error.is_retryable())
     }
+}
+
+/// Marks overload in a reason. Guests of older releases read no other variant, and show this text.
+const OVERLOADED: &str = "the database is overloaded: ";
+
+fn no_quorum(reason: &str) -> String {
+    if reason.starts_with(OVERLOADED) {
+        return format!("not committed, because {reason}");
+    }
+    format!(
+        "no quorum: {reason}; the transaction entered no log and will not commit, run it again \
+         once there is a quorum"
+    )
 }
 
 /// The message for a transaction without memory. If the segment has room, the system refused.

@@ -99,5 +99,7 @@ pub use transaction::{
     Batch, CommitHandle, Committed, Cursor, Failed, Matches, Position, Record, Rows, Savepoint,
     Scan, Search, Transaction, panic_message,
 };
-pub use workers::{Attachment, Handed, Owner, WorkerInfo, Workers, memory_layout};
+pub use workers::{
+    Attachment, Checked, Handover, Life, NamedCommit, Owner, WorkerInfo, Workers, memory_layout,
+};
 pub use write_set::{MAX_WRITE_SET_BYTES, Submission, WriteSet, effort_us};

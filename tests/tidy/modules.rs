@@ -21,7 +21,7 @@ const CLUSTER: Layers = &[
     &["address", "event", "fresh", "health", "rights"],
     &["procedure"],
     &["error"],
-    &["status"],
+    &["slot", "status"],
     &["tolerance"],
     &["admin", "problems", "progress"],
     &["codec"],
@@ -31,10 +31,11 @@ const CLUSTER: Layers = &[
     // Sockets and disks.
     &["secret", "tls"],
     &["storage", "transport"],
-    &["credentials", "disk", "inspector", "params", "place", "sweeper"],
+    &["credentials", "disk", "inspector", "params", "sweeper"],
     // Threads, and the public API.
-    &["client", "runtime"],
-    &["guest"],
+    &["client"],
+    &["clients"],
+    &["runtime"],
     &["database"],
 ];
 

@@ -73,6 +73,7 @@ impl Raise for CommitError {
                 return error(py, "SegmentFullError", message);
             }
             CommitError::Expired { .. } | CommitError::SnapshotEnded => "ExpiredError",
+            CommitError::NoQuorum { .. } if self.is_overloaded() => "OverloadedError",
             CommitError::NoQuorum { .. } => "NoQuorumError",
             CommitError::InDoubt(id) => {
                 let id = id.to_string();

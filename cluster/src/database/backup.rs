@@ -80,8 +80,8 @@ impl Database {
     }
 
     fn write_full(&self, to: &mut dyn Write) -> Result<BackupInfo, BackupError> {
-        if let Some(errands) = self.errands() {
-            return errands.backup(self.name(), None, to);
+        if let Some(owner) = self.owner() {
+            return owner.backup(self.name(), None, to);
         }
         if self.chosen_classes().is_some() {
             let why = "this guest holds chosen classes only, and a backup needs all of them";
@@ -119,8 +119,8 @@ impl Database {
     }
 
     fn write_since(&self, since: Index, to: &mut dyn Write) -> Result<BackupInfo, BackupError> {
-        if let Some(errands) = self.errands() {
-            return errands.backup(self.name(), Some(since), to);
+        if let Some(owner) = self.owner() {
+            return owner.backup(self.name(), Some(since), to);
         }
         let keeper = self.keeper().ok_or(BackupError::NoLog)?;
         let written = quorate_durable::backup_since(self, keeper, since, to);

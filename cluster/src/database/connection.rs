@@ -10,9 +10,9 @@ use quorate_engine::{Access, BeginError, Committed, Error, Index, Isolation, Tra
 use super::node::Node;
 use super::route::Route;
 use super::sharing::Sharing;
+use crate::clients::guest::Guest;
 use crate::error::ClusterError;
 use crate::fresh::{FreshError, Freshness};
-use crate::guest::Guest;
 use crate::procedure::{CallError, CallHandle, CallOptions, CallResult};
 use crate::sweeper::Sweeper;
 
@@ -139,8 +139,8 @@ impl Connection {
     /// still be read and dropped. [`ClusterError::NotListening`] if no listener runs or starts
     /// within the commit time limit.
     pub fn stop(&self) -> Result<(), ClusterError> {
-        match self.route.errands() {
-            Some(errands) => errands.stop(),
+        match self.route.owner() {
+            Some(owner) => owner.stop(),
             None => self.node()?.shared.end_and_wait(true),
         }
     }
@@ -228,8 +228,8 @@ impl Connection {
             (Freshness::AtLeast(wanted), _) if wanted <= visible => Ok(visible),
             (_, Some(node)) => node.shared.fresh(freshness, limit),
             (_, None) => match (freshness, self.route.guest()) {
-                (Freshness::AtLeast(wanted), Some(Guest { errands: Some(errands), .. })) => {
-                    errands.at_least((wanted, visible), limit)
+                (Freshness::AtLeast(wanted), Some(Guest { owner: Some(owner), .. })) => {
+                    owner.at_least((wanted, visible), limit)?.wait()
                 }
                 (_, Some(guest)) => guest.desk.fresh(freshness, limit),
                 // A database alone returns a log index only once it is visible.

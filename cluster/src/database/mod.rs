@@ -29,9 +29,9 @@ use quorate_durable::{Fate, Keeper};
 use quorate_engine::{ConnectError, Error, Outcome, Transaction, TransactionId};
 use quorate_forks::Thread;
 
+use crate::clients::guest::{Guest, UNNAMED};
 use crate::error::{ClusterError, OutcomeError};
 use crate::event::NodeInfo;
-use crate::guest::{Guest, UNNAMED};
 use crate::health::{NodeHealth, StorageState};
 use crate::inspector::Inspector;
 use crate::phase::Phase;
@@ -251,8 +251,8 @@ impl Database {
     /// a listener runs, this asks the listener and waits for its answer. A worker asks its owner,
     /// and gives `None` if that does not answer.
     pub fn cluster_status(&self) -> Option<ClusterStatus> {
-        if let Some(errands) = self.errands() {
-            return errands.status();
+        if let Some(owner) = self.owner() {
+            return owner.status();
         }
         self.node.as_ref()?.status()
     }

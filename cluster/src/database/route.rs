@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_engine::{Connection, Database};
 
-use crate::guest::{Errands, Guest};
+use crate::clients::guest::{Guest, OwnerLink};
 use crate::params::ClusterParams;
 use crate::procedure::{
     Alone, Budget, CallHandle, CallOptions, CallRequest, Called, Procedures, count_call,
@@ -43,8 +43,8 @@ impl Route {
         if let Self::Guest(guest) = self { Some(guest) } else { None }
     }
 
-    pub(super) fn errands(&self) -> Option<&Errands> {
-        self.guest()?.errands.as_deref()
+    pub(super) fn owner(&self) -> Option<&OwnerLink> {
+        self.guest()?.owner.as_deref()
     }
 
     pub(super) fn call(

@@ -1,11 +1,11 @@
-//! Opening a database as a guest of a cluster; the work is done in [`guest`](crate::guest).
+//! Opening a database as a guest of a cluster; the work is done in [`guest`](crate::clients::guest).
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::Database;
 use super::route::Route;
-use crate::guest::{Guest, GuestError, GuestOptions, GuestStatus};
+use crate::clients::guest::{Guest, GuestError, GuestOptions, GuestStatus};
 use crate::procedure::{CallHandle, CallOptions, CallRequest, ClientId, Departure, ServiceRequest};
 use crate::rights::UserRole;
 use crate::sweeper::{Order, Sweeper, Sweeping};

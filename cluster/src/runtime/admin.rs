@@ -14,13 +14,13 @@ use quorate_engine::CommitPath;
 use tracing::info;
 
 use super::Runtime;
-use super::slot::Slot;
 use crate::address::Address;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest};
 use crate::error::ReloadError;
 use crate::params::Checked;
 use crate::replica::Input;
 use crate::rights::{AUDIT, Caller, UserRole};
+use crate::slot::Slot;
 use crate::transport::posts::Posts;
 
 /// Where an answer goes.

@@ -16,8 +16,9 @@ use quorate_forks::Thread;
 use tracing::warn;
 
 use super::command::Command;
-use super::shared::{Absent, LIMIT_MAX, Shared};
+use super::shared::{Absent, Shared};
 use crate::health::{Hindrance, Warning};
+use crate::limits::LIMIT_MAX;
 use crate::procedure::{
     BatchContext, CallBatch, CallError, CallHandle, CallRequest, Clock, Permit, Procedures, QueueId,
 };

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use quorate_engine::{CommitOptions, TransactionId};
 
 use super::admin::AdminReply;
-use super::slot::{CommitSlot, FreshSlot, OutcomeSlot, Slot};
 use crate::admin::{AdminAnswer, AdminRequest};
 use crate::error::{ClusterError, ReloadError};
 use crate::fresh::Freshness;
 use crate::params::Checked;
 use crate::procedure::{CallRequest, RanBatch, Reply};
 use crate::replica::{ChangeRequest, Prepared, Progress, Submitted, Worked};
+use crate::slot::{CommitSlot, FreshSlot, OutcomeSlot, Slot};
 use crate::status::ClusterStatus;
 use crate::wire::guest::Standing;
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 use quorate_consensus::Ticks;
 
 use super::Runtime;
-use super::slot::Slot;
 use crate::error::ClusterError;
 use crate::replica::Input;
+use crate::slot::Slot;
 use crate::storage::Ending;
 
 /// How long the last messages may take to leave, ms.

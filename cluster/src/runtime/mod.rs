@@ -41,7 +41,6 @@ mod revocations;
 mod schema_change;
 mod settings;
 mod shared;
-mod slot;
 mod start;
 mod status;
 mod status_log;
@@ -84,16 +83,17 @@ use wakeups::lease::Lone;
 use wakeups::linger::Linger;
 use worker::Worker;
 
-pub(crate) use guests::{Host, Requests, UNSENT_BYTES_MAX};
 pub(crate) use schema_change::{expect_programs_kept, unavailable};
 pub(crate) use settings::bind;
 pub(crate) use shared::Shared;
-pub(crate) use slot::Slot;
 pub(crate) use start::{Birth, Kept};
 
 /// The log target of the loop, in whichever module a step lives. Programs filter by it, and
 /// Python's loggers are named after it.
 const LOG: &str = module_path!();
+
+/// How often the time limits of the commits that wait for room are checked.
+const QUEUE_TICK_MS: Ticks = 10;
 
 /// A node that runs, or waits for a thread to run it. See the module.
 ///
@@ -135,6 +135,8 @@ pub(crate) struct Runtime {
     /// The role, members and images that were traced last.
     status_log: StatusLog,
     checkups: Checkups,
+    /// When the commits that wait for room are looked at next.
+    queue_due_at: Ticks,
     /// Calls that asked for the end, and whether for an orderly one.
     ends: Vec<(bool, Arc<EndSlot>)>,
     connected: BTreeSet<NodeId>,
@@ -252,6 +254,10 @@ impl Runtime {
         let answers = self.carry_out();
         self.status_log.log_changes(self.own, &self.replica);
         self.check_up(now);
+        if now >= self.queue_due_at && self.shared.has_queue() {
+            self.queue_due_at = now + QUEUE_TICK_MS;
+            self.shared.refuse_expired();
+        }
         self.transport().tick(now);
         self.transport().flush();
         self.answer(answers);
@@ -268,6 +274,7 @@ impl Runtime {
             return 0;
         }
         let next = self.replica.next_wakeup().min(transport.next_deadline());
+        let next = if self.shared.has_queue() { next.min(self.queue_due_at) } else { next };
         next.min(late_at).min(self.checkups.due_at).min(self.admin_requests.next_deadline())
     }
 

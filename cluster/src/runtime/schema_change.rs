@@ -1,7 +1,6 @@
 //! A schema change in a cluster, as the thread that waits for it sees it: one of the node's
 //! program, or one that works for a guest. The listener must never call these functions.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -73,29 +72,6 @@ impl Shared {
             None => Err(unavailable("the node has stopped".into())),
         }
     }
-}
-
-/// The names that a change has removed and added, for the log: `-orders.note +orders.remark`.
-pub(super) fn described(before: &Dictionary, after: &Dictionary) -> String {
-    let names = |dictionary: &Dictionary| {
-        let mut names = BTreeSet::new();
-        for class in dictionary.live_classes() {
-            let fields = dictionary.live_fields(class).map(|(_, field)| &field.name);
-            let members = fields.chain(class.indexes.iter().map(|index| &index.name));
-            let parts = members.map(|name| format!(".{name}")).chain([String::new()]);
-            names.extend(parts.map(|part| (class.name.clone(), part)));
-        }
-        names
-    };
-    let (before, after, mut words) = (names(before), names(after), Vec::new());
-    for (sign, with, without) in [('-', &before, &after), ('+', &after, &before)] {
-        for (class, part) in with.difference(without) {
-            if part.is_empty() || without.contains(&(class.clone(), String::new())) {
-                words.push(format!("{sign}{class}{part}"));
-            }
-        }
-    }
-    words.join(" ")
 }
 
 /// Refuses a change that a program would undo, or not understand, when it next opens the data.

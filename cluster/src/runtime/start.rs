@@ -174,6 +174,7 @@ impl Runtime {
             waited_ms: 0,
             status_log: StatusLog::default(),
             checkups: Checkups::new(params),
+            queue_due_at: 0,
             ends: Vec::new(),
             connected: BTreeSet::new(),
             older_nodes: BTreeSet::new(),

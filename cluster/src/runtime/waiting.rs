@@ -11,10 +11,10 @@ use quorate_engine::{CommitError, Index, Outcome};
 
 use super::Runtime;
 use super::shared::WaitingCommit;
-use super::slot::{CommitResult, FreshSlot, OutcomeSlot};
 use crate::error::OutcomeError;
 use crate::fresh::FreshError;
 use crate::procedure::{CallError, Called, Reply, count_call};
+use crate::slot::{CommitResult, FreshSlot, OutcomeSlot};
 
 /// Identifies a waiting client. Sequences count up from 1 and the keys of reads count down from
 /// `u64::MAX`, so the two never meet.
@@ -158,8 +158,8 @@ impl Runtime {
 
 #[cfg(test)]
 mod tests {
-    use super::super::slot::Slot;
     use super::*;
+    use crate::slot::Slot;
 
     #[test]
     fn clients_are_counted_by_kind_and_a_token_is_not_a_sequence() {

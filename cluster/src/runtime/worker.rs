@@ -16,9 +16,9 @@ use tracing::warn;
 
 use super::command::Command;
 use super::shared::Shared;
-use super::slot::Slot;
 use super::{LOG, Runtime};
 use crate::replica::{Job, Worked};
+use crate::slot::Slot;
 
 /// The most work of one step of the replica, us. A turn takes a few such steps at most, which
 /// leaves room for a machine that is ten times as slow as estimated.

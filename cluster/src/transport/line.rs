@@ -1,31 +1,40 @@
 //! A guest's connection, at either end, once the handshake of an admin connection is over.
 //!
-//! The node's transport hands the connection over, so a guest never takes time from the listener. A
-//! thread owns the [`Line`] and waits on it with a [`Watch`]. Only that wait blocks. This module
-//! does not interpret payloads.
+//! The node's transport hands the connection over, so a guest never takes time from the listener.
+//! Nothing here blocks: a [`Watch`](super::Watch) does the waiting. This module does not interpret
+//! payloads.
 
+use std::cell::RefCell;
 use std::io::{self, ErrorKind};
+use std::os::fd::RawFd;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use mio::{Poll, Registry, Token};
+use mio::{Interest, Token};
 use quorate_forks::Unshared;
 use rustls::ClientConnection;
 use tracing::info;
 
-use super::poller::Poller;
+use super::Transport;
 use super::rights::Pass;
 use super::socket::Socket;
 use super::tls::TlsSocket;
-use super::{Transport, WAKER, Waker};
 use crate::error::RejectReason;
-use crate::rights::Caller;
+use crate::rights::{Caller, UserRole};
 use crate::wire::{
     AdminWelcome, FrameWriter, Incoming, Kind, Outgoing, PAYLOAD_BYTES_MAX, READS_GUESTS, Stamp,
 };
 
 /// How much is read at once, bytes.
 const READ_BYTES: usize = 256 << 10;
+
+/// The buffer space that a line keeps while nothing arrives.
+const IDLE_BYTES: usize = 16 << 10;
+
+thread_local! {
+    /// One for all lines of a thread, so that an idle line takes little memory.
+    static SCRATCH: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+}
 
 /// Either end closes a line on which nothing arrives for this long. Guests ping twice a second.
 const SILENCE: Duration = Duration::from_secs(10);
@@ -38,7 +47,11 @@ pub(crate) struct Line {
     connection_epoch: u64,
     incoming: Incoming,
     outgoing: Outgoing,
-    scratch: Vec<u8>,
+    written_bytes: u64,
+    /// The socket has not taken all of the last flush.
+    is_blocked: bool,
+    /// What a watch reports of it.
+    pub(super) watched: Option<Interest>,
     heard: Instant,
     /// The guest's rights; only the node's end has them.
     pass: Option<Arc<Pass>>,
@@ -49,13 +62,6 @@ pub(crate) struct Line {
 pub(crate) enum Dialled {
     Tcp(std::net::TcpStream),
     Unix(std::os::unix::net::UnixStream),
-}
-
-/// Lets a thread wait until its line is ready or another thread wakes it.
-pub(crate) struct Watch {
-    _unshared: Unshared,
-    registry: Registry,
-    poller: Poller,
 }
 
 impl Line {
@@ -84,8 +90,18 @@ impl Line {
     }
 
     fn new(socket: Socket, connection_epoch: u64, incoming: Incoming, outgoing: Outgoing) -> Self {
-        let (_unshared, scratch, heard) = (socket.unshared(), Vec::new(), Instant::now());
-        Self { _unshared, socket, connection_epoch, incoming, outgoing, scratch, heard, pass: None }
+        Self {
+            _unshared: socket.unshared(),
+            socket,
+            connection_epoch,
+            incoming,
+            outgoing,
+            written_bytes: 0,
+            is_blocked: false,
+            watched: None,
+            heard: Instant::now(),
+            pass: None,
+        }
     }
 
     /// The guest. Only the node's end may ask.
@@ -104,17 +120,24 @@ impl Line {
     /// Reads once. False if nothing is available; the watch reports when that changes.
     pub(crate) fn read(&mut self) -> io::Result<bool> {
         self.check_rights()?;
-        self.scratch.resize(READ_BYTES, 0);
-        match self.socket.read(&mut self.scratch) {
+        let mut read = |scratch: &mut Vec<u8>| {
+            scratch.resize(READ_BYTES, 0);
+            self.socket.read(scratch).inspect(|count| self.incoming.feed(&scratch[..*count]))
+        };
+        // A thread that is ending may have lost its buffer already.
+        let with_buffer = SCRATCH.try_with(|scratch| read(&mut scratch.borrow_mut()));
+        match with_buffer.unwrap_or_else(|_| read(&mut Vec::new())) {
             Ok(0) => Err(io::Error::other("the other side closed the connection")),
-            Ok(count) => {
+            Ok(_) => {
                 self.heard = Instant::now();
-                self.incoming.feed(&self.scratch[..count]);
                 Ok(true)
             }
             Err(error) if error.kind() == ErrorKind::Interrupted => Ok(true),
             Err(error) if error.kind() != ErrorKind::WouldBlock => Err(error),
-            Err(_) if self.silent_for() < SILENCE => Ok(false),
+            Err(_) if self.silent_for() < SILENCE => {
+                self.incoming.shrink_to(IDLE_BYTES);
+                Ok(false)
+            }
             Err(_) => Err(io::Error::other(format!("nothing arrived for {SILENCE:?}"))),
         }
     }
@@ -140,10 +163,14 @@ impl Line {
     /// Writes as much as the socket takes.
     pub(crate) fn flush(&mut self) -> io::Result<()> {
         self.check_rights()?;
+        self.is_blocked = true;
         while !self.outgoing.is_empty() {
             match self.socket.write(&self.outgoing.slices()) {
                 Ok(0) => return Err(ErrorKind::WriteZero.into()),
-                Ok(count) => self.outgoing.advance(count),
+                Ok(count) => {
+                    self.outgoing.advance(count);
+                    self.written_bytes += count as u64;
+                }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
                 Err(error) => return Err(error),
@@ -151,8 +178,31 @@ impl Line {
         }
         match self.socket.flush() {
             Err(error) if error.kind() != ErrorKind::WouldBlock => Err(error),
-            _ => Ok(()),
+            flushed => {
+                self.is_blocked = flushed.is_err();
+                Ok(())
+            }
         }
+    }
+
+    /// How many bytes the socket has taken so far.
+    pub(crate) fn written_bytes(&self) -> u64 {
+        self.written_bytes
+    }
+
+    /// The socket's descriptor.
+    pub(crate) fn descriptor(&self) -> RawFd {
+        self.socket.descriptor().expect("no line runs over MPI")
+    }
+
+    /// The events that are of use now.
+    pub(super) fn interest(&self) -> Interest {
+        if self.is_blocked { Interest::READABLE | Interest::WRITABLE } else { Interest::READABLE }
+    }
+
+    /// Ends the connection. What has arrived can still be read.
+    pub(crate) fn shut(&mut self) {
+        self.socket.shut();
     }
 
     /// How many bytes wait to be sent.
@@ -179,28 +229,6 @@ impl Line {
 impl Drop for Line {
     fn drop(&mut self) {
         self.socket.shut();
-    }
-}
-
-impl Watch {
-    /// Creates a watch without a line, and the waker by which other threads end its waits.
-    pub(crate) fn new() -> io::Result<(Self, Arc<Waker>)> {
-        quorate_forks::reserve_stdio();
-        let poll = Poll::new()?;
-        let waker = Arc::new(Waker::new(poll.registry(), WAKER)?);
-        let registry = poll.registry().try_clone()?;
-        let poller = Poller::new(poll, None);
-        Ok((Self { _unshared: Unshared::new(&registry), registry, poller }, waker))
-    }
-
-    /// Watches this line until it is dropped.
-    pub(crate) fn add(&self, line: &mut Line) -> io::Result<()> {
-        line.socket.register(&self.registry, Token(WAKER.0 + 1))
-    }
-
-    /// Waits until the line can be read or written again, the waker is used or the time is over.
-    pub(crate) fn wait(&mut self, timeout: Duration) -> io::Result<()> {
-        self.poller.wait(Some(timeout))
     }
 }
 
@@ -239,6 +267,11 @@ impl Transport {
         let Caller { name, address: from, role, serial, .. } = line.caller();
         info!(caller = %name, from, %role, serial, "a guest came");
         Some(line)
+    }
+
+    /// The role of a guest that is not released yet; `None` if its connection has ended.
+    pub(crate) fn role_of_guest(&self, token: Token) -> Option<UserRole> {
+        Some(self.connections.get(&token)?.pass.as_ref()?.caller.role)
     }
 
     /// Refuses a guest because the node has reached its `limit` of guests.

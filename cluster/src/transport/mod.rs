@@ -63,6 +63,7 @@ mod tls;
 mod unix;
 mod users;
 mod waker;
+mod watch;
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -91,8 +92,8 @@ use rights::Rights;
 use room::{Names, StrangerLogLimit};
 use state::State;
 
-pub use channel::Channel;
-pub(crate) use line::{Dialled, Line, Watch};
+pub(crate) use channel::Channel;
+pub(crate) use line::{Dialled, Line};
 pub(crate) use link::Place;
 pub(crate) use mpi::job as mpi_job;
 pub(crate) use options::{SocketOptions, Told, possible_keep_alive};
@@ -100,7 +101,8 @@ pub(crate) use reach::look_aside;
 pub(crate) use rights::NodeCertificate;
 pub(crate) use socket::socket_addrs;
 pub(crate) use users::{own_process, why_closed};
-pub(crate) use waker::{Waker, task_waker};
+pub(crate) use waker::Waker;
+pub(crate) use watch::{Sockets, Watch};
 
 /// How long a connection may take to complete its handshake, ms.
 const HANDSHAKE_MS: Ticks = 5_000;

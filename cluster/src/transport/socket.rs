@@ -74,6 +74,17 @@ impl Socket {
         }
     }
 
+    /// The descriptor, unless it is a stream over MPI.
+    pub(super) fn descriptor(&self) -> Option<std::os::fd::RawFd> {
+        use std::os::fd::AsRawFd;
+        match self {
+            Socket::Tcp(stream) => Some(stream.as_raw_fd()),
+            Socket::Unix(stream) => Some(stream.as_raw_fd()),
+            Socket::Mpi(_) => None,
+            Socket::Tls(tls) => tls.raw.descriptor(),
+        }
+    }
+
     /// Sets the common options on an accepted connection.
     pub(super) fn prepare(&self, options: &SocketOptions) {
         match self {

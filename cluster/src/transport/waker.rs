@@ -3,9 +3,6 @@
 //! On Linux that takes a descriptor, which a forked child must not keep: the child's copy would
 //! wake its parent. Elsewhere there is none, and `mio` does it all.
 
-use std::sync::Arc;
-use std::task;
-
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
 pub(crate) use mio::Waker;
 
@@ -48,15 +45,4 @@ mod event {
             Ok(())
         }
     }
-}
-
-/// Lets a future end the wait of the thread that polls it.
-pub(crate) fn task_waker(waker: &Arc<Waker>) -> task::Waker {
-    struct Task(Arc<Waker>);
-    impl task::Wake for Task {
-        fn wake(self: Arc<Self>) {
-            let _ = self.0.wake(); // else the thread's next look at the clock finds the work
-        }
-    }
-    Arc::new(Task(Arc::clone(waker))).into()
 }

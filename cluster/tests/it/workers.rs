@@ -48,6 +48,13 @@ fn note(db: &Database) {
         .unwrap();
 }
 
+fn start_add(db: &Database, name: &str, options: CommitOptions) -> CommitHandle {
+    let mut con = db.connect().unwrap();
+    let tx = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+    tx.insert_values("Counter", &[("name", text(name))]).unwrap();
+    tx.commit_async(options).unwrap()
+}
+
 #[test]
 fn owner_and_worker_add_to_one_counter_and_lose_nothing() {
     with_each_owner(|owner, worker| {
@@ -191,8 +198,12 @@ fn a_worker_outlives_its_owner_and_commits_nothing_of_that_one_to_the_next() {
         (worker.connect().unwrap(), worker.subscribe(Interest::all_classes()).unwrap());
     let old = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
     drop(owner);
-    assert!(matches!(try_add(&worker, "lost", 1), Err(CommitError::NoQuorum { .. })));
     eventually("the worker notices", || !is_current(&worker));
+    let briefly = CommitOptions::default().limit(std::time::Duration::ZERO);
+    assert!(matches!(
+        start_add(&worker, "lost", briefly).wait(),
+        Err(CommitError::NoQuorum { .. })
+    ));
     let next =
         Database::open("test", dictionary(), Options::default().shared_later(&name)).unwrap();
     try_add(&next, "second", 2).unwrap();
@@ -296,4 +307,60 @@ fn a_worker_that_waits_for_the_cluster_to_stop_does_not_keep_its_owner_open() {
     eventually("the node waits for the others", is_stopping);
     cluster.nodes[1].take().unwrap().kill();
     assert!(matches!(stopping.join().unwrap(), Err(ClusterError::Owner { .. })));
+}
+
+#[test]
+fn commits_and_calls_wait_for_a_node_that_restarts() {
+    let (name, folder, addresses) = (new_name(), tempfile::tempdir().unwrap(), free_addresses(1));
+    let open = || {
+        let options =
+            Options::from(params(&addresses, &[1], 0)).durable(Durability::sync(folder.path()));
+        let db = Database::open("test", dictionary(), options.shared_later(&name)).unwrap();
+        db.register("echo", |_, args, _| Ok(args.to_vec()));
+        let _listener = db.spawn_listener();
+        db.admit_workers().unwrap();
+        db
+    };
+    let (owner, worker) = (open(), attach(&name));
+    try_add(&worker, "before", 1).unwrap();
+    owner.connect().unwrap().stop().unwrap();
+    let refused = start_add(&worker, "refused by the stopped node", CommitOptions::default());
+    drop(owner);
+    eventually("the worker notices", || !is_current(&worker));
+    let mut unsent = start_add(&worker, "unsent", CommitOptions::default());
+    let call = worker.call_async("echo", b"hi", CallOptions::default());
+    assert!(unsent.try_wait().is_none() && !call.is_done());
+    let owner = open();
+    assert_eq!(call.wait().unwrap().bytes, b"hi");
+    assert_ne!(refused.wait().unwrap().id, unsent.wait().unwrap().id);
+    assert_eq!(amount(&owner, "unsent"), Some(0));
+}
+
+#[test]
+fn commits_that_nobody_waits_for_are_stored_before_the_worker_closes() {
+    let name = new_name();
+    for options in [Options::default(), params(&free_addresses(1), &[1], 0).into()] {
+        let (owner, worker) = (own(&name, options), attach(&name));
+        // More than may be under way, so that some wait in the worker, and some in the node.
+        for number in 0..1500 {
+            drop(start_add(&worker, &number.to_string(), CommitOptions::default()));
+        }
+        drop(worker);
+        let count = || owner.transact(Isolation::Snapshot, |tx| Ok(tx.scan("Counter")?.count()));
+        eventually("all are stored", || count().unwrap() == 1500);
+    }
+}
+
+#[test]
+fn a_removed_socket_is_made_again() {
+    let name = new_name();
+    let (_owner, first) = (own(&name, Options::default()), attach(&name));
+    let address = first.guest_status().unwrap().address;
+    let socket = address.strip_prefix("unix:").unwrap();
+    for files in [&[socket][..], &[socket, &format!("{socket}.lock")]] {
+        files.iter().for_each(|file| std::fs::remove_file(file).unwrap());
+        note(&attach(&name));
+    }
+    let second = Database::open("test", dictionary(), Options::default().shared(&name));
+    assert!(matches!(second, Err(OpenError::Share(ShareError::Taken { .. }))));
 }

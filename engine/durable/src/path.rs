@@ -316,6 +316,11 @@ impl CommitPath for Path {
                 Some(reason) => break Some(reason.clone()),
                 None if queue.is_closed => break Some("the database is closed".to_owned()),
                 None if queue.waiting.len() < WAITING_MAX => break None,
+                None if options.is_for_client => {
+                    self.give_back(submission.id);
+                    let cause = format!("{WAITING_MAX} commits wait for the disk; try again later");
+                    return Err(CommitError::overloaded(cause));
+                }
                 None => self.has_room.wait(&mut queue),
             }
         };

@@ -98,7 +98,7 @@ impl Relay {
 
     /// The visible log index. The events of all that a worker has seen can be taken on return.
     pub fn settle(&self) -> Index {
-        let _writer = self.shared.writer.lock();
+        let _writer = (!self.queues.is_empty()).then(|| self.shared.writer.lock());
         Index(self.shared.visible.load(std::sync::atomic::Ordering::Acquire))
     }
 
@@ -136,7 +136,9 @@ impl Relay {
 
 impl Drop for Relay {
     fn drop(&mut self) {
-        self.unsubscribe(&mut self.shared.writer.lock().feed);
+        if !self.queues.is_empty() {
+            self.unsubscribe(&mut self.shared.writer.lock().feed);
+        }
     }
 }
 

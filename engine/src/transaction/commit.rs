@@ -99,10 +99,10 @@ impl Transaction<'_> {
     /// Submits the commit and returns a handle that waits for its outcome. So one thread can have
     /// many commits pending; they are ordered by their log indexes, not by their submission.
     ///
-    /// It blocks only while this node has as many pending commits as the cluster's parameters allow
-    /// (`conn_pool_factor` percent of `max_connections`). In a standalone database in memory, and
-    /// for local classes, the commit is done when this returns. A guest first waits for an id from
-    /// its node.
+    /// It waits for no other thread or process. A commit that finds no room among those under way
+    /// waits in a queue, and this blocks only while 65 536 commits or 256 MiB are queued. In a
+    /// standalone database in memory, and for local classes outside of workers, the commit is done
+    /// when this returns.
     ///
     /// A transaction begun before the outcome is known reads without these writes, and conflicts
     /// with them if it writes the same data.
@@ -194,7 +194,6 @@ impl Transaction<'_> {
         self.shared.expiry.stamp(self.dictionary, draft)
     }
 
-    /// The snapshot stays pinned meanwhile, so the owner keeps the history for it.
     #[inline(never)]
     fn hand_to_owner(
         &self,
@@ -212,7 +211,7 @@ impl Transaction<'_> {
             local_reads: Cow::Borrowed(&state.local_reads),
             write_set: &draft.encode(),
         };
-        hand_over(self.shared, (&parcel, draft), numbers(&state.overlay), options)
+        hand_over(self.shared, &parcel, numbers(&state.overlay), options)
     }
 
     /// Certifies the reads of local classes for a transaction on replicated classes.

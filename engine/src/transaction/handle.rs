@@ -34,6 +34,7 @@ enum Progress {
 pub(crate) struct Underway {
     pub(crate) shared: Arc<Shared>,
     pub(crate) ticket: Arc<dyn CommitTicket>,
+    /// A provisional one in a guest or worker.
     pub(crate) id: TransactionId,
     /// As in [`Committed`].
     pub(crate) numbers: Vec<u64>,
@@ -113,10 +114,12 @@ impl CommitHandle {
 
     /// The transaction's id, with which a database can be asked for its outcome. None if it wrote
     /// no replicated class, or failed.
+    ///
+    /// In a guest or worker the id comes from the node, so this may block until it is here.
     pub fn id(&self) -> Option<TransactionId> {
         match &self.progress {
             Progress::Done(result) => result.as_ref().ok()?.id,
-            Progress::Underway(underway) => Some(underway.id),
+            Progress::Underway(underway) => underway.ticket.id(underway.id),
         }
     }
 }
@@ -139,7 +142,7 @@ impl Underway {
         let Acknowledged { index, applied_by } = answer?;
         let given = self.shared.pending.take(self.id);
         let numbers = self.numbers.clone();
-        Ok(Committed { index, id: Some(self.id), applied_by, numbers, given })
+        Ok(Committed { index, id: self.ticket.id(self.id), applied_by, numbers, given })
     }
 }
 
@@ -158,6 +161,8 @@ impl fmt::Debug for Underway {
 impl fmt::Debug for CommitHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let done = self.is_done();
-        f.debug_struct("CommitHandle").field("id", &self.id()).field("done", &done).finish()
+        // Asking for the id of a commit under way may block.
+        let id = done.then(|| self.id()).flatten();
+        f.debug_struct("CommitHandle").field("id", &id).field("done", &done).finish()
     }
 }

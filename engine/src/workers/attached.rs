@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_forks::Descriptor;
@@ -15,31 +16,25 @@ use crate::database::Shared;
 use crate::digest::KeyPoints;
 use crate::store::Root;
 use crate::transaction::Underway;
-use crate::write_set::{Draft, Kind};
+use crate::write_set::Kind;
 use crate::{
-    Acknowledged, CommitError, CommitHandle, CommitOptions, CommitTicket, Committed, Database,
-    DatabaseParams, Index, OpenError, Statistics, TransactionId,
+    CommitError, CommitHandle, CommitOptions, CommitTicket, Database, DatabaseParams, Index,
+    OpenError, Statistics, TransactionId,
 };
 
 /// A worker's way to its owner. Many threads call it at once.
 pub trait Owner: Send + Sync + 'static {
-    /// Brings a parcel to [`Workers::commit`](super::Workers::commit), and blocks until the commit
-    /// is done or has an id. Checking it takes the owner about `effort_us`. One that `is_local`
-    /// never gets an id.
+    /// Brings a commit to [`Workers::check`](super::Workers::check). It keeps the handover until
+    /// the commit has ended.
     ///
     /// # Errors
     ///
-    /// The error with which the commit ends.
+    /// Any error that is known at once.
     fn commit(
         &self,
-        parcel: &[u8],
-        effort_us: u64,
-        is_local: bool,
+        handover: Handover,
         options: CommitOptions,
-    ) -> Result<Handed, CommitError>;
-
-    /// The ticket of a commit that was [`Handed::Taken`].
-    fn ticket(&self, id: TransactionId, options: CommitOptions) -> Arc<dyn CommitTicket>;
+    ) -> Result<Arc<dyn CommitTicket>, CommitError>;
 
     /// Blocks until the owner has the present [`Attachment::wish`] and has published `index`, and
     /// all its events up to then were [heard](Attachment::hear). False if that failed, or took
@@ -50,14 +45,57 @@ pub trait Owner: Send + Sync + 'static {
     fn figures(&self) -> Vec<u64>;
 }
 
-/// The owner's first answer to a commit.
-#[derive(Debug)]
-#[non_exhaustive]
-pub enum Handed {
-    /// It is committed and visible; with its [`Workers::numbers`](super::Workers::numbers).
-    Done(Acknowledged, Option<TransactionId>, Vec<u8>),
-    /// It is on its way to the disk or the cluster.
-    Taken(TransactionId),
+/// A commit on its way to the owner.
+pub struct Handover {
+    /// For [`Workers::check`](super::Workers::check).
+    pub parcel: Arc<[u8]>,
+    /// Checking it takes the owner about this long.
+    pub effort_us: u64,
+    /// It writes local classes, and so never gets an id.
+    pub is_local: bool,
+    /// Stands for the id that the owner will give it.
+    provisional: TransactionId,
+    /// The lineage of its snapshot, unless it depends on local records.
+    portable_from: Option<u64>,
+    _transit: Arc<Transit>,
+}
+
+/// Counts a commit that outlasts its transaction, so that the owner keeps the history for it.
+struct Transit {
+    mirror: Arc<Mirror<Root>>,
+    is_counted: AtomicBool,
+}
+
+impl Transit {
+    fn count(&self) {
+        self.is_counted.store(true, Ordering::Relaxed);
+        self.mirror.in_transit().fetch_add(1, Ordering::SeqCst);
+    }
+}
+
+impl Drop for Transit {
+    fn drop(&mut self) {
+        if *self.is_counted.get_mut() {
+            self.mirror.in_transit().fetch_sub(1, Ordering::Release);
+        }
+    }
+}
+
+impl Handover {
+    /// Lets the next owner certify a transaction that began under an earlier one. The caller knows
+    /// that the log of lineage `to` continues the log of lineage `from`.
+    pub fn carry_over(&mut self, from: u64, to: u64) {
+        if self.portable_from == Some(from) {
+            Parcel::set_lineage(Arc::make_mut(&mut self.parcel), to);
+            self.portable_from = Some(to);
+        }
+    }
+}
+
+impl std::fmt::Debug for Handover {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Handover({} bytes)", self.parcel.len())
+    }
 }
 
 /// The part of a database that only a worker has.
@@ -66,6 +104,8 @@ pub(crate) struct Attached {
     pub(crate) owner: Arc<dyn Owner>,
     /// For looks at the newest version outside of transactions.
     probe: Mutex<Option<Reading<Root>>>,
+    /// Counts the provisional ids.
+    commits: AtomicU64,
 }
 
 impl Attached {
@@ -107,8 +147,12 @@ impl Attachment {
         let dictionaries = Arc::clone(&shared.dictionaries);
         let mirror = Mirror::new(move |words, note| root_of(words, note, &dictionaries));
         let mirror = mirror.map_err(|error| OpenError::Memory { problem: error.to_string() })?;
-        shared.attached =
-            Some(Attached { mirror: Arc::new(mirror), owner, probe: Mutex::default() });
+        shared.attached = Some(Attached {
+            mirror: Arc::new(mirror),
+            owner,
+            probe: Mutex::default(),
+            commits: AtomicU64::new(0),
+        });
         shared.fork_depth = Some(quorate_forks::depth());
         if !is_alone {
             (shared.key_points, shared.open_writers) = (KeyPoints::Frozen, None);
@@ -151,37 +195,48 @@ impl Attachment {
         self.attached().mirror.tidy();
     }
 
+    /// The lineage of the newest version; see [`Handover::carry_over`].
+    pub fn lineage(&self) -> u64 {
+        self.attached().newest_root().lineage
+    }
+
     /// Takes the [`Workers::numbers`](super::Workers::numbers) of a commit, before its ticket
     /// answers.
-    pub fn take_numbers(&self, id: TransactionId, numbers: &[u8]) {
+    pub fn take_numbers(&self, handover: &Handover, numbers: &[u8]) {
         if let Ok(given) = decode_given(numbers) {
-            self.database.shared.pending.fill(id, given);
+            self.database.shared.pending.fill(handover.provisional, given);
         }
     }
 }
 
-/// Commits through the owner. `numbers` are the provisional numbers of the new records.
+/// Commits through the owner. `numbers` are the provisional numbers of the new records. The
+/// transaction must still pin its snapshot.
 pub(crate) fn hand_over(
     shared: &Arc<Shared>,
-    (parcel, draft): (&Parcel<'_>, &Draft<'_>),
+    parcel: &Parcel<'_>,
     numbers: Vec<u64>,
     options: CommitOptions,
 ) -> Result<CommitHandle, CommitError> {
-    let owner = &shared.attached.as_ref().expect("only a worker hands commits over").owner;
-    let (effort_us, is_local) = (crate::effort_us(parcel.write_set), parcel.kind == Kind::Local);
-    match owner.commit(&parcel.encode(), effort_us, is_local, options)? {
-        Handed::Done(Acknowledged { index, applied_by }, id, given) => {
-            let has_events = shared.writer.lock().feed.may_want(draft);
-            if has_events {
-                owner.catch_up(Index(0), options.limit); // else they come later, or a gap does
-            }
-            let given = decode_given(&given).ok();
-            Ok(CommitHandle::done(Committed { index, id, applied_by, numbers, given }))
-        }
-        Handed::Taken(id) => {
-            shared.pending.expect(id);
-            let (shared, ticket) = (Arc::clone(shared), owner.ticket(id, options));
-            Ok(CommitHandle::underway(Underway { shared, ticket, id, numbers }))
-        }
+    let attached = shared.attached.as_ref().expect("only a worker hands commits over");
+    let is_local = parcel.kind == Kind::Local;
+    let mirror = Arc::clone(&attached.mirror);
+    let transit = Arc::new(Transit { mirror, is_counted: AtomicBool::new(false) });
+    let sequence = attached.commits.fetch_add(1, Ordering::Relaxed) + 1;
+    let id = TransactionId { origin: 0, sequence };
+    let handover = Handover {
+        parcel: parcel.encode().into(),
+        effort_us: crate::effort_us(parcel.write_set),
+        is_local,
+        provisional: id,
+        portable_from: (!is_local && parcel.local_reads.is_empty()).then_some(parcel.lineage),
+        _transit: Arc::clone(&transit),
+    };
+    shared.pending.expect(id);
+    let ticket = attached.owner.commit(handover, options).inspect_err(|_| {
+        shared.pending.take(id);
+    })?;
+    if Arc::strong_count(&transit) > 1 {
+        transit.count();
     }
+    Ok(CommitHandle::underway(Underway { shared: Arc::clone(shared), ticket, id, numbers }))
 }

@@ -3,7 +3,7 @@
 //! ```text
 //!   worker                                         owner
 //!   Transaction <--pins-- Mirror <--maps---------- versions in shared memory
-//!        '--commit--> Owner ---- parcel ---------> Workers::commit
+//!        '--commit--> Owner ---- parcel ---------> Workers::check
 //!   subscribers <-- Attachment <-- events -------- Relay
 //! ```
 //!
@@ -22,9 +22,10 @@ use crate::store::Root;
 use crate::{Index, Statistics, dictionary_digest};
 
 pub(crate) use attached::{Attached, hand_over};
-pub use attached::{Attachment, Handed, Owner};
-pub use owning::{WorkerInfo, Workers};
+pub use attached::{Attachment, Handover, Owner};
+pub use owning::{Checked, NamedCommit, WorkerInfo, Workers};
 pub(crate) use parcel::Parcel;
+pub use quorate_store::Life;
 
 /// Describes this build. An owner and its workers must have the same text.
 pub fn memory_layout() -> String {

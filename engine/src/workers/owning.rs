@@ -10,8 +10,9 @@ use quorate_forks::Descriptor;
 use quorate_schema::Dictionary;
 use quorate_schema::bytes::Malformed;
 
-use super::owners_figures;
 use super::parcel::{Parcel, encode_given};
+use super::{Life, owners_figures};
+use crate::database::Shared;
 use crate::store::Root;
 use crate::transaction::{ALONE, OLDER_NODE, Underway};
 use crate::write_set::{Kind, WriteSet, stamp};
@@ -45,6 +46,24 @@ pub struct Workers {
     pub(crate) database: Database,
 }
 
+/// A worker's commit that has passed the owner's checks.
+#[derive(Debug)]
+#[allow(clippy::exhaustive_enums, reason = "only the cluster crate uses it")]
+pub enum Checked {
+    /// It needed no log, and is visible.
+    Done(Committed),
+    /// It goes to a disk or a cluster.
+    Named(NamedCommit),
+}
+
+/// A worker's commit that has an id, and is not submitted yet. Dropping it gives the id back.
+pub struct NamedCommit {
+    shared: Arc<Shared>,
+    id: TransactionId,
+    /// `None` once it is submitted.
+    submission: Option<Submission>,
+}
+
 /// A parcel with its write set, decoded under the dictionary of its snapshot.
 struct Opened<'a> {
     parcel: Parcel<'a>,
@@ -71,7 +90,11 @@ impl Workers {
     /// # Errors
     ///
     /// If the files are not a worker's, or the system gives no more descriptors.
-    pub fn admit(&self, process: u32, files: Vec<Descriptor>) -> io::Result<Vec<Descriptor>> {
+    pub fn admit(
+        &self,
+        process: u32,
+        files: Vec<Descriptor>,
+    ) -> io::Result<(Vec<Descriptor>, Life)> {
         self.database.shared.writer.lock().admit(process, files)
     }
 
@@ -90,18 +113,18 @@ impl Workers {
         encode_given(committed.given.as_deref().unwrap_or_default())
     }
 
-    /// Commits the parcel of a process. A commit that goes to a disk or a cluster first calls
-    /// `tell` with its id, and is submitted only if that returns true. Any other is done on return.
+    /// Checks the parcel of a process, and commits it if it needs no log. It takes the writer's
+    /// lock, so it may block.
     ///
     /// # Errors
     ///
     /// The error with which the worker's commit ends.
-    pub fn commit(
+    pub fn check(
         &self,
-        (parcel, process): (&[u8], u32),
+        parcel: &[u8],
+        process: u32,
         options: CommitOptions,
-        tell: impl FnOnce(TransactionId) -> bool,
-    ) -> Result<CommitHandle, CommitError> {
+    ) -> Result<Checked, CommitError> {
         let shared = &self.database.shared;
         let stamped;
         let mut opened = self.open(parcel);
@@ -118,11 +141,11 @@ impl Workers {
             }
         }
         let result = opened.and_then(|opened| match &shared.commit_path {
-            _ if opened.parcel.kind == Kind::Local => self.commit_local(&opened),
-            None => self.commit_alone(opened, options),
-            Some(path) => self.submit(&**path, (opened, process), options, tell),
+            _ if opened.parcel.kind == Kind::Local => self.commit_local(&opened).map(Checked::Done),
+            None => self.commit_alone(opened, options).map(Checked::Done),
+            Some(path) => self.name(&**path, &opened, process).map(Checked::Named),
         });
-        if result.as_ref().map_or(true, CommitHandle::is_done) {
+        if !matches!(result, Ok(Checked::Named(_))) {
             shared.counters.count(&result);
         }
         result
@@ -149,9 +172,7 @@ impl Workers {
     fn snapshot(&self, writer: &Writer, opened: &Opened<'_>) -> Result<Root, CommitError> {
         let (shared, root, parcel) = (&self.database.shared, writer.root(), &opened.parcel);
         if shared.is_closed() {
-            return Err(CommitError::NoQuorum {
-                reason: "the owner has closed the database".into(),
-            });
+            return Err(CommitError::Stopped);
         }
         let (index, local_index) = (opened.write_set.snapshot, parcel.local_index);
         if (parcel.lineage, parcel.dictionary)
@@ -170,7 +191,7 @@ impl Workers {
         Ok(read)
     }
 
-    fn commit_local(&self, opened: &Opened<'_>) -> Result<CommitHandle, CommitError> {
+    fn commit_local(&self, opened: &Opened<'_>) -> Result<Committed, CommitError> {
         let (shared, parcel) = (&self.database.shared, &opened.parcel);
         shared.keep_writer(parcel.write_set, |writer| {
             let submission = LocalSubmission {
@@ -184,13 +205,7 @@ impl Workers {
             shared.publish(writer);
             let (index, given) =
                 (writer.root().index, Some(applied.map_err(Refusal::into_commit_error)?));
-            Ok(CommitHandle::done(Committed {
-                index,
-                id: None,
-                applied_by: None,
-                numbers: Vec::new(),
-                given,
-            }))
+            Ok(Committed { index, id: None, applied_by: None, numbers: Vec::new(), given })
         })
     }
 
@@ -198,7 +213,7 @@ impl Workers {
         &self,
         opened: Opened<'_>,
         options: CommitOptions,
-    ) -> Result<CommitHandle, CommitError> {
+    ) -> Result<Committed, CommitError> {
         let shared = &self.database.shared;
         let footprint = opened.write_set.footprint_in(opened.dictionary, shared.key_points);
         let mut writer = shared.writer.lock();
@@ -216,31 +231,26 @@ impl Workers {
         writer.observe_alone(&footprint);
         let id = Some(TransactionId { origin: alone::ORIGIN, sequence: index.0 });
         let applied_by = (options.acknowledge == Acknowledge::AllLive).then(|| vec![ALONE]);
-        Ok(CommitHandle::done(Committed { index, id, applied_by, numbers: Vec::new(), given }))
+        Ok(Committed { index, id, applied_by, numbers: Vec::new(), given })
     }
 
-    fn submit(
+    fn name(
         &self,
         path: &dyn CommitPath,
-        (opened, process): (Opened<'_>, u32),
-        options: CommitOptions,
-        tell: impl FnOnce(TransactionId) -> bool,
-    ) -> Result<CommitHandle, CommitError> {
-        let (shared, Opened { parcel, dictionary, write_set }) = (&self.database.shared, &opened);
+        opened: &Opened<'_>,
+        process: u32,
+    ) -> Result<NamedCommit, CommitError> {
+        let (shared, Opened { parcel, dictionary, write_set }) = (&self.database.shared, opened);
         if !write_set.counters.is_empty() && !path.may_send_autoids() {
             return Err(CommitError::Rejected { reason: OLDER_NODE.to_owned() });
         }
         let footprint = write_set.footprint_in(dictionary, shared.key_points);
         shared.keep_writer(parcel.write_set, |writer| {
-            self.snapshot(writer, &opened)?;
+            self.snapshot(writer, opened)?;
             let tried = writer.try_out(dictionary, write_set, &footprint);
             tried.map_err(Refusal::into_commit_error)?.map_err(rejected)
         })?;
         let (mut bytes, (id, low_water)) = (Arc::<[u8]>::from(parcel.write_set), path.next_id());
-        if !tell(id) {
-            path.give_back(id);
-            return Err(CommitError::NoQuorum { reason: "the worker waits no longer".to_owned() });
-        }
         stamp(Arc::make_mut(&mut bytes), id, low_water);
         // Reservations of keys go by origin and series, and the origin is the owner's.
         let series = parcel.retries.series & 0xffff_ffff;
@@ -254,16 +264,39 @@ impl Workers {
             attempts: parcel.retries.attempts,
             series: if series == 0 { 0 } else { 1 << 62 | u64::from(process) << 32 | series },
         };
-        shared.pending.expect(id);
-        // This thread must answer its worker at once, even if the disk hangs.
-        let options = CommitOptions { is_awaited: false, ..options };
+        Ok(NamedCommit { shared: Arc::clone(shared), id, submission: Some(submission) })
+    }
+}
+
+impl NamedCommit {
+    /// The id by which the worker can ask for the outcome.
+    pub fn id(&self) -> TransactionId {
+        self.id
+    }
+
+    /// Submits it, and never blocks.
+    pub fn submit(mut self, options: CommitOptions) -> CommitHandle {
+        let submission = self.submission.take().expect("it is submitted once");
+        let path = self.shared.commit_path.as_ref().expect("its id came from there");
+        self.shared.pending.expect(self.id);
+        let options = CommitOptions { is_awaited: false, is_for_client: true, ..options };
         let ticket = path.submit(submission, options).unwrap_or_else(|error| Arc::new(Err(error)));
-        Ok(CommitHandle::underway(Underway {
-            shared: Arc::clone(shared),
-            ticket,
-            id,
-            numbers: Vec::new(),
-        }))
+        let shared = Arc::clone(&self.shared);
+        CommitHandle::underway(Underway { shared, ticket, id: self.id, numbers: Vec::new() })
+    }
+}
+
+impl Drop for NamedCommit {
+    fn drop(&mut self) {
+        if let (Some(_), Some(path)) = (&self.submission, &self.shared.commit_path) {
+            path.give_back(self.id);
+        }
+    }
+}
+
+impl std::fmt::Debug for NamedCommit {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "NamedCommit({})", self.id)
     }
 }
 

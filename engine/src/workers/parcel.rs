@@ -1,6 +1,7 @@
 //! A worker's commit as bytes, and the numbers of its new records on their way back.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use quorate_schema::ClassId;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
@@ -38,6 +39,17 @@ impl<'a> Parcel<'a> {
         self.local_reads.encode(&mut to);
         to.bytes(self.write_set);
         to.finish()
+    }
+
+    /// Moves an encoded parcel without local reads to another lineage, whose local records have
+    /// their own count.
+    pub(super) fn set_lineage(encoded: &mut [u8], lineage: u64) {
+        const LINEAGE: Range<usize> = 1..9;
+        const LOCAL_INDEX: Range<usize> = 25..33;
+        let mut to = Writer::new();
+        to.u64(lineage);
+        encoded[LINEAGE].copy_from_slice(to.as_slice());
+        encoded[LOCAL_INDEX].fill(0);
     }
 
     pub(super) fn decode(bytes: &'a [u8]) -> Result<Parcel<'a>, Malformed> {

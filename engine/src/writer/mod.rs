@@ -438,7 +438,11 @@ impl Writer {
     /// oldest version.
     pub(crate) fn observe_alone(&mut self, footprint: &Footprint) {
         self.base.observe(self.root.index, footprint);
-        self.base.forget_before(self.store.oldest().index);
+        let oldest = self.store.oldest().index;
+        // A worker's commit may outlast its pin. The history's budget is the limit then.
+        if !self.store.has_commits_in_transit() {
+            self.base.forget_before(oldest);
+        }
         self.assert_invariants();
     }
 

@@ -3,6 +3,7 @@
 use std::io;
 
 use quorate_forks::Descriptor;
+use quorate_store::Life;
 
 use super::Writer;
 use crate::WorkerInfo;
@@ -12,7 +13,7 @@ impl Writer {
         &mut self,
         process: u32,
         files: Vec<Descriptor>,
-    ) -> io::Result<Vec<Descriptor>> {
+    ) -> io::Result<(Vec<Descriptor>, Life)> {
         self.store.admit(process, files)
     }
 
@@ -32,6 +33,7 @@ impl Writer {
     /// As `OpenWriters::are_none`, and after its fence.
     #[inline]
     pub(crate) fn has_writing_workers(&self) -> bool {
-        self.store.has_writing_workers()
+        // In this order, since a commit is in transit before its transaction ends.
+        self.store.has_writing_workers() || self.store.has_commits_in_transit()
     }
 }

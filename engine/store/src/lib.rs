@@ -45,7 +45,7 @@ pub use region::{Assembly, Drafts, IndexShape, Origin, Region};
 pub use rows::{ByPlace, Stored};
 pub use segment::opened_bytes;
 pub use space::Memory;
-pub use version::sharing::{MetaWords, Mirror, SESSIONS_MAX, WorkerPins, layout};
+pub use version::sharing::{Life, MetaWords, Mirror, SESSIONS_MAX, WorkerPins, layout};
 pub use version::{
     HeldSnapshot, OldVersions, PausedSnapshot, REGIONS, Reading, Snapshot, Version, Versions,
     Writer,

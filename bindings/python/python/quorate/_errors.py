@@ -205,6 +205,10 @@ class NoQuorumError(CommitError, ClusterError):
     code = 905
 
 
+class OverloadedError(NoQuorumError):
+    """Too many commits wait for their turn. Nothing was written; retry after a pause."""
+
+
 class StoppedError(CommitError, ClusterError):
     """The node was stopped. Its data can still be read."""
 

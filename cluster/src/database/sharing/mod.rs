@@ -1,72 +1,56 @@
-//! A database that is shared with workers: its public methods, and the thread that takes workers
-//! in.
+//! A database that is shared with workers: its public methods, and how long it serves them.
 //!
-//! ```text
-//!   owner's thread --a worker connects----> a thread for its line (`host`)
-//!                  --a channel at the door-> a thread for its `errands`
-//! ```
-//!
-//! These threads use the database as the program does, and nothing waits for them. So a frozen
-//! worker stops only its own threads. The worker's side is `guest::worker`.
+//! The work is done in [`serving`](crate::clients::serving), whose threads use the database as the
+//! program does.
 
-mod alone;
-mod errands;
-mod host;
+mod standalone;
 
-use std::collections::BTreeMap;
-use std::io;
+use std::io::{self, Write};
 use std::net::Shutdown;
-use std::os::fd::AsFd;
-use std::os::unix::net::{UnixDatagram, UnixListener};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, JoinHandle, ThreadId};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, mpsc};
 
-use nix::poll::{PollFd, PollFlags, poll};
-use quorate_engine::{WorkerInfo, Workers};
-use quorate_forks::Thread;
+use quorate_durable::{BackupError, BackupInfo, backup_giving_way};
+use quorate_engine::{Index, WorkerInfo, Workers};
 use quorate_forks::locks::Mutex;
-use quorate_forks::{Descriptor, Unshared, receive_descriptors};
-use socket2::SockRef;
-use tracing::{debug, warn};
 
 use super::route::Route;
 use super::{Database, OpenError, Options};
-use crate::guest::{AttachOptions, Errands, Guest};
-use crate::place::{AttachError, Place, ShareError};
-use crate::transport::{Channel, own_process};
-use errands::Handovers;
+use crate::clients::Node;
+use crate::clients::guest::{AttachOptions, Guest, OwnerLink};
+use crate::clients::place::{AttachError, Place, ShareError};
+use crate::clients::serving::{Entrance, Server, is_serving_thread};
+use crate::procedure::Budget;
+use crate::transport::Channel;
+use crate::wall_clock::unix_ms;
+use standalone::Standalone;
 
-/// The most lines and channels of all workers together; each has a thread.
-const CHANNELS_MAX: usize = 4096;
-
-/// How often the snapshots of workers that have ended are looked for, and how long to wait after a
-/// failure to take one in.
-const TICK_MS: u16 = 500;
-
-type Talk = dyn Fn(Channel) + Send + Sync;
+/// The most bytes of arguments of workers' calls that a standalone database holds.
+const CALLS_BYTES_MAX: usize = 256 << 20;
 
 /// Keeps a database shared. Only the program's handles have it, and the threads' handles do not.
 pub(super) struct Sharing {
-    house: Arc<House>,
+    workers: Workers,
     /// `None` once sharing has ended.
-    place: Mutex<Option<Place>>,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    place: Arc<Mutex<Option<Place>>>,
+    stage: Mutex<Stage>,
+    /// Ends when the last thread has let go of the database.
+    released: Mutex<mpsc::Receiver<()>>,
     fork_depth: u32,
 }
 
-/// What the threads have in common.
-struct House {
+enum Stage {
+    /// No workers are admitted yet.
+    Prepared(Arc<Held>),
+    /// Shutting the channel ends the service.
+    Serving(Channel),
+    Ended,
+}
+
+/// The threads' handle of the database.
+struct Held {
     database: Database,
-    workers: Workers,
-    /// The workers' end, and the owner's.
-    door: (Descriptor, Descriptor),
-    is_closed: AtomicBool,
-    /// The running threads, each with its socket.
-    served: Mutex<Vec<(JoinHandle<()>, Descriptor)>>,
-    handovers: Handovers,
-    talks: Mutex<BTreeMap<String, Arc<Talk>>>,
+    /// Dropped after the database.
+    _released: mpsc::Sender<()>,
 }
 
 impl Database {
@@ -76,8 +60,9 @@ impl Database {
     ///
     /// This process becomes a *worker*: its transactions read the owner's memory in place, and the
     /// owner commits for it. Subscriptions, calls, schema changes and backups work as on the owner.
-    /// If the owner ends, its last state stays readable, commits end with `NoQuorum`, and
-    /// [`Database::guest_status`] says so. The worker attaches to the next owner by itself.
+    /// If the owner ends, its last state stays readable, and [`Database::guest_status`] says so.
+    /// The worker attaches to the next owner by itself, and commits wait for that up to the
+    /// [timeout](AttachOptions::with_timeout).
     ///
     /// A forked child must attach itself, and use nothing of its parent's database.
     ///
@@ -117,7 +102,7 @@ impl Database {
     /// True if it was opened by [`Database::attach`]. Such a database is a [guest](Self::is_guest)
     /// too.
     pub fn is_attached(&self) -> bool {
-        self.errands().is_some()
+        self.owner().is_some()
     }
 
     /// Lets workers attach to a database of [`Options::shared_later`]. Does nothing otherwise.
@@ -137,32 +122,11 @@ impl Database {
 
     /// The processes that are attached to this database.
     pub fn workers(&self) -> Vec<WorkerInfo> {
-        self.sharing.as_ref().map_or_else(Vec::new, |sharing| sharing.house.workers.list())
+        self.sharing.as_ref().map_or_else(Vec::new, |sharing| sharing.workers.list())
     }
 
-    /// Lets a library in a worker talk to the same library here. `talk` gets each channel in a
-    /// thread of its own, and the worker speaks first. The channel ends with the worker's process,
-    /// when `talk` returns, and when sharing ends; `talk` must return soon after. It must not own a
-    /// handle of this database. Does nothing unless the database is shared.
-    #[doc(hidden)]
-    pub fn offer_talk(&self, name: &str, talk: impl Fn(Channel) + Send + Sync + 'static) {
-        if let Some(sharing) = &self.sharing {
-            sharing.house.talks.lock().insert(name.to_owned(), Arc::new(talk));
-        }
-    }
-
-    /// A channel to the owner's [`Database::offer_talk`]; `None` if there is no such offer.
-    ///
-    /// # Errors
-    ///
-    /// If the owner is gone, or does not answer in time.
-    #[doc(hidden)]
-    pub fn talk_to_owner(&self, name: &str) -> io::Result<Option<Channel>> {
-        self.errands().map_or(Ok(None), |errands| errands.talk(name))
-    }
-
-    pub(super) fn errands(&self) -> Option<&Errands> {
-        self.route.errands()
+    pub(super) fn owner(&self) -> Option<&OwnerLink> {
+        self.route.owner()
     }
 
     /// Opens a database, and shares it if the options say so. The name is taken first, so that a
@@ -175,7 +139,7 @@ impl Database {
         let Some((name, is_later)) = options.shared.take() else { return open(options) };
         let place = Place::take(&name)?;
         let mut database = open(options)?;
-        let sharing = Sharing::new(place, database.clone()).map_err(ShareError::Io)?;
+        let sharing = Sharing::new(place, database.clone());
         database.sharing = Some(Arc::new(sharing));
         if !is_later {
             database.admit_workers()?;
@@ -185,28 +149,44 @@ impl Database {
 }
 
 impl Sharing {
-    fn new(place: Place, database: Database) -> io::Result<Self> {
+    fn new(place: Place, database: Database) -> Self {
         let workers = Workers::of(&database).expect("it was opened with shared memory");
         let of_cluster = database.cluster_status().map(|status| status.cluster_id as u32);
         workers.set_data_id(of_cluster.or(database.keeper().map(|_| 0)));
-        quorate_forks::reserve_stdio();
-        let (outer, inner) = UnixDatagram::pair()?;
-        outer.set_write_timeout(Some(Duration::from_secs(5)))?;
-        let door = (Descriptor::new(outer), Descriptor::new(inner));
-        let (is_closed, served, handovers, talks) = Default::default();
-        let house =
-            Arc::new(House { database, workers, door, is_closed, served, handovers, talks });
-        let (place, fork_depth) = (Mutex::new(Some(place)), quorate_forks::depth());
-        Ok(Self { house, place, thread: Mutex::default(), fork_depth })
+        let (_released, released) = mpsc::channel();
+        Self {
+            workers,
+            place: Arc::new(Mutex::new(Some(place))),
+            stage: Mutex::new(Stage::Prepared(Arc::new(Held { database, _released }))),
+            released: Mutex::new(released),
+            fork_depth: quorate_forks::depth(),
+        }
     }
 
     fn begin(&self) -> io::Result<()> {
-        if let (Some(place), thread @ None) = (&*self.place.lock(), &mut *self.thread.lock()) {
-            let (listener, house) = (place.listen()?, Arc::clone(&self.house));
-            let listener = (Unshared::new(&listener), listener);
-            let run = move || house.take_in(&listener);
-            *thread = Some(Thread::named("quorate-owner").spawn(run)?);
-        }
+        let mut stage = self.stage.lock();
+        let Stage::Prepared(held) = &*stage else { return Ok(()) };
+        let Some(listener) = self.place.lock().as_mut().map(Place::listen).transpose()? else {
+            return Ok(());
+        };
+        let database = &held.database;
+        let (node, budget): (Arc<dyn Node>, _) = match database.route.clone() {
+            Route::Cluster { shared, budget, .. } => (shared, budget),
+            Route::Alone(alone) => {
+                (Arc::new(Standalone::new(Arc::clone(held), alone)), Budget::new(CALLS_BYTES_MAX))
+            }
+            Route::Guest(_) => unreachable!("a guest is opened without `Options`"),
+        };
+        let procedures = Arc::clone(&database.procedures);
+        let source = Arc::clone(held);
+        let entrance = Entrance {
+            server: Server::start(node, database.applier(), procedures, budget)?,
+            workers: self.workers.clone(),
+            place: Arc::clone(&self.place),
+            backup: Arc::new(move |since, to| source.database.backup_for_worker(since, to)),
+            names_commits: database.node.is_some() || database.keeper.is_some(),
+        };
+        *stage = Stage::Serving(entrance.open(listener)?);
         Ok(())
     }
 
@@ -216,10 +196,9 @@ impl Sharing {
             return;
         }
         self.place.lock().take();
-        self.house.is_closed.store(true, Ordering::SeqCst);
-        let served = self.house.served.lock();
-        for socket in served.iter().map(|(_, socket)| socket).chain([&self.house.door.1]) {
-            let _ = SockRef::from(socket).shutdown(Shutdown::Both); // it may have ended already
+        let stage = std::mem::replace(&mut *self.stage.lock(), Stage::Ended);
+        if let Stage::Serving(bell) = stage {
+            let _ = bell.socket().shutdown(Shutdown::Both); // else closing it does the same
         }
     }
 }
@@ -228,17 +207,14 @@ impl Sharing {
 impl Drop for Sharing {
     fn drop(&mut self) {
         if self.fork_depth != quorate_forks::depth() {
-            let parents = (self.place.get_mut().take(), self.thread.get_mut().take());
+            let stage = std::mem::replace(self.stage.get_mut(), Stage::Ended);
             #[allow(clippy::mem_forget, reason = "the name and the threads are the parent's")]
-            return std::mem::forget((parents, Arc::clone(&self.house)));
+            return std::mem::forget((stage, Arc::clone(&self.place)));
         }
         self.end();
-        let served = std::mem::take(&mut *self.house.served.lock());
-        // A procedure that a worker has called may drop the last handle, and its host waits for it.
-        if thread::current().name() != Some(alone::THREAD) {
-            let threads =
-                served.into_iter().map(|(thread, _)| thread).chain(self.thread.get_mut().take());
-            threads.for_each(|thread| drop(thread.join())); // a panic was reported when it happened
+        // A procedure that a worker has called may drop the last handle.
+        if !is_serving_thread() {
+            let _ = self.released.get_mut().recv(); // nothing is ever sent
         }
     }
 }
@@ -249,74 +225,17 @@ impl std::fmt::Debug for Sharing {
     }
 }
 
-impl House {
-    fn take_in(self: Arc<Self>, (_, listener): &(Unshared, UnixListener)) {
-        let (tick, mut swept_at) = (Duration::from_millis(TICK_MS.into()), Instant::now());
-        loop {
-            let mut both = [listener.as_fd(), self.door.1.as_fd()]
-                .map(|it| PollFd::new(it, PollFlags::POLLIN));
-            let _ = poll(&mut both, TICK_MS); // after a signal nothing is ready
-            quorate_forks::reserve_stdio();
-            let taken = match both.map(|one| one.any() == Some(true)) {
-                _ if self.is_closed.load(Ordering::SeqCst) => return,
-                [true, _] => listener.accept().and_then(|(new, _)| {
-                    self.serve(Descriptor::new(new), "quorate-host", host::serve)
-                }),
-                [_, true] => receive_descriptors(&self.door.1, false).and_then(|(_, all)| {
-                    all.into_iter()
-                        .try_for_each(|new| self.serve(new, "quorate-errands", errands::serve))
-                }),
-                _ => Ok(()),
-            };
-            if let Err(why) = taken {
-                warn!(%why, "a worker's connection is refused");
-                thread::park_timeout(tick / 10);
-            }
-            if swept_at.elapsed() >= tick {
-                swept_at = Instant::now();
-                self.served.lock().retain(|(thread, _)| !thread.is_finished());
-                self.workers.list();
-                self.handovers.forget_old();
-            }
-        }
-    }
-
-    fn serve(
-        self: &Arc<Self>,
-        socket: Descriptor,
-        name: &str,
-        serve: fn(&House, Channel, u32) -> io::Result<()>,
-    ) -> io::Result<()> {
-        let (process, house) = (own_process(&socket)?, Arc::clone(self));
-        let channel = Channel::new(socket.as_fd().try_clone_to_owned()?.into());
-        let mut served = self.served.lock();
-        served.retain(|(thread, _)| !thread.is_finished());
-        if self.is_closed.load(Ordering::SeqCst) {
-            return Ok(());
-        }
-        if served.len() >= CHANNELS_MAX {
-            return Err(io::Error::other(format!(
-                "workers have {CHANNELS_MAX} connections already"
-            )));
-        }
-        let thread = Thread::named(name).spawn(move || {
-            match serve(&house, channel, process) {
-                Err(why) if why.raw_os_error() == Some(nix::libc::EMFILE) => {
-                    warn!(process, %why, "a worker's connection is refused; raise `ulimit -n`");
-                }
-                ended => debug!(process, ?ended, "a worker's connection has ended"),
-            }
-            house.hang_up(thread::current().id());
-        })?;
-        served.push((thread, socket));
-        Ok(())
-    }
-
-    /// The list's descriptor would keep the socket of a thread that has ended open for a while.
-    fn hang_up(&self, id: ThreadId) {
-        if let Some((_, socket)) = self.served.lock().iter().find(|(it, _)| it.thread().id() == id)
-        {
-            let _ = SockRef::from(socket).shutdown(Shutdown::Both);
-        }
+impl Database {
+    fn backup_for_worker(
+        &self,
+        since: Option<Index>,
+        to: &mut dyn Write,
+    ) -> Result<BackupInfo, BackupError> {
+        let Some(since) = since else {
+            let write = |to: &mut dyn Write| backup_giving_way(self, self.keeper(), to);
+            let written = BackupInfo::sealing(to, self.key.as_ref(), write);
+            return written.inspect(|_| self.note_backup(unix_ms()));
+        };
+        self.backup_since(since, to)
     }
 }

@@ -1,9 +1,9 @@
-//! The way of a commit from its client to the listener and back: it waits for room, goes into the
-//! inbox, and makes room for others when it is answered.
+//! The way of a commit from its client to the listener and back: it goes into the inbox, or waits
+//! for room in the queue, and makes room for others when it is answered.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use quorate_engine::{
     Access, Acknowledge, BeginError, CommitError, CommitOptions, CommitPath, CommitTicket,
@@ -12,13 +12,14 @@ use quorate_engine::{
 use quorate_forks::locks::MutexGuard;
 
 use super::super::command::Command;
-use super::super::slot::{CommitResult, CommitSlot, Slot};
 use super::super::wakeups::lease::LoneTicket;
 use super::super::worker::STEP_US;
+use super::queue::Queued;
 use super::{Absent, Inbox, Shared, Stage};
 use crate::limits::WRITE_SET_BYTES_MAX;
 use crate::reason::QuorumReason;
 use crate::replica::Submitted;
+use crate::slot::{CommitResult, CommitSlot, Slot};
 
 /// A commit under way, as the listener knows it.
 #[derive(Debug)]
@@ -36,7 +37,7 @@ impl Shared {
         let mut inbox = self.inbox.lock();
         inbox.in_flight -= 1;
         inbox.everywhere += 1;
-        self.room.notify_all();
+        self.dequeue(&mut inbox);
     }
 
     /// These commits are done: makes room for others, and answers. All at once, since many clients
@@ -46,13 +47,7 @@ impl Shared {
         let mut inbox = self.inbox.lock();
         inbox.everywhere -= through;
         inbox.in_flight -= done.len() as u32 - through;
-        if through > 0 || inbox.everywhere > 0 {
-            self.room.notify_all(); // waiting commits may need room of one kind or of both
-        } else {
-            for _ in &done {
-                self.room.notify_one();
-            }
-        }
+        self.dequeue(&mut inbox);
         drop(inbox);
         let mut ids = self.ids.lock();
         for (sequence, _, result) in &done {
@@ -64,36 +59,77 @@ impl Shared {
         Slot::fill_all(done.into_iter().map(|(_, waiting, result)| (waiting.slot, result)));
     }
 
-    /// Waits until a thread runs the listener and there is room for one more commit.
+    /// Moves commits from the queue to the listener, as far as there is room.
+    fn dequeue(&self, inbox: &mut MutexGuard<'_, Inbox>) {
+        let limit = self.limits.in_flight;
+        let has_room_for_everywhere = inbox.everywhere < limit;
+        while inbox.in_flight < limit
+            && let Some(queued) = inbox.queue.pop(has_room_for_everywhere)
+        {
+            let Queued { submitted, mut options, slot, since, .. } = queued;
+            options.limit = options.limit.map(|limit| limit.saturating_sub(since.elapsed()));
+            inbox.in_flight += 1;
+            self.dequeued.fetch_add(1, Ordering::Relaxed);
+            self.push(inbox, Command::Submit(submitted, options, slot));
+            self.room.notify_all();
+        }
+    }
+
+    /// True if commits may be waiting for room.
+    pub(in super::super) fn has_queue(&self) -> bool {
+        self.has_queue.load(Ordering::Relaxed)
+    }
+
+    /// Refuses the commits that have waited too long for room.
+    pub(in super::super) fn refuse_expired(&self) {
+        let mut inbox = self.inbox.lock();
+        let expired = inbox.queue.take_expired(Instant::now(), self.limits.wait);
+        self.has_queue.store(!inbox.queue.is_empty(), Ordering::Relaxed);
+        let error = overloaded(&inbox);
+        drop(inbox);
+        for Queued { submitted, slot, .. } in expired {
+            self.room.notify_all();
+            self.settled(submitted.id.sequence);
+            slot.fill(Err(error.clone()));
+        }
+    }
+
+    /// Lets the commits that nobody waits for go ahead before the node ends.
+    pub(super) fn await_empty_queue(&self) {
+        let mut inbox = self.inbox.lock();
+        while !inbox.queue.is_empty()
+            && !self.room.wait_for(&mut inbox, self.limits.wait).timed_out()
+        {}
+    }
+
+    /// Waits until a thread runs the listener and the queue is not full.
     pub(super) fn admitted(
         &self,
         options: CommitOptions,
     ) -> Result<MutexGuard<'_, Inbox>, CommitError> {
-        let waits_for_others = options.acknowledge == Acknowledge::AllLive;
         let wait = options.limit.map_or(self.limits.wait, |limit| limit.min(self.limits.wait));
-        let deadline = Instant::now() + wait;
+        let deadline = Instant::now() + if options.is_for_client { Duration::ZERO } else { wait };
         loop {
             let absent = |why: Absent| why.choose(CommitError::NotListening, CommitError::Stopped);
             let mut inbox = self.listening(deadline).map_err(absent)?;
             if inbox.ends_asked > 0 {
                 return Err(CommitError::Stopped);
             }
-            let limit = self.limits.in_flight;
-            if inbox.in_flight < limit && (inbox.everywhere < limit || !waits_for_others) {
+            if !inbox.queue.is_full() {
                 return Ok(inbox);
             }
             if self.room.wait_until(&mut inbox, deadline).timed_out() {
-                let in_flight = inbox.in_flight.max(inbox.everywhere);
-                let reason = QuorumReason::Full { in_flight };
-                return Err(CommitError::NoQuorum { reason: reason.to_string() });
+                return Err(overloaded(&inbox));
             }
         }
     }
 
-    fn submit_admitted(
+    /// Hands a commit to the listener, or queues it. Its answer goes to `slot`, or to a new one.
+    pub(super) fn hand_in_commit(
         &self,
         (submission, decoded): (Submission, Option<DecodedWriteSet>),
         mut options: CommitOptions,
+        slot: Option<&Arc<CommitSlot>>,
     ) -> Result<Arc<CommitSlot>, CommitError> {
         let bytes = submission.write_set.len();
         if bytes > WRITE_SET_BYTES_MAX {
@@ -101,11 +137,20 @@ impl Shared {
             return Err(CommitError::TooLarge { bytes: bytes as u64, limit_bytes });
         }
         let submitted = Submitted::new(submission, decoded);
-        let start = Instant::now();
+        let since = Instant::now();
         let mut inbox = self.admitted(options)?;
-        options.limit = options.limit.map(|limit| limit.saturating_sub(start.elapsed()));
+        let slot = slot.cloned().unwrap_or_else(|| Slot::among(inbox.cohorts.join()));
+        let limit = self.limits.in_flight;
+        let waits_for_others = options.acknowledge == Acknowledge::AllLive;
+        if inbox.in_flight >= limit || waits_for_others && inbox.everywhere >= limit {
+            inbox.queue.push(Queued { submitted, options, slot: Arc::clone(&slot), bytes, since });
+            if !self.has_queue.swap(true, Ordering::Relaxed) {
+                self.wake();
+            }
+            return Ok(slot);
+        }
+        options.limit = options.limit.map(|limit| limit.saturating_sub(since.elapsed()));
         inbox.in_flight += 1;
-        let slot = Slot::among(inbox.cohorts.join());
         let is_alone = inbox.in_flight == 1;
         let command = Command::Submit(submitted, options, Arc::clone(&slot));
         self.push_urgent(inbox, command, is_alone);
@@ -118,7 +163,7 @@ impl Shared {
         options: CommitOptions,
     ) -> Result<Arc<dyn CommitTicket>, CommitError> {
         let sequence = asked.0.id.sequence;
-        match self.submit_admitted(asked, options) {
+        match self.hand_in_commit(asked, options, None) {
             Ok(slot) if self.lease.is_running() => {
                 let shared = self.itself.upgrade().expect("the caller holds it");
                 Ok(Arc::new(LoneTicket { slot, shared }))
@@ -130,6 +175,10 @@ impl Shared {
             }
         }
     }
+}
+
+fn overloaded(inbox: &Inbox) -> CommitError {
+    CommitError::overloaded(QuorumReason::Full { in_flight: inbox.in_flight.max(inbox.everywhere) })
 }
 
 impl CommitPath for Shared {

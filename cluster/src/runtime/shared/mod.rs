@@ -9,9 +9,10 @@
 //! Nothing here touches a socket or decides an outcome. Clients come by way of `commits` and
 //! `requests`; `ids` numbers their transactions.
 
+mod clients;
 mod commits;
-mod guests;
 mod ids;
+mod queue;
 mod requests;
 #[cfg(test)]
 mod tests;
@@ -27,7 +28,6 @@ use quorate_forks::locks::{Condvar, Mutex, MutexGuard};
 
 use super::admin::AdminReply;
 use super::command::Command;
-use super::wakeups::cohort::Cohorts;
 use super::wakeups::idle::IdleRuntime;
 use super::wakeups::lease::Lease;
 use crate::admin::{AdminAnswer, AdminError};
@@ -35,16 +35,15 @@ use crate::error::{ClusterError, OutcomeError, ReloadError};
 use crate::event::NodeInfo;
 use crate::fresh::FreshError;
 use crate::procedure::{CallError, Called, RanBatch, Reply};
+use crate::slot::Cohorts;
 use crate::status::ClusterStatus;
 use crate::storage::CheckpointSigns;
 use crate::sweeper::Post;
 use crate::transport::Waker;
 use ids::Ids;
+use queue::Queue;
 
 pub(super) use commits::WaitingCommit;
-
-/// The longest a reader or caller may wait: practically unlimited, and deadlines do not overflow.
-pub(super) const LIMIT_MAX: Duration = Duration::from_secs(86_400 * 365);
 
 /// How far the node's life has come, as its clients see it.
 #[derive(Debug)]
@@ -68,6 +67,7 @@ pub(super) struct Inbox {
     asleep: bool,
     /// For how many commands the listener waits; 0 if it does not.
     awaited: usize,
+    queue: Queue,
     /// Commits under way.
     in_flight: u32,
     /// Commits that are done on this node, and wait for other nodes.
@@ -97,7 +97,7 @@ pub(crate) struct Shared {
     changed: Condvar,
     /// As many commands are there as the listener waits for.
     gathered: Condvar,
-    /// There is room for one more commit, or the stage changed.
+    /// Commits have left the queue, or the stage changed.
     room: Condvar,
     ids: Mutex<Ids>,
     /// The newest list of the cluster's nodes.
@@ -124,6 +124,10 @@ pub(crate) struct Shared {
     pub(super) is_leading: AtomicBool,
     /// Grows while long work keeps commits waiting.
     pub(super) excused_ms: AtomicU64,
+    /// The queue may hold commits.
+    has_queue: AtomicBool,
+    /// Counts the commits that got room after waiting for it.
+    dequeued: AtomicU64,
 }
 
 /// The limits that clients are held to.
@@ -167,6 +171,7 @@ impl Shared {
             ends_asked: 0,
             asleep: false,
             awaited: 0,
+            queue: Queue::default(),
             in_flight: 0,
             everywhere: 0,
             calls: 0,
@@ -192,6 +197,8 @@ impl Shared {
             has_older_node: AtomicBool::new(false),
             is_leading: AtomicBool::new(false),
             excused_ms: AtomicU64::new(0),
+            has_queue: AtomicBool::new(false),
+            dequeued: AtomicU64::new(0),
         })
     }
 
@@ -230,6 +237,7 @@ impl Shared {
     pub(crate) fn abandon(&self) {
         const PATIENCE: Duration = Duration::from_secs(2);
         let pieces = || self.checkpoints.get().map(|signs| signs.pieces());
+        self.await_empty_queue();
         let (mut deadline, mut written) = (Instant::now() + PATIENCE, pieces());
         let mut inbox = self.inbox.lock();
         if !matches!(inbox.stage, Stage::Listening) {
@@ -302,6 +310,10 @@ impl Shared {
         inbox.stage = Stage::Ended(result.clone());
         inbox.last_status = status.clone();
         let (mut commits, mut calls) = (Vec::new(), Vec::new());
+        for queued in inbox.queue.take_if(|_| true) {
+            self.settled(queued.submitted.id.sequence);
+            commits.push(queued.slot);
+        }
         for command in std::mem::take(&mut inbox.commands) {
             match command {
                 Command::Submit(submission, _, slot) => {

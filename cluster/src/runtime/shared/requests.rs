@@ -9,13 +9,14 @@ use quorate_engine::{CommitPath, Index, Outcome, TransactionId};
 
 use super::super::admin::AdminReply;
 use super::super::command::Command;
-use super::super::slot::Slot;
-use super::{Absent, Inbox, LIMIT_MAX, Shared};
+use super::{Absent, Inbox, Shared};
 use crate::admin::{AdminAnswer, AdminError, AdminRequest};
 use crate::error::{ClusterError, OutcomeError, ReloadError};
 use crate::fresh::{FreshError, Freshness};
+use crate::limits::LIMIT_MAX;
 use crate::params::Checked;
 use crate::replica::{ChangeRequest, Progress};
+use crate::slot::Slot;
 use crate::status::ClusterStatus;
 
 impl Shared {
@@ -36,6 +37,9 @@ impl Shared {
 
     /// Asks to stop in order or to detach, and waits until the listener has ended.
     pub(crate) fn end_and_wait(&self, orderly: bool) -> Result<(), ClusterError> {
+        if orderly {
+            self.await_empty_queue();
+        }
         let ended = self.ask(Instant::now() + self.limits.wait, |inbox, slot| {
             inbox.ends_asked += 1;
             self.room.notify_all(); // commits that wait for room are refused now

@@ -8,14 +8,15 @@ use std::time::{Duration, Instant};
 
 use mio::{Poll, Token};
 use quorate_engine::{
-    Access, Acknowledge, Acknowledged, BeginError, CommitError, CommitOptions, CommitPath, Index,
-    Outcome, TransactionId,
+    Access, Acknowledge, Acknowledged, BeginError, CommitError, CommitOptions, CommitPath,
+    CommitTicket, Index, Isolation, Outcome, ReadSet, Submission, TransactionId,
 };
 
-use super::super::slot::Slot;
+use super::super::command::Command;
 use super::ids::OUTCOMES_MAX;
 use super::{Limits, Shared, WaitingCommit};
 use crate::error::ClusterError;
+use crate::slot::Slot;
 use crate::transport::Waker;
 
 fn shared(in_flight: u32) -> (Arc<Shared>, Poll) {
@@ -23,6 +24,32 @@ fn shared(in_flight: u32) -> (Arc<Shared>, Poll) {
     let waker = Arc::new(Waker::new(poll.registry(), Token(0)).unwrap());
     let limits = Limits { in_flight, wait: Duration::from_millis(20) };
     (Shared::new(9, waker, limits, Vec::new()), poll)
+}
+
+fn submit(shared: &Shared, options: CommitOptions) -> Arc<dyn CommitTicket> {
+    let (id, low_water) = shared.next_id();
+    let submission = Submission {
+        id,
+        low_water,
+        snapshot: Index(0),
+        isolation: Isolation::Snapshot,
+        write_set: Arc::new([0; 64]),
+        reads: ReadSet::default(),
+        attempts: 0,
+        series: 0,
+    };
+    shared.submit(submission, options).unwrap()
+}
+
+/// The sequences of the commits that have reached the listener since the last call.
+fn taken(shared: &Shared) -> Vec<u64> {
+    let mut commands = VecDeque::new();
+    shared.take_commands(&mut commands);
+    let sequence = |command| match command {
+        Command::Submit(submitted, ..) => submitted.id.sequence,
+        other => panic!("{other:?}"),
+    };
+    commands.into_iter().map(sequence).collect()
 }
 
 #[test]
@@ -65,14 +92,10 @@ fn an_unawaited_commit_makes_room_and_settles_its_id_all_the_same() {
         let (id, low_water) = shared.next_id();
         assert_eq!(id.sequence, low_water, "a complete commit is settled");
         shared.inbox.lock().in_flight += 1; // as submitting does
-        assert!(matches!(
-            shared.admitted(CommitOptions::default()),
-            Err(CommitError::NoQuorum { .. })
-        ));
         let waiting =
             WaitingCommit { slot: Arc::clone(&slot), through: false, since: Instant::now() };
         shared.complete(vec![(id.sequence, waiting, outcome)]);
-        assert!(shared.admitted(CommitOptions::default()).is_ok(), "no room behind {id}");
+        assert_eq!(shared.inbox.lock().in_flight, 0, "no room behind {id}");
     }
     assert_eq!(shared.next_id().1, 3, "a commit in doubt is not settled");
     assert_eq!(slot.try_wait(), Some(Ok(Acknowledged::from(Index(1)))), "the first stands");
@@ -82,17 +105,18 @@ fn an_unawaited_commit_makes_room_and_settles_its_id_all_the_same() {
 fn a_commit_that_waits_for_other_nodes_leaves_its_room_to_plain_commits() {
     let (shared, _poll) = shared(1);
     shared.begin_listening();
-    let (plain, patient) = (CommitOptions::default(), Acknowledge::AllLive);
-    let patient = plain.acknowledge(patient);
-    shared.inbox.lock().in_flight += 1; // as submitting does
-    assert!(shared.admitted(plain).is_err());
+    let plain = CommitOptions::default();
+    let patient = plain.acknowledge(Acknowledge::AllLive);
+    let _tickets = [patient, patient, plain].map(|options| submit(&shared, options));
+    assert_eq!(taken(&shared), [1]);
     shared.through();
-    assert!(shared.admitted(plain).is_ok());
-    assert!(shared.admitted(patient).is_err(), "commits that wait for others are bounded too");
-    let waiting = WaitingCommit { slot: Slot::new(), through: true, since: Instant::now() };
-    shared.complete(vec![(1, waiting, Ok(Acknowledged::from(Index(1))))]);
-    assert!(shared.admitted(patient).is_ok());
-    assert_eq!(shared.inbox.lock().in_flight, 0);
+    assert_eq!(taken(&shared), [3], "commits that wait for others are bounded too");
+    for (sequence, through) in [(3, false), (1, true)] {
+        assert!(taken(&shared).is_empty());
+        let waiting = WaitingCommit { slot: Slot::new(), through, since: Instant::now() };
+        shared.complete(vec![(sequence, waiting, Ok(Acknowledged::from(Index(1))))]);
+    }
+    assert_eq!(taken(&shared), [2]);
 }
 
 #[test]
@@ -115,12 +139,17 @@ fn the_outcome_of_a_commit_in_doubt_is_remembered_up_to_a_bound() {
 }
 
 #[test]
-fn a_full_pool_refuses_before_anything_is_submitted() {
+fn a_commit_without_room_waits_without_blocking_and_then_reports_overload() {
     let (shared, _poll) = shared(1);
     shared.begin_listening();
-    shared.inbox.lock().in_flight = 1;
-    assert!(matches!(shared.admitted(CommitOptions::default()), Err(CommitError::NoQuorum { .. })));
-    let mut commands = VecDeque::new();
-    shared.take_commands(&mut commands);
-    assert!(commands.is_empty());
+    let [_, queued] = [CommitOptions::default(); 2].map(|options| submit(&shared, options));
+    assert_eq!((taken(&shared), queued.try_wait()), (vec![1], None));
+    assert_eq!(queued.wait_for(shared.limits.wait), None);
+    shared.refuse_expired();
+    let error = queued.try_wait().unwrap().unwrap_err();
+    assert!(error.is_overloaded() && matches!(error, CommitError::NoQuorum { .. }), "{error}");
+    assert!(taken(&shared).is_empty());
+    let last = submit(&shared, CommitOptions::default());
+    shared.end(Ok(()), None);
+    assert_eq!(last.try_wait(), Some(Err(CommitError::Stopped)));
 }

@@ -131,7 +131,7 @@ pub(in crate::runtime) mod tests {
 
     use super::*;
     use crate::runtime::command::Command;
-    use crate::runtime::slot::Slot;
+    use crate::slot::Slot;
     use crate::{ClusterNodeParams, ClusterParams, Connection, Database, Freshness};
 
     /// A cluster of one node, whose runtime no thread runs yet.

@@ -31,8 +31,8 @@ use quorate_engine::CommitTicket;
 use quorate_forks::locks::{Condvar, Mutex};
 
 use crate::backoff::{Backoff, Rest};
-use crate::runtime::slot::{CommitResult, CommitSlot};
 use crate::runtime::{Runtime, Shared};
+use crate::slot::{CommitResult, CommitSlot};
 
 /// How many lone commits must follow each other before the sockets are lent.
 const STREAK: u32 = 8;
@@ -240,7 +240,7 @@ mod tests {
     use super::*;
     use crate::runtime::command::Command;
     use crate::runtime::pair::Pair;
-    use crate::runtime::slot::Slot;
+    use crate::slot::Slot;
 
     /// How many leases `commits` lone commits get, with this pause before each. No lease is used.
     fn leases(lone: &mut Lone, commits: u32, pause: Duration) -> usize {

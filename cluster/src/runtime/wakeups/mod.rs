@@ -6,13 +6,12 @@
 //! | [`lease`] | one client commits again and again | waking the listener and the client |
 //! | [`linger`] | commits follow each other closely | the listener's sleep, and small windows |
 //! | [`arrivals`] | a few clients read or call together | a round trip for the first of them |
-//! | [`cohort`] | many commits are answered together | a system call for each client |
+//! | `slot::cohort` | many commits are answered together | a system call for each client |
 //!
 //! None of them changes a result, and the simulator runs without them. `docs/guides/scaling.md`
 //! says how the gain of each is measured. A new one has to show a gain in the same way.
 
 pub(super) mod arrivals;
-pub(super) mod cohort;
 pub(super) mod idle;
 pub(super) mod lease;
 pub(super) mod linger;

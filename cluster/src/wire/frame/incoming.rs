@@ -36,6 +36,15 @@ impl Incoming {
         self.bytes.extend_from_slice(bytes);
     }
 
+    /// Frees the buffer beyond this size, unless a frame is arriving.
+    pub(crate) fn shrink_to(&mut self, bytes: usize) {
+        if self.taken == self.bytes.len() {
+            self.taken = 0;
+            self.bytes.clear();
+            self.bytes.shrink_to(bytes);
+        }
+    }
+
     /// Takes the next frame out, unchecked and without copying it, if it is a long message and has
     /// arrived whole. Another thread can then call [`Incoming::next_frame`] on the result.
     pub(crate) fn split_long(&mut self, limit: usize) -> Option<Incoming> {

@@ -5,6 +5,7 @@ use quorate_engine::{
 };
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
+use super::worker::Report;
 use super::{log_index, text, transaction_id};
 use crate::codec::wire_cases;
 use crate::error::OutcomeError;
@@ -22,6 +23,7 @@ pub(crate) enum Answer {
     Change(Result<Index, SchemaChangeError>),
     /// Also the answer of a service.
     Call(Called),
+    Report(Report),
 }
 
 impl Answer {
@@ -57,6 +59,7 @@ wire_cases!(Answer, "no answer to a guest", {
     15 (index: log_index, bytes: (write_bytes, read_bytes))
         => [Self::Call(Ok(CallResult { bytes, index }))],
     16 (error) => [Self::Call(Err(error))],
+    20 (report) => [Self::Report(report)],
 } else {
     Self::Outcome(Ok(Outcome::Unknown)) => Self::Outcome(Err(OutcomeError::TimedOut)),
     Self::Outcome(Err(other)) => {

@@ -34,6 +34,7 @@ use crate::codec::{Wire, decode_list, decode_option, wire_cases, wire_enum, wire
 use crate::procedure::CallRequest;
 use crate::rights::UserRole;
 use crate::text::printable;
+use worker::Topic;
 
 pub(crate) use answer::Answer;
 
@@ -55,6 +56,8 @@ pub(crate) enum FromGuest {
     Heard(TransactionId),
     /// The changes that a worker's subscribers want from now on.
     Wish(Arc<[u8]>),
+    /// The beginning of a worker's long parcel.
+    Piece(Arc<[u8]>),
     /// The client's id, before its first request; only for a node with `READS_CLIENT_IDS`.
     Identify(u128),
     /// The client ends for good; only for a node with `READS_CLIENT_IDS`.
@@ -90,8 +93,11 @@ pub(crate) enum Request {
     Call { id: Option<TransactionId>, limit_ms: Option<u64>, request: Arc<CallRequest> },
     /// Ask a service of this node; only for a node with `READS_GUEST_CALLS`. It may be repeated.
     Service(Arc<CallRequest>),
-    /// Report the end of a commit that a worker has handed over.
-    Await { id: TransactionId, has_limit: bool },
+    /// Commit a worker's parcel, which begins with the `Piece`s before this. It is refused unless
+    /// its id has been sent by `until_ms` of the owner's [clock](FromNode::Clock).
+    Commit { parcel: Arc<[u8]>, limit_ms: Option<u64>, everywhere: bool, until_ms: u64 },
+    /// Report to a worker.
+    Report(Topic),
     /// Answer a worker as for `Fresh`, once this log index is visible and its events are sent.
     Reach { index: Index, limit_ms: u64 },
 }
@@ -103,10 +109,10 @@ impl Request {
             Self::Fresh { .. } | Self::Reach { .. } => UserRole::Reader,
             // A question for an outcome can keep another caller's transaction from committing.
             Self::Reserve | Self::Submit { .. } | Self::Outcome(_) => UserRole::Writer,
-            Self::Call { .. } | Self::Await { .. } => UserRole::Writer,
+            Self::Call { .. } | Self::Commit { .. } => UserRole::Writer,
             // Each service has a least role of its own.
             Self::Service(_) => UserRole::Reader,
-            Self::Change(_) => UserRole::Operator,
+            Self::Change(_) | Self::Report(_) => UserRole::Operator,
         }
     }
 }
@@ -146,8 +152,19 @@ pub(crate) enum FromNode {
     Pong(u64, Standing),
     /// For a worker: the `Piece`s before this are events.
     Events,
-    /// For a worker: the `Piece`s before this are the numbers of this commit's new records.
-    Numbers(TransactionId),
+    /// For a worker: the commit with this token is about to be submitted under this id.
+    Named(u64, TransactionId),
+    /// For a worker: a commit is visible. The numbers of its new records begin with the `Piece`s
+    /// before this.
+    Committed {
+        token: u64,
+        index: Index,
+        id: Option<TransactionId>,
+        applied_by: Option<Vec<u32>>,
+        numbers: Arc<[u8]>,
+    },
+    /// For a worker: the owner's clock, in milliseconds since its offer.
+    Clock(u64),
     /// The guest delivers the answer once the log index `after` is visible in its copy.
     Answer {
         token: u64,
@@ -198,6 +215,16 @@ impl FromGuest {
 }
 
 impl FromNode {
+    /// The same in the terms of a guest without `READS_GUEST_CHANGES`.
+    pub(crate) fn without_roles(self) -> Self {
+        match self {
+            Self::Answer { token, after, answer } => {
+                Self::Answer { token, after, answer: answer.without_roles() }
+            }
+            other => other,
+        }
+    }
+
     pub(crate) fn encode(&self) -> FrameWriter {
         framed(self)
     }
@@ -222,11 +249,13 @@ wire_cases!(FromGuest, "no message of a guest", {
     10 (token, request: (CallRequest::encode, call))
         => [Self::Ask(token, Request::Service(request))],
     11 (wish) => [Self::Wish(wish)],
-    12 (token, id: transaction_id, has_limit)
-        => [Self::Ask(token, Request::Await { id, has_limit })],
     13 (token, index, limit_ms) => [Self::Ask(token, Request::Reach { index, limit_ms })],
     14 (id) => [Self::Identify(id)],
     15 () => [Self::Goodbye],
+    16 (piece) => [Self::Piece(piece)],
+    17 (token, limit_ms, everywhere, until_ms, parcel)
+        => [Self::Ask(token, Request::Commit { parcel, limit_ms, everywhere, until_ms })],
+    18 (token, topic) => [Self::Ask(token, Request::Report(topic))],
 });
 
 wire_enum!(FromNode, "no message of a node to a guest", {
@@ -242,7 +271,9 @@ wire_enum!(FromNode, "no message of a node to a guest", {
     10 => Receiving,
     11 => Denied(why: text),
     12 => Events,
-    13 => Numbers(id),
+    14 => Named(token, id),
+    15 => Committed { token, index, id, applied_by, numbers },
+    16 => Clock(now_ms),
 });
 
 wire_struct!(Change { from, ddl, unwritten });

@@ -1,28 +1,45 @@
-//! The messages that only a worker and its owner exchange, on blocking channels.
+//! The messages that only a worker and its owner exchange.
 //!
 //! ```text
 //!   worker                         owner
-//!                      <-------    GREETING and its build; Offer
-//!   its files          ------->
-//!                      <-------    its files, and the door
+//!                      <-------    GREETING and its build; Welcome
+//!   ATTACH, its files  ------->
+//!                      <-------    its files
 //!   from here on the messages of a guest, on the same socket
 //!
-//!   one end of a new channel, through the door
-//!   Errand             ------->
-//!                      <-------    Report
+//!   or: BACK_UP, since ------->
+//!                      <-------    Part ..., then another Report
 //! ```
 //!
 //! Both have the same build, so only the greeting must stay as it is.
 
+use std::sync::Arc;
+
 use quorate_consensus::NodeId;
-use quorate_engine::{CommitError, Index, TransactionId};
+use quorate_engine::Index;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use crate::codec::{Wire, wire_enum, wire_struct};
+use crate::epoch::Epoch;
 
 /// The second release's `exdb.connect` finds the same socket. It reads the first seven bytes as a
 /// welcome without its version, and so tells its user that the owner has another release.
 pub(crate) const GREETING: &[u8] = b"(\0\0\0\x02nnquorate owner ";
+
+/// The numbers with which a newcomer says what it wants.
+pub(crate) const ATTACH: u32 = 0;
+pub(crate) const BACK_UP: u32 = 1;
+
+/// The most commits of one worker that are under way. Further ones wait in the worker.
+pub(crate) const COMMITS_MAX: usize = 1024;
+
+/// The owner's message after its greeting.
+#[derive(Debug)]
+pub(crate) enum Welcome {
+    Offer(Offer),
+    /// Why it takes no more workers.
+    Refused(String),
+}
 
 /// The owner, as it is when a worker comes.
 #[derive(Debug)]
@@ -32,48 +49,32 @@ pub(crate) struct Offer {
     pub(crate) index: Index,
     /// Its cluster's id and its own, if it is a node.
     pub(crate) node: Option<(u128, NodeId)>,
+    pub(crate) epoch: Epoch,
     /// It is alone, or up to date and in a quorum.
     pub(crate) is_current: bool,
-    /// It submits no commit of replicated classes before it has sent [`Report::Taken`].
+    /// It submits no commit of replicated classes before it has sent its id.
     pub(crate) names_commits: bool,
 }
 
-/// A request for which a thread of the worker waits itself.
-#[derive(Debug)]
-pub(crate) enum Errand {
-    /// The parcel follows.
-    Commit {
-        limit_ms: Option<u64>,
-        everywhere: bool,
-        is_awaited: bool,
-    },
+/// What a worker wants a report on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Topic {
     Figures,
     Status,
+    /// The node is to stop.
     Stop,
-    Backup {
-        since: Option<Index>,
-    },
-    /// Hands the channel to the library that offers this name.
-    Talk(String),
 }
 
-/// The answer to an errand.
-#[derive(Debug)]
+/// The answer on a topic, or a message of a backup.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Report {
-    /// The numbers of the new records follow.
-    Committed {
-        index: Index,
-        id: Option<TransactionId>,
-        applied_by: Option<Vec<u32>>,
-    },
-    /// If the commit is awaited, `Committed` or `Later` follows.
-    Taken(TransactionId),
-    /// The worker must ask on its line how the commit ends.
-    Later,
-    Refused(CommitError),
     Figures(Vec<u64>),
-    /// A status or a part of a backup follows, or nothing.
-    Bytes,
+    /// A status, or nothing.
+    Bytes(Arc<[u8]>),
+    /// A part of a backup follows.
+    Part,
+    Done,
+    NotListening,
     Failed(String),
     BackedUp {
         index: Index,
@@ -91,30 +92,31 @@ pub(crate) enum Report {
     },
 }
 
-wire_struct!(Offer { name, ddl, index, node, is_current, names_commits });
+wire_struct!(Offer { name, ddl, index, node, epoch, is_current, names_commits });
 
-wire_enum!(Errand, "no errand of a worker", {
-    1 => Commit { limit_ms, everywhere, is_awaited },
-    2 => Figures,
-    3 => Status,
-    4 => Stop,
-    5 => Backup { since },
-    6 => Talk(name),
+wire_enum!(Welcome, "no welcome of a worker", {
+    1 => Offer(offer),
+    2 => Refused(why),
+});
+
+wire_enum!(Topic, "no topic of a report", {
+    1 => Figures,
+    2 => Status,
+    3 => Stop,
 });
 
 wire_enum!(Report, "no report to a worker", {
-    1 => Committed { index, id, applied_by },
-    2 => Taken(id),
-    3 => Refused(error),
+    1 => Done,
+    2 => Part,
+    3 => NotListening,
     4 => Figures(figures),
-    5 => Bytes,
+    5 => Bytes(bytes),
     6 => Failed(why),
     7 => BackedUp { index, state_hash },
     8 => NoLog,
     9 => TooOld { since, first },
     10 => Ahead { since, newest },
     11 => NoQuorum,
-    12 => Later,
 });
 
 pub(crate) fn encoded(head: &impl Wire) -> Vec<u8> {

@@ -60,10 +60,11 @@ fn another_node_tells_how_a_call_without_an_answer_ended() {
         eventually("it is lost", || wire.has_lost() && amount(cluster.db(0), name) == stored);
         drop(wire);
         match (handle.wait(), stored) {
-            (Err(CallError::ResultLost { .. }), Some(_)) | (Err(CallError::NotDone(_)), None) => {}
+            // A call that never arrived is sent again.
+            (Err(CallError::ResultLost { .. }), Some(_)) | (Ok(_), None) => {}
             other => panic!("{other:?}"),
         }
-        assert_eq!(amount(&guest, name), stored);
+        assert_eq!(amount(&guest, name), Some(1));
     }
     cluster.stop();
 }
@@ -88,7 +89,10 @@ fn stuck_calls_hold_up_neither_commits_nor_services() {
 fn the_visited_node_answers_a_service_without_the_log() {
     let cluster = cluster(&[1, 1]);
     for node in 0..2 {
-        cluster.db(node).offer_service("who", move |asked| vec![asked[0], node as u8]);
+        // Without the panic hook, whose backtrace can take longer than a guest waits for its node.
+        let fail = || std::panic::resume_unwind(Box::new("no byte"));
+        let who = move |asked: &[u8]| vec![*asked.first().unwrap_or_else(fail), node as u8];
+        cluster.db(node).offer_service("who", who);
         let guest = visit(&cluster, node as usize);
         let ask = |name, bytes: &[u8]| guest.ask_service(name, bytes, PATIENCE).wait();
         assert!(matches!(ask("who", &[]), Err(CallError::Panicked { .. })));

@@ -1,15 +1,18 @@
 //! Guests under faults: a node that dies or loses its quorum, a broken connection, a slow guest.
 
 use std::thread;
+use std::time::Duration;
 
 use quorate_cluster::{ClusterParams, Database, FreshError, Freshness, NodeId, Options};
-use quorate_engine::{CommitError, DatabaseParams, Isolation, TapEnd, Tapped};
+use quorate_engine::{
+    Access, CommitError, CommitOptions, DatabaseParams, Isolation, TapEnd, Tapped,
+};
 use quorate_schema::Value;
 
 use super::wire::{ANSWER_LOST, COMMIT_LOST, SLOW, Wire};
 use super::{expect_equal, patient, put_picture, visit};
 use crate::support::{
-    Cluster, Relay, amount, dictionary, eventually, free_addresses, params, try_add,
+    Cluster, PATIENCE, Relay, amount, dictionary, eventually, free_addresses, params, text, try_add,
 };
 
 fn problem(guest: &Database) -> String {
@@ -38,23 +41,27 @@ fn a_guest_moves_when_its_node_dies_and_says_so_when_the_cluster_is_lost() {
 
     cluster.kill(3 - node);
     eventually("it says that there is no quorum", || problem(&guest).contains("no quorum"));
-    let con = guest.connect().unwrap();
-    let is_refused = || {
-        let (read, written) = (con.fresh(Freshness::Linearizable, None), try_add(&guest, "x", 3));
+    let mut con = guest.connect().unwrap();
+    // Without a node both wait for one, up to their limit.
+    let mut is_refused = |limit| {
+        let read = con.fresh(Freshness::Linearizable, Some(limit));
+        let tx = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+        tx.insert_values("Counter", &[("name", text("x"))]).unwrap();
+        let written = tx.commit_with(CommitOptions::default().limit(limit));
         assert!(matches!(read, Err(FreshError::NoQuorum { .. })), "{read:?}");
         assert!(matches!(written, Err(CommitError::NoQuorum { .. })), "{written:?}");
         assert_eq!(amount(&guest, "second"), Some(2));
     };
-    is_refused();
+    is_refused(PATIENCE);
     let late = visit(&cluster, node as usize);
     assert_eq!((amount(&late, "second"), late.guest_status().unwrap().age), (Some(2), None));
 
     cluster.kill(node);
     eventually("it says that it has no node", || problem(&guest).contains("finds no node"));
-    is_refused();
+    is_refused(Duration::from_millis(10));
     cluster.open_all(&[0, 1, 2]);
     eventually("it takes no other cluster's data", || problem(&guest).contains("another cluster"));
-    is_refused();
+    is_refused(Duration::from_millis(10));
     cluster.stop();
 }
 
@@ -107,12 +114,9 @@ fn a_commit_whose_connection_breaks_ends_as_another_node_says() {
             elsewhere.heal();
             commit.join().unwrap()
         });
-        match name {
-            ANSWER_LOST => assert_eq!((ended, amount(&guest, name)), (Ok(()), Some(1))),
-            _ => assert!(matches!(ended, Err(CommitError::NoQuorum { .. })), "{ended:?}"),
-        }
+        // A commit that never arrived is sent again, to the other node.
+        assert_eq!((ended, amount(&guest, name)), (Ok(()), Some(1)));
     }
-    assert_eq!(amount(cluster.db(0), COMMIT_LOST), None);
     cluster.stop();
 }
 
@@ -156,4 +160,28 @@ fn an_unread_image_gives_its_memory_to_commits() {
     let mut tap = node.applier().tap(usize::MAX, || {});
     (0..40).for_each(|number| repaint(&node, number, (1 << 20) + 1));
     assert!(tap.take() == Tapped::Ended(TapEnd::Behind), "it holds its image still");
+}
+
+#[test]
+fn commits_start_while_the_node_is_silent_and_closing_loses_none() {
+    let cluster = Cluster::start(&[1]);
+    let relay = Relay::to(&cluster.addresses[0]);
+    let guest = Database::visit(&relay.addr(), patient().with_addresses([relay.addr()])).unwrap();
+    let mut con = guest.connect().unwrap();
+    relay.freeze();
+    let start = |number: u32| {
+        let tx = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+        let new = tx.insert_values("Counter", &[("name", text(&number.to_string()))]).unwrap();
+        (new, tx.commit_async(CommitOptions::default()).unwrap())
+    };
+    let mut handles = Vec::from_iter((0..600).map(start));
+    let (new, mut first) = handles.swap_remove(0);
+    assert!(first.try_wait().is_none());
+    relay.heal();
+    let id = first.id();
+    let committed = first.wait().unwrap();
+    assert!(committed.id == id && id.is_some() && committed.resolve(new).is_some());
+    drop((handles, con, guest));
+    eventually("all are stored", || super::changes::count(cluster.db(0), "Counter") == Some(600));
+    cluster.stop();
 }

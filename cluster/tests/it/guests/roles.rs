@@ -5,7 +5,9 @@ use quorate_cluster::{
     CertificateInfo, ClusterBackup, Credentials, Database, Freshness, GuestError, GuestOptions,
     NodeId, OutcomeError, REVOKED_CLASS, RejectReason, Revoked, TlsParams, UserRole,
 };
-use quorate_engine::{CommitError, Error, Isolation, SchemaChangeError, TransactionId};
+use quorate_engine::{
+    Access, CommitError, CommitOptions, Error, Isolation, SchemaChangeError, TransactionId,
+};
 use quorate_kit::certificates::{Ca, Certificate, as_ca};
 use quorate_kit::counters;
 use quorate_schema::Value;
@@ -136,7 +138,10 @@ fn a_secret_allows_the_requests_of_its_role_until_it_is_withdrawn() {
     let writer = Database::visit(&cluster.addresses[0], options(&of(UserRole::Writer))).unwrap();
     let without = quorate_kit::cluster::params(&cluster.addresses, &[1], 0).with_secret(SECRET);
     cluster.db(0).cluster().unwrap().reload_credentials(&without).unwrap();
-    try_add(&writer, "late", 1).unwrap_err();
+    let mut con = writer.connect().unwrap();
+    let tx = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+    tx.insert_values("Counter", &[]).unwrap();
+    tx.commit_with(CommitOptions::default().limit(std::time::Duration::ZERO)).unwrap_err();
     assert_eq!(count(cluster.db(0), "Counter"), Some(3));
     cluster.stop();
 }
@@ -351,5 +356,24 @@ fn a_revocation_concerns_one_issuer_unless_an_older_release_stored_it() {
     eventually("both are refused", || refused() == [true, true]);
     operator.request(AdminRequest::Reinstate(bobs));
     assert_eq!(refused(), [false, false]);
+    cluster.stop();
+}
+
+#[test]
+fn readers_that_take_all_places_do_not_lock_the_operator_out() {
+    let cluster = Cluster::start_with(&[1], |params| {
+        params
+            .with_secret(SECRET)
+            .with_role_secret(UserRole::Reader, secret(UserRole::Reader))
+            .with_max_guests(1)
+    });
+    let visit = |secret: &str| {
+        Database::visit(&cluster.addresses[0], options(&Credentials::default().with_secret(secret)))
+    };
+    let _reader = visit(&secret(UserRole::Reader)).unwrap();
+    let _operator = visit(SECRET).unwrap();
+    for secret in [&secret(UserRole::Reader), SECRET] {
+        assert!(matches!(visit(secret), Err(GuestError::TooManyGuests { limit: 1, .. })));
+    }
     cluster.stop();
 }

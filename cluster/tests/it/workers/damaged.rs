@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_engine::{Attachment, CommitTicket, Handed, Owner, Workers};
+use quorate_engine::{Attachment, Checked, CommitTicket, Handover, Owner, Workers};
 use quorate_kit::Random;
 
 use super::*;
@@ -13,19 +13,15 @@ struct Damaging(Workers, Mutex<Random>);
 impl Owner for Damaging {
     fn commit(
         &self,
-        parcel: &[u8],
-        _: u64,
-        _: bool,
+        handover: Handover,
         options: CommitOptions,
-    ) -> Result<Handed, CommitError> {
-        let mut parcel = parcel.to_vec();
+    ) -> Result<Arc<dyn CommitTicket>, CommitError> {
+        let mut parcel = handover.parcel.to_vec();
         self.1.lock().unwrap().damage(&mut parcel);
-        self.0.commit((&parcel, 1), options, |_| true)?.wait()?;
+        if let Checked::Named(commit) = self.0.check(&parcel, 1, options)? {
+            commit.submit(options).wait()?;
+        }
         Err(CommitError::Stopped) // its new records may be others than the worker expects
-    }
-
-    fn ticket(&self, _: TransactionId, _: CommitOptions) -> Arc<dyn CommitTicket> {
-        unreachable!("no commit is taken")
     }
 
     fn catch_up(&self, _: Index, _: Option<Duration>) -> bool {
@@ -44,7 +40,7 @@ fn a_damaged_commit_leaves_the_owner_whole() {
         let way = Arc::new(Damaging(workers.clone(), Mutex::new(Random::new(37))));
         let described = ("test", dictionary(), owner.cluster().is_none());
         let worker = Attachment::open(described, DatabaseParams::default(), way).unwrap();
-        worker.follow(|files| workers.admit(1, files)).unwrap();
+        worker.follow(|files| Ok(workers.admit(1, files)?.0)).unwrap();
         let (mut con, mut rejected) = (worker.database().connect().unwrap(), 0);
         for round in 0..1500 {
             let (class, field) = [("Counter", "name"), ("Note", "text")][round % 2];

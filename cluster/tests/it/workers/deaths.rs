@@ -132,12 +132,31 @@ fn a_frozen_owner_stops_no_read_and_a_refused_commit_stays_refused() {
         assert_eq!(amount(&worker, "before"), Some(1));
         owner.signal(Signal::SIGCONT).unwrap();
         (0..20).for_each(|_| add(&mut con, "after", 1).unwrap());
+        assert_eq!(amount(&worker, "late"), None, "the owner does not begin it after its limit");
         match (folder, error) {
-            ("", CommitError::InDoubt(_)) => {
-                eventually("it takes its course", || amount(&worker, "late").is_some())
-            }
-            (_, CommitError::NoQuorum { .. }) => assert_eq!(amount(&worker, "late"), None),
+            ("", CommitError::InDoubt(_)) | (_, CommitError::NoQuorum { .. }) => {}
             other => panic!("{other:?}"),
         }
     }
+}
+
+#[test]
+fn services_hear_that_a_worker_has_ended_only_once_it_has() {
+    obey();
+    let name = new_name();
+    let owner = own(&name, Options::default());
+    let (tell, told) = std::sync::mpsc::channel();
+    owner.on_departure("test", move |id, how| _ = tell.send((id, how)));
+    let mut killed =
+        start("services_hear_that_a_worker_has_ended_only_once_it_has", ["worker", &name, ""]);
+    let closed = attach(&name);
+    let id = closed.client_id();
+    drop(closed);
+    assert_eq!(told.recv_timeout(PATIENCE), Ok((id, Departure::Ended)));
+    killed.kill().unwrap();
+    let next = || told.recv_timeout(PATIENCE).unwrap().1;
+    assert_eq!([next(), next()], [Departure::Disconnected, Departure::Ended]);
+    let _staying = attach(&name);
+    drop(owner);
+    assert!(told.try_iter().all(|(_, how)| how == Departure::Disconnected));
 }

@@ -9,7 +9,6 @@ use crate::Index;
 use crate::events::interest::Kinds;
 use crate::events::relay::Wish;
 use crate::store::Root;
-use crate::write_set::Draft;
 
 /// The `seen` of a subscriber that the owner may not know of yet.
 const HELD_BACK: (Index, Index) = (Index(u64::MAX), Index(u64::MAX));
@@ -43,14 +42,6 @@ impl Feed {
 
     pub(crate) fn dictionary(&self) -> &Arc<Dictionary> {
         &self.dictionary
-    }
-
-    /// False if no subscriber gets an event of this commit.
-    pub(crate) fn may_want(&self, draft: &Draft<'_>) -> bool {
-        let changed = draft.changes.iter().map(|change| change.class);
-        let changed = changed.chain(draft.additions.iter().map(|addition| addition.class));
-        let mut classes = changed.chain(draft.inserts.iter().map(|insert| insert.class));
-        !self.sinks.is_empty() && classes.any(|class| self.kinds_of(class).is_some())
     }
 
     fn kinds_of(&self, class: ClassId) -> Option<Kinds> {

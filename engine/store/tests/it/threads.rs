@@ -135,7 +135,7 @@ fn owner_and_worker() -> (Writer<Meta>, Arc<Mirror<Meta>>) {
         Meta { number: words[0], sum: words[1] }
     });
     let mirror = Arc::new(mirror.unwrap());
-    mirror.follow(writer.admit(1, mirror.files().unwrap()).unwrap()).unwrap();
+    mirror.follow(writer.admit(1, mirror.files().unwrap()).unwrap().0).unwrap();
     (writer, mirror)
 }
 

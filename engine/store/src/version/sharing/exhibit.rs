@@ -3,6 +3,7 @@
 use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixDatagram;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use quorate_forks::{Descriptor, send_descriptors};
@@ -52,7 +53,19 @@ struct Shown {
 struct Worker {
     process: u32,
     slots: Slots,
-    life: Descriptor,
+    life: Life,
+}
+
+/// Tells whether a worker still has its database open. The kernel answers, also for a process in
+/// another namespace.
+#[derive(Clone, Debug)]
+pub struct Life(Arc<Descriptor>);
+
+impl Life {
+    /// True once the worker has closed its database, or its process is gone.
+    pub fn has_ended(&self) -> bool {
+        !is_mapped_for_writing(&self.0)
+    }
 }
 
 /// A worker that may still read.
@@ -202,7 +215,7 @@ impl<M> Writer<M> {
     }
 
     /// Keeps the versions that a worker pins from now on. `files` are its
-    /// [`Mirror::files`](super::Mirror::files), and the result is for
+    /// [`Mirror::files`](super::Mirror::files), and the files of the result are for
     /// [`Mirror::follow`](super::Mirror::follow).
     ///
     /// # Errors
@@ -212,23 +225,29 @@ impl<M> Writer<M> {
     /// # Panics
     ///
     /// If the writer is not shared.
-    pub fn admit(&mut self, process: u32, files: Vec<Descriptor>) -> io::Result<Vec<Descriptor>> {
+    pub fn admit(
+        &mut self,
+        process: u32,
+        files: Vec<Descriptor>,
+    ) -> io::Result<(Vec<Descriptor>, Life)> {
         let exhibit = self.exhibit.as_mut().expect(NOT_SHARED);
         let [slots, life] = files.try_into().map_err(|_| io::ErrorKind::InvalidInput)?;
         let inode = |file: &Descriptor| nix::sys::stat::fstat(file).map(|stat| stat.st_ino);
         let (slots, own) = (Slots::open(&slots, Others::Write)?, inode(&life)?);
-        let is_back = |known: &Worker| known.process == process && inode(&known.life) == Ok(own);
+        let is_back = |known: &Worker| known.process == process && inode(&known.life.0) == Ok(own);
+        let life = Life(Arc::new(life));
         if !exhibit.workers.iter().any(is_back) {
-            exhibit.workers.push(Worker { process, slots, life });
+            exhibit.workers.push(Worker { process, slots, life: life.clone() });
         }
         let [first, second] = &exhibit.chutes;
-        Ok(vec![exhibit.board.file()?, first.exit.try_clone()?, second.exit.try_clone()?])
+        let files = vec![exhibit.board.file()?, first.exit.try_clone()?, second.exit.try_clone()?];
+        Ok((files, life))
     }
 
     /// Forgets the workers that can read no more, and lists the others.
     pub fn workers(&mut self) -> Vec<WorkerPins<'_, M>> {
         let Some(exhibit) = &mut self.exhibit else { return Vec::new() };
-        exhibit.workers.retain(|worker| is_mapped_for_writing(&worker.life));
+        exhibit.workers.retain(|worker| !worker.life.has_ended());
         let exhibit = self.exhibit.as_ref().expect(NOT_SHARED);
         let pins = |Worker { process, slots, .. }: &Worker| {
             let oldest =
@@ -246,6 +265,14 @@ impl<M> Writer<M> {
     pub fn has_writing_workers(&self) -> bool {
         let writes = |worker: &Worker| worker.slots.counters().writers.load(Ordering::Acquire) > 0;
         self.exhibit.as_ref().is_some_and(|exhibit| exhibit.workers.iter().any(writes))
+    }
+
+    /// True if the [`Mirror::in_transit`](super::Mirror::in_transit) of some worker is not 0.
+    #[inline]
+    pub fn has_commits_in_transit(&self) -> bool {
+        let sends =
+            |worker: &Worker| worker.slots.counters().in_transit.load(Ordering::Acquire) > 0;
+        self.exhibit.as_ref().is_some_and(|exhibit| exhibit.workers.iter().any(sends))
     }
 
     /// Gets the memory of old versions back from workers, so that all old versions take
@@ -272,7 +299,7 @@ impl<M> Writer<M> {
     /// The last of the versions that workers should give up, if any.
     fn last_for_workers(&mut self, limit_bytes: u64) -> Option<u64> {
         let (exhibit, mut pinned) = (self.exhibit.as_mut()?, Vec::new());
-        exhibit.workers.retain(|worker| is_mapped_for_writing(&worker.life));
+        exhibit.workers.retain(|worker| !worker.life.has_ended());
         exhibit.pinned(&mut pinned);
         self.reclaim();
         if self.old_bytes() <= limit_bytes || pinned.iter().all(|number| *number == self.published)

@@ -15,8 +15,9 @@ use crate::region::{Index, Table};
 use crate::segment::{Address, Object, Segment, UNIT_BYTES};
 use crate::space::Space;
 
-/// Count this up with any change of an object in a segment, of a root, or of this module.
-const REVISION: u32 = 1;
+/// Count this up with any change of an object in a segment, of a root, of this module, or of the
+/// messages between a worker and its owner.
+const REVISION: u32 = 2;
 
 /// The most sessions that one worker can have at a time.
 pub const SESSIONS_MAX: usize = (1 << 16) - 1;
@@ -54,6 +55,8 @@ pub(super) struct Counters {
     used: AtomicUsize,
     /// The open transactions that may write.
     pub(super) writers: AtomicUsize,
+    /// The commits on their way to the owner whose transactions have ended.
+    pub(super) in_transit: AtomicUsize,
 }
 
 impl Slots {

@@ -178,6 +178,12 @@ impl<M: Send + Sync + 'static> Mirror<M> {
         &self.slots.counters().writers
     }
 
+    /// A counter that the owner can read: see
+    /// [`Writer::has_commits_in_transit`](crate::Writer::has_commits_in_transit).
+    pub fn in_transit(&self) -> &AtomicUsize {
+        &self.slots.counters().in_transit
+    }
+
     /// A reader's place.
     ///
     /// # Panics

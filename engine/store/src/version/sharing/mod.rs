@@ -27,6 +27,6 @@ mod layout;
 mod mirror;
 
 pub(super) use exhibit::Exhibit;
-pub use exhibit::WorkerPins;
+pub use exhibit::{Life, WorkerPins};
 pub use layout::{MetaWords, SESSIONS_MAX, layout};
 pub use mirror::Mirror;

@@ -1,13 +1,18 @@
 //! Sends a backup to a caller, piece by piece as the socket takes it. Neither end holds a copy.
 
 use std::io::{self, ErrorKind, Write};
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_durable::{BackupError, backup_giving_way};
+use quorate_forks::Thread;
+use tracing::info;
 
-use super::visit::{Host, TICK, UNSENT_BYTES_MAX};
-use crate::fresh::Freshness;
+use super::UNSENT_BYTES_MAX;
+use super::requests::TICK;
+use super::visit::Host;
+use crate::fresh::FreshError;
+use crate::slot::Slot;
 use crate::transport::{Line, Watch};
 use crate::wall_clock::unix_ms;
 use crate::wire::guest::{Admitted, FromNode};
@@ -22,18 +27,30 @@ const PATIENCE: Duration = Duration::from_secs(600);
 const GAVE_WAY: &str = "commits needed the memory that the backup held; write it to a faster \
                         destination, or give the node more memory";
 
-pub(super) fn send(
-    host: &Host,
-    line: &mut Line,
-    watch: &mut Watch,
-    mut admitted: Admitted,
-) -> io::Result<()> {
-    let lag = || host.shared.fresh(Freshness::Linearizable, Some(FRESH_LIMIT)).err();
+/// Sends it in a thread of its own, since writing a backup blocks. The node limits their number.
+pub(super) fn start(host: Host, mut line: Line, admitted: Admitted) -> io::Result<()> {
+    let (mut watch, _) = Watch::new()?;
+    let run = move || {
+        if let Err(why) = send(&host, &mut line, &mut watch, admitted) {
+            info!(from = line.whence(), %why, "a guest is gone");
+        }
+    };
+    Thread::named("quorate-backup").spawn(run).map(drop)
+}
+
+/// Why the node cannot show that it has all commits.
+fn lag(host: &Host) -> Option<FreshError> {
+    let slot = Slot::new();
+    host.node.fresh(FRESH_LIMIT.as_millis() as u64, Arc::clone(&slot));
+    slot.wait_for(2 * FRESH_LIMIT).map_or(Some(FreshError::NotListening), Result::err)
+}
+
+fn send(host: &Host, line: &mut Line, watch: &mut Watch, mut admitted: Admitted) -> io::Result<()> {
     let trouble = &mut admitted.standing.trouble;
-    *trouble = trouble.take().or_else(|| Some(lag()?.to_string()));
+    *trouble = trouble.take().or_else(|| Some(lag(host)?.to_string()));
     let (is_current, database) = (trouble.is_none(), host.applier.database());
     let mut sender = Sender { host, line, watch };
-    host.audit("sends a backup");
+    host.caller.audit("sends a backup");
     sender.send(&FromNode::Admitted(admitted), 0)?;
     let index = match backup_giving_way(database, None, &mut sender) {
         Ok(info) => info.index,
@@ -43,7 +60,7 @@ pub(super) fn send(
         }
         Err(error) => return Err(io::Error::other(error)),
     };
-    if host.shared.is_encrypted.load(Ordering::Relaxed) {
+    if host.node.is_encrypted() {
         // An empty piece says so, and changes nothing for a caller of an older release.
         sender.send(&FromNode::Piece([].into()), 0)?;
     }
@@ -77,11 +94,12 @@ impl Sender<'_> {
 
     fn until(&mut self, is_done: impl Fn(&mut Line) -> io::Result<bool>) -> io::Result<()> {
         let start = Instant::now();
-        while start.elapsed() < PATIENCE && self.host.shared.ended().is_none() {
+        while start.elapsed() < PATIENCE && !self.host.node.has_ended() {
             self.line.flush()?;
             if is_done(self.line)? {
                 return Ok(());
             }
+            self.watch.add(self.line)?;
             self.watch.wait(TICK)?;
         }
         Err(io::Error::other("it stopped taking its backup, or the node has ended"))

@@ -1,16 +1,12 @@
 //! Workers: guests on the owner's machine, which read its memory and have no copy.
 //!
 //! ```text
-//!   program's threads --commits, backups--> errands --a channel each--> owner
-//!   program's threads --questions---------> desk --> tether <--line--> owner
+//!   program's threads --commits, questions--> desk --> tether <--channel--> owner
 //! ```
 //!
-//! A thread hands its commit over itself, which spares two wake-ups. If the commit then takes long,
-//! fails or is not waited for, it becomes a question like a guest's.
-//!
-//! The owner's side is `database::sharing`.
+//! The owner's side is `serving`.
 
-mod errands;
+mod owner;
 mod tether;
 
 use std::sync::Arc;
@@ -19,14 +15,15 @@ use std::time::{Duration, Instant};
 
 use quorate_engine::{Attachment, DatabaseParams, OpenError};
 use quorate_forks::Thread;
+use quorate_forks::locks::Mutex;
 
 use super::desk::Desk;
 use super::{Guest, GuestOptions, copy};
-use crate::place::AttachError;
+use crate::clients::place::AttachError;
 use crate::transport::Watch;
 use tether::{Met, PAUSE, Tether};
 
-pub(crate) use errands::Errands;
+pub(crate) use owner::OwnerLink;
 
 /// The options of [`Database::attach`](crate::Database::attach). By default a worker may write, and
 /// does not wait for an owner that is not there.
@@ -44,8 +41,8 @@ impl AttachOptions {
         self
     }
 
-    /// How long the worker waits for an owner that is silent, and for the outcome of a commit whose
-    /// owner was lost; default 10 s.
+    /// How long a commit, call or fresh read waits for an owner that is silent or away, and for the
+    /// outcome of a commit whose owner was lost; default 10 s.
     #[must_use]
     pub fn with_timeout(self, timeout: Duration) -> Self {
         Self { guest: self.guest.with_timeout(timeout), ..self }
@@ -97,18 +94,20 @@ impl Guest {
         };
         let (watch, waker) = Watch::new()?;
         let (desk, is_alone) = (Arc::new(Desk::new(waker, &options)), met.offer.node.is_none());
-        let errands = Arc::new(Errands::new(Arc::clone(&desk), is_alone));
+        let link = Arc::new(OwnerLink::new(Arc::clone(&desk), name, is_alone));
         let described = (met.offer.name.as_str(), copy::parse(&met.offer.ddl)?, is_alone);
-        let attachment = Attachment::open(described, options.database, errands.clone());
+        let attachment = Attachment::open(described, options.database, link.clone());
         let attachment = attachment.map_err(|error| match error {
             // Its advice is a smaller segment, which a worker cannot choose.
             OpenError::Memory { problem } => AttachError::Io(std::io::Error::other(problem)),
             other => other.into(),
         })?;
         let engine = attachment.database().clone();
-        let mut tether = Tether::new(name, attachment, Arc::clone(&errands), watch);
+        let mut tether = Tether::new(attachment, Arc::clone(&link), watch.sockets());
         tether.adopt(met)?;
-        Thread::named("quorate-tether").spawn(|| tether.run())?;
-        Ok((engine, Arc::new(Self { desk, errands: Some(errands), process: std::process::id() })))
+        let tether = Arc::new(Mutex::new(tether));
+        link.tether.get_or_init(|| Arc::downgrade(&tether));
+        Thread::named("quorate-tether").spawn(|| Tether::run(tether, watch))?;
+        Ok((engine, Arc::new(Self { desk, owner: Some(link), process: std::process::id() })))
     }
 }

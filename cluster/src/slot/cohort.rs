@@ -10,28 +10,23 @@ use std::time::Duration;
 /// The most requests in one cohort. It bounds the clients that an answer can wake needlessly.
 const MEMBERS_MAX: usize = 32;
 
-/// Where clients sleep. The locks are the standard library's, since its condition variable wakes
-/// all sleepers with one system call; that of `parking_lot` makes one call for each.
+/// Where clients sleep. One system call wakes them all.
 #[derive(Debug, Default)]
-pub(in crate::runtime) struct Cohort {
+pub(crate) struct Cohort {
     sleepers: Mutex<usize>,
     answered: Condvar,
 }
 
 /// The cohort that new requests join.
 #[derive(Debug, Default)]
-pub(in crate::runtime) struct Cohorts {
+pub(crate) struct Cohorts {
     open: Option<Arc<Cohort>>,
     members: usize,
 }
 
 impl Cohort {
     /// Sleeps until `is_answered`, or for `limit`. [`Cohort::wake`] must follow each answer.
-    pub(in crate::runtime) fn sleep(
-        &self,
-        is_answered: impl Fn() -> bool,
-        limit: Option<Duration>,
-    ) {
+    pub(crate) fn sleep(&self, is_answered: impl Fn() -> bool, limit: Option<Duration>) {
         // The answer is checked under the lock, which `wake` takes after the answer is there.
         let mut sleepers = self.sleepers();
         *sleepers += 1;
@@ -48,7 +43,7 @@ impl Cohort {
         *sleepers -= 1;
     }
 
-    pub(in crate::runtime) fn wake(&self) {
+    pub(crate) fn wake(&self) {
         let has_sleepers = *self.sleepers() > 0;
         if has_sleepers {
             self.answered.notify_all();
@@ -62,7 +57,7 @@ impl Cohort {
 
 impl Cohorts {
     /// The cohort of a new request.
-    pub(in crate::runtime) fn join(&mut self) -> Arc<Cohort> {
+    pub(crate) fn join(&mut self) -> Arc<Cohort> {
         if self.members >= MEMBERS_MAX {
             self.close();
         }
@@ -71,7 +66,7 @@ impl Cohorts {
     }
 
     /// Later requests belong to another cohort.
-    pub(in crate::runtime) fn close(&mut self) {
+    pub(crate) fn close(&mut self) {
         *self = Self::default();
     }
 }

@@ -13,19 +13,22 @@
 //! * the guest's state is one that the cluster had, in its chosen classes, and never goes back;
 //! * an answer of the node is passed on only when the guest has caught up with the node's state at
 //!   the time of the answer;
-//! * a commit or call is sent once. If its answer is lost, the next node is asked for its outcome.
+//! * a commit or call takes effect at most once. If its answer is lost, the next node is asked for
+//!   its outcome, and it is sent again only if nothing was written.
 //!
 //! A `worker` is a guest that reads its owner's memory, in place of a copy.
 //!
-//! The node's side is `runtime::guests`, and the messages are in `wire::guest`.
+//! The node's side is `serving`, and the messages are in `wire::guest`.
 
 mod backup;
 mod calls;
+mod commits;
 mod copy;
 mod desk;
 mod error;
 mod follower;
 mod options;
+mod question;
 mod questions;
 mod search;
 mod status;
@@ -47,13 +50,13 @@ pub use error::GuestError;
 pub use options::GuestOptions;
 pub use status::GuestStatus;
 pub use worker::AttachOptions;
-pub(crate) use worker::Errands;
+pub(crate) use worker::OwnerLink;
 
 /// Keeps a visit going: it ends when the last database and connection of the guest are dropped.
 pub(crate) struct Guest {
     pub(crate) desk: Arc<Desk>,
-    /// Only a worker has them.
-    pub(crate) errands: Option<Arc<Errands>>,
+    /// Only a worker has one.
+    pub(crate) owner: Option<Arc<OwnerLink>>,
     /// A forked child has no follower to wait for.
     process: u32,
 }
@@ -82,7 +85,7 @@ impl Guest {
         let follower = Follower::new(engine.applier(), Arc::clone(&desk), watch, address, options);
         let follow = move || follower.run(found);
         Thread::named("quorate-guest").spawn(follow).map_err(GuestError::Io)?;
-        let guest = Arc::new(Self { desk, errands: None, process: std::process::id() });
+        let guest = Arc::new(Self { desk, owner: None, process: std::process::id() });
         guest.desk.await_first_image(reached, canceller.as_ref())?;
         Ok((engine, guest))
     }

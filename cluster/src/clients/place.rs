@@ -9,7 +9,7 @@ use std::io::{self, ErrorKind};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::os::unix::net::{UnixListener, UnixStream};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use nix::libc::{O_DIRECTORY, O_NOFOLLOW};
@@ -128,9 +128,12 @@ impl From<io::Error> for AttachError {
 /// A name that this process has taken. Dropping it frees the name.
 #[derive(Debug)]
 pub(crate) struct Place {
+    name: String,
     folder: Folder,
     file: String,
-    _lock: (Unshared, File),
+    lock: (Unshared, File),
+    /// The device and inode of the socket's file, once there is one.
+    socket: Option<(u64, u64)>,
 }
 
 #[derive(Debug)]
@@ -141,6 +144,14 @@ struct Folder {
 
 impl Place {
     pub(crate) fn take(name: &str) -> Result<Self, ShareError> {
+        Self::take_first(name, paths())
+    }
+
+    /// Takes the name in the first of these folders that is fit for it.
+    fn take_first(
+        name: &str,
+        mut folders: impl Iterator<Item = PathBuf>,
+    ) -> Result<Self, ShareError> {
         let (file, mut causes) = (file_name(name), Vec::new());
         let make = |path: PathBuf| {
             let made = DirBuilder::new().mode(0o700).create(&path);
@@ -150,7 +161,7 @@ impl Place {
             };
             folder.map_err(|why| causes.push(format!("{}: {why}", path.display()))).ok()
         };
-        let Some(folder) = paths().find_map(make) else {
+        let Some(folder) = folders.find_map(make) else {
             return Err(ShareError::NoFolder { name: name.to_owned(), why: causes.join("; ") });
         };
         if is_with_first_release(name) {
@@ -167,23 +178,62 @@ impl Place {
             let _ = fs::remove_file(folder.lock_path(&file)); // else it is used next time
             return Err(taken());
         }
-        Ok(Self { folder, file, _lock: lock })
+        Ok(Self { name: name.to_owned(), folder, file, lock, socket: None })
     }
 
-    pub(crate) fn listen(&self) -> io::Result<UnixListener> {
+    pub(crate) fn listen(&mut self) -> io::Result<UnixListener> {
         let address = self.folder.address(&self.file);
         let _ = fs::remove_file(&address); // usually there is none; else binding reports it
         quorate_forks::reserve_stdio();
-        UnixListener::bind(address)
+        let listener = UnixListener::bind(address)?;
+        self.socket = identity(&self.folder.path.join(&self.file));
+        Ok(listener)
+    }
+
+    /// Makes the files again that were removed, as the system does at a logout. Returns the new
+    /// socket if that was among them.
+    pub(crate) fn renew(&mut self) -> Result<Option<UnixListener>, ShareError> {
+        match (self.has_socket(), self.has_lock()) {
+            (true, true) => return Ok(None),
+            (true, false) => {
+                let taken = ShareError::Taken { name: self.name.clone() };
+                self.lock = self.folder.lock(&self.file, true)?.ok_or(taken)?;
+                return Ok(None);
+            }
+            (false, true) => {}
+            (false, false) => {
+                let former = std::iter::once(self.folder.path.clone());
+                *self = Self::take_first(&self.name, former.chain(paths()))?;
+            }
+        }
+        Ok(Some(self.listen()?))
+    }
+
+    fn has_socket(&self) -> bool {
+        self.socket.is_some() && identity(&self.folder.path.join(&self.file)) == self.socket
+    }
+
+    fn has_lock(&self) -> bool {
+        let own = self.lock.1.metadata().map(|it| (it.dev(), it.ino())).ok();
+        own.is_some() && identity(&self.folder.lock_path(&self.file)) == own
     }
 }
 
+/// Leaves the files of another owner alone. Files that stay harm nobody: the next owner takes them
+/// over.
 impl Drop for Place {
     fn drop(&mut self) {
-        // Files that stay harm nobody: the next owner takes them over.
-        let _ = fs::remove_file(self.folder.path.join(&self.file));
-        let _ = fs::remove_file(self.folder.lock_path(&self.file));
+        if self.has_socket() {
+            let _ = fs::remove_file(self.folder.path.join(&self.file));
+        }
+        if self.has_lock() {
+            let _ = fs::remove_file(self.folder.lock_path(&self.file));
+        }
     }
+}
+
+fn identity(path: &Path) -> Option<(u64, u64)> {
+    path.symlink_metadata().map(|it| (it.dev(), it.ino())).ok()
 }
 
 /// Connects to the owner of a name. Also returns the path of its socket.

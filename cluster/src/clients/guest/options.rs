@@ -6,9 +6,7 @@ use quorate_engine::DatabaseParams;
 
 use crate::cancel::Canceller;
 use crate::credentials::Credentials;
-
-/// The longest time limit: practically unlimited, and deadlines do not overflow.
-pub(super) const LIMIT_MAX: Duration = Duration::from_secs(86_400 * 365);
+use crate::limits::LIMIT_MAX;
 
 /// The options of [`Database::visit`](crate::Database::visit). The default is a guest without
 /// credentials that holds all classes and may write.

@@ -4,13 +4,13 @@
 //! tap, which ends at its limit; the guest then gets a new image once it reads again.
 
 use std::io;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_engine::{Tap, TapEnd, Tapped};
 use tracing::warn;
 
-use super::visit::{Host, UNSENT_BYTES_MAX};
+use super::UNSENT_BYTES_MAX;
+use super::visit::Host;
 use crate::transport::Line;
 use crate::wire::guest::FromNode;
 
@@ -65,8 +65,8 @@ impl Feed {
     }
 
     fn open(&mut self, host: &Host) -> io::Result<FromNode> {
-        let waker = Arc::clone(&host.waker);
-        let tap = host.applier.tap(host.queue_bytes, move || drop(waker.wake()));
+        let waker = host.waker.clone();
+        let tap = host.applier.tap(host.queue_bytes, move || waker.wake_by_ref());
         if tap.dictionary().has_new_words() && !host.knows_words {
             return Err(io::Error::other(TOO_OLD)); // its next visit is told so
         }

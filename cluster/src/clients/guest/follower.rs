@@ -19,7 +19,7 @@ use super::GuestOptions;
 use super::copy::Copy;
 use super::desk::{Desk, millis};
 use super::error::{MORE_ROOM, TooSmall};
-use super::questions::Questions;
+use super::questions::{Outlook, Questions};
 use super::search::{self, Found, NotFound};
 use crate::limits::NODES_MAX;
 use crate::transport::{Line, Watch};
@@ -34,6 +34,9 @@ pub(super) const TICK: Duration = Duration::from_millis(100);
 /// A guest looks for a better node when its own has been silent or in trouble for this long, which
 /// is longer than an election takes.
 pub(super) const PATIENCE: Duration = Duration::from_secs(3);
+
+/// How long a guest that leaves waits for a silent node.
+const FAREWELL: Duration = Duration::from_millis(300);
 
 /// How long a node may take to admit a guest that moves.
 const DIAL: Duration = Duration::from_secs(3);
@@ -82,11 +85,11 @@ impl Follower {
     ) -> Self {
         let now = Instant::now();
         Self {
+            questions: Questions::new(applier.database().clone(), options.timeout),
             copy: Copy::new(applier),
             desk,
             watch,
             options,
-            questions: Questions::default(),
             line: None,
             node_takes_ids: false,
             given: address.to_owned(),
@@ -111,11 +114,7 @@ impl Follower {
             let mut state = self.desk.state();
             if state.is_leaving {
                 drop(state);
-                if let Some(line) = self.line.as_mut().filter(|_| self.node_takes_ids) {
-                    // If it is lost, the node waits for the timeouts.
-                    let _ = line.send(FromGuest::Goodbye.encode()).and_then(|()| line.flush());
-                }
-                return;
+                return self.say_goodbye();
             }
             state.questions.drain(..).for_each(|question| self.questions.add(question));
             drop(state);
@@ -135,11 +134,28 @@ impl Follower {
                 self.settle(true);
             }
             let has_moved = self.look_around();
-            let due = self.questions.next_deadline();
+            let due = self.questions.next_due(Instant::now());
             let left = due.map_or(TICK, |due| due.saturating_duration_since(Instant::now()));
             let timeout = if has_read || has_moved { Duration::ZERO } else { left.min(TICK) };
             if let Err(error) = self.watch.wait(timeout) {
                 return warn!(%error, "the guest cannot wait for its node, and follows no longer");
+            }
+        }
+    }
+
+    /// Waits a little for the node to close the connection: closing it here could lose the last
+    /// commits, and the goodbye. If they are lost all the same, the node waits for the timeouts.
+    fn say_goodbye(&mut self) {
+        let Some(line) = self.line.as_mut().filter(|_| self.node_takes_ids) else { return };
+        let mut end = Instant::now() + FAREWELL;
+        let mut is_open = line.send(FromGuest::Goodbye.encode()).is_ok();
+        while is_open && Instant::now() < end {
+            let written = line.written_bytes();
+            let read = line.flush().and_then(|()| self.watch.add(line)).and_then(|()| line.read());
+            while let Ok(Some(_)) = line.next_payload() {}
+            is_open = read.is_ok_and(|has_read| has_read || self.watch.wait(TICK).is_ok());
+            if line.written_bytes() > written {
+                end = Instant::now() + FAREWELL;
             }
         }
     }
@@ -161,8 +177,9 @@ impl Follower {
             self.questions.await_changes_until(now + self.options.timeout.max(PATIENCE));
         }
         self.settle(false); // first, as it makes room for more requests
-        self.questions.send(&mut line, now)?;
+        self.questions.send(&mut line)?;
         line.flush()?;
+        self.watch.add(&mut line)?;
         self.line = Some(line);
         Ok(has_read)
     }
@@ -191,7 +208,10 @@ impl Follower {
             FromNode::Answer { token, after, answer } => {
                 self.questions.answered(token, after, answer);
             }
-            FromNode::Events | FromNode::Numbers(_) => {
+            FromNode::Events
+            | FromNode::Named(..)
+            | FromNode::Committed { .. }
+            | FromNode::Clock(_) => {
                 return Err(io::Error::other("a message for a worker"));
             }
             FromNode::Admitted(_)
@@ -247,10 +267,14 @@ impl Follower {
             self.unconfirmed.pop_front();
         }
         let trouble = state.trouble.clone();
-        drop(state);
         // A node that is only a moment behind the guest has caught up before pauses are that long.
-        let is_stranded = is_alone && self.pause == PAUSE_MAX;
-        self.questions.settle(visible, trouble.as_deref(), is_stranded);
+        let outlook = match is_alone && self.pause == PAUSE_MAX {
+            true if state.is_revoked => Outlook::Refused,
+            true => Outlook::Searching,
+            false => Outlook::Connected,
+        };
+        drop(state);
+        self.questions.settle(Instant::now(), trouble.as_deref(), outlook);
     }
 
     fn adopt(&mut self, found: Found) {
@@ -297,7 +321,7 @@ impl Follower {
         (self.line, self.troubled_since) = (None, None);
         self.unconfirmed.clear();
         self.copy.break_off();
-        self.questions.lost(Instant::now());
+        self.questions.lost(u64::MAX, false); // any request may have arrived
     }
 
     fn wait_longer(&mut self) {
@@ -380,6 +404,6 @@ impl Drop for Follower {
         });
         // Outside of the lock, because the waker of a call may start another.
         let why = self.desk.state().trouble.clone().unwrap_or_default();
-        self.questions.give_up(self.copy.visible_index(), &why);
+        self.questions.give_up(&why);
     }
 }

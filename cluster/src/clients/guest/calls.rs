@@ -6,8 +6,8 @@
 //!   the connection is lost before the call is sent
 //! ```
 //!
-//! A call is sent once. A database alone gives no ids, so there a call skips the first step, and
-//! stays in doubt if its answer is lost.
+//! A call is sent again only if it is certain that nothing was written. A database alone gives no
+//! ids, so there a call skips the first step, and stays in doubt if its answer is lost.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -58,8 +58,10 @@ impl Call {
                 return None;
             }
             // The guest, unlike its node, may go on elsewhere.
-            Answer::Call(Err(CallError::Stopped)) => {
-                CallError::NoQuorum { reason: "the guest's node is stopped".to_owned() }
+            Answer::Call(Err(CallError::Stopped)) | Answer::Outcome(Ok(Outcome::NotCommitted)) => {
+                self.id = None;
+                self.is_sent = false;
+                return None;
             }
             Answer::Call(Err(CallError::InDoubt(_))) | Answer::Outcome(Err(_))
                 if self.id.is_some() =>
@@ -68,13 +70,14 @@ impl Call {
             }
             Answer::Call(result) => return Some(result),
             Answer::Outcome(Ok(Outcome::Committed(index))) => CallError::ResultLost { index },
-            Answer::Outcome(Ok(Outcome::NotCommitted)) => CallError::NotDone(self.name()),
             _ => self.unanswered("the node's answer makes no sense".to_owned()),
         }))
     }
 
     /// The connection is gone. Returns the call's error if no other node can tell more.
-    pub(super) fn lose_node(&mut self) -> Option<CallError> {
+    /// `is_delivered` says that its last request was written whole.
+    pub(super) fn lose_node(&mut self, is_delivered: bool) -> Option<CallError> {
+        self.is_sent &= is_delivered || self.id.is_some();
         if !self.is_sent {
             self.id = None; // it was good on that connection only
         }

@@ -8,23 +8,22 @@ use std::time::{Duration, Instant};
 
 use quorate_consensus::NodeId;
 use quorate_engine::{
-    Access, Acknowledge, BeginError, CommitError, CommitOptions, CommitPath, CommitTicket, Index,
-    Outcome, SchemaChangeError, Submission, TransactionId,
+    Access, BeginError, CommitError, CommitOptions, CommitPath, CommitTicket, Index, Outcome,
+    SchemaChangeError, Submission, TransactionId,
 };
 use quorate_forks::locks::{Condvar, Mutex, MutexGuard};
-use quorate_schema::bytes::Writer;
 
 use super::calls::Call;
+use super::commits::{Body, Commit, Ticket, Waiting};
 use super::error::TooSmall;
-use super::options::LIMIT_MAX;
-use super::questions::{Question, Reply};
+use super::question::{Question, Reply};
 use super::{GuestError, GuestOptions, GuestStatus};
 use crate::cancel::Canceller;
 use crate::error::{OutcomeError, RejectReason};
 use crate::fresh::{FreshError, Freshness};
-use crate::limits::WRITE_SET_BYTES_MAX;
+use crate::limits::{LIMIT_MAX, WRITE_SET_BYTES_MAX};
 use crate::procedure::{Budget, CallError, CallHandle, CallRequest, ClientId, QueueId};
-use crate::runtime::Slot;
+use crate::slot::{FreshSlot, Slot};
 use crate::transport::Waker;
 use crate::wire::guest::{Change, Request};
 
@@ -37,10 +36,10 @@ pub(super) const ANSWER_SLACK: Duration = Duration::from_secs(1);
 /// The most bytes of arguments of the calls that no thread waits for.
 const CALLS_BYTES_MAX: usize = 64 << 20;
 
-/// The origin of the ids of commits that got none from a node, and are refused.
-const NOWHERE: u128 = 0;
+/// The origin of the ids that commits have until their node gives them theirs.
+const PROVISIONAL: u128 = 0;
 
-/// See the module.
+/// What the program's threads share with the client's own thread.
 pub(crate) struct Desk {
     state: Mutex<State>,
     changed: Condvar,
@@ -48,8 +47,9 @@ pub(crate) struct Desk {
     pub(super) timeout: Duration,
     pub(super) read_only: bool,
     pub(crate) client_id: ClientId,
-    /// Counts the ids of [`NOWHERE`].
-    refused: AtomicU64,
+    /// Counts the provisional ids.
+    commits: AtomicU64,
+    waiting: Arc<Waiting>,
     budget: Arc<Budget>,
 }
 
@@ -78,15 +78,15 @@ pub(super) struct State {
 
 impl Desk {
     pub(super) fn new(waker: Arc<Waker>, options: &GuestOptions) -> Self {
-        let (state, changed, refused) = Default::default();
         Self {
-            state,
-            changed,
+            state: Mutex::default(),
+            changed: Condvar::new(),
             waker,
             timeout: options.timeout,
             read_only: options.read_only,
             client_id: ClientId::random(),
-            refused,
+            commits: AtomicU64::new(0),
+            waiting: Arc::default(),
             budget: Budget::new(CALLS_BYTES_MAX),
         }
     }
@@ -134,7 +134,9 @@ impl Desk {
     }
 
     /// Ends the follower, and waits for it a little, so that the connection is closed on return.
+    /// Commits that nobody waits for are sent first.
     pub(super) fn leave(&self) {
+        self.waiting.await_none(self.timeout + ANSWER_SLACK);
         let mut state = self.state.lock();
         state.is_leaving = true;
         self.wake();
@@ -174,12 +176,12 @@ impl Desk {
     }
 
     /// Waits until a worker's owner has published `index`, and its events have come.
-    pub(super) fn reach(&self, index: Index, limit: Option<Duration>) -> Result<Index, FreshError> {
+    pub(super) fn reach(&self, index: Index, limit: Option<Duration>) -> Arc<FreshSlot> {
         let limit = limit.unwrap_or(self.timeout).min(LIMIT_MAX);
         let (limit_ms, slot) = (millis(limit), Slot::new());
         let reply = Reply::Fresh { limit_ms, slot: Arc::clone(&slot) };
         self.ask(Question::new(Request::Reach { index, limit_ms }, reply, limit));
-        slot.wait()
+        slot
     }
 
     /// See [`Database::outcome`](crate::Database::outcome).
@@ -251,11 +253,35 @@ impl Desk {
     pub(super) fn ask(&self, question: Question) {
         let mut state = self.state.lock();
         if state.has_ended {
-            return question.give_up(Index(0), state.trouble.as_deref());
+            let trouble = state.trouble.clone();
+            drop(state); // a waker may ask again
+            return question.give_up(Index(0), trouble.as_deref());
         }
         state.questions.push(question);
+        let is_first = state.questions.len() == 1;
         drop(state);
-        self.wake();
+        if is_first {
+            self.wake();
+        }
+    }
+
+    /// The question for a commit of this many bytes, and its ticket. Blocks only while too many
+    /// commits wait for the node.
+    pub(super) fn commit(
+        &self,
+        body: Body,
+        bytes: usize,
+        options: CommitOptions,
+    ) -> Result<(Question, Arc<Ticket>), CommitError> {
+        if self.read_only {
+            return Err(CommitError::ReadOnlyGuest);
+        }
+        if self.state.lock().is_revoked {
+            return Err(CommitError::Denied { reason: RejectReason::Revoked.to_string() });
+        }
+        let limit = options.limit.map_or(self.timeout, |own| own.min(LIMIT_MAX) + ANSWER_SLACK);
+        let (commit, ticket) = Commit::new(body, options, self.waiting.enter(bytes, limit)?);
+        Ok((Question::new(Request::Reserve, Reply::Commit(Box::new(commit)), limit), ticket))
     }
 }
 
@@ -265,15 +291,8 @@ impl CommitPath for Desk {
     }
 
     fn next_id(&self) -> (TransactionId, u64) {
-        let reserved = (!self.read_only).then(|| {
-            let slot = Slot::new();
-            self.ask(Question::new(Request::Reserve, Reply::Id(Arc::clone(&slot)), self.timeout));
-            slot.wait()
-        });
-        reserved.flatten().unwrap_or_else(|| {
-            let sequence = self.refused.fetch_add(1, Ordering::Relaxed) + 1;
-            (TransactionId { origin: NOWHERE, sequence }, 0)
-        })
+        let sequence = self.commits.fetch_add(1, Ordering::Relaxed) + 1;
+        (TransactionId { origin: PROVISIONAL, sequence }, 0)
     }
 
     fn submit(
@@ -281,34 +300,14 @@ impl CommitPath for Desk {
         submission: Submission,
         options: CommitOptions,
     ) -> Result<Arc<dyn CommitTicket>, CommitError> {
-        let (bytes, limit_bytes) = (submission.write_set.len() as u64, WRITE_SET_BYTES_MAX as u64);
-        if self.read_only {
-            return Err(CommitError::ReadOnlyGuest);
+        let bytes = submission.write_set.len();
+        if bytes > WRITE_SET_BYTES_MAX {
+            let limit_bytes = WRITE_SET_BYTES_MAX as u64;
+            return Err(CommitError::TooLarge { bytes: bytes as u64, limit_bytes });
         }
-        if bytes > limit_bytes {
-            return Err(CommitError::TooLarge { bytes, limit_bytes });
-        }
-        if submission.id.origin == NOWHERE {
-            if self.state.lock().is_revoked {
-                return Err(CommitError::Denied { reason: RejectReason::Revoked.to_string() });
-            }
-            let silent = || "the node or owner did not answer in time".to_owned();
-            let reason = self.state.lock().trouble.clone().unwrap_or_else(silent);
-            return Err(CommitError::NoQuorum { reason });
-        }
-        let mut encoded = Writer::new();
-        submission.encode(&mut encoded);
-        let limit = options.limit.map(|limit| limit.min(LIMIT_MAX));
-        let everywhere = options.acknowledge == Acknowledge::AllLive;
-        let (id, submission, slot) = (submission.id, encoded.finish().into(), Slot::new());
-        let request = Request::Submit { submission, limit_ms: limit.map(millis), everywhere };
-        let reply = Reply::Commit { id, everywhere, slot: Arc::clone(&slot) };
-        self.ask(Question::new(
-            request,
-            reply,
-            limit.map_or(self.timeout, |own| own + ANSWER_SLACK),
-        ));
-        Ok(slot)
+        let (question, ticket) = self.commit(Body::Submission(submission), bytes, options)?;
+        self.ask(question);
+        Ok(ticket)
     }
 }
 

@@ -1,6 +1,8 @@
 //! The slot in which one thread waits for one answer of another, such as a client for the
 //! listener's.
 
+mod cohort;
+
 use std::sync::Arc;
 use std::task;
 use std::time::Duration;
@@ -8,18 +10,17 @@ use std::time::Duration;
 use quorate_engine::{Acknowledged, CommitError, CommitTicket, Index, Outcome, wake_task};
 use quorate_forks::locks::Mutex;
 
-use super::wakeups::cohort::Cohort;
 use crate::error::OutcomeError;
 use crate::fresh::FreshError;
-use crate::transport::Waker;
+use cohort::Cohort;
+
+pub(crate) use cohort::Cohorts;
 
 /// A place where one thread waits for one answer of another.
 #[derive(Debug)]
 pub(crate) struct Slot<T> {
     state: Mutex<State<T>>,
     cohort: Arc<Cohort>,
-    /// Wakes a thread that waits for a socket instead of sleeping here.
-    waker: Option<Arc<Waker>>,
 }
 
 #[derive(Debug)]
@@ -41,28 +42,30 @@ impl<T> Slot<T> {
     }
 
     /// A slot whose thread sleeps with the others of a cohort.
-    pub(super) fn among(cohort: Arc<Cohort>) -> Arc<Self> {
-        Arc::new(Self { state: State::empty(), cohort, waker: None })
+    pub(crate) fn among(cohort: Arc<Cohort>) -> Arc<Self> {
+        Arc::new(Self { state: State::empty(), cohort })
     }
 
-    /// A slot that uses `waker` when it is filled.
-    pub(super) fn waking(waker: Arc<Waker>) -> Arc<Self> {
-        Arc::new(Self { state: State::empty(), cohort: Arc::default(), waker: Some(waker) })
+    /// A slot that wakes a task when it is filled.
+    pub(crate) fn waking(task: task::Waker) -> Arc<Self> {
+        let slot = Self::new();
+        slot.state.lock().task = Some(task);
+        slot
     }
 
     /// Answers; the first answer stands.
     pub(crate) fn fill(&self, answer: T) {
         self.put(answer);
-        self.wake();
+        self.cohort.wake();
     }
 
     /// As [`Slot::fill`] for each, but neighbours of one cohort are woken together.
-    pub(super) fn fill_all(answers: impl IntoIterator<Item = (Arc<Self>, T)>) {
+    pub(crate) fn fill_all(answers: impl IntoIterator<Item = (Arc<Self>, T)>) {
         let mut answers = answers.into_iter().peekable();
         while let Some((slot, answer)) = answers.next() {
             slot.put(answer);
             if answers.peek().is_none_or(|(next, _)| !Arc::ptr_eq(&next.cohort, &slot.cohort)) {
-                slot.wake();
+                slot.cohort.wake();
             }
         }
     }
@@ -75,14 +78,7 @@ impl<T> Slot<T> {
         wake_task(task);
     }
 
-    fn wake(&self) {
-        self.cohort.wake();
-        if let Some(waker) = &self.waker {
-            let _ = waker.wake(); // else the thread's next look at the clock finds the answer
-        }
-    }
-
-    pub(super) fn is_filled(&self) -> bool {
+    pub(crate) fn is_filled(&self) -> bool {
         self.state.lock().answer.is_some()
     }
 
@@ -97,28 +93,28 @@ impl<T> Slot<T> {
     }
 
     /// The answer, if it is there.
-    pub(super) fn try_wait(&self) -> Option<T> {
+    pub(crate) fn try_wait(&self) -> Option<T> {
         self.state.lock().answer.take()
     }
 
     /// The answer, if it comes in time.
-    fn wait_for(&self, limit: Duration) -> Option<T> {
+    pub(crate) fn wait_for(&self, limit: Duration) -> Option<T> {
         self.cohort.sleep(|| self.is_filled(), Some(limit));
         self.try_wait()
     }
 }
 
 /// Where a client waits for the outcome of its commit.
-pub(super) type CommitSlot = Slot<CommitResult>;
+pub(crate) type CommitSlot = Slot<CommitResult>;
 
 /// How a commit ended.
-pub(super) type CommitResult = Result<Acknowledged, CommitError>;
+pub(crate) type CommitResult = Result<Acknowledged, CommitError>;
 
 /// Where a client waits that asked for the outcome of a transaction.
-pub(super) type OutcomeSlot = Slot<Result<Outcome, OutcomeError>>;
+pub(crate) type OutcomeSlot = Slot<Result<Outcome, OutcomeError>>;
 
 /// Where a reader waits.
-pub(super) type FreshSlot = Slot<Result<Index, FreshError>>;
+pub(crate) type FreshSlot = Slot<Result<Index, FreshError>>;
 
 impl CommitTicket for CommitSlot {
     fn wait(&self) -> Result<Acknowledged, CommitError> {
@@ -142,7 +138,6 @@ impl CommitTicket for CommitSlot {
 mod tests {
     use std::thread;
 
-    use super::super::wakeups::cohort::Cohorts;
     use super::*;
 
     #[test]

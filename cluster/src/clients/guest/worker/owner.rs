@@ -1,0 +1,163 @@
+//! The owner, as the threads of a worker reach it.
+
+use std::io::{self, ErrorKind, Write};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+use quorate_durable::{BackupError, BackupInfo};
+use quorate_engine::{CommitError, CommitOptions, CommitTicket, Handover, Index, Owner};
+use quorate_forks::locks::Mutex;
+use quorate_forks::{Descriptor, send_descriptors};
+
+use super::super::commits::Body;
+use super::super::desk::Desk;
+use super::super::question::{Question, Reply};
+use super::tether::{Met, Tether};
+use crate::admin::AdminAnswer;
+use crate::error::ClusterError;
+use crate::fresh::FreshError;
+use crate::limits::LIMIT_MAX;
+use crate::slot::{FreshSlot, Slot};
+use crate::status::ClusterStatus;
+use crate::wire::decode_admin_answer;
+use crate::wire::guest::Request;
+use crate::wire::guest::worker::{BACK_UP, Report, Topic, decoded, encoded};
+
+/// How long statistics and the status wait for an owner.
+const BRIEFLY: Duration = Duration::from_secs(2);
+
+/// A worker's way to its owner, and to the owner's successors.
+pub(crate) struct OwnerLink {
+    pub(super) desk: Arc<Desk>,
+    /// The name under which the database is shared.
+    pub(super) name: String,
+    /// The owner is no node.
+    pub(super) is_alone: bool,
+    pub(super) tether: OnceLock<Weak<Mutex<Tether>>>,
+    /// The last ones that came.
+    figures: Mutex<Vec<u64>>,
+}
+
+impl OwnerLink {
+    pub(super) fn new(desk: Arc<Desk>, name: &str, is_alone: bool) -> Self {
+        let name = name.to_owned();
+        Self { desk, name, is_alone, tether: OnceLock::new(), figures: Mutex::default() }
+    }
+
+    /// The error says why no report came.
+    fn report(&self, topic: Topic, limit: Duration) -> Result<Report, String> {
+        let slot = Slot::new();
+        let reply = Reply::Report(Arc::clone(&slot));
+        self.desk.ask(Question::new(Request::Report(topic), reply, limit));
+        slot.wait()
+    }
+
+    /// See [`Freshness::AtLeast`](crate::Freshness::AtLeast).
+    pub(crate) fn at_least(
+        &self,
+        (wanted, visible): (Index, Index),
+        limit: Option<Duration>,
+    ) -> Result<Arc<FreshSlot>, FreshError> {
+        if self.is_alone {
+            return Err(FreshError::NotGivenOut { wanted, visible });
+        }
+        Ok(self.desk.reach(wanted, limit))
+    }
+
+    /// `None` if the owner is alone, or does not answer.
+    pub(crate) fn status(&self) -> Option<ClusterStatus> {
+        let report = (!self.is_alone).then(|| self.report(Topic::Status, BRIEFLY))?;
+        let Ok(Report::Bytes(bytes)) = report else { return None };
+        match decode_admin_answer(&bytes) {
+            Ok(AdminAnswer::Status(status)) => Some(*status),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn stop(&self) -> Result<(), ClusterError> {
+        if self.is_alone {
+            return Err(ClusterError::Alone);
+        }
+        if self.desk.read_only {
+            let why = "a read-only worker cannot stop the node; use close() to detach this worker";
+            return Err(ClusterError::Owner { why: why.to_owned() });
+        }
+        match self.report(Topic::Stop, LIMIT_MAX) {
+            Ok(Report::Failed(why)) | Err(why) => Err(ClusterError::Owner { why }),
+            Ok(Report::NoQuorum) => Err(ClusterError::NoQuorum),
+            Ok(Report::NotListening) => Err(ClusterError::NotListening),
+            Ok(_) => Ok(()),
+        }
+    }
+
+    /// The owner makes the backup, since only it has the outcomes of transactions and the log. It
+    /// comes over a connection of its own, so that a slow destination delays no commit.
+    pub(crate) fn backup(
+        &self,
+        name: &str,
+        since: Option<Index>,
+        mut to: impl Write,
+    ) -> Result<BackupInfo, BackupError> {
+        let lost = |error: io::Error| {
+            io::Error::other(match error.kind() {
+                ErrorKind::WouldBlock => "the owner did not answer in time".to_owned(),
+                _ => format!("the worker lost its owner: {error}"),
+            })
+        };
+        let met = Met::find(&self.name, self.desk.timeout);
+        let mut channel = met.map_err(|error| lost(io::Error::other(error)))?.channel;
+        send_descriptors(channel.socket(), BACK_UP, &[] as &[Descriptor]).map_err(lost)?;
+        channel.send(&encoded(&since), &[]).map_err(lost)?;
+        channel.socket().set_read_timeout(Some(6 * self.desk.timeout))?;
+        loop {
+            let message = channel.receive().map_err(lost)?;
+            match decoded(&message).map_err(io::Error::other)? {
+                (Report::Part, bytes) => to.write_all(bytes)?,
+                (Report::BackedUp { index, state_hash }, _) => {
+                    to.flush()?;
+                    return Ok(BackupInfo::new(name.to_owned(), since, index, state_hash));
+                }
+                (Report::NoLog, _) => return Err(BackupError::NoLog),
+                (Report::TooOld { since, first }, _) => {
+                    return Err(BackupError::TooOld { since, first });
+                }
+                (Report::Ahead { since, newest }, _) => {
+                    return Err(BackupError::Ahead { since, newest });
+                }
+                (Report::Failed(why), _) => return Err(io::Error::other(why).into()),
+                _ => return Err(lost(ErrorKind::InvalidData.into()).into()),
+            }
+        }
+    }
+}
+
+impl Owner for OwnerLink {
+    fn commit(
+        &self,
+        handover: Handover,
+        options: CommitOptions,
+    ) -> Result<Arc<dyn CommitTicket>, CommitError> {
+        let bytes = handover.parcel.len();
+        let (question, ticket) = self.desk.commit(Body::Parcel(handover), bytes, options)?;
+        let tether = self.tether.get().filter(|_| options.is_awaited).and_then(Weak::upgrade);
+        let unsent = match tether {
+            Some(tether) => Tether::commit_directly(&tether, question, &ticket.slot),
+            None => Some(question),
+        };
+        unsent.into_iter().for_each(|question| self.desk.ask(question));
+        Ok(ticket)
+    }
+
+    fn catch_up(&self, index: Index, limit: Option<Duration>) -> bool {
+        self.desk.reach(index, limit).wait().is_ok()
+    }
+
+    fn figures(&self) -> Vec<u64> {
+        let report = self.report(Topic::Figures, BRIEFLY);
+        let mut last = self.figures.lock();
+        if let Ok(Report::Figures(figures)) = report {
+            *last = figures;
+        }
+        last.clone()
+    }
+}

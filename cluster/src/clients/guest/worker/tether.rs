@@ -1,0 +1,407 @@
+//! A worker's channel: it sends the desk's questions, brings answers and events, and attaches again
+//! when the owner returns. No read waits for it.
+//!
+//! The worker's own thread serves the channel. But a thread that blocks for the only commit under
+//! way reads the channel itself for a moment, which spares two wake-ups.
+
+use std::io;
+use std::os::fd::AsFd;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use nix::poll::{PollFd, PollFlags, poll};
+use quorate_engine::{Acknowledged, Attachment, Index, memory_layout};
+use quorate_forks::locks::{Mutex, MutexGuard};
+use quorate_forks::{Descriptor, receive_descriptors, send_descriptors};
+use tracing::{info, warn};
+
+use super::super::commits::Body;
+use super::super::desk::{Desk, millis};
+use super::super::follower::{PATIENCE, PING};
+use super::super::question::Question;
+use super::super::questions::{Outlook, OwnerTerms, Questions};
+use super::OwnerLink;
+use crate::backoff::Spin;
+use crate::clients::place::{self, AttachError};
+use crate::epoch::Epoch;
+use crate::slot::CommitSlot;
+use crate::text::printable;
+use crate::transport::{Channel, Line, Sockets, Watch};
+use crate::wire::guest::worker::{ATTACH, GREETING, Offer, Welcome, decoded};
+use crate::wire::guest::{Answer, FromGuest, FromNode};
+
+/// The pause between two looks for an owner.
+pub(super) const PAUSE: Duration = Duration::from_millis(50);
+
+/// How long a committing thread reads the channel itself. It cannot be interrupted meanwhile.
+const MOMENT: Duration = Duration::from_millis(50);
+
+/// The most reads before questions are answered and sent again.
+const READS_A_TURN: usize = 16;
+
+/// An owner of the same build that has made its offer.
+pub(super) struct Met {
+    pub(super) channel: Channel,
+    path: PathBuf,
+    pub(super) offer: Offer,
+    asked_at: Instant,
+    offered_at: Instant,
+}
+
+impl Met {
+    pub(super) fn find(name: &str, limit: Duration) -> Result<Self, AttachError> {
+        let asked_at = Instant::now();
+        let (mut channel, path) = place::find(name, limit)?;
+        let greeting = channel.receive()?;
+        let build = greeting.strip_prefix(GREETING).map(String::from_utf8_lossy);
+        if build.as_deref() != Some(&memory_layout()) {
+            return Err(AttachError::other_build(build.map(|text| printable(&text).into_owned())));
+        }
+        match decoded(&channel.receive()?).map_err(io::Error::other)?.0 {
+            Welcome::Offer(offer) => {
+                Ok(Self { channel, path, offer, asked_at, offered_at: Instant::now() })
+            }
+            Welcome::Refused(why) => {
+                Err(io::Error::other(format!("the owner takes no more workers: {why}")).into())
+            }
+        }
+    }
+}
+
+/// What a committing thread needs to wait for the channel.
+struct Direct {
+    /// A second descriptor of the socket, for use without the lock.
+    socket: Option<Descriptor>,
+    spin: Spin,
+}
+
+/// The state of the channel.
+pub(super) struct Tether {
+    attachment: Attachment,
+    link: Arc<OwnerLink>,
+    desk: Arc<Desk>,
+    sockets: Sockets,
+    questions: Questions,
+    line: Option<Line>,
+    /// The cluster whose data the worker shows, and its epoch.
+    history: Option<(u128, Epoch)>,
+    /// The `Piece`s since the last message that took them.
+    pieces: Vec<u8>,
+    start: Instant,
+    /// When to ping, or to look for an owner.
+    due_at: Instant,
+    /// All that the owner had sent at this moment has been read.
+    read_out_at: Instant,
+    /// `None` while a committing thread reads the channel; no other may then.
+    direct: Option<Box<Direct>>,
+}
+
+impl Direct {
+    /// Waits until the socket can be read, or written if that is wanted, or until `end`.
+    fn wait(&mut self, wants_room: bool, end: Instant) {
+        let Some(socket) = &self.socket else { return };
+        let events =
+            if wants_room { PollFlags::POLLIN | PollFlags::POLLOUT } else { PollFlags::POLLIN };
+        let is_ready =
+            |wait_ms: u8| poll(&mut [PollFd::new(socket.as_fd(), events)], wait_ms) != Ok(0);
+        if !self.spin.briefly(|| is_ready(0)) {
+            let left = end.saturating_duration_since(Instant::now());
+            is_ready(u8::try_from(left.as_millis() + 1).unwrap_or(u8::MAX));
+        }
+    }
+}
+
+impl Tether {
+    pub(super) fn new(attachment: Attachment, link: Arc<OwnerLink>, sockets: Sockets) -> Self {
+        let now = Instant::now();
+        Self {
+            questions: Questions::new(attachment.database().clone(), link.desk.timeout),
+            attachment,
+            desk: Arc::clone(&link.desk),
+            link,
+            sockets,
+            line: None,
+            history: None,
+            pieces: Vec::new(),
+            start: now,
+            due_at: now,
+            read_out_at: now,
+            direct: Some(Box::new(Direct { socket: None, spin: Spin::default() })),
+        }
+    }
+
+    pub(super) fn adopt(&mut self, met: Met) -> Result<(), AttachError> {
+        let Met { channel, path, offer, asked_at, offered_at } = met;
+        let (cluster_id, node) = offer.node.unzip();
+        if node.is_none() != self.link.is_alone {
+            let why = "one owner was a node and the other is alone; start the worker again";
+            return Err(io::Error::other(why).into());
+        }
+        let is_same_cluster = node.is_some() && cluster_id == self.history.map(|(id, _)| id);
+        if is_same_cluster && offer.index < self.attachment.database().visible_index() {
+            let why = "the owner's data is older than the worker's; if its folder was put back, \
+                       start the worker again";
+            return Err(io::Error::other(why).into());
+        }
+        let history = cluster_id.map(|id| (id, offer.epoch));
+        let continued =
+            (is_same_cluster && history == self.history).then(|| self.attachment.lineage());
+        self.attachment.follow(|own| {
+            send_descriptors(channel.socket(), ATTACH, &own)?;
+            Ok(receive_descriptors(channel.socket(), false)?.1)
+        })?;
+        self.history = history;
+        self.questions.owner = Some(OwnerTerms {
+            is_alone: self.link.is_alone,
+            names_commits: offer.names_commits,
+            clock_zero: offered_at,
+            continues: continued.map(|before| (before, self.attachment.lineage())),
+        });
+        let socket = Some(Descriptor::new(channel.socket().try_clone()?));
+        self.direct = Some(Box::new(Direct { socket, spin: Spin::default() }));
+        let mut line = channel.into_line()?;
+        line.send(FromGuest::Identify(self.desk.client_id.0).encode())?;
+        self.line = Some(line);
+        self.due_at = asked_at;
+        self.desk.announce(|state| {
+            state.node = node;
+            state.address = format!("unix:{}", path.display());
+            state.trouble = (!offer.is_current).then(|| "the owner is not up to date".to_owned());
+            state.confirmed_at = state.confirmed_at.max(offer.is_current.then_some(asked_at));
+            state.images += 1;
+        });
+        Ok(())
+    }
+
+    /// Serves the channel until the worker is dropped.
+    pub(super) fn run(tether: Arc<Mutex<Self>>, mut watch: Watch) {
+        loop {
+            let mut own = tether.lock();
+            if !own.take_questions() {
+                return;
+            }
+            let has_more = if own.line.is_some() { own.turn() } else { own.look_for_owner() };
+            let now = Instant::now();
+            let due = own.questions.next_due(now).map_or(own.due_at, |due| due.min(own.due_at));
+            // The thread that reads the channel meets the deadlines, and wakes this one afterwards.
+            let left =
+                if own.direct.is_none() { MOMENT } else { due.saturating_duration_since(now) };
+            drop(own);
+            if !has_more && let Err(error) = watch.wait(left) {
+                return warn!(%error, "the worker cannot wait for its owner, and commits no longer");
+            }
+        }
+    }
+
+    /// Sends a commit, and reads the channel until its slot is filled, for a moment at most. Gives
+    /// the question back if the channel is in use.
+    pub(super) fn commit_directly(
+        tether: &Mutex<Self>,
+        question: Question,
+        slot: &CommitSlot,
+    ) -> Option<Question> {
+        let Some(mut own) = tether.try_lock() else { return Some(question) };
+        let is_free = own.line.is_some() && own.take_questions() && !own.questions.has_commits();
+        let Some(mut direct) = own.direct.take_if(|_| is_free) else { return Some(question) };
+        own.questions.add(question);
+        own.send();
+        let end = Instant::now() + MOMENT;
+        while let Some(line) =
+            own.line.as_ref().filter(|_| !slot.is_filled() && Instant::now() < end)
+        {
+            let wants_room = line.unsent_bytes() > 0;
+            MutexGuard::unlocked(&mut own, || direct.wait(wants_room, end));
+            own.receive();
+            own.send();
+        }
+        own.direct = Some(direct);
+        own.send(); // lets the worker's thread watch the socket again
+        if own.line.is_none() || own.questions.next_due(end).is_some_and(|due| due < own.due_at) {
+            own.desk.wake();
+        }
+        None
+    }
+
+    /// False once the worker is dropped.
+    fn take_questions(&mut self) -> bool {
+        let mut state = self.desk.state();
+        state.questions.drain(..).for_each(|question| self.questions.add(question));
+        !state.is_leaving
+    }
+
+    /// One turn of the worker's own thread. True if more may have arrived.
+    fn turn(&mut self) -> bool {
+        let has_more = self.direct.is_some() && self.receive();
+        self.send();
+        has_more
+    }
+
+    /// Reads, and answers the program. True if more may have arrived.
+    fn receive(&mut self) -> bool {
+        let Some(mut line) = self.line.take() else { return false };
+        let mut read = Ok(true);
+        let mut reads = 0;
+        while reads < READS_A_TURN && matches!(read, Ok(true)) {
+            let now = Instant::now();
+            line.excuse_silence(); // on one machine a dead process closes its socket
+            read = line.read();
+            if let Err(why) = self.hear_all(&mut line) {
+                self.lose(&why, line, false);
+                return true;
+            }
+            match read {
+                Ok(true) => reads += 1,
+                _ => self.read_out_at = now,
+            }
+        }
+        if let Err(why) = &read {
+            self.lose(why, line, true);
+            return true;
+        }
+        if reads > 0 {
+            self.questions.await_changes_until(Instant::now() + self.desk.timeout.max(PATIENCE));
+        }
+        self.line = Some(line);
+        self.settle(self.read_out_at, Outlook::Connected);
+        reads == READS_A_TURN
+    }
+
+    /// Sends what is due. After an error the connection is shut, and the next reads find its end
+    /// behind all that the owner has sent.
+    fn send(&mut self) {
+        let Some(mut line) = self.line.take() else { return };
+        let sent = self.queue_requests(&mut line).and_then(|()| line.flush());
+        let watched = match self.direct {
+            Some(_) => self.sockets.watch(&mut line, 1),
+            None => self.sockets.unwatch(&mut line),
+        };
+        if sent.and(watched).is_err() {
+            line.shut();
+        }
+        self.line = Some(line);
+    }
+
+    fn queue_requests(&mut self, line: &mut Line) -> io::Result<()> {
+        let now = Instant::now();
+        if now >= self.due_at {
+            self.due_at = now + PING;
+            self.attachment.tidy();
+            if line.unsent_bytes() <= 1 << 10 {
+                line.send(FromGuest::Ping(millis(now - self.start)).encode())?;
+            }
+        }
+        // Before the questions: a new subscriber asks one, to know that its wish has arrived.
+        if let Some(wish) = self.attachment.wish() {
+            line.send(FromGuest::Wish(wish.into()).encode())?;
+        }
+        self.questions.send(line)
+    }
+
+    fn hear_all(&mut self, line: &mut Line) -> io::Result<()> {
+        while let Some(payload) = line.next_payload()? {
+            self.hear(FromNode::decode(payload).map_err(io::Error::other)?)?;
+        }
+        Ok(())
+    }
+
+    fn hear(&mut self, message: FromNode) -> io::Result<()> {
+        let mut pieces = || std::mem::take(&mut self.pieces);
+        match message {
+            FromNode::Events => self.attachment.hear(&pieces()).map_err(io::Error::other)?,
+            FromNode::Piece(piece) => self.pieces.extend_from_slice(&piece),
+            FromNode::Named(token, id) => {
+                self.questions.sent_commit(token).into_iter().for_each(|commit| commit.name(id));
+            }
+            FromNode::Committed { token, index, id, applied_by, numbers } => {
+                let mut all = pieces();
+                all.extend_from_slice(&numbers);
+                if let Some(commit) = self.questions.sent_commit(token) {
+                    id.into_iter().for_each(|id| commit.name(id));
+                    if let Body::Parcel(handover) = &commit.body {
+                        self.attachment.take_numbers(handover, &all);
+                    }
+                }
+                let answer = Answer::Commit(Ok(Acknowledged { index, applied_by }));
+                self.questions.answered(token, Index(0), answer);
+            }
+            FromNode::Receiving => self.questions.excuse(Instant::now()),
+            // All that the owner had when it answered is visible here.
+            FromNode::Answer { token, answer, .. } => {
+                self.questions.answered(token, Index(0), answer);
+            }
+            FromNode::Clock(now_ms) => {
+                let zero = Instant::now().checked_sub(Duration::from_millis(now_ms));
+                if let (Some(owner), Some(zero)) = (&mut self.questions.owner, zero) {
+                    owner.clock_zero = owner.clock_zero.min(zero);
+                }
+            }
+            FromNode::Pong(at_ms, standing) => {
+                let asked_at = self.start + Duration::from_millis(at_ms).min(self.start.elapsed());
+                let mut state = self.desk.state();
+                state.confirmed_at =
+                    state.confirmed_at.max(standing.trouble.is_none().then_some(asked_at));
+                state.trouble = standing.trouble;
+            }
+            _ => return Err(io::Error::other("a message for a guest with a copy")),
+        }
+        Ok(())
+    }
+
+    fn settle(&mut self, now: Instant, outlook: Outlook) {
+        let trouble = self.desk.state().trouble.clone();
+        self.questions.settle(now, trouble.as_deref(), outlook);
+    }
+
+    fn lose(&mut self, why: &io::Error, mut line: Line, is_read_out: bool) {
+        // Closing is not enough, since the socket has a second descriptor.
+        let _ = self.sockets.unwatch(&mut line);
+        info!(name = self.link.name, %why, "the worker lost its owner, and waits for its return");
+        self.desk.announce(|state| {
+            state.node = None;
+            state.trouble = Some(format!("the worker lost its owner: {why}"));
+        });
+        self.pieces.clear();
+        self.due_at = Instant::now() + PAUSE;
+        self.questions.lost(line.written_bytes(), is_read_out);
+    }
+
+    /// True if it has found one.
+    fn look_for_owner(&mut self) -> bool {
+        // First, since a frozen owner makes the search take seconds.
+        self.attachment.miss_events();
+        self.settle(Instant::now(), Outlook::Searching);
+        if Instant::now() < self.due_at {
+            return false;
+        }
+        self.due_at = Instant::now() + PAUSE;
+        let Err(why) = Met::find(&self.link.name, PATIENCE).and_then(|met| self.adopt(met)) else {
+            info!(name = self.link.name, "the worker has attached again");
+            return true;
+        };
+        self.desk.state().trouble = Some(format!("the worker lost its owner: {why}"));
+        self.attachment.tidy();
+        false
+    }
+}
+
+/// Even after a panic no thread is left waiting, and the data is not reported as current.
+impl Drop for Tether {
+    fn drop(&mut self) {
+        const WHY: &str = "the worker is attached no longer";
+        if let Some(mut line) = self.line.take() {
+            if self.desk.state().is_leaving {
+                // If it is lost, the owner sees that this worker has unmapped its memory.
+                let _ = line.send(FromGuest::Goodbye.encode()).and_then(|()| line.flush());
+            }
+            self.questions.lost(line.written_bytes(), false);
+        }
+        self.desk.announce(|state| {
+            state.questions.drain(..).for_each(|question| self.questions.add(question));
+            state.node = None;
+            state.trouble = Some(WHY.to_owned());
+            state.has_ended = true;
+        });
+        self.questions.give_up(WHY);
+    }
+}

@@ -1,0 +1,327 @@
+//! A fixed number of threads that take turns of tasks: when a socket is ready, a waker is used or a
+//! time has come.
+//!
+//! Usually one thread does everything: it waits for the sockets, and then runs the tasks that are
+//! ready. That needs no handover between threads. The others stand by and look in every few
+//! milliseconds. So they take over when a turn blocks, and help when many tasks are ready.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Weak};
+use std::task::{self, Wake};
+use std::time::{Duration, Instant};
+
+use quorate_forks::Thread;
+use quorate_forks::locks::{Condvar, Mutex, MutexGuard};
+use tracing::warn;
+
+use super::IS_SERVING;
+use crate::backoff::Spin;
+use crate::transport::{Line, Sockets, Waker, Watch};
+
+/// One may check commits and two may wait for the writer's lock, while one still serves.
+const THREADS: usize = 4;
+
+/// How long ready tasks wait at most for a thread that stands by.
+const STANDBY: Duration = Duration::from_millis(10);
+
+/// The longest wait for the sockets.
+const IDLE: Duration = Duration::from_secs(60);
+
+/// Work that a pool does in turns. Only one thread at a time takes a turn of it.
+pub(super) trait Task: Send {
+    fn turn(&mut self, context: &Context<'_>) -> Next;
+}
+
+/// When a task wants its next turn, unless it is woken earlier.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Next {
+    /// After the other tasks that are ready.
+    Again,
+    After(Duration),
+    /// As `After`, but its client is likely to speak within microseconds.
+    Soon(Duration),
+    /// The task is dropped.
+    Never,
+}
+
+/// A task's view of its pool during a turn.
+pub(super) struct Context<'p> {
+    sockets: &'p Sockets,
+    number: usize,
+    /// This is the task's last turn.
+    pub(super) is_closing: bool,
+}
+
+/// Runs tasks until it is dropped. Each task then gets a last turn.
+pub(super) struct Pool(Arc<Shared>);
+
+struct Shared {
+    state: Mutex<State>,
+    standby: Condvar,
+    sockets: Sockets,
+    /// Ends the wait for the sockets.
+    waker: Arc<Waker>,
+}
+
+/// Invariants: `ready` lists the tasks that are woken and not running; `timers` has the `due` of
+/// each task that has one.
+#[derive(Default)]
+struct State {
+    tasks: BTreeMap<usize, Entry>,
+    newest: usize,
+    ready: VecDeque<usize>,
+    timers: BTreeSet<(Instant, usize)>,
+    /// `None` while a thread waits for the sockets.
+    watch: Option<Box<(Watch, Spin)>>,
+    /// That thread must be woken for a ready task.
+    is_asleep: bool,
+    /// The turns until the sockets are looked at again.
+    round: usize,
+    turns: u64,
+    /// Threads stand by without a time limit, as nothing was going on.
+    has_dozers: bool,
+    expects_client: bool,
+    is_closed: bool,
+}
+
+struct Entry {
+    /// `None` during a turn.
+    task: Option<Box<dyn Task>>,
+    is_woken: bool,
+    due: Option<Instant>,
+}
+
+struct TaskWaker {
+    pool: Weak<Shared>,
+    number: usize,
+}
+
+impl Context<'_> {
+    /// Gives the task a turn when the line can be read, or written again. Call it after each flush.
+    pub(super) fn watch(&self, line: &mut Line) -> io::Result<()> {
+        self.sockets.watch(line, self.number)
+    }
+
+    /// Takes the line out, so that another thread can wait for it.
+    pub(super) fn unwatch(&self, line: &mut Line) -> io::Result<()> {
+        self.sockets.unwatch(line)
+    }
+}
+
+impl Pool {
+    pub(super) fn start() -> io::Result<Self> {
+        let (watch, waker) = Watch::new()?;
+        let sockets = watch.sockets();
+        let state = State { watch: Some(Box::new((watch, Spin::default()))), ..State::default() };
+        let shared = Shared { state: Mutex::new(state), standby: Condvar::new(), sockets, waker };
+        let pool = Self(Arc::new(shared));
+        for _ in 0..THREADS {
+            let shared = Arc::clone(&pool.0);
+            Thread::named("quorate-serve").spawn(move || shared.serve())?;
+        }
+        Ok(pool)
+    }
+
+    /// Adds the task that `make` builds with its waker. It gets its first turn at once.
+    pub(super) fn add<T: Task + 'static>(&self, make: impl FnOnce(task::Waker) -> T) {
+        let mut state = self.0.state.lock();
+        state.newest += 1;
+        let number = state.newest;
+        let waker = Arc::new(TaskWaker { pool: Arc::downgrade(&self.0), number }).into();
+        let task: Box<dyn Task> = Box::new(MutexGuard::unlocked(&mut state, || make(waker)));
+        state.tasks.insert(number, Entry { task: Some(task), is_woken: false, due: None });
+        drop(state);
+        self.0.wake(number);
+    }
+}
+
+impl Drop for Pool {
+    fn drop(&mut self) {
+        let mut state = self.0.state.lock();
+        state.is_closed = true;
+        for number in Vec::from_iter(state.tasks.keys().copied()) {
+            state.wake(number);
+        }
+        drop(state);
+        self.0.standby.notify_all();
+        let _ = self.0.waker.wake(); // else the next timer ends the wait
+    }
+}
+
+impl Wake for TaskWaker {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        if let Some(pool) = self.pool.upgrade() {
+            pool.wake(self.number);
+        }
+    }
+}
+
+impl Shared {
+    fn wake(&self, number: usize) {
+        let mut state = self.state.lock();
+        state.wake(number);
+        let must_ring = !state.ready.is_empty() && std::mem::take(&mut state.is_asleep);
+        drop(state);
+        if must_ring {
+            let _ = self.waker.wake(); // else the next timer ends the wait
+        }
+    }
+
+    fn serve(&self) {
+        IS_SERVING.set(true);
+        let mut state = self.state.lock();
+        let mut seen_turns = 0;
+        while !state.is_closed || !state.ready.is_empty() {
+            let wants_sockets = state.round == 0 || state.ready.is_empty();
+            if let Some(watch) = state.watch.take_if(|_| wants_sockets) {
+                self.poll(&mut state, watch);
+            } else if let Some(number) = state.ready.pop_front() {
+                state.round = state.round.saturating_sub(1);
+                self.take_turn(&mut state, number);
+            } else if std::mem::replace(&mut seen_turns, state.turns) == state.turns {
+                state.has_dozers = true;
+                self.standby.wait(&mut state);
+            } else {
+                self.standby.wait_for(&mut state, STANDBY);
+            }
+        }
+    }
+
+    /// Wakes the tasks whose sockets are ready or whose time has come.
+    fn poll(&self, state: &mut MutexGuard<'_, State>, mut both: Box<(Watch, Spin)>) {
+        let (watch, spin) = &mut *both;
+        let timeout = match state.timers.first() {
+            _ if !state.ready.is_empty() || state.is_closed => Duration::ZERO,
+            Some((due, _)) => due.saturating_duration_since(Instant::now()),
+            None => IDLE,
+        };
+        state.is_asleep = !timeout.is_zero();
+        let may_spin = state.is_asleep && std::mem::take(&mut state.expects_client);
+        MutexGuard::unlocked(state, || {
+            let look = || watch.wait(Duration::ZERO).is_ok() && watch.has_ready();
+            let has_come = may_spin && spin.briefly(look);
+            if !has_come && let Err(error) = watch.wait(timeout) {
+                warn!(%error, "cannot wait for the sockets of clients");
+                std::thread::park_timeout(STANDBY);
+            }
+        });
+        state.is_asleep = false;
+        watch.ready().for_each(|number| state.wake(number));
+        let now = Instant::now();
+        while let Some(&(_, number)) = state.timers.first().filter(|(due, _)| *due <= now) {
+            state.set_due(number, None);
+            state.wake(number);
+        }
+        // A commit takes its channel's task, the checker, and the task again.
+        state.round = 3 * state.ready.len();
+        state.watch = Some(both);
+    }
+
+    fn take_turn(&self, state: &mut MutexGuard<'_, State>, number: usize) {
+        let entry = state.tasks.get_mut(&number).expect("a ready task is listed");
+        let mut task = entry.task.take().expect("a ready task is not running");
+        entry.is_woken = false;
+        state.turns += 1;
+        if std::mem::take(&mut state.has_dozers) {
+            self.standby.notify_all();
+        }
+        let context = Context { sockets: &self.sockets, number, is_closing: state.is_closed };
+        let kept = MutexGuard::unlocked(state, || {
+            let next = catch_unwind(AssertUnwindSafe(|| task.turn(&context)));
+            let next = next.ok().filter(|next| *next != Next::Never && !context.is_closing);
+            next.map(|next| (task, next))
+        });
+        let Some((task, next)) = kept else {
+            state.set_due(number, None);
+            state.tasks.remove(&number);
+            return;
+        };
+        state.put_back(number, task, next);
+        // Another thread may have taken over the sockets, and sleep beyond this task's time.
+        let is_first = state.timers.first().is_some_and(|(_, first)| *first == number);
+        if is_first && std::mem::take(&mut state.is_asleep) {
+            let _ = self.waker.wake();
+        }
+    }
+}
+
+impl State {
+    fn wake(&mut self, number: usize) {
+        let Some(entry) = self.tasks.get_mut(&number) else { return };
+        if !std::mem::replace(&mut entry.is_woken, true) && entry.task.is_some() {
+            self.ready.push_back(number);
+        }
+    }
+
+    fn put_back(&mut self, number: usize, task: Box<dyn Task>, next: Next) {
+        let entry = self.tasks.get_mut(&number).expect("only its own turn removes a task");
+        entry.task = Some(task);
+        entry.is_woken |= next == Next::Again;
+        if entry.is_woken {
+            self.ready.push_back(number);
+        }
+        self.expects_client |= matches!(next, Next::Soon(_));
+        let (Next::After(wait) | Next::Soon(wait)) = next else { return };
+        // An early turn does no harm, so a timer is never put off.
+        let due = Instant::now() + wait;
+        if self.tasks[&number].due.is_none_or(|earlier| due < earlier) {
+            self.set_due(number, Some(due));
+        }
+    }
+
+    fn set_due(&mut self, number: usize, due: Option<Instant>) {
+        let Some(entry) = self.tasks.get_mut(&number) else { return };
+        if let Some(before) = std::mem::replace(&mut entry.due, due) {
+            self.timers.remove(&(before, number));
+        }
+        self.timers.extend(due.map(|due| (due, number)));
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use std::sync::mpsc;
+
+    use super::*;
+
+    const PATIENCE: Duration = Duration::from_secs(20);
+
+    struct Calls<F>(F);
+
+    impl<F: FnMut(&Context<'_>) -> Next + Send> Task for Calls<F> {
+        fn turn(&mut self, context: &Context<'_>) -> Next {
+            self.0(context)
+        }
+    }
+
+    #[test]
+    fn a_turn_that_blocks_holds_up_no_other_task() {
+        let pool = Pool::start().unwrap();
+        let (release, released) = mpsc::channel::<()>();
+        let (tick, ticks) = mpsc::channel();
+        pool.add(|_| {
+            Calls(move |_: &Context<'_>| {
+                let _ = released.recv();
+                Next::Never
+            })
+        });
+        pool.add(|_| {
+            Calls(move |context: &Context<'_>| {
+                tick.send(context.is_closing).unwrap();
+                Next::After(Duration::from_millis(1))
+            })
+        });
+        for _ in 0..5 {
+            assert_eq!(ticks.recv_timeout(PATIENCE), Ok(false));
+        }
+        drop((pool, release));
+        assert_eq!(ticks.iter().last(), Some(true), "it gets a last turn, and is dropped");
+    }
+}

@@ -1,0 +1,305 @@
+//! The task that serves one guest: it admits the guest, passes its requests in, and sends it an
+//! image and the commits after that.
+
+use std::io;
+use std::sync::{Arc, Weak};
+use std::task::Waker;
+use std::time::{Duration, Instant};
+
+use quorate_engine::Applier;
+use quorate_schema::Dictionary;
+use tracing::info;
+
+use super::feed::{Feed, PAUSE, TAKES_A_TURN, TOO_OLD};
+use super::pool::{Context, Next, Task};
+use super::requests::{Requests, TICK};
+use super::{Common, Server, UNSENT_BYTES_MAX, backup, expect_spare_descriptors};
+use crate::clients::Node;
+use crate::procedure::{Client, ClientId};
+use crate::rights::{Caller, UserRole};
+use crate::transport::Line;
+use crate::wire::guest::{Admitted, FromGuest, FromNode, Standing, Visit, stored_names};
+use crate::wire::{READS_GUEST_CHANGES, READS_NEW_WORDS, WANTS_BACKUP};
+
+/// While commits flow the task looks for more after this long, so that the event loop need not wake
+/// it for each.
+const NAP: Duration = Duration::from_millis(1);
+
+/// A guest that the node has let in, and the node as it was then.
+pub(crate) struct Arrival {
+    pub(crate) line: Line,
+    /// The capabilities in its hello.
+    pub(crate) reads: u64,
+    /// Distinguishes it from the node's other guests.
+    pub(crate) number: u64,
+    /// The most bytes of commits that may wait for it.
+    pub(crate) queue_bytes: usize,
+    /// `None` unless the node holds the state of a cluster.
+    pub(crate) cluster_id: Option<u128>,
+    pub(crate) standing: Standing,
+}
+
+/// Tells whether a guest is still served.
+#[derive(Debug)]
+pub(crate) struct Presence(Weak<()>);
+
+/// The node, as the service of one guest needs it.
+pub(super) struct Host {
+    pub(super) node: Arc<dyn Node>,
+    pub(super) applier: Applier,
+    /// Wakes the guest's task.
+    pub(super) waker: Waker,
+    pub(super) queue_bytes: usize,
+    pub(super) caller: Caller,
+    /// Whether the guest's release reads refusals for lack of rights.
+    pub(super) knows_roles: bool,
+    /// Whether it reads schemas with new words.
+    pub(super) knows_words: bool,
+    pub(super) wants_backup: bool,
+    _presence: Arc<()>,
+}
+
+/// A guest before its first message. The task goes on as a [`Following`].
+struct Arriving {
+    host: Host,
+    arrival: Arrival,
+    common: Arc<Common>,
+}
+
+struct Following {
+    host: Host,
+    feed: Feed,
+    requests: Requests,
+    /// When the last whole message arrived.
+    heard_at: Instant,
+    /// Last, so that a guest that sees its end has been reported to the services.
+    line: Line,
+}
+
+enum Stage {
+    Arriving(Box<Arriving>),
+    Following(Box<Following>),
+    /// The guest has left, and its last commits wait for the checker.
+    Leaving(Box<Following>),
+    Gone,
+}
+
+impl Server {
+    /// Serves a guest until it goes or the node ends.
+    pub(crate) fn add_guest(&self, arrival: Arrival) -> Presence {
+        let held = Arc::new(());
+        let presence = Presence(Arc::downgrade(&held));
+        let common = Arc::clone(&self.common);
+        self.pool.add(|waker| {
+            let host = Host {
+                node: Arc::clone(&common.node),
+                applier: common.applier.clone(),
+                waker,
+                queue_bytes: arrival.queue_bytes,
+                caller: arrival.line.caller().clone(),
+                knows_roles: arrival.reads & READS_GUEST_CHANGES != 0,
+                knows_words: arrival.reads & READS_NEW_WORDS != 0,
+                wants_backup: arrival.reads & WANTS_BACKUP != 0,
+                _presence: held,
+            };
+            Stage::Arriving(Box::new(Arriving { host, arrival, common }))
+        });
+        presence
+    }
+}
+
+impl Presence {
+    pub(crate) fn is_here(&self) -> bool {
+        self.0.strong_count() > 0
+    }
+}
+
+impl Task for Stage {
+    fn turn(&mut self, context: &Context<'_>) -> Next {
+        let next;
+        (*self, next) = match std::mem::replace(self, Self::Gone) {
+            Self::Arriving(arriving) => {
+                let from = arriving.host.caller.address.clone();
+                arriving.turn(context).unwrap_or_else(|why| {
+                    info!(from, %why, "a guest is gone");
+                    (Self::Gone, Next::Never)
+                })
+            }
+            Self::Following(mut following) => match following.turn(context) {
+                Ok(next) => (Self::Following(following), next),
+                Err(why) => {
+                    info!(from = following.host.caller.address, %why, "a guest is gone");
+                    (Self::Leaving(following), Next::Again)
+                }
+            },
+            Self::Leaving(left) if !left.requests.backlog.is_empty() => {
+                (Self::Leaving(left), Next::After(TICK))
+            }
+            Self::Leaving(_) | Self::Gone => (Self::Gone, Next::Never),
+        };
+        next
+    }
+}
+
+impl Arriving {
+    fn turn(mut self: Box<Self>, context: &Context<'_>) -> io::Result<(Stage, Next)> {
+        let line = &mut self.arrival.line;
+        line.flush()?;
+        context.watch(line)?;
+        let visit = match line.next_payload()?.map(FromGuest::decode) {
+            Some(Ok(FromGuest::Visit(visit))) => visit,
+            Some(_) => return Err(io::Error::other("its first message is no visit")),
+            None => {
+                let next = if line.read()? { Next::Again } else { Next::After(TICK) };
+                return Ok((Stage::Arriving(self), next));
+            }
+        };
+        let Self { host, arrival, common } = *self;
+        let Arrival { mut line, number, cluster_id, standing, .. } = arrival;
+        let answer = match expect_spare_descriptors(line.descriptor()) {
+            Err(why) => FromNode::Unable(why),
+            _ => admit(&host, &visit, (cluster_id, standing)),
+        };
+        if let (FromNode::Admitted(admitted), true) = (&answer, host.wants_backup) {
+            context.unwatch(&mut line)?;
+            backup::start(host, line, admitted.clone())?;
+            return Ok((Stage::Gone, Next::Never));
+        }
+        line.send(answer.encode())?;
+        let FromNode::Admitted(Admitted { classes, .. }) = answer else {
+            line.flush()?;
+            return Err(io::Error::other("this node cannot serve it"));
+        };
+        let client = Client::guest(ClientId::random(), &host.caller);
+        let requests =
+            Requests::new(common, host.caller.clone(), client, number, host.waker.clone());
+        let feed = Feed::new(classes);
+        let following = Following { host, feed, requests, heard_at: Instant::now(), line };
+        Ok((Stage::Following(Box::new(following)), Next::Again))
+    }
+}
+
+impl Following {
+    fn turn(&mut self, context: &Context<'_>) -> io::Result<Next> {
+        // Checked first, so that the answers and commits of a node that has ended are still sent.
+        let has_ended = self.host.node.has_ended();
+        let has_read = self.read()?;
+        // A guest that reads no answers runs into the limit of requests.
+        if self.line.unsent_bytes() < UNSENT_BYTES_MAX {
+            for answer in self.requests.answers() {
+                let answer = if self.host.knows_roles { answer } else { answer.without_roles() };
+                self.line.send(answer.encode())?;
+            }
+        }
+        let taken = self.feed.send(&self.host, &mut self.line)?;
+        let was_full = self.line.unsent_bytes() >= UNSENT_BYTES_MAX;
+        self.line.flush()?;
+        context.watch(&mut self.line)?;
+        let is_full = self.line.unsent_bytes() >= UNSENT_BYTES_MAX;
+        Ok(match &self.feed.tap {
+            _ if has_ended => Next::Never,
+            _ if has_read || !is_full && (was_full || taken == TAKES_A_TURN) => Next::Again,
+            _ if taken > 0 => Next::After(NAP),
+            None => Next::After(PAUSE),
+            Some(tap) if is_full || tap.await_more() => Next::After(TICK),
+            Some(_) => Next::Again,
+        })
+    }
+
+    /// True if more may have arrived.
+    fn read(&mut self) -> io::Result<bool> {
+        if self.requests.backlog.is_full() {
+            self.line.excuse_silence();
+            return Ok(false);
+        }
+        let has_read = self.line.read()?;
+        while let Some(payload) = self.line.next_payload()? {
+            self.requests.hear(FromGuest::decode(payload).map_err(io::Error::other)?)?;
+            self.heard_at = Instant::now();
+        }
+        // A long message delays the guest's pings.
+        if has_read && self.heard_at.elapsed() >= TICK {
+            self.heard_at = Instant::now();
+            self.line.send(FromNode::Receiving.encode())?;
+        }
+        Ok(has_read)
+    }
+}
+
+impl Host {
+    /// The stored names of the classes that the guest may read, among those that it has chosen;
+    /// `None` for all. Rights go by present names, which a schema change can pass to other classes.
+    pub(super) fn readable(
+        &self,
+        dictionary: &Dictionary,
+        chosen: Option<&[String]>,
+    ) -> Option<Vec<String>> {
+        let Some(listed) = &self.caller.classes else { return chosen.map(<[_]>::to_vec) };
+        let mut names = stored_names(dictionary, listed);
+        names.retain(|name| chosen.is_none_or(|chosen| chosen.contains(name)));
+        Some(names)
+    }
+
+    /// The refusal of a visit that asks for more than the certificate lists.
+    fn denial(&self, visit: &Visit, dictionary: &Dictionary) -> Option<FromNode> {
+        let listed = self.caller.classes.as_ref()?.join(", ");
+        let is_closed = |name: &&String| {
+            dictionary.class_by_name(name).is_some() && !self.caller.may_read(name)
+        };
+        let wanted = match (&visit.classes, visit.holds) {
+            _ if self.wants_backup => "all, as a backup does",
+            (Some(names), None) => names.iter().find(is_closed)?,
+            // These guests would take the other classes for empty.
+            (None, holds) if holds.is_some() || !self.knows_roles => "all",
+            _ => return None,
+        };
+        let why = format!("the certificate allows to read {listed}, and not {wanted}");
+        self.caller.audit(&format!("refused a guest: {why}"));
+        Some(if self.knows_roles { FromNode::Denied(why) } else { FromNode::Unable(why) })
+    }
+}
+
+fn admit(host: &Host, visit: &Visit, (cluster_id, standing): (Option<u128>, Standing)) -> FromNode {
+    let unable = |why: &str| FromNode::Unable(why.to_owned());
+    let Some(cluster_id) = cluster_id else {
+        return unable("it does not hold the state of a cluster yet");
+    };
+    // It may have missed a revocation, or not know that its log's last one is committed. Operators
+    // still need its data, to save a cluster that does not come back.
+    let Caller { role, serial, .. } = &host.caller;
+    if host.node.is_opening() && serial.is_some() && *role < UserRole::Operator {
+        return unable(
+            "it has not caught up since its start, and serves only operators until then",
+        );
+    }
+    match (visit.holds, &standing.trouble) {
+        (Some((other, _)), _) if other != cluster_id => {
+            return unable("it belongs to another cluster than the one whose data the guest has");
+        }
+        (Some((_, index)), _) if index > host.applier.applied() => {
+            return unable("its data is older than the guest's");
+        }
+        (_, Some(trouble)) if visit.needs_current => return unable(trouble),
+        _ => {}
+    }
+    let dictionary = host.applier.dictionary();
+    if let Some(denial) = host.denial(visit, dictionary) {
+        return denial;
+    }
+    if dictionary.has_new_words() && !host.knows_words {
+        return unable(TOO_OLD);
+    }
+    let classes = match &visit.classes {
+        Some(names) if visit.holds.is_none() => {
+            let known: Vec<_> = dictionary.live_classes().map(|it| it.name.clone()).collect();
+            if let Some(name) = names.iter().find(|name| !known.contains(name)) {
+                return FromNode::UnknownClass { name: name.clone(), known };
+            }
+            Some(stored_names(dictionary, names))
+        }
+        classes => classes.clone(),
+    };
+    let classes = host.readable(dictionary, classes.as_deref());
+    let (name, ddl) = (host.applier.database().name().to_owned(), dictionary.to_kept_ddl());
+    FromNode::Admitted(Admitted { cluster_id, name, ddl, classes, standing })
+}

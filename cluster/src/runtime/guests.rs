@@ -1,0 +1,148 @@
+//! A node's guests: who may come, and who is here.
+//!
+//! The listener only admits a guest, and hands it to a [`Server`]. From then on it never waits for
+//! the guest, and the replica does not know that guests exist: their commits and calls are those of
+//! this node.
+
+use std::sync::Arc;
+
+use mio::Token;
+use tracing::warn;
+
+use super::Runtime;
+use crate::clients::serving::{Arrival, Presence, Server};
+use crate::health::GuestInfo;
+use crate::params::ClusterParams;
+use crate::procedure::Budget;
+use crate::rights::UserRole;
+use crate::wall_clock::unix_ms;
+use crate::wire::guest::Standing;
+use crate::wire::{READS_CLIENT_IDS, READS_GUEST_CALLS, READS_GUEST_CHANGES, WANTS_BACKUP};
+
+/// This many operators can visit even if other guests have taken all places.
+const OPERATOR_PLACES: usize = 4;
+
+/// The visits of a node. Dropping it ends them.
+#[derive(Debug)]
+pub(super) struct Guests {
+    /// Started for the first guest.
+    server: Option<Server>,
+    visits: Vec<Visit>,
+    limit: u32,
+    queue_bytes: usize,
+    /// The room for the calls of all guests.
+    budget: Arc<Budget>,
+    /// How many guests came so far.
+    count: u64,
+}
+
+#[derive(Debug)]
+struct Visit {
+    presence: Presence,
+    info: GuestInfo,
+    role: UserRole,
+    /// Backups have places of their own, as many as guests have.
+    is_backup: bool,
+}
+
+impl Guests {
+    pub(super) fn new(params: &ClusterParams) -> Self {
+        let queue_bytes = usize::try_from(params.cluster_send_buf_bytes).unwrap_or(usize::MAX);
+        // Calls may all be sent again at once, and the node's own may fill half of a link's buffer.
+        let budget =
+            Budget::new(usize::try_from(params.send_burst_bytes() / 4).unwrap_or(usize::MAX));
+        Self {
+            server: None,
+            visits: Vec::new(),
+            limit: params.max_guests,
+            queue_bytes,
+            budget,
+            count: 0,
+        }
+    }
+
+    /// How many guests are here now.
+    pub(super) fn present(&self) -> u32 {
+        self.running(false).count() as u32
+    }
+
+    pub(super) fn listed(&self) -> Vec<GuestInfo> {
+        self.running(false).map(|visit| visit.info.clone()).collect()
+    }
+
+    fn running(&self, is_backup: bool) -> impl Iterator<Item = &Visit> {
+        self.visits.iter().filter(move |it| it.is_backup == is_backup && it.presence.is_here())
+    }
+
+    fn has_room(&self, role: UserRole, is_backup: bool) -> bool {
+        let limit = self.limit as usize;
+        let operators = self.running(is_backup).filter(|visit| visit.role == UserRole::Operator);
+        self.running(is_backup).count() < limit
+            || role == UserRole::Operator && operators.count() < OPERATOR_PLACES.min(limit)
+    }
+}
+
+impl Runtime {
+    /// Lets a guest in that may read, if there is room. `reads` is from its hello.
+    pub(super) fn guest_came(&mut self, token: Token, version: u16, reads: u64) {
+        self.guests.visits.retain(|visit| visit.presence.is_here());
+        let is_backup = reads & WANTS_BACKUP != 0;
+        let Some(role) = self.transport().role_of_guest(token) else { return };
+        if !self.guests.has_room(role, is_backup) {
+            let limit = self.guests.limit;
+            return self.transport().refuse_guest(token, limit);
+        }
+        let granted =
+            reads & (READS_CLIENT_IDS | READS_GUEST_CALLS | READS_GUEST_CHANGES | WANTS_BACKUP);
+        let Some(line) = self.transport().release_guest(token, version, granted) else { return };
+        self.guests.count += 1;
+        let caller = line.caller();
+        let info = GuestInfo {
+            name: caller.name.clone(),
+            role: role.name().to_owned(),
+            address: caller.address.clone(),
+            serial: caller.serial.clone(),
+            since_unix_ms: unix_ms(),
+        };
+        let arrival = Arrival {
+            line,
+            reads,
+            number: self.guests.count,
+            queue_bytes: self.guests.queue_bytes,
+            cluster_id: self.replica.core().map(|_| self.stamp.0),
+            standing: self.standing(),
+        };
+        match self.guest_server().map(|server| server.add_guest(arrival)) {
+            Ok(presence) => self.guests.visits.push(Visit { presence, info, role, is_backup }),
+            Err(error) => warn!(%error, "no thread for a guest; closed its connection"),
+        }
+    }
+
+    fn guest_server(&mut self) -> std::io::Result<&Server> {
+        let server = match self.guests.server.take() {
+            Some(server) => server,
+            None => Server::start(
+                self.shared.clone(),
+                self.applier.clone(),
+                Arc::clone(&self.runner.procedures),
+                Arc::clone(&self.guests.budget),
+            )?,
+        };
+        Ok(self.guests.server.insert(server))
+    }
+
+    /// This node's standing, as it is reported to a guest.
+    pub(super) fn standing(&self) -> Standing {
+        let status = self.replica.status();
+        let trouble = (!status.ready || !status.quorum).then(|| {
+            let reasons =
+                status.waiting_for.iter().map(|(node, why)| format!("node {node}: {why}"));
+            let state = if status.quorum { "is not up to date" } else { "has no quorum" };
+            let reasons = reasons.collect::<Vec<_>>().join("; ");
+            let waits = if reasons.is_empty() { "" } else { " and waits for " };
+            format!("node {} {state}{waits}{reasons}", self.own)
+        });
+        let addresses = self.nodes.iter().flatten().map(|node| node.addr.clone()).collect();
+        Standing { index: self.applier.database().visible_index(), trouble, addresses }
+    }
+}
