@@ -29,6 +29,11 @@ pub trait CommitPath: Send + Sync + 'static {
         options: CommitOptions,
     ) -> Result<Arc<dyn CommitTicket>, CommitError>;
 
+    /// True if [`CommitPath::submit`] would block now, or refuse the commit of a client.
+    fn is_full(&self) -> bool {
+        false
+    }
+
     /// True if this process is likely to certify a write set of this size itself, and to gain by
     /// [`CommitPath::submit_decoded`].
     fn takes_decoded(&self, _write_set: &[u8]) -> bool {

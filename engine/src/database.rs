@@ -215,6 +215,17 @@ impl Database {
         store::state_hash(dictionary, &root, version.reader(REPLICATED))
     }
 
+    /// True if another thread keeps the writer's lock for longer than a small commit would. A thread
+    /// that serves many clients then comes back later.
+    #[doc(hidden)]
+    pub fn is_writer_busy(&self) -> bool {
+        let is_free = |_| {
+            std::thread::yield_now();
+            self.shared.writer.try_lock().is_some()
+        };
+        !(0..64).any(is_free)
+    }
+
     /// Documented as `quorate::Database::known_outcome`.
     pub fn known_outcome(&self, id: TransactionId) -> Outcome {
         if self.shared.commit_path.is_none()

@@ -364,3 +364,22 @@ fn a_removed_socket_is_made_again() {
     let second = Database::open("test", dictionary(), Options::default().shared(&name));
     assert!(matches!(second, Err(OpenError::Share(ShareError::Taken { .. }))));
 }
+
+#[test]
+fn a_node_that_detaches_under_load_stores_its_queue_and_ends() {
+    let mut cluster = Cluster::start(&[1, 1, 1]);
+    let db = cluster.db(0).clone();
+    for number in 0..300 {
+        drop(start_add(&db, &format!("queued {number}"), CommitOptions::default()));
+    }
+    thread::scope(|scope| {
+        for thread in 0..8 {
+            let mut con = db.connect().unwrap();
+            scope.spawn(move || while add(&mut con, &thread.to_string(), 1).is_ok() {});
+        }
+        db.connect().unwrap().detach().unwrap();
+    });
+    drop((db, cluster.nodes[0].take()));
+    let last = "queued 299";
+    eventually("the last one is stored", || amount(cluster.db(1), last).is_some());
+}

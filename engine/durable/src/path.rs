@@ -354,6 +354,10 @@ impl CommitPath for Path {
         self.has_answered.notify_all();
     }
 
+    fn is_full(&self) -> bool {
+        self.queue.lock().waiting.len() >= WAITING_MAX
+    }
+
     fn is_alone(&self) -> bool {
         true
     }

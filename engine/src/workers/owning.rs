@@ -274,6 +274,11 @@ impl NamedCommit {
         self.id
     }
 
+    /// False while so many commits are queued that it would be refused.
+    pub fn has_room(&self) -> bool {
+        self.shared.commit_path.as_ref().is_some_and(|path| !path.is_full())
+    }
+
     /// Submits it, and never blocks.
     pub fn submit(mut self, options: CommitOptions) -> CommitHandle {
         let submission = self.submission.take().expect("it is submitted once");

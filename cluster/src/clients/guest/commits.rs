@@ -27,8 +27,7 @@ use crate::limits::LIMIT_MAX;
 use crate::slot::{CommitResult, CommitSlot, Slot};
 use crate::wire::guest::{Answer, Request};
 
-/// The most commits of a client that its node does not have yet, and their bytes. Further ones
-/// block.
+/// The most commits of a client that have no outcome yet, and their bytes. Further ones block.
 const WAITING_MAX: usize = 1 << 16;
 const WAITING_BYTES_MAX: usize = 256 << 20;
 
@@ -40,8 +39,7 @@ pub(super) struct Commit {
     /// The end of the caller's own limit.
     pub(super) until: Option<Instant>,
     ticket: Arc<Ticket>,
-    /// Held until a node has the commit.
-    place: Option<Place>,
+    place: Place,
     /// Why the last try wrote nothing.
     pub(super) setback: Option<&'static str>,
 }
@@ -89,7 +87,7 @@ struct Name {
     has_ended: bool,
 }
 
-/// Counts the commits that no node has yet.
+/// Counts the commits that have no outcome yet.
 #[derive(Default)]
 pub(super) struct Waiting {
     /// Their number, and their bytes.
@@ -110,7 +108,7 @@ impl Commit {
             everywhere: options.acknowledge == Acknowledge::AllLive,
             until: options.limit.map(|limit| Instant::now() + limit.min(LIMIT_MAX)),
             ticket: Arc::clone(&ticket),
-            place: Some(place),
+            place,
             setback: None,
         };
         (commit, ticket)
@@ -146,7 +144,6 @@ impl Commit {
     /// A node has the commit under this id.
     pub(super) fn name(&mut self, id: TransactionId) {
         self.stage = Stage::Submitted(id);
-        self.place = None;
         self.ticket.name.lock().id = Some(id);
         self.ticket.named.notify_all();
     }
@@ -286,7 +283,7 @@ impl Waiting {
         Ok(Place(Arc::clone(self), bytes))
     }
 
-    /// Blocks until a node has all commits, or none has left for `patience`.
+    /// Blocks until all commits have ended, or none has for `patience`.
     pub(super) fn await_none(&self, patience: Duration) {
         let mut amount = self.amount.lock();
         while amount.0 > 0 && !self.shrunk.wait_for(&mut amount, patience).timed_out() {}

@@ -134,7 +134,7 @@ impl Desk {
     }
 
     /// Ends the follower, and waits for it a little, so that the connection is closed on return.
-    /// Commits that nobody waits for are sent first.
+    /// Commits that nobody waits for are finished first.
     pub(super) fn leave(&self) {
         self.waiting.await_none(self.timeout + ANSWER_SLACK);
         let mut state = self.state.lock();

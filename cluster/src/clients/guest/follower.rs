@@ -143,8 +143,8 @@ impl Follower {
         }
     }
 
-    /// Waits a little for the node to close the connection: closing it here could lose the last
-    /// commits, and the goodbye. If they are lost all the same, the node waits for the timeouts.
+    /// Waits a little for the node to close the connection: closing it here could lose the
+    /// goodbye. If that is lost all the same, the node waits for the timeouts.
     fn say_goodbye(&mut self) {
         let Some(line) = self.line.as_mut().filter(|_| self.node_takes_ids) else { return };
         let mut end = Instant::now() + FAREWELL;

@@ -179,7 +179,10 @@ impl Questions {
                 Reply::Call(call) => call.until.is_none(),
                 Reply::Commit(commit) => {
                     let is_sent = matches!(question.progress, Progress::Sent(_));
-                    is_sent && commit.until.is_none() && !matches!(commit.stage, Stage::InDoubt(_))
+                    // The owner has been told the deadline of a commit that it has not named yet.
+                    let has_fixed_end =
+                        matches!(commit.stage, Stage::InDoubt(_) | Stage::Handed { .. });
+                    is_sent && commit.until.is_none() && !has_fixed_end
                 }
                 _ => false,
             };

@@ -1,9 +1,10 @@
-//! The one task that checks the commits of all clients of a server, in the order of their arrival.
+//! The one task that checks the commits of all clients of a server.
+//!
+//! The clients take turns, so one that loads in bulk delays each commit of another by one check.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
@@ -19,67 +20,88 @@ const WAITING_BYTES_MAX: usize = 16 << 20;
 
 type Check = Box<dyn FnOnce() + Send>;
 
-/// The way into the checker's queue.
+/// The clients that have commits waiting, in the order of their turns.
+type Turns = Mutex<VecDeque<Arc<Backlog>>>;
+
+/// The way to the checker.
 pub(super) struct Checker {
-    queue: Arc<Mutex<VecDeque<Check>>>,
+    turns: Arc<Turns>,
     waker: Waker,
 }
 
 /// The commits of one client that wait for the checker.
-#[derive(Default)]
 pub(super) struct Backlog {
-    commits: AtomicUsize,
-    bytes: AtomicUsize,
+    state: Mutex<State>,
+    /// Woken after each check.
+    client: Waker,
 }
 
-struct Checking(Arc<Mutex<VecDeque<Check>>>);
+/// Invariant: while `commits` is not 0, the backlog is in the turns or has its turn.
+#[derive(Default)]
+struct State {
+    waiting: VecDeque<(usize, Check)>,
+    /// These two count a check that runs, too.
+    commits: usize,
+    bytes: usize,
+}
+
+struct Checking(Arc<Turns>);
 
 impl Checker {
     pub(super) fn start(pool: &Pool) -> Self {
-        let queue = Arc::<Mutex<_>>::default();
+        let turns = Arc::<Turns>::default();
         let mut waker = Waker::noop().clone();
         pool.add(|own| {
             waker = own;
-            Checking(Arc::clone(&queue))
+            Checking(Arc::clone(&turns))
         });
-        Self { queue, waker }
+        Self { turns, waker }
     }
 
-    /// Queues the check of a commit with this many bytes. `client` is woken after it.
+    /// Queues the check of a commit with this many bytes.
     pub(super) fn add(
         &self,
         backlog: &Arc<Backlog>,
         bytes: usize,
-        client: &Waker,
         check: impl FnOnce() + Send + 'static,
     ) {
-        backlog.commits.fetch_add(1, Ordering::Relaxed);
-        backlog.bytes.fetch_add(bytes, Ordering::Relaxed);
-        let (backlog, client) = (Arc::clone(backlog), client.clone());
-        let mut queue = self.queue.lock();
-        queue.push_back(Box::new(move || {
-            // The panic was reported, and must not end the checks for other clients.
-            let _ = catch_unwind(AssertUnwindSafe(check));
-            backlog.commits.fetch_sub(1, Ordering::Release);
-            backlog.bytes.fetch_sub(bytes, Ordering::Relaxed);
-            client.wake();
-        }));
-        let is_first = queue.len() == 1;
-        drop(queue);
-        if is_first {
+        let mut state = backlog.state.lock();
+        state.waiting.push_back((bytes, Box::new(check)));
+        state.commits += 1;
+        state.bytes += bytes;
+        if state.commits == 1 {
+            self.turns.lock().push_back(Arc::clone(backlog));
             self.waker.wake_by_ref();
         }
     }
 }
 
 impl Backlog {
+    pub(super) fn new(client: Waker) -> Arc<Self> {
+        Arc::new(Self { state: Mutex::default(), client })
+    }
+
     pub(super) fn is_empty(&self) -> bool {
-        self.commits.load(Ordering::Acquire) == 0
+        self.state.lock().commits == 0
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.commits.load(Ordering::Relaxed) > 1
-            && self.bytes.load(Ordering::Relaxed) > WAITING_BYTES_MAX
+        let state = self.state.lock();
+        state.commits > 1 && state.bytes > WAITING_BYTES_MAX
+    }
+
+    /// Runs the oldest check. True if more wait.
+    fn check_one(&self) -> bool {
+        let (bytes, check) = self.state.lock().waiting.pop_front().expect("it has its turn");
+        // The panic was reported, and must not end the checks for other clients.
+        let _ = catch_unwind(AssertUnwindSafe(check));
+        let mut state = self.state.lock();
+        state.commits -= 1;
+        state.bytes -= bytes;
+        let has_more = state.commits > 0;
+        drop(state);
+        self.client.wake_by_ref();
+        has_more
     }
 }
 
@@ -87,10 +109,12 @@ impl Task for Checking {
     fn turn(&mut self, _: &Context<'_>) -> Next {
         let start = Instant::now();
         loop {
-            let Some(check) = self.0.lock().pop_front() else {
+            let Some(backlog) = self.0.lock().pop_front() else {
                 return Next::After(Duration::from_secs(3600));
             };
-            check();
+            if backlog.check_one() {
+                self.0.lock().push_back(backlog);
+            }
             if start.elapsed() >= TURN {
                 return Next::Again;
             }

@@ -18,7 +18,7 @@ use crate::wire::guest::FromNode;
 pub(super) const TAKES_A_TURN: usize = 4096;
 
 /// The pause before a guest that fell behind gets its next image.
-pub(super) const PAUSE: Duration = Duration::from_millis(250);
+const PAUSE: Duration = Duration::from_millis(250);
 
 pub(super) const TOO_OLD: &str = "its schema has rules of expiry, or nocase, vector, prefix or spatial \
      indexes, which the guest's release cannot read; upgrade the guest";
@@ -42,6 +42,7 @@ impl Feed {
         while taken < TAKES_A_TURN && line.unsent_bytes() < UNSENT_BYTES_MAX {
             match self.tap.as_mut().map(Tap::take) {
                 None if Instant::now() < self.next_tap_at || reached.is_some() => break,
+                None if host.applier.database().is_writer_busy() => break,
                 None => line.send(self.open(host)?.encode())?,
                 Some(Tapped::Piece(piece)) => line.send(FromNode::Piece(piece).encode())?,
                 Some(Tapped::Commit(index, write_set)) => {

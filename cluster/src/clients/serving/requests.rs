@@ -97,10 +97,10 @@ impl Requests {
             caller,
             client: Arc::new(client),
             number,
+            backlog: Backlog::new(waker.clone()),
             waker,
             under_way: Vec::new(),
             reserved: Arc::default(),
-            backlog: Arc::default(),
             ping: None,
             was_denied: false,
             departure: Departure::Disconnected,
@@ -295,7 +295,7 @@ impl Requests {
         let reserved = Arc::clone(&self.reserved);
         let number = self.number;
         let since = Instant::now();
-        self.common.checker.add(&self.backlog, encoded.len(), &self.waker, move || {
+        self.common.checker.add(&self.backlog, encoded.len(), move || {
             let tried = applier.try_out_without(&encoded, &[REVOKED_CLASS]);
             options.limit = options.limit.map(|limit| limit.saturating_sub(since.elapsed()));
             match (tried.and_then(|tried| adopt(tried, &reserved, number)), node.reservations()) {

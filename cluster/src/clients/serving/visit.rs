@@ -10,7 +10,7 @@ use quorate_engine::Applier;
 use quorate_schema::Dictionary;
 use tracing::info;
 
-use super::feed::{Feed, PAUSE, TAKES_A_TURN, TOO_OLD};
+use super::feed::{Feed, TAKES_A_TURN, TOO_OLD};
 use super::pool::{Context, Next, Task};
 use super::requests::{Requests, TICK};
 use super::{Common, Server, UNSENT_BYTES_MAX, backup, expect_spare_descriptors};
@@ -200,7 +200,7 @@ impl Following {
             _ if has_ended => Next::Never,
             _ if has_read || !is_full && (was_full || taken == TAKES_A_TURN) => Next::Again,
             _ if taken > 0 => Next::After(NAP),
-            None => Next::After(PAUSE),
+            None => Next::After(10 * NAP),
             Some(tap) if is_full || tap.await_more() => Next::After(TICK),
             Some(_) => Next::Again,
         })

@@ -79,6 +79,8 @@ struct Attached {
     worker: Admitted,
     waker: Waker,
     relay: Relay,
+    /// They wait for the writer's lock, and `reaches` wait behind them.
+    wishes: Vec<Arc<[u8]>>,
     /// The beginning of a long parcel.
     pieces: Vec<u8>,
     /// The commits that were read and not answered.
@@ -116,6 +118,7 @@ impl Server {
                 relay: Relay::new(&worker.workers),
                 worker,
                 waker,
+                wishes: Vec::new(),
                 pieces: Vec::new(),
                 commits: 0,
                 checked: Arc::default(),
@@ -150,6 +153,14 @@ impl Task for Stage {
     }
 }
 
+/// Ending a subscription takes the writer's lock, for which a thread of the pool must not wait.
+impl Drop for Attached {
+    fn drop(&mut self) {
+        let relay = std::mem::replace(&mut self.relay, Relay::new(&self.worker.workers));
+        let _dropped_here_if_refused = self.common.reports.run(move || drop(relay));
+    }
+}
+
 impl Attached {
     fn detached(&self) -> Stage {
         Stage::Detached {
@@ -161,23 +172,25 @@ impl Attached {
     }
 
     fn turn(&mut self, context: &Context<'_>) -> io::Result<Next> {
-        // First, since a worker that has its ids may leave without waiting for the outcomes.
-        self.submit_named(context.is_closing)?;
         let has_more_to_read = !context.is_closing && self.read()?;
         self.take_checked()?;
         self.submit_named(context.is_closing)?;
         self.answer_commits();
         self.answers.extend(self.requests.answers());
-        self.answer_reaches();
+        self.answer_reaches()?;
         let is_answering_commit =
             self.answers.iter().any(|answer| matches!(answer, FromNode::Committed { .. }));
         let has_more_to_send = self.send()?;
         context.watch(&mut self.worker.line)?;
-        let is_written = |(.., end): &(_, _, u64)| *end <= self.worker.line.written_bytes();
-        Ok(if has_more_to_read || has_more_to_send || self.named.front().is_some_and(is_written) {
+        let is_due = |(_, commit, end): &(_, NamedCommit, u64)| {
+            *end <= self.worker.line.written_bytes() && commit.has_room()
+        };
+        Ok(if has_more_to_read || has_more_to_send || self.named.front().is_some_and(is_due) {
             Next::Again
-        } else if !self.reaches.is_empty() {
+        } else if !self.reaches.is_empty() || !self.wishes.is_empty() {
             Next::After(NAP)
+        } else if !self.named.is_empty() {
+            Next::After(10 * NAP) // for room in the queue or the socket
         } else if self.commits > 0 {
             Next::After(TICK)
         } else if is_answering_commit {
@@ -205,7 +218,7 @@ impl Attached {
 
     fn hear(&mut self, message: FromGuest) -> io::Result<()> {
         match message {
-            FromGuest::Wish(wish) => self.relay.want(&wish).map_err(io::Error::other)?,
+            FromGuest::Wish(wish) => self.wishes.push(wish),
             FromGuest::Piece(piece) if self.pieces.len() < PARCEL_BYTES_MAX => {
                 self.pieces.extend_from_slice(&piece);
             }
@@ -246,7 +259,7 @@ impl Attached {
         let workers = self.worker.workers.clone();
         let process = self.worker.process;
         let results = Arc::clone(&self.checked);
-        self.common.checker.add(&self.requests.backlog, bytes, &self.waker, move || {
+        self.common.checker.add(&self.requests.backlog, bytes, move || {
             let parcel = if long.is_empty() { &*last_piece } else { &long };
             let is_late = Instant::now() >= asked.until;
             let result =
@@ -286,7 +299,7 @@ impl Attached {
                 self.answer_commit(asked.token, Err(CommitError::Stopped));
             } else if now >= asked.until {
                 self.answer_commit(asked.token, Err(late()));
-            } else if end <= written {
+            } else if end <= written && commit.has_room() {
                 self.submitted.push((asked.token, commit.submit(asked.options)));
             } else {
                 self.named.push_back((asked, commit, end));
@@ -327,15 +340,20 @@ impl Attached {
         });
     }
 
-    fn answer_reaches(&mut self) {
-        if self.reaches.is_empty() {
-            return;
+    fn answer_reaches(&mut self) -> io::Result<()> {
+        let has_none = self.reaches.is_empty() && self.wishes.is_empty();
+        if has_none || self.common.applier.database().is_writer_busy() {
+            return Ok(());
+        }
+        for wish in self.wishes.drain(..) {
+            self.relay.want(&wish).map_err(io::Error::other)?;
         }
         let visible = self.relay.settle();
         let reached = self.reaches.extract_if(.., |(_, index, _)| *index <= visible);
         self.answers.extend(reached.map(|(token, ..)| answer(token, Answer::Fresh(Ok(())))));
         let now = Instant::now();
         self.reaches.retain(|(.., until)| now <= *until);
+        Ok(())
     }
 
     fn report(&mut self, token: u64, topic: Topic) -> io::Result<()> {

@@ -94,12 +94,11 @@ impl Shared {
         }
     }
 
-    /// Lets the commits that nobody waits for go ahead before the node ends.
-    pub(super) fn await_empty_queue(&self) {
-        let mut inbox = self.inbox.lock();
-        while !inbox.queue.is_empty()
-            && !self.room.wait_for(&mut inbox, self.limits.wait).timed_out()
-        {}
+    /// Refuses new commits, and lets the queued ones go ahead: nobody may be waiting for them.
+    pub(super) fn drain_queue(&self, inbox: &mut MutexGuard<'_, Inbox>) {
+        inbox.ends_asked += 1;
+        self.room.notify_all(); // commits that wait for a place in the queue are refused now
+        while !inbox.queue.is_empty() && !self.room.wait_for(inbox, self.limits.wait).timed_out() {}
     }
 
     /// Waits until a thread runs the listener and the queue is not full.
@@ -199,6 +198,10 @@ impl CommitPath for Shared {
         options: CommitOptions,
     ) -> Result<Arc<dyn CommitTicket>, CommitError> {
         self.ticket_for((submission, None), options)
+    }
+
+    fn is_full(&self) -> bool {
+        self.inbox.lock().queue.is_full()
     }
 
     fn takes_decoded(&self, write_set: &[u8]) -> bool {

@@ -237,12 +237,12 @@ impl Shared {
     pub(crate) fn abandon(&self) {
         const PATIENCE: Duration = Duration::from_secs(2);
         let pieces = || self.checkpoints.get().map(|signs| signs.pieces());
-        self.await_empty_queue();
-        let (mut deadline, mut written) = (Instant::now() + PATIENCE, pieces());
         let mut inbox = self.inbox.lock();
         if !matches!(inbox.stage, Stage::Listening) {
             return;
         }
+        self.drain_queue(&mut inbox);
+        let (mut deadline, mut written) = (Instant::now() + PATIENCE, pieces());
         self.push(&mut inbox, Command::Abandon);
         while matches!(inbox.stage, Stage::Listening) {
             if self.changed.wait_until(&mut inbox, deadline).timed_out() {

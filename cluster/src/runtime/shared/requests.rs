@@ -9,7 +9,7 @@ use quorate_engine::{CommitPath, Index, Outcome, TransactionId};
 
 use super::super::admin::AdminReply;
 use super::super::command::Command;
-use super::{Absent, Inbox, Shared};
+use super::{Absent, Inbox, Shared, Stage};
 use crate::admin::{AdminAnswer, AdminError, AdminRequest};
 use crate::error::{ClusterError, OutcomeError, ReloadError};
 use crate::fresh::{FreshError, Freshness};
@@ -37,18 +37,19 @@ impl Shared {
 
     /// Asks to stop in order or to detach, and waits until the listener has ended.
     pub(crate) fn end_and_wait(&self, orderly: bool) -> Result<(), ClusterError> {
-        if orderly {
-            self.await_empty_queue();
+        let mut inbox = match self.listening(Instant::now() + self.limits.wait) {
+            Ok(inbox) => inbox,
+            Err(Absent::Ended(result)) => return result,
+            Err(Absent::NotListening) => return Err(ClusterError::NotListening),
+        };
+        self.drain_queue(&mut inbox);
+        if let Stage::Ended(result) = &inbox.stage {
+            return result.clone();
         }
-        let ended = self.ask(Instant::now() + self.limits.wait, |inbox, slot| {
-            inbox.ends_asked += 1;
-            self.room.notify_all(); // commits that wait for room are refused now
-            Command::End { orderly, slot }
-        });
-        match ended {
-            Ok(result) | Err(Absent::Ended(result)) => result,
-            Err(Absent::NotListening) => Err(ClusterError::NotListening),
-        }
+        let slot = Slot::new();
+        self.push(&mut inbox, Command::End { orderly, slot: Arc::clone(&slot) });
+        drop(inbox);
+        slot.wait()
     }
 
     /// `count` pending detach calls were refused.
