@@ -169,7 +169,9 @@ pub use quorate_engine::{
 };
 
 #[doc(hidden)]
-pub use quorate_cluster::{Client, ClientId, Departure, PARTS, RESCUED, ServiceRequest, check_key};
+pub use quorate_cluster::{
+    Client, ClientId, Departure, PARTS, RESCUED, ServiceRequest, check_key, settings,
+};
 
 pub use quorate_cluster::{
     AdminAnswer, AdminClient, AdminClientError, AdminError, AdminRequest, AttachError,
@@ -183,8 +185,8 @@ pub use quorate_cluster::{
     NodeInfo, NotifyCallback, OpenError, Opening, OpeningStep, Options, OutcomeError, ParamsError,
     Phase, Problem, ProblemKind, Progress, QueueOptions, QuorumCallback, QuorumReason,
     REVOKED_CLASS, RUN_LIMIT, Recovery, RejectReason, ReloadError, RestoreError, Revoked, Role,
-    ShareError, Shortfall, StoppedNode, StorageState, TlsParams, UnknownRole, UserRole, VerifyMode,
-    WaitingFor, change_key, stored_schema, user_secret,
+    SettingError, ShareError, Shortfall, StoppedNode, StorageState, TlsParams, UnknownRole,
+    UserRole, VerifyMode, WaitingFor, change_key, stored_schema, user_secret,
 };
 
 // For the crates that are built on this one.

@@ -7,6 +7,7 @@ use std::env;
 use std::fs::{self, File};
 use std::io::{ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
@@ -33,7 +34,8 @@ pub(crate) const SQLITE_MAGIC: &[u8; 16] = b"SQLite format 3\0";
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "A running cluster")]
 pub(crate) struct Node {
-    /// Where any of its nodes listens: host:port, [ipv6]:port or unix:/path
+    /// Where any of its nodes listens: host:port, [ipv6]:port or unix:/path. Several, with commas
+    /// between, are tried in order
     #[arg(long, value_name = "ADDR")]
     pub(crate) node: Option<String>,
 
@@ -58,6 +60,10 @@ pub(crate) struct Node {
     /// secret itself
     #[arg(long, value_name = "FILE", env = "QUORATE_SECRET_FILE")]
     secret_file: Option<PathBuf>,
+
+    // The choice among several addresses, for a command that connects more than once.
+    #[arg(skip)]
+    chosen: Arc<OnceLock<String>>,
 }
 
 impl Node {
@@ -66,15 +72,25 @@ impl Node {
     }
 
     pub(crate) fn guest_options(&self) -> Result<GuestOptions, Failure> {
-        let Node { timeout, ca, cert, key, secret_file, .. } = self.clone();
-        let reach = Reach { json: false, timeout, ca, cert, key, secret_file };
+        let reach = self.reach();
         if !reach.is_complete() {
             return Err(Failure::new("TLS needs all three: --ca, --cert and --key"));
         }
         Ok(GuestOptions::default()
             .with_credentials(operator::credentials(&reach).map_err(Failure::new)?)
-            .with_timeout(Duration::from_secs(timeout))
+            .with_timeout(self.timeout())
             .with_database(params()))
+    }
+
+    /// The addresses that the flag or the variable names. The variable is read here and not by
+    /// clap, so that `--db` and `--attach` can override it.
+    pub(crate) fn named(&self) -> Option<String> {
+        self.node.clone().or_else(|| env::var("QUORATE_NODE").ok().filter(|list| !list.is_empty()))
+    }
+
+    fn reach(&self) -> Reach {
+        let Node { timeout, ca, cert, key, secret_file, .. } = self.clone();
+        Reach { json: false, timeout, ca, cert, key, secret_file }
     }
 }
 
@@ -156,7 +172,7 @@ impl Opened {
 pub(crate) fn is_named(source: &Source) -> bool {
     source.db.is_some()
         || source.attach.is_some()
-        || (source.schema.is_none() && address(&source.node).is_some())
+        || (source.schema.is_none() && source.node.named().is_some())
 }
 
 /// Tells that no database is named, and returns the exit status for that.
@@ -165,9 +181,18 @@ pub(crate) fn unnamed(options: &str) -> u8 {
     USAGE
 }
 
-/// The variable is read here and not by clap, so that `--db` and `--attach` can override it.
+/// The one node to connect to. If several are named, the first call blocks while it asks them.
 pub(crate) fn address(node: &Node) -> Option<String> {
-    node.node.clone().or_else(|| env::var("QUORATE_NODE").ok().filter(|addr| !addr.is_empty()))
+    let list = node.named()?;
+    let chosen = node.chosen.get_or_init(|| match operator::choose(&list, &node.reach()) {
+        Ok(address) => address.to_owned(),
+        // The command's own attempt gives its usual error and exit status.
+        Err(why) => {
+            output::note(&format!("warning: {why}"));
+            operator::addresses(&list)[0].to_owned()
+        }
+    });
+    Some(chosen.clone())
 }
 
 pub(crate) fn open(source: &Source) -> Result<Opened, Failure> {
@@ -181,7 +206,8 @@ pub(crate) fn open(source: &Source) -> Result<Opened, Failure> {
         let description = format!("Attached to the running database {name}; {effect}.");
         return Ok(Opened { database, description, read_only });
     }
-    let address = address(&source.node).filter(|_| schema.is_none());
+    let is_guest = source.db.is_none() && schema.is_none();
+    let address = is_guest.then(|| address(&source.node)).flatten();
     let (database, description) = match (&source.db, address) {
         (Some(file), _) if file.is_file() => {
             read_only = Some("a backup cannot be changed until quorate backup restore has run");

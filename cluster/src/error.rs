@@ -368,7 +368,7 @@ pub enum RejectReason {
     /// The two sides have no secret in common, and one demands it.
     #[error(
         "the two have no secret in common: one has none, or another than the cluster's; give every \
-         node the same ClusterParams.secret, and commands --secret-file or QUORATE_SECRET"
+         node the same secret, and commands --secret-file or QUORATE_SECRET"
     )]
     NoSecret,
     /// The node lists differ in length.

@@ -70,6 +70,7 @@ pub use clients::guest::{AttachOptions, ClusterBackup, GuestError, GuestOptions,
 pub use clients::place::{AttachError, ShareError};
 pub use counters::Counters;
 pub use credentials::Credentials;
+pub use database::by_name::SettingError;
 pub use database::{
     Cluster, Connection, Database, ListenerHandle, OpenError, Options, StoppedNode,
 };
@@ -111,3 +112,12 @@ pub use text::printable;
 pub use tls::{CertificateError, CertificateInfo, TlsParams, VerifyMode};
 #[doc(hidden)]
 pub use {inspector::RESCUED, quorate_durable::PARTS, quorate_durable::check_key};
+
+/// The table of settings, for the crates that take settings by name.
+#[doc(hidden)]
+pub mod settings {
+    pub use crate::database::by_name::{Given, read_secret};
+    pub use crate::params::setting::{Interface, Preset, Setting, Way};
+    pub use crate::params::table;
+    pub use crate::params::value::{Kind, Value};
+}

@@ -26,7 +26,6 @@ use crate::settings::Settings;
 use crate::settings::keys::{BACKUP_FOLDER, BACKUP_INTERVAL, BACKUP_KEEP};
 
 const DAY_S: u64 = 86_400;
-const DEFAULT_KEEP: u64 = 7;
 
 /// The longest pause after a failure, and between two looks at the clock, which may be set.
 const LOOK_AGAIN: Duration = Duration::from_secs(300);
@@ -50,8 +49,8 @@ impl Backups {
     pub(crate) fn of(settings: &Settings, node: u32, cluster_id: u128) -> Option<Self> {
         Some(Self {
             folder: settings.path(BACKUP_FOLDER)?.to_owned(),
-            interval: settings.time(BACKUP_INTERVAL).unwrap_or(Duration::from_secs(DAY_S)),
-            keep: settings.number(BACKUP_KEEP).unwrap_or(DEFAULT_KEEP) as usize,
+            interval: Duration::from_millis(settings.number_or_default(BACKUP_INTERVAL)),
+            keep: settings.number_or_default(BACKUP_KEEP) as usize,
             data: settings.own_folder(),
             ending: format!("-node{node}-{:08x}.backup", cluster_id >> 96),
         })

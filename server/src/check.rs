@@ -4,6 +4,7 @@ use std::path::Path;
 
 use nix::unistd::{AccessFlags, access};
 use quorate::schema::calendar::date_text;
+use quorate::settings::Setting;
 use quorate::{DatabaseParams, check_key};
 
 use crate::backups::{Backups, now_s};
@@ -14,8 +15,8 @@ use crate::place::{Evidence, Source};
 use crate::program::Program;
 use crate::settings::Settings;
 use crate::settings::keys::{
-    BACKUP_FOLDER, DURABILITY, FOLDER, INSECURE, JOIN, KEY_FILE, Key, LISTEN, MEMORY, NODE_ID,
-    RESTORE, SCHEMA, SECRET_FILE, STATUS, TLS, ZOOKEEPER,
+    BACKUP_FOLDER, DURABILITY, FOLDER, INSECURE, JOIN, KEY_FILE, LISTEN, MEMORY, NODE_ID, RESTORE,
+    SCHEMA, SECRET_FILE, STATUS, TLS, ZOOKEEPER,
 };
 use crate::{credentials, options};
 
@@ -58,7 +59,7 @@ pub fn check(settings: &Settings, program: &Program) -> Result<Vec<Finding>, Err
         found.push(("backups", text));
     }
     if settings.has(RESTORE) {
-        let params = options::database(settings, program.database.clone());
+        let params = options::database(settings, program.database.clone())?;
         found.push(("restore", restore(settings, has_data, params)?));
     }
     Ok(found)
@@ -99,7 +100,8 @@ fn admission(settings: &Settings, id: Option<u32>, found: &mut Vec<Finding>) {
         let days = certificate.ends_unix_s.saturating_sub(now_s()) / 86_400;
         found.push(("tls", format!("{file} is valid until {last}, for {days} more days")));
     }
-    let secrets = credentials::RELOADED.iter().filter(|key| **key != TLS && settings.has(key));
+    let secrets = credentials::RELOADED.iter();
+    let secrets = secrets.filter(|key| key.name.ends_with("secret_file") && settings.has(key));
     found
         .extend(secrets.map(|key| ("secret", format!("{} is readable and long enough", key.name))));
     if credentials::takes_user_secret(settings) {
@@ -129,7 +131,7 @@ fn restore(settings: &Settings, has_data: bool, params: DatabaseParams) -> Resul
 }
 
 /// Whether this user can write the folder, or make it.
-fn expect_writable(settings: &Settings, key: &Key, folder: &Path) -> Result<(), Error> {
+fn expect_writable(settings: &Settings, key: &Setting, folder: &Path) -> Result<(), Error> {
     let Some(existing) = folder.ancestors().find(|path| path.exists()) else { return Ok(()) };
     let why = match access(existing, AccessFlags::W_OK | AccessFlags::X_OK) {
         _ if !existing.is_dir() => "it is no folder".to_owned(),

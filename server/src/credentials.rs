@@ -1,22 +1,29 @@
 //! A node's certificates and secrets, from the files that the settings name.
 
 use std::fs;
-use std::path::Path;
 
-use quorate::{CertificateInfo, ClusterParams, Credentials, TlsParams, UserRole, user_secret};
+use quorate::settings::{Setting, read_secret};
+use quorate::{CertificateInfo, ClusterParams, Credentials, TlsParams, user_secret};
 
 use crate::error::Error;
 use crate::settings::Settings;
-use crate::settings::file::read_bytes;
 use crate::settings::keys::{
-    FORMER_SECRET_FILE, INSECURE, Key, MONITOR_SECRET_FILE, OPERATOR_SECRET_FILE,
-    READER_SECRET_FILE, SECRET_FILE, TLS, WRITER_SECRET_FILE,
+    CA_FILE_PEM, CERT_FILE_PEM, CIPHER_LIST, FORMER_SECRET_FILE, INSECURE, MAX_CERT_LIST_BYTES,
+    MONITOR_SECRET_FILE, OPERATOR_SECRET_FILE, PKEY_FILE_PEM, READER_SECRET_FILE, SECRET_FILE,
+    SECRET_OPTIONAL, TLS, VERIFY_DEPTH, WRITER_SECRET_FILE,
 };
 
 /// The keys that a running node can read again.
-pub(crate) const RELOADED: &[&Key] = &[
+pub(crate) const RELOADED: &[&Setting] = &[
     TLS,
+    CERT_FILE_PEM,
+    PKEY_FILE_PEM,
+    CA_FILE_PEM,
+    CIPHER_LIST,
+    VERIFY_DEPTH,
+    MAX_CERT_LIST_BYTES,
     SECRET_FILE,
+    SECRET_OPTIONAL,
     FORMER_SECRET_FILE,
     MONITOR_SECRET_FILE,
     READER_SECRET_FILE,
@@ -24,19 +31,17 @@ pub(crate) const RELOADED: &[&Key] = &[
     OPERATOR_SECRET_FILE,
 ];
 
-const ROLES: [(&Key, UserRole); 4] = [
-    (MONITOR_SECRET_FILE, UserRole::Monitor),
-    (READER_SECRET_FILE, UserRole::Reader),
-    (WRITER_SECRET_FILE, UserRole::Writer),
-    (OPERATOR_SECRET_FILE, UserRole::Operator),
-];
-
-/// The lengths of a secret that the library takes, bytes.
-const SECRET_BYTES: std::ops::RangeInclusive<usize> = 16..=1024;
-
 /// The ids of the nodes whose certificates are in the folder `tls`, in order; empty without TLS.
 pub(crate) fn certified_ids(settings: &Settings) -> Result<Vec<u32>, Error> {
     let Some(folder) = settings.path(TLS) else { return Ok(Vec::new()) };
+    if let Some(file) = settings.path(CERT_FILE_PEM) {
+        let refuse = |why: String| settings.refuse(CERT_FILE_PEM.name, why);
+        let nodes = CertificateInfo::read(file).map_err(|why| refuse(why.to_string()))?.nodes;
+        if nodes.is_empty() {
+            return Err(refuse("it names no node; quorate cert node makes one that does".into()));
+        }
+        return Ok(nodes.iter().map(|node| node.0).collect());
+    }
     let refuse = |why: String| settings.refuse(TLS.name, format!("{}: {why}", folder.display()));
     let entries = fs::read_dir(folder).map_err(|error| refuse(error.to_string()))?;
     let names = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok());
@@ -55,7 +60,7 @@ pub(crate) fn certified_ids(settings: &Settings) -> Result<Vec<u32>, Error> {
 
 /// The certificate of a node, and that of the CA.
 pub(crate) fn certificates(settings: &Settings, id: u32) -> Vec<(String, CertificateInfo)> {
-    let files = settings.path(TLS).map(|folder| tls(folder, id));
+    let files = tls(settings, id).ok().flatten();
     let files = files.into_iter().flat_map(|tls| [tls.cert_file_pem, tls.ca_file_pem]);
     files
         .filter_map(|file| Some((file.display().to_string(), CertificateInfo::read(&file).ok()?)))
@@ -68,27 +73,6 @@ pub(crate) fn not_valid_yet(settings: &Settings) -> Option<String> {
     let mut all = ids.into_iter().flat_map(|id| certificates(settings, id));
     let (file, _) = all.find(|(_, it)| it.begins_unix_s > crate::backups::now_s())?;
     Some(format!("{file} is not valid yet; set this machine's clock"))
-}
-
-/// Adds the certificate and all secrets, but for the user's.
-pub(crate) fn admit(
-    settings: &Settings,
-    mut params: ClusterParams,
-) -> Result<ClusterParams, Error> {
-    params.insecure = settings.is_on(INSECURE);
-    params.tls = settings.path(TLS).map(|folder| tls(folder, params.node_id));
-    if let Some(secret) = secret(settings, SECRET_FILE)? {
-        params = params.with_secret(secret);
-    }
-    if let Some(secret) = secret(settings, FORMER_SECRET_FILE)? {
-        params = params.with_former_secret(secret);
-    }
-    for (key, role) in ROLES {
-        for file in settings.paths(key) {
-            params = params.with_role_secret(role, read_secret(settings, key, file)?);
-        }
-    }
-    Ok(params)
 }
 
 /// The secrets with which the node would meet the others, the present one first.
@@ -110,8 +94,10 @@ pub(crate) fn with_user_secret(settings: &Settings, params: ClusterParams) -> Cl
 /// The credentials with which a node asks a running cluster for its list.
 pub(crate) fn as_client(settings: &Settings, id: Option<u32>) -> Result<Credentials, Error> {
     let mut credentials = Credentials::default();
-    if let Some((folder, id)) = settings.path(TLS).zip(id) {
-        credentials = credentials.with_tls(tls(folder, id));
+    if let Some(id) = id
+        && let Some(tls) = tls(settings, id)?
+    {
+        credentials = credentials.with_tls(tls);
     }
     Ok(match secret(settings, SECRET_FILE)? {
         Some(secret) => credentials.with_secret(secret),
@@ -119,28 +105,12 @@ pub(crate) fn as_client(settings: &Settings, id: Option<u32>) -> Result<Credenti
     })
 }
 
-fn tls(folder: &Path, id: u32) -> TlsParams {
-    let own = |ending: &str| folder.join(format!("node-{id}.{ending}"));
-    TlsParams::new(own("pem"), own("key"), folder.join("ca.pem"))
-}
-
-fn secret(settings: &Settings, key: &Key) -> Result<Option<Vec<u8>>, Error> {
-    settings.path(key).map(|file| read_secret(settings, key, file)).transpose()
+fn tls(settings: &Settings, id: u32) -> Result<Option<TlsParams>, Error> {
+    let given = settings.for_library(|key| key == TLS || key.is_of_tls())?;
+    given.tls(None, id).map_err(|error| settings.place(&error))
 }
 
 /// The bytes as they are, since clients read the same file. The library ignores a final newline.
-fn read_secret(settings: &Settings, key: &Key, file: &Path) -> Result<Vec<u8>, Error> {
-    // The value is not shown: it may be the secret itself, written there by mistake.
-    let refuse = |why: String| settings.refuse(key.name, why);
-    let bytes =
-        read_bytes(file).map_err(|why| refuse(format!("the file cannot be read: {why}")))?;
-    let (length, min, max) = (bytes.trim_ascii().len(), SECRET_BYTES.start(), SECRET_BYTES.end());
-    if !SECRET_BYTES.contains(&length) {
-        return Err(refuse(format!(
-            "the secret in {} has {length} bytes, but {min} to {max} are needed; `openssl rand \
-             -hex 32` makes a good one",
-            file.display()
-        )));
-    }
-    Ok(bytes)
+fn secret(settings: &Settings, key: &Setting) -> Result<Option<Vec<u8>>, Error> {
+    settings.path(key).map(read_secret).transpose().map_err(|why| settings.refuse(key.name, why))
 }

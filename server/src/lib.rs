@@ -2,7 +2,7 @@
 //!
 //! A program reads the same file as the command, and adds its schema and procedures. It gets all
 //! that the keys ask for: the status port, joining, restoring, backups on a timer and ZooKeeper's
-//! port. `docs/operating/serve.md` describes the keys.
+//! port. `docs/reference/parameters.md` lists the keys.
 //!
 //! ```no_run
 //! use quorate::{Dictionary, Isolation};
@@ -47,7 +47,7 @@ pub use error::Error;
 pub use machine::lacks as lacks_address;
 pub use node::{Ending, Node};
 #[doc(hidden)]
-pub use options::DATA_KEY_VARIABLE;
+pub use options::{DATA_KEY_VARIABLE, tree_options};
 pub use program::Program;
 pub use settings::keys::{KEYS, Key};
 pub use settings::{FILE_VARIABLE, LogSettings, Settings};

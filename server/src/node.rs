@@ -106,6 +106,8 @@ impl Node {
         let (notices, unread) = mpsc::channel();
         let (database, identity) = plan.open(monitor.as_ref(), &notices)?;
         let tree = program.tree.clone().or(settings.tree_key().map(|_| TreeOptions::default()));
+        let given = settings.for_library(|key| options::TREE_SETTINGS.contains(&key))?;
+        let tree = tree.map(|tree| options::tree_options(&given, tree));
         let attach = |tree| Coordination::attach(&database, tree);
         let coordination = match tree {
             // If the cluster has a tree, this node's guests need it here for their sessions.

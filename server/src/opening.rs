@@ -40,6 +40,8 @@ impl<'p> Plan<'p> {
         if let Some(key) = settings.tree_key().or(program.tree.as_ref().map(|_| ZOOKEEPER)) {
             let joined = with_tree(&dictionary);
             dictionary = joined.map_err(|errors| settings.refuse(key.name, errors))?;
+        } else if let Some(key) = options::TREE_SETTINGS.iter().find(|key| settings.has(key)) {
+            return Err(settings.refuse(key.name, "it has no effect without coordination"));
         }
         options::keys(settings)?;
         ports::zookeeper(settings)?;
@@ -133,6 +135,9 @@ impl<'p> Plan<'p> {
         let params = options::cluster(self.settings, identity)?;
         let mut params = credentials::with_user_secret(self.settings, params).with_endless_wait();
         if *is_absent {
+            let mut defaults = options::of_a_server();
+            defaults.retain(|key| !self.settings.has(key));
+            params = defaults.cluster(params).map_err(|error| self.settings.place(&error))?;
             params = params.without_program();
         }
         if let Some(tune) = tune {
@@ -165,8 +170,7 @@ impl<'p> Plan<'p> {
                 if !matches!(error, OpenError::Timeout { .. }) {
                     self.program.startup.note_refusal();
                 }
-                let why = error.to_string().replace("ClusterParams.secret", "secret_file");
-                Ok(format!("it waits for its cluster: {why}"))
+                Ok(format!("it waits for its cluster: {error}"))
             }
             OpenError::Restore(error @ (Cut { .. } | Damaged { .. } | Unsound(_))) => {
                 Err(self.settings.refuse(RESTORE.name, error))

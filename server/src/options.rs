@@ -2,29 +2,25 @@
 
 use std::fs::File;
 use std::io::BufReader;
-use std::time::Duration;
 
+use quorate::settings::{Given, Interface, Setting, Way};
 use quorate::{
     Backup, ClusterParams, DatabaseParams, Dictionary, Durability, DurableError, Key, Options,
     ParamsError, RestoreError,
 };
+use quorate_coordination::TreeOptions;
 
-use crate::credentials;
 use crate::error::Error;
 use crate::identity::Identity;
 use crate::settings::Settings;
 use crate::settings::file::read_text;
 use crate::settings::keys::{
-    ACCEPT_LOSS_AFTER, ADDRESS, DURABILITY, ELECTION_TIMEOUT, FORMER_KEY_FILE, JOIN, KEY_FILE,
-    LISTEN, MEMORY, NAME, NODES, RESTORE, SCHEMA, SECRET_FILE, TLS,
+    ADDRESS, ELECTION_TIMEOUT, FOLDER, FORMER_KEY_FILE, JOIN, JOURNAL_BYTES, KEY_FILE, LISTEN,
+    MAX_SESSIONS, MEMORY, NAME, NODE_ID, NODES, RESTORE, SCHEMA, SECRET_FILE, SHARE, TLS,
 };
 
 /// As in the library's defaults: 300 ms and 50 ms.
 const HEARTBEATS_PER_TIMEOUT: u64 = 6;
-
-/// Longer than the library's: containers are paused when they exceed their share of a processor,
-/// and heartbeats are most of an idle node's work. The death of a process is noticed at once.
-const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 const DEFAULT_NAME: &str = "quorate";
 
@@ -59,11 +55,26 @@ pub(crate) fn name(settings: &Settings, dictionary: &Dictionary) -> String {
     settings.text(NAME).unwrap_or(dictionary.name()).to_owned()
 }
 
-pub(crate) fn database(settings: &Settings, own: DatabaseParams) -> DatabaseParams {
-    match settings.number(MEMORY) {
-        Some(bytes) => own.with_segment_size_bytes(bytes),
-        None => own,
-    }
+pub(crate) fn database(settings: &Settings, own: DatabaseParams) -> Result<DatabaseParams, Error> {
+    Ok(settings.for_library(|setting| setting.is_for(Way::BesideFile))?.database(own))
+}
+
+/// The settings of the znode tree, which have no effect without one.
+pub(crate) const TREE_SETTINGS: [&Setting; 2] = [MAX_SESSIONS, JOURNAL_BYTES];
+
+/// Changes the options of the znode tree, and passes over the other settings.
+pub fn tree_options(given: &Given, mut tree: TreeOptions) -> TreeOptions {
+    let number = |setting| given.number(setting).map(|it| u32::try_from(it).unwrap_or(u32::MAX));
+    tree.max_sessions = number(MAX_SESSIONS).unwrap_or(tree.max_sessions);
+    tree.journal_bytes = number(JOURNAL_BYTES).unwrap_or(tree.journal_bytes);
+    tree
+}
+
+/// The defaults of `quorate serve`, to which all processes of an application connect.
+pub(crate) fn of_a_server() -> Given {
+    let mut defaults = Given::default();
+    defaults.fill(Interface::Serve, Way::File);
+    defaults
 }
 
 /// The warning for a memory limit that this machine cannot keep.
@@ -118,19 +129,18 @@ pub(crate) fn explain_key(settings: &Settings, error: &DurableError) -> Option<E
 
 /// The options of a node, but for those of the cluster.
 pub(crate) fn alone(settings: &Settings, own: DatabaseParams) -> Result<Options, Error> {
-    let folder = settings.own_folder();
-    let mut durability = match settings.time(DURABILITY) {
-        Some(every) => Durability::every(folder, every),
-        None => Durability::sync(folder),
-    };
-    (durability.key, durability.former_key) = keys(settings)?;
-    if let Some(key) = durability.key.as_ref().filter(|key| key.is_pem())
+    // The nodes of a try each have their own folder and name.
+    let is_as_given = |key: &Setting| key.is_for(Way::Alone) && key != FOLDER && key != SHARE;
+    let options = Options::from(own).durable(Durability::sync(settings.own_folder()));
+    let options = settings.for_library(is_as_given)?.options(options);
+    let options = options.map_err(|error| settings.place(&error))?;
+    let key = options.durability.as_ref().and_then(|disk| disk.key.as_ref());
+    if let Some(key) = key.filter(|key| key.is_pem())
         && let Some(Ok(file)) = settings.path(RESTORE).filter(|it| it.is_file()).map(File::open)
     {
         // Such a key is accepted once it has opened stored data.
         drop(Backup::read_with_key(BufReader::new(file), key));
     }
-    let options = Options::from(database(settings, own)).durable(durability);
     Ok(match settings.share() {
         Some(name) => options.shared_later(&name),
         None => options,
@@ -143,15 +153,18 @@ pub(crate) fn cluster(settings: &Settings, identity: &Identity) -> Result<Cluste
     if let Some(listen) = settings.port(LISTEN) {
         params = params.with_listen(listen);
     }
-    let timeout = settings.time(ELECTION_TIMEOUT).unwrap_or(DEFAULT_ELECTION_TIMEOUT);
-    let timeout_ms = timeout.as_millis() as u64;
+    // A file's default is longer than the library's: containers are paused when they exceed their
+    // share of a processor, and heartbeats are most of an idle node's work.
+    let timeout_ms = settings.number_or_default(ELECTION_TIMEOUT);
     params = params.with_election(timeout_ms, timeout_ms / HEARTBEATS_PER_TIMEOUT);
     // The library's limits are ten and about seventeen of its default timeouts.
     params.departed_after_ms = params.departed_after_ms.max(3 * timeout_ms);
     params.commit_limit_ms = params.commit_limit_ms.max(4 * timeout_ms);
-    let accept_loss_after = settings.time(ACCEPT_LOSS_AFTER).unwrap_or_default();
-    params.accept_loss_after_ms = accept_loss_after.as_millis() as u64;
-    let params = credentials::admit(settings, params)?;
+    let is_as_given = |key: &Setting| {
+        key.is_for(Way::Node) && !key.is_for(Way::Alone) && ![NODES, NODE_ID, LISTEN].contains(&key)
+    };
+    let params = settings.for_library(is_as_given)?.cluster(params);
+    let params = params.map_err(|error| settings.place(&error))?;
     params.validate().map_err(|error| explain(settings, &error))?;
     Ok(params)
 }
@@ -200,6 +213,13 @@ pub(crate) fn explain(settings: &Settings, error: &ParamsError) -> Error {
         }
         ParamsError::TooManyNodes { nodes, limit } => {
             (list, format!("{nodes} nodes are too many; a cluster has at most {limit}"))
+        }
+        ParamsError::Tls { field, value, why } if settings.is_given(field) => {
+            return settings.refuse(field, format!("{value}: {why}"));
+        }
+        ParamsError::Inconsistent { field, value, min, why } => {
+            return settings
+                .refuse(field, format!("it is {value}, but must be at least {min}: {why}"));
         }
         ParamsError::Tls { value, why, .. } => (TLS, format!("{value}: {why}")),
         ParamsError::RoleSecret { role, .. } => {

@@ -5,6 +5,7 @@ use std::fmt;
 use quorate::{ClusterParams, Database, DatabaseParams, Dictionary};
 use quorate_coordination::TreeOptions;
 
+use crate::options;
 use crate::startup::Startup;
 
 type Register = Box<dyn FnOnce(&Database) + Send>;
@@ -42,9 +43,12 @@ impl Program {
         Self { dictionary: Some(dictionary), ..Self::default() }
     }
 
-    /// No program, as in `quorate serve`: the node leaves the lead to nodes that have one.
+    /// No program, as in `quorate serve`: the node leaves the lead to nodes that have one. It
+    /// has a server's defaults for `max_guests` and `max_connections`.
     pub fn absent() -> Self {
-        Self { is_absent: true, ..Self::default() }
+        let usual = Self::default();
+        let database = options::of_a_server().database(usual.database.clone());
+        Self { is_absent: true, database, ..usual }
     }
 
     /// `register` is called once, before the node can lead, for [`Database::register`].
@@ -54,16 +58,16 @@ impl Program {
         self
     }
 
-    /// The engine's parameters; by default with half of the machine's memory. The key `memory`
-    /// counts over their segment size.
+    /// The engine's parameters; by default with half of the machine's memory. Keys such as
+    /// `memory` count over them.
     #[must_use]
     pub fn with_database(mut self, params: DatabaseParams) -> Self {
         self.database = params;
         self
     }
 
-    /// `tune` gets the parameters that the settings have made, and may change those that have no
-    /// key, such as callbacks and limits.
+    /// `tune` gets the parameters that the settings have made, and may change them, or add
+    /// callbacks.
     #[must_use]
     pub fn with_cluster(
         mut self,

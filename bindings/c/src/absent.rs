@@ -11,6 +11,8 @@ pub(crate) fn lacks<T>(feature: &str) -> Answer<T> {
 pub(crate) mod coordination {
     use std::path::Path;
 
+    use quorate::settings::Given;
+    use quorate::settings::table::COORDINATION;
     use quorate::{Database, Dictionary};
 
     use super::{Answer, lacks};
@@ -23,10 +25,10 @@ pub(crate) mod coordination {
     }
 
     /// Any node may become the leader, which does all writes of the tree.
-    pub(crate) fn serve_tree(database: &Database, is_wanted: bool) -> Answer<Option<Service>> {
+    pub(crate) fn serve_tree(database: &Database, given: &Given) -> Answer<Option<Service>> {
         let has = |class| database.dictionary().class_by_name(class).is_some();
         let is_needed = database.cluster().is_some() && has("ZkNode") && has("ZkFamily");
-        if is_wanted || is_needed { lacks("coordination") } else { Ok(None) }
+        if given.is_on(COORDINATION) || is_needed { lacks("coordination") } else { Ok(None) }
     }
 
     pub(crate) fn open_node(_: &Path, _: Option<Dictionary>, _: &Plan, _: &Gate) -> Answer<Db> {

@@ -4,13 +4,15 @@ use std::ffi::{c_char, c_int};
 use std::fs::File;
 use std::path::Path;
 
+use quorate::settings::Given;
+use quorate::settings::table::{FOLDER, FORMER_KEY, KEY};
 use quorate::{Backup, BackupError, Database, Index, Key, NewFile, RestoreError};
 
 use crate::border::{aside, border};
 use crate::database::{Db, not_opened, opening};
 use crate::objects::{making, object};
 use crate::options::Options;
-use crate::params::{Params, bad};
+use crate::params::bad;
 use crate::pointers::{Out, array, file_name, string};
 use crate::results::{
     Answer, Failure, QUORATE_OK, QUORATE_REJECTED, QUORATE_SYSTEM, QUORATE_UNSUPPORTED,
@@ -37,15 +39,15 @@ fn refused(path: &Path, why: &std::io::Error) -> Failure {
     Failure::new(QUORATE_SYSTEM, format_args!("{}: {why}; nothing was changed", path.display()))
 }
 
-fn read(paths: &[&Path], params: &Params) -> Answer<Backup<'static>> {
+fn read(paths: &[&Path], given: &Given) -> Answer<Backup<'static>> {
     let mut all: Option<Backup<'_>> = None;
     for path in paths {
         let open = || File::open(path).map_err(|why| refused(path, &why));
-        let mut next = match &params.key {
+        let mut next = match given.key(KEY) {
             Some(key) => Backup::read_with_key(open()?, key),
             None => Backup::read(open()?),
         };
-        if let (Err(RestoreError::WrongKey), Some(former)) = (&next, &params.former_key) {
+        if let (Err(RestoreError::WrongKey), Some(former)) = (&next, given.key(FORMER_KEY)) {
             next = Backup::read_with_key(open()?, former);
         }
         let both = all.into_iter().fold(next, |next, earlier| earlier.then(next?));
@@ -122,13 +124,14 @@ pub unsafe extern "C" fn quorate_restore(
             let paths = array(paths, count, "paths")?.iter().map(|path| file_name(*path, "paths"));
             let (name, paths) = (string(name, "name")?, paths.collect::<Answer<Vec<_>>>()?);
             opening(options, |plan, gate| {
-                let (params, mut plan) = (&plan.params, plan.clone());
-                let only_reads = params.key.is_some() && !params.has("folder");
+                let given = &plan.params.given;
+                let only_reads = given.has(KEY) && !given.has(FOLDER);
+                let mut plan = plan.clone();
                 if only_reads {
-                    (plan.params.key, plan.params.former_key) = (None, None);
+                    plan.params.given.retain(|setting| setting != KEY && setting != FORMER_KEY);
                 }
                 Db::own(&plan, gate, |options| {
-                    let backup = read(&paths, params)?;
+                    let backup = read(&paths, given)?;
                     if only_reads && !backup.is_encrypted() {
                         return Err(bad("a key needs encrypted backups or the option folder"));
                     }

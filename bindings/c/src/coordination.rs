@@ -3,15 +3,16 @@
 use std::path::Path;
 use std::sync::Mutex;
 
-use quorate::{Database, Dictionary};
+use quorate::settings::table::COORDINATION;
+use quorate::settings::{Given, Way};
+use quorate::{Database, DatabaseParams, Dictionary};
 use quorate_coordination::{Coordination, TreeOptions};
-use quorate_server::{Error, Node, Program, Settings, Startup};
+use quorate_server::{Error, Node, Program, Settings, Startup, tree_options};
 
 use crate::database::{Db, Service, not_opened};
 use crate::errors::worded;
 use crate::gate::Gate;
 use crate::options::Plan;
-use crate::params::Kind;
 use crate::results::{Answer, Failure, QUORATE_BAD_OPTION, QUORATE_BAD_SCHEMA};
 
 pub(crate) fn with_tree(schema: &Dictionary) -> Answer<Dictionary> {
@@ -19,10 +20,10 @@ pub(crate) fn with_tree(schema: &Dictionary) -> Answer<Dictionary> {
 }
 
 /// A leader must serve the tree that its data has, whether or not its program has asked for one.
-pub(crate) fn serve_tree(database: &Database, is_wanted: bool) -> Answer<Option<Service>> {
-    match Coordination::attach(database, TreeOptions::default()) {
+pub(crate) fn serve_tree(database: &Database, given: &Given) -> Answer<Option<Service>> {
+    match Coordination::attach(database, tree_options(given, TreeOptions::default())) {
         Ok(tree) => Ok(Some(Box::new(tree))),
-        Err(quorate_coordination::Error::NoTree) if !is_wanted => Ok(None),
+        Err(quorate_coordination::Error::NoTree) if !given.is_on(COORDINATION) => Ok(None),
         Err(error) => Err(not_opened(error)),
     }
 }
@@ -33,26 +34,25 @@ pub(crate) fn open_node(
     plan: &Plan,
     gate: &Gate,
 ) -> Answer<Db> {
-    let (params, settings) = (plan.params.expect(Kind::FromFile)?, Settings::from_file(file)?);
-    if settings.is_given("memory") && plan.params.has("segment_size_bytes") {
-        return Err(settings.refuse("memory", "give this or segment_size_bytes, not both").into());
-    }
+    let given = plan.params.given_for(Way::BesideFile)?;
+    let settings = Settings::from_file(file)?;
+    settings.expect_none_of(given)?;
     if let Some(key) = ["log_level", "log_format"].into_iter().find(|key| settings.is_given(key)) {
         return Err(settings.refuse(key, "a C program calls quorate_on_log instead").into());
     }
     let (own_plan, own_gate) = (plan.clone(), gate.clone());
     let mut program = schema
         .map_or_else(Program::default, Program::new)
-        .with_database(params)
+        .with_database(given.database(DatabaseParams::default().with_half_of_memory()))
         .with_cluster(move |params| own_plan.with_callbacks(params, &own_gate))
         .with_startup(&Startup::from(plan.canceller.clone()));
-    if plan.params.coordination {
+    if given.is_on(COORDINATION) {
         program = program.with_tree(TreeOptions::default());
     }
     let mut node = Node::open(settings, &program)?;
     let mut db = Db::new(node.database().clone(), gate);
     if node.coordination().is_none() {
-        db.services.extend(serve_tree(&db.database, false)?);
+        db.services.extend(serve_tree(&db.database, given)?);
     }
     plan.register(&db.database, gate);
     node.run()?;

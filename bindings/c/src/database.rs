@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate::forks::Thread;
+use quorate::settings::Way;
+use quorate::settings::table::{COORDINATION, SHARE, STATUS, STATUS_INSECURE};
 use quorate::{ClusterError, Connection, Database, Dictionary, Error, ListenerHandle, Progress};
 use quorate_monitor::MonitorOptions;
 
@@ -59,9 +61,10 @@ impl Db {
         gate: &Gate,
         open: impl FnOnce(quorate::Options) -> Answer<Database>,
     ) -> Answer<Db> {
-        let (params, mut options) = (&plan.params, plan.params.of_owner()?);
-        let of_monitor = MonitorOptions::default().with_insecure(params.status_insecure);
-        let monitor = params.status.as_ref().map(|port| quorate_monitor::open(port, of_monitor));
+        let given = &plan.params.given;
+        let mut options = plan.params.of_owner()?;
+        let of_monitor = MonitorOptions::default().with_insecure(given.is_on(STATUS_INSECURE));
+        let monitor = given.text(STATUS).map(|port| quorate_monitor::open(port, of_monitor));
         let monitor = monitor.transpose().map_err(not_opened)?;
         let progress = Progress::default();
         monitor.iter().for_each(|monitor| monitor.follow(&progress));
@@ -69,12 +72,12 @@ impl Db {
             plan.with_callbacks(it, gate).with_canceller(&plan.canceller).with_progress(&progress)
         });
         let mut db = Db::new(open(options)?, gate);
-        db.services.extend(coordination::serve_tree(&db.database, params.coordination)?);
+        db.services.extend(coordination::serve_tree(&db.database, given)?);
         plan.register(&db.database, gate);
         if db.database.cluster().is_some() {
             db.listener.0 = Some(db.database.spawn_listener()?);
         }
-        if params.shared.is_some() {
+        if given.has(SHARE) {
             db.database.admit_workers().map_err(not_opened)?;
         }
         if let Some(monitor) = monitor {
@@ -122,7 +125,7 @@ pub unsafe extern "C" fn quorate_open(
             let (name, schema) = (string(name, "name")?, string(schema, "schema")?);
             opening(options, |plan, gate| {
                 let mut schema = parse(schema)?;
-                if plan.params.coordination {
+                if plan.params.given.is_on(COORDINATION) {
                     schema = coordination::with_tree(&schema)?;
                 }
                 Db::own(plan, gate, |options| Ok(Database::open(name, schema, options)?))
@@ -165,7 +168,8 @@ pub unsafe extern "C" fn quorate_visit(
         making(db, || {
             let address = string(address, "address")?;
             opening(options, |plan, gate| {
-                let options = plan.params.of_guest()?.with_canceller(plan.canceller.clone());
+                let options = plan.params.given_for(Way::Guest)?.guest()?;
+                let options = options.with_canceller(plan.canceller.clone());
                 Ok(Db::new(Database::visit(address, options)?, gate))
             })
         })
@@ -185,7 +189,8 @@ pub unsafe extern "C" fn quorate_attach(
         making(db, || {
             let name = string(name, "name")?;
             opening(options, |plan, gate| {
-                let attached = Database::attach(name, plan.params.of_worker()?);
+                let attached =
+                    Database::attach(name, plan.params.given_for(Way::Worker)?.worker()?);
                 Ok(Db::new(attached.map_err(not_opened)?, gate))
             })
         })

@@ -2,11 +2,11 @@
 
 use std::ffi::{c_char, c_int, c_void};
 
+use quorate::settings::Way;
 use quorate::{ClusterEvent, ClusterParams, NodeInfo};
 
 use crate::gate::{Context, Gate};
 use crate::options::{Options, Plan, planning};
-use crate::params::Kind;
 use crate::pointers::null;
 use crate::results::for_c;
 
@@ -128,7 +128,7 @@ pub unsafe extern "C" fn quorate_options_on_event(
     let set = |plan: &mut Plan| {
         callback.ok_or_else(|| null("callback"))?;
         plan.on_event = Some((callback, Context::new(context)));
-        plan.params.note("quorate_options_on_event", &[Kind::Node, Kind::FromFile]);
+        plan.params.note("quorate_options_on_event", &[Way::Node, Way::BesideFile]);
         Ok(())
     };
     // SAFETY: the rules.
@@ -146,7 +146,7 @@ pub unsafe extern "C" fn quorate_options_on_quorum(
     let set = |plan: &mut Plan| {
         callback.ok_or_else(|| null("callback"))?;
         plan.on_quorum = Some((callback, Context::new(context)));
-        plan.params.note("quorate_options_on_quorum", &[Kind::Node, Kind::FromFile]);
+        plan.params.note("quorate_options_on_quorum", &[Way::Node, Way::BesideFile]);
         Ok(())
     };
     // SAFETY: the rules.

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::ffi::{c_char, c_int};
 use std::sync::Mutex;
 
+use quorate::settings::Way;
 use quorate::{Canceller, ClusterNodeParams};
 
 use crate::border::{border, lock};
 use crate::events::{OnEvent, OnQuorum};
 use crate::gate::Context;
 use crate::objects::{Object, create, making, object};
-use crate::params::{Kind, Params};
+use crate::params::Params;
 use crate::pointers::string;
 use crate::procedures::Procedure;
 use crate::results::{Answer, QUORATE_OK};
@@ -68,7 +69,9 @@ pub unsafe extern "C" fn quorate_options_set(
 ) -> c_int {
     // SAFETY: the rules.
     unsafe {
-        planning(options, |plan| plan.params.set(string(name, "name")?, string(value, "value")?))
+        planning(options, |plan| {
+            Ok(plan.params.given.set(string(name, "name")?, string(value, "value")?)?)
+        })
     }
 }
 
@@ -84,8 +87,8 @@ pub unsafe extern "C" fn quorate_options_node(
     unsafe {
         planning(options, |plan| {
             let node = ClusterNodeParams::new(string(address, "address")?).with_qrank(rank);
-            plan.params.cluster.nodes.push(node);
-            plan.params.note("quorate_options_node", &[Kind::Node]);
+            plan.params.nodes.push(node);
+            plan.params.note("quorate_options_node", &[Way::Node]);
             Ok(())
         })
     }

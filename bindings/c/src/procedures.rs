@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::ffi::{c_char, c_int, c_void};
 use std::sync::Mutex;
 
+use quorate::settings::Way;
 use quorate::{CALL_BYTES_CEILING, CallError, CallOptions, Database, Error, Transaction};
 
 use crate::border::{border, lock};
@@ -12,7 +13,7 @@ use crate::connection::{Con, Seatless};
 use crate::gate::{Context, Gate};
 use crate::objects::object;
 use crate::options::{Options, Plan, planning};
-use crate::params::{Kind, bad};
+use crate::params::bad;
 use crate::pointers::{Out, array, null, string};
 use crate::results::{Answer, Failure, QUORATE_OK, QUORATE_STOPPED};
 use crate::transactions::Receipt;
@@ -85,7 +86,7 @@ pub unsafe extern "C" fn quorate_options_procedure(
             return Err(bad(format_args!("there is a procedure {name:?} already")));
         }
         plan.procedures.insert(name.to_owned(), (procedure, Context::new(context)));
-        plan.params.note("a procedure", &[Kind::Alone, Kind::Node, Kind::FromFile]);
+        plan.params.note("a procedure", &[Way::Alone, Way::Node, Way::BesideFile]);
         Ok(())
     };
     // SAFETY: the rules.

@@ -88,8 +88,7 @@ impl Database {
     ) -> PyResult<Database> {
         // The keys may be for the backups alone, which `make` would refuse.
         let (keys, options) = (Keys::of(options)?, options.copy()?);
-        options.set_item("key", py.None())?;
-        options.set_item("former_key", py.None())?;
+        keys::NAMES.into_iter().try_for_each(|name| options.set_item(name, py.None()))?;
         let needless = "a key was given, but a backup is not encrypted and there is no folder to \
                         encrypt; nothing was restored, leave the key out";
         let needless = error(py, "WrongKeyError", needless);
@@ -105,16 +104,15 @@ impl Database {
         })
     }
 
-    /// Opens a copy of a running cluster's database. `params` are those of the copy.
+    /// Opens a copy of a running cluster's database.
     #[staticmethod]
     fn visit(
         py: Python<'_>,
         address: String,
         options: &Bound<'_, PyDict>,
-        params: &Bound<'_, PyDict>,
         canceller: &PyCanceller,
     ) -> PyResult<Database> {
-        let options = guests::options(options, params, canceller.0.clone())?;
+        let options = guests::options(options, canceller.0.clone())?;
         let visit = move || quorate::Database::visit(&address, options);
         let inner = until_cancelled(py, Some(&canceller.0), visit)?.or_raise(py)?;
         Ok(Database::new(inner, false, true))

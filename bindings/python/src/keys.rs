@@ -4,12 +4,17 @@ use std::path::{Path, PathBuf};
 
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
+use quorate::settings::Given;
+use quorate::settings::table::{FORMER_KEY, KEY};
 use quorate::{DurableError, Key, OpenError, stored_schema};
 
 use crate::errors::{OrRaise, error};
-use crate::options::hidden;
+use crate::options::{Place, hidden, set};
 
-/// The options `key` and `former_key`.
+/// The options that give a key.
+pub(crate) const NAMES: [&str; 4] = ["key", "key_file", "former_key", "former_key_file"];
+
+/// The present and the former key among the options.
 pub(crate) struct Keys {
     pub(crate) key: Option<Key>,
     pub(crate) former: Option<Key>,
@@ -17,8 +22,13 @@ pub(crate) struct Keys {
 
 impl Keys {
     pub(crate) fn of(options: &Bound<'_, PyDict>) -> PyResult<Keys> {
-        let get = |name| parse(name, options.get_item(name)?.as_ref());
-        match (get("key")?, get("former_key")?) {
+        let mut given = Given::default();
+        for name in NAMES {
+            if let Some(value) = options.get_item(name)? {
+                set(&mut given, Place::Open, name, &value)?;
+            }
+        }
+        match (given.key(KEY).cloned(), given.key(FORMER_KEY).cloned()) {
             (None, Some(_)) => {
                 let why = "former_key needs key; `quorate key change` decrypts a folder";
                 Err(error(options.py(), "ParameterError", why))
@@ -29,7 +39,10 @@ impl Keys {
 }
 
 pub(crate) fn parse(name: &str, given: Option<&Bound<'_, PyAny>>) -> PyResult<Option<Key>> {
-    let Some(given) = given.filter(|given| !given.is_none()) else { return Ok(None) };
+    given.filter(|given| !given.is_none()).map(|given| parse_given(name, given)).transpose()
+}
+
+pub(crate) fn parse_given(name: &str, given: &Bound<'_, PyAny>) -> PyResult<Key> {
     let key = if given.hasattr("__fspath__")? {
         let path: PathBuf = given.extract()?;
         given.py().detach(|| Key::read(path))
@@ -44,7 +57,7 @@ pub(crate) fn parse(name: &str, given: Option<&Bound<'_, PyAny>>) -> PyResult<Op
     } else {
         Key::parse(&hidden(name, given)?)
     };
-    key.map(Some).map_err(|why| error(given.py(), "ParameterError", format!("{name}: {why}")))
+    key.map_err(|why| error(given.py(), "ParameterError", format!("{name}: {why}")))
 }
 
 /// Whether two values stand for one key, or both for none.

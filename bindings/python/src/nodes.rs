@@ -4,11 +4,12 @@ use std::path::Path;
 
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
-use quorate::Canceller;
+use quorate::settings::{Given, Interface, Way};
+use quorate::{Canceller, DatabaseParams};
 use quorate_server::{Error, Node, Program, Settings, Startup};
 
 use crate::errors::{OrRaise, Raise, error};
-use crate::options;
+use crate::options::{self, Place};
 use crate::schema::Dictionary;
 use crate::waiting::until_cancelled;
 use crate::zookeeper::tree_options;
@@ -23,27 +24,11 @@ pub(crate) fn open(
     canceller: &Canceller,
 ) -> PyResult<(Node, Option<String>)> {
     let py = params.py();
-    for name in [
-        "checkpoint_bytes",
-        "cluster",
-        "durable",
-        "fields_by_name",
-        "former_key",
-        "key",
-        "shared",
-        "sweeping",
-    ] {
-        if params.contains(name)? {
-            let message = format!("a node from a settings file has no parameter {name}");
-            return Err(error(py, "ParameterError", message));
-        }
-    }
+    let mut given = Given::default();
+    options::read(&mut given, Place::OpenNode, params)?;
     let mut settings = Settings::from_file(file).or_raise(py)?;
-    if settings.is_given("memory") && params.contains("segment_size_bytes")? {
-        return Err(settings
-            .refuse("memory", "give this or segment_size_bytes, not both")
-            .raise(py));
-    }
+    settings.expect_none_of(&given).or_raise(py)?;
+    given.fill(Interface::Python, Way::BesideFile);
     let log = settings.take_log();
     if log.is_json {
         let why = "a Python program formats its log with the module logging; leave out the key";
@@ -52,7 +37,7 @@ pub(crate) fn open(
     let schema = dictionary.map(|dictionary| quorate::Dictionary::clone(&dictionary.schema));
     let mut program = schema
         .map_or_else(Program::default, Program::new)
-        .with_database(options::parse(params)?.database)
+        .with_database(given.database(DatabaseParams::default().with_half_of_memory()))
         .with_startup(&Startup::from(canceller.clone()));
     if let Some(tree) = tree_options(params)? {
         program = program.with_tree(tree);

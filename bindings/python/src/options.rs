@@ -1,293 +1,103 @@
-//! Parses the options for opening a database. Python uses the field names of the library's
-//! parameters.
+//! Gives Python's keywords to the library's table of settings. Only the values that no other
+//! interface has are read here: callbacks, ranked nodes, dicts, and times in seconds.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyDict, PyString, PyTuple};
-use quorate::{
-    ClusterNodeParams, ClusterParams, DatabaseParams, Durability, NetworkType, Options, TlsParams,
-    UserRole, VerifyMode,
+use quorate::settings::table::{
+    self, DURABILITY, FIELDS_BY_NAME, FOLDER, TIMEOUT_MS, TLS, USER_SECRET, VERIFY_MODE,
 };
+use quorate::settings::{Given, Interface, Kind, Setting, Value, Way};
+use quorate::{ClusterNodeParams, ClusterParams, DatabaseParams, Options, SettingError, UserRole};
 
-use crate::callbacks;
-use crate::errors::error;
-use crate::keys::Keys;
-use crate::waiting::PyCanceller;
+use crate::errors::{OrRaise, Raise, error};
+use crate::waiting::{PyCanceller, limit_of};
+use crate::{callbacks, keys};
 
-/// Sets the field that a name stands for, if it is one of these.
-macro_rules! set {
-    ($params:expr, $name:expr, $value:expr, [$($field:ident),* $(,)?]) => {
-        match $name {
-            $(stringify!($field) => { $params.$field = take($name, $value)?; true })*
-            _ => false,
-        }
-    };
+/// The call, or the dict, in which a keyword stands.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Place {
+    Open,
+    Cluster,
+    Tls,
+    OpenNode,
+    Visit,
+    Attach,
 }
 
-pub(crate) fn parse(given: &Bound<'_, PyDict>) -> PyResult<Options> {
-    let mut options = Options::default();
-    let (mut fields_by_name, mut checkpoint_bytes) = (false, None);
-    let mut database = DatabaseParams::default().with_half_of_memory();
-    for (name, value) in given {
+/// The options of `open` and `restore`.
+pub(crate) fn parse(keywords: &Bound<'_, PyDict>) -> PyResult<Options> {
+    let mut given = Given::default();
+    read(&mut given, Place::Open, keywords)?;
+    if !given.has(FOLDER) {
+        given.retain(|setting| setting != FIELDS_BY_NAME); // `exdb` gives it to all databases
+    }
+    let mut options = Options::from(DatabaseParams::default().with_half_of_memory());
+    let Some(cluster) = keywords.get_item("cluster")?.filter(|it| !it.is_none()) else {
+        given.fill(Interface::Python, Way::Alone);
+        return given.options(options).or_raise(keywords.py());
+    };
+    let cluster = cluster.cast::<PyDict>()?;
+    read(&mut given, Place::Cluster, cluster)?;
+    given.fill(Interface::Python, Way::Node);
+    options = options.cluster(ClusterParams::new(0, nodes(cluster)?));
+    options = given.options(options).or_raise(keywords.py())?;
+    options.cluster = options.cluster.map(|it| with_callbacks(it, cluster)).transpose()?;
+    Ok(options)
+}
+
+/// Adds all keywords of a dict.
+pub(crate) fn read(given: &mut Given, place: Place, keywords: &Bound<'_, PyDict>) -> PyResult<()> {
+    for (name, value) in keywords {
         let name: String = name.extract()?;
-        match name.as_str() {
-            "coordination" => {}       // read by `zookeeper::tree_options`
-            "key" | "former_key" => {} // read below
-            "cluster" if value.is_none() => {}
-            "cluster" => options = options.cluster(cluster(value.cast::<PyDict>()?)?),
-            "durable" if value.is_none() => {}
-            "durable" => options = options.durable(durability(&value)?),
-            "shared" if value.is_none() => {}
-            "shared" => options = options.shared_later(&take::<String>("shared", &value)?),
-            "sweeping" => options = options.sweeping(take("sweeping", &value)?),
-            "fields_by_name" => fields_by_name = take("fields_by_name", &value)?,
-            "checkpoint_bytes" => checkpoint_bytes = take("checkpoint_bytes", &value)?,
-            "segment_size_bytes" => {
-                database = database.with_segment_size_bytes(take("segment_size_bytes", &value)?);
-            }
-            name => {
-                let is_known = set!(
-                    database,
-                    name,
-                    &value,
-                    [history_bytes, max_connections, transaction_limit_ms,]
-                );
-                if !is_known {
-                    return Err(unknown(given.py(), name));
-                }
-            }
-        }
-    }
-    let keys = Keys::of(given)?;
-    if let Some(durability) = &mut options.durability {
-        durability.fields_by_name = fields_by_name;
-        (durability.key, durability.former_key) = (keys.key, keys.former);
-    } else if keys.key.is_some() {
-        let why = "key encrypts a folder, and memory stays plain; give durable, or leave it out";
-        return Err(error(given.py(), "ParameterError", why));
-    }
-    if let Some(bytes) = checkpoint_bytes {
-        let Some(durability) = options.durability.take() else {
-            let why = "checkpoint_bytes is for a database on disk; give durable, or leave it out";
-            return Err(error(given.py(), "ParameterError", why.to_owned()));
-        };
-        options = options.durable(durability.checkpoint_bytes(bytes));
-    }
-    Ok(options.database(database))
-}
-
-/// A folder, or a folder and the milliseconds of commits that a power cut may lose.
-fn durability(given: &Bound<'_, PyAny>) -> PyResult<Durability> {
-    let wrong = |why: &str| error(given.py(), "ParameterError", format!("durable {why}"));
-    let (folder, every_ms) = match given.cast::<PyTuple>() {
-        Ok(pair) if pair.len() == 2 => (pair.get_item(0)?, Some(pair.get_item(1)?)),
-        Ok(_) => return Err(wrong("is a folder, or a pair of a folder and milliseconds")),
-        Err(_) => (given.clone(), None),
-    };
-    let folder: PathBuf = take("durable", &folder)?;
-    if folder.as_os_str().is_empty() {
-        return Err(wrong("is empty; name a folder, \".\" is the one that the program runs in"));
-    }
-    let Some(every_ms) = every_ms else { return Ok(Durability::sync(folder)) };
-    let every_ms: u64 = every_ms.extract().map_err(|_| {
-        wrong(&format!("has {every_ms} as the time that a power cut may lose: give whole ms"))
-    })?;
-    Ok(Durability::every(folder, Duration::from_millis(every_ms)))
-}
-
-fn cluster(given: &Bound<'_, PyDict>) -> PyResult<ClusterParams> {
-    let py = given.py();
-    let must = |name: &str| {
-        let missing = || error(py, "ParameterError", format!("a cluster needs {name}"));
-        given.get_item(name)?.ok_or_else(missing)
-    };
-    let nodes: Vec<(String, u32)> = take("nodes", &must("nodes")?)?;
-    let nodes = nodes.into_iter().map(|(addr, rank)| ClusterNodeParams::new(addr).with_qrank(rank));
-    let mut params = ClusterParams::new(take("node_id", &must("node_id")?)?, nodes.collect());
-    let mut quorum_limit_ms = params.quorum_callback_limit_ms;
-    if let Some(limit) = given.get_item("quorum_callback_limit_ms")? {
-        quorum_limit_ms = take("quorum_callback_limit_ms", &limit)?;
-    }
-    for (name, value) in given {
-        let name: String = name.extract()?;
-        let is_known = match name.as_str() {
-            "node_id" | "nodes" | "quorum_callback_limit_ms" => true,
-            "tls" | "notify_callback" | "quorum_callback" | "canceller" | "listen" | "secret"
-            | "former_secret"
-                if value.is_none() =>
+        match (place, name.as_str()) {
+            // Read by `zookeeper::tree_options`, `parse`, `nodes` and `with_callbacks`.
+            (Place::Open | Place::OpenNode, "coordination")
+            | (Place::Open, "cluster")
+            | (Place::Cluster, "nodes" | "notify_callback" | "quorum_callback" | "canceller") => {}
+            (Place::Open, "durable") => durable(given, &value)?,
+            (Place::Cluster, "role_secrets") => role_secrets(given, &value)?,
+            (Place::Cluster | Place::Visit, "tls") => tls(given, place, &value)?,
+            (Place::Cluster | Place::Visit, "secret")
+                if value.is(PyBool::new(value.py(), true)) =>
             {
-                true
+                put(given, USER_SECRET, "secret", Value::Switch(true)).or_raise(value.py())?;
             }
-            "secret" | "former_secret" | "secret_optional" | "role_secrets" => {
-                params = with_secrets(params, &name, &value)?;
-                true
+            (Place::Visit, "timeout") if value.is_none() => {}
+            (Place::Visit | Place::Attach, "timeout") => {
+                let limit = limit_of(value.py(), take("timeout", &value)?)?;
+                let ms = Value::Number(limit.as_millis().try_into().unwrap_or(u64::MAX));
+                put(given, TIMEOUT_MS, "timeout", ms).or_raise(value.py())?;
             }
-            "listen" => {
-                params = params.with_listen(take::<String>(&name, &value)?);
-                true
-            }
-            "nw_type" => {
-                params.nw_type = network(&value)?;
-                true
-            }
-            "notify_callback" => {
-                params = callbacks::notify(params, value.unbind());
-                true
-            }
-            "quorum_callback" => {
-                params = callbacks::quorum(params, quorum_limit_ms, value.unbind());
-                true
-            }
-            "canceller" => {
-                let canceller = value.cast::<PyCanceller>().map_err(|_| {
-                    error(py, "ParameterError", format!("canceller is {value}, no Canceller"))
-                })?;
-                params.canceller = Some(canceller.get().0.clone());
-                true
-            }
-            "tls" => {
-                params.tls = Some(tls(&value)?);
-                true
-            }
-            name => set_number(&mut params, name, &value)?,
-        };
-        if !is_known {
-            return Err(unknown(py, &name));
+            (_, name) => set(given, place, name, &value)?,
         }
     }
-    Ok(params)
+    Ok(())
 }
 
-/// Sets one of the fields about secrets.
-fn with_secrets(
-    params: ClusterParams,
+/// Adds a keyword that the table knows. None leaves the setting out.
+pub(crate) fn set(
+    given: &mut Given,
+    place: Place,
     name: &str,
     value: &Bound<'_, PyAny>,
-) -> PyResult<ClusterParams> {
-    Ok(match name {
-        "secret_optional" => params.with_secret_optional(take(name, value)?),
-        "role_secrets" => {
-            let wrong = |why: String| error(value.py(), "ParameterError", format!("{name}: {why}"));
-            let roles = value.cast::<PyDict>().map_err(|_| wrong("give a dict by role".into()))?;
-            roles.iter().try_fold(params, |params, (role, secret)| {
-                let role =
-                    role.to_string().parse::<UserRole>().map_err(|why| wrong(why.to_string()));
-                PyResult::Ok(params.with_role_secret(role?, hidden(name, &secret)?))
-            })?
-        }
-        "former_secret" => params.with_former_secret(hidden(name, value)?),
-        _ if value.is(PyBool::new(value.py(), true)) => params.with_secret(quorate::user_secret()),
-        _ => params.with_secret(hidden(name, value)?),
-    })
-}
-
-fn network(given: &Bound<'_, PyAny>) -> PyResult<NetworkType> {
-    match take::<String>("nw_type", given)?.as_str() {
-        "TCP" => Ok(NetworkType::Tcp),
-        "MPI" => Ok(NetworkType::Mpi),
-        other => {
-            let message = format!("nw_type is {other:?}, not \"TCP\" or \"MPI\"");
-            Err(error(given.py(), "ParameterError", message))
-        }
-    }
-}
-
-/// Sets a field that holds a number or a truth value; false if there is no such field.
-fn set_number(params: &mut ClusterParams, name: &str, value: &Bound<'_, PyAny>) -> PyResult<bool> {
-    Ok(set!(
-        params,
-        name,
-        value,
-        [
-            connect_timeout_ms,
-            connect_interval_ms,
-            socket_send_buf_bytes,
-            socket_recv_buf_bytes,
-            keep_alive_time_s,
-            keep_alive_probes,
-            window_bytes,
-            window_transactions,
-            window_timeout_ms,
-            election_timeout_ms,
-            heartbeat_ms,
-            commit_limit_ms,
-            stop_limit_ms,
-            departed_after_ms,
-            accept_loss_after_ms,
-            sync_msg_size_bytes,
-            sync_msg_objects,
-            sync_rate_bytes_per_s,
-            cluster_send_buf_bytes,
-            max_guests,
-            cluster_recv_buf_bytes,
-            compression_from_bytes,
-            log_keep_bytes,
-            conn_pool_factor,
-            debug_output,
-            insecure,
-        ]
-    ))
-}
-
-pub(crate) fn tls(given: &Bound<'_, PyAny>) -> PyResult<TlsParams> {
-    let py = given.py();
-    // The value is not shown: it may be a key.
-    let given = given.cast::<PyDict>().map_err(|_| {
-        PyTypeError::new_err("tls must be a dict of cert_file_pem, pkey_file_pem and ca_file_pem")
-    })?;
-    let file = |name: &str| {
-        let missing = || error(py, "ParameterError", format!("TLS needs {name}"));
-        let value = given.get_item(name)?.ok_or_else(missing)?;
-        value
-            .extract::<PathBuf>()
-            .or_else(|_| hidden(name, &value).map(|text| PathBuf::from(OsString::from_vec(text))))
+) -> PyResult<()> {
+    let py = value.py();
+    let Some((setting, name)) = table::find(name) else {
+        return Err(error(py, "ParameterError", format!("there is no parameter {name}")));
     };
-    let (own, key) = (file("cert_file_pem")?, file("pkey_file_pem")?);
-    let mut params = TlsParams::new(own, key, file("ca_file_pem")?);
-    for (name, value) in given {
-        let name: String = name.extract()?;
-        let is_known = match name.as_str() {
-            "cert_file_pem" | "pkey_file_pem" | "ca_file_pem" => true,
-            "verify_mode" if value.eq("pinned")? => {
-                params.verify_mode = VerifyMode::Pinned;
-                true
-            }
-            "verify_mode" => {
-                params.verify_mode = if take::<u32>(&name, &value)? == 0 {
-                    VerifyMode::None
-                } else {
-                    VerifyMode::Mutual
-                };
-                true
-            }
-            "cipher_list" if value.is_none() => true,
-            "cipher_list" => {
-                let names = hidden(&name, &value)?;
-                params.cipher_list = Some(String::from_utf8_lossy(&names).into_owned());
-                true
-            }
-            name => set!(params, name, &value, [verify_depth, max_cert_list_bytes]),
-        };
-        if !is_known {
-            return Err(unknown(py, &name));
-        }
+    if !place.takes(setting) {
+        let why = format!("there is no parameter {name} here; {}", place.advice(setting));
+        return Err(error(py, "ParameterError", why));
     }
-    Ok(params)
-}
-
-pub(crate) fn take<'py, T: for<'a> FromPyObject<'a, 'py, Error = PyErr>>(
-    name: &str,
-    value: &Bound<'py, PyAny>,
-) -> PyResult<T> {
-    value.extract().map_err(|problem: PyErr| {
-        let py = value.py();
-        error(py, "ParameterError", format!("{name} is {value}: {}", problem.value(py)))
-    })
+    if value.is_none() {
+        return Ok(());
+    }
+    put(given, setting, name, convert(setting, name, value)?).or_raise(py)
 }
 
 /// Text or bytes that are, or may by mistake be, a key or a secret: no error shows them.
@@ -302,6 +112,190 @@ pub(crate) fn hidden(name: &str, value: &Bound<'_, PyAny>) -> PyResult<Vec<u8>> 
     })
 }
 
-pub(crate) fn unknown(py: Python<'_>, name: &str) -> PyErr {
-    error(py, "ParameterError", format!("there is no parameter {name}"))
+impl Place {
+    fn takes(self, setting: &Setting) -> bool {
+        match self {
+            _ if setting.in_python.is_some() => false,
+            _ if setting.is_of_tls() => self == Place::Tls,
+            Place::Tls => false,
+            Place::Open => setting.is_for(Way::Alone),
+            Place::Cluster => setting.is_for(Way::Node) && !setting.is_for(Way::Alone),
+            Place::OpenNode => setting.is_for(Way::BesideFile),
+            Place::Visit => setting.is_for(Way::Guest),
+            Place::Attach => setting.is_for(Way::Worker),
+        }
+    }
+
+    /// Where a setting belongs that this place does not take.
+    fn advice(self, setting: &Setting) -> String {
+        if self == Place::OpenNode && setting.is_for(Way::File) {
+            return "write it into the settings file".to_owned();
+        }
+        let places = [
+            (Place::Open, "quorate.open"),
+            (Place::Cluster, "quorate.Cluster"),
+            (Place::Tls, "the dict tls"),
+            (Place::Visit, "quorate.visit"),
+        ];
+        match (setting.in_python, places.iter().find(|(place, _)| place.takes(setting))) {
+            (Some(instead), _) => format!("Python has {instead}"),
+            (None, Some((_, call))) => format!("it belongs to {call}"),
+            (None, None) => "it belongs to the settings file of quorate.open_node".to_owned(),
+        }
+    }
+}
+
+impl Raise for SettingError {
+    fn raise(self, py: Python<'_>) -> PyErr {
+        error(py, "ParameterError", self.to_string().replace("give folder", "give durable"))
+    }
+}
+
+/// Keywords have no order, so two names of one setting are a mistake.
+fn put(
+    given: &mut Given,
+    setting: &'static Setting,
+    name: &'static str,
+    value: Value,
+) -> Result<(), SettingError> {
+    given.expect_no_rival(setting, name)?;
+    given.put(setting, name, value)
+}
+
+fn convert(setting: &Setting, name: &str, value: &Bound<'_, PyAny>) -> PyResult<Value> {
+    let parse = |text: &str| {
+        let parsed = setting.kind.parse(name, text);
+        parsed.map_err(|why| error(value.py(), "ParameterError", format!("{name}: {why}")))
+    };
+    Ok(match setting.kind {
+        Kind::Switch => Value::Switch(take(name, value)?),
+        Kind::Count(..) => Value::Number(take::<u32>(name, value)?.into()),
+        Kind::Size(..) | Kind::Time(..) if Kind::is_unit_in(name) => {
+            Value::Number(take(name, value)?)
+        }
+        Kind::Size(..) if !value.is_instance_of::<PyString>() => Value::Number(take(name, value)?),
+        // A bare number could mean seconds or milliseconds, and the parser says so.
+        Kind::Size(..) | Kind::Time(..) | Kind::SyncOrTime(..) => parse(&value.to_string())?,
+        Kind::Word(_) if setting == VERIFY_MODE && !value.is_instance_of::<PyString>() => {
+            parse(if take::<u32>(name, value)? == 0 { "none" } else { "mutual" })?
+        }
+        Kind::Word(words) => {
+            let word: String = take(name, value)?;
+            let wrong = format!("{name} is {word:?}, none of {}", words.join(", "));
+            parse(&word).map_err(|_| error(value.py(), "ParameterError", wrong))?
+        }
+        Kind::Names | Kind::Addresses => Value::List(take(name, value)?),
+        Kind::File | Kind::Files | Kind::Folder => Value::Paths(vec![path(name, value)?]),
+        Kind::Secret => Value::Secret(hidden(name, value)?),
+        Kind::Key => Value::Key(keys::parse_given(name, value)?),
+        _ => parse(&String::from_utf8_lossy(&hidden(name, value)?))?,
+    })
+}
+
+/// The files of TLS may be given as their text, so no error shows the value.
+fn path(name: &str, value: &Bound<'_, PyAny>) -> PyResult<PathBuf> {
+    let text = || hidden(name, value).map(|text| OsString::from_vec(text).into());
+    let path: PathBuf = value.extract().or_else(|_| text())?;
+    if path.as_os_str().is_empty() {
+        let why = format!("{name} is empty; give a path, \".\" is where the program runs");
+        return Err(error(value.py(), "ParameterError", why));
+    }
+    Ok(path)
+}
+
+/// A folder, or a folder and the milliseconds of commits that a power cut may lose.
+fn durable(given: &mut Given, value: &Bound<'_, PyAny>) -> PyResult<()> {
+    let py = value.py();
+    let wrong = |why: &str| error(py, "ParameterError", format!("durable {why}"));
+    let folder = match value.cast::<PyTuple>() {
+        _ if value.is_none() => return Ok(()),
+        Ok(pair) if pair.len() == 2 => {
+            let time = pair.get_item(1)?;
+            let ms = time.extract().map_err(|_| {
+                wrong(&format!("has {time} as the time that a power cut may lose: give whole ms"))
+            })?;
+            put(given, DURABILITY, "durable", Value::Number(ms)).or_raise(py)?;
+            pair.get_item(0)?
+        }
+        Ok(_) => return Err(wrong("is a folder, or a pair of a folder and milliseconds")),
+        Err(_) => value.clone(),
+    };
+    put(given, FOLDER, "durable", convert(FOLDER, "durable", &folder)?).or_raise(py)
+}
+
+fn role_secrets(given: &mut Given, value: &Bound<'_, PyAny>) -> PyResult<()> {
+    let py = value.py();
+    let wrong = |why: String| error(py, "ParameterError", format!("role_secrets: {why}"));
+    for (role, secret) in value.cast::<PyDict>().map_err(|_| wrong("give a dict by role".into()))? {
+        let role = role.to_string().parse::<UserRole>().map_err(|why| wrong(why.to_string()))?;
+        let (setting, _) = table::find(&format!("{role}_secret")).expect("each role has a row");
+        let secret = Value::Secret(hidden("role_secrets", &secret)?);
+        put(given, setting, "role_secrets", secret).or_raise(py)?;
+    }
+    Ok(())
+}
+
+/// A dict of files, or a node's folder of them.
+fn tls(given: &mut Given, place: Place, value: &Bound<'_, PyAny>) -> PyResult<()> {
+    let Ok(files) = value.cast::<PyDict>() else {
+        let is_folder = value.extract::<PathBuf>().is_ok_and(|path| path.is_dir());
+        return match place {
+            _ if value.is_none() => Ok(()),
+            Place::Cluster if is_folder => set(given, place, TLS.name, value),
+            // The value is not shown: it may be a key.
+            _ => Err(PyTypeError::new_err(
+                "tls must be a dict of cert_file_pem, pkey_file_pem and ca_file_pem, or for a \
+                 node a folder that exists",
+            )),
+        };
+    };
+    for name in ["cert_file_pem", "pkey_file_pem", "ca_file_pem"] {
+        if files.get_item(name)?.is_none_or(|file| file.is_none()) {
+            return Err(error(value.py(), "ParameterError", format!("TLS needs {name}")));
+        }
+    }
+    read(given, Place::Tls, files)
+}
+
+fn nodes(cluster: &Bound<'_, PyDict>) -> PyResult<Vec<ClusterNodeParams>> {
+    let must = |name: &str| {
+        let missing = || error(cluster.py(), "ParameterError", format!("a cluster needs {name}"));
+        cluster.get_item(name)?.filter(|value| !value.is_none()).ok_or_else(missing)
+    };
+    must("node_id")?;
+    let nodes: Vec<(String, u32)> = take("nodes", &must("nodes")?)?;
+    Ok(nodes
+        .into_iter()
+        .map(|(addr, rank)| ClusterNodeParams::new(addr).with_qrank(rank))
+        .collect())
+}
+
+fn with_callbacks(
+    mut params: ClusterParams,
+    cluster: &Bound<'_, PyDict>,
+) -> PyResult<ClusterParams> {
+    let get = |name| PyResult::Ok(cluster.get_item(name)?.filter(|value| !value.is_none()));
+    if let Some(callback) = get("notify_callback")? {
+        params = callbacks::notify(params, callback.unbind());
+    }
+    if let Some(callback) = get("quorum_callback")? {
+        let limit_ms = params.quorum_callback_limit_ms;
+        params = callbacks::quorum(params, limit_ms, callback.unbind());
+    }
+    if let Some(value) = get("canceller")? {
+        let wrong =
+            || error(value.py(), "ParameterError", format!("canceller is {value}, no Canceller"));
+        params.canceller = Some(value.cast::<PyCanceller>().map_err(|_| wrong())?.get().0.clone());
+    }
+    Ok(params)
+}
+
+fn take<'py, T: for<'a> FromPyObject<'a, 'py, Error = PyErr>>(
+    name: &str,
+    value: &Bound<'py, PyAny>,
+) -> PyResult<T> {
+    value.extract().map_err(|problem: PyErr| {
+        let py = value.py();
+        error(py, "ParameterError", format!("{name} is {value}: {}", problem.value(py)))
+    })
 }

@@ -2,25 +2,17 @@
 
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
+use quorate::settings::{Given, Interface, Way};
 use quorate::{AttachError, AttachOptions, WorkerInfo};
 
-use crate::errors::{Raise, detailed, error};
-use crate::options::{take, unknown};
-use crate::waiting::limit_of;
+use crate::errors::{OrRaise, Raise, detailed, error};
+use crate::options::{self, Place};
 
-pub(crate) fn options(given: &Bound<'_, PyDict>) -> PyResult<AttachOptions> {
-    let (py, mut options) = (given.py(), AttachOptions::default());
-    for (name, value) in given {
-        let name: String = name.extract()?;
-        options = match name.as_str() {
-            "timeout" => options.with_timeout(limit_of(py, take(&name, &value)?)?),
-            "read_only" => options.with_read_only(take(&name, &value)?),
-            "max_connections" => options.with_max_connections(take(&name, &value)?),
-            "transaction_limit_ms" => options.with_transaction_limit_ms(take(&name, &value)?),
-            name => return Err(unknown(py, name)),
-        };
-    }
-    Ok(options)
+pub(crate) fn options(keywords: &Bound<'_, PyDict>) -> PyResult<AttachOptions> {
+    let mut given = Given::default();
+    options::read(&mut given, Place::Attach, keywords)?;
+    given.fill(Interface::Python, Way::Worker);
+    given.worker().or_raise(keywords.py())
 }
 
 pub(crate) fn info<'py>(py: Python<'py>, worker: &WorkerInfo) -> PyResult<Bound<'py, PyDict>> {

@@ -22,7 +22,8 @@ from quorate.testing import LocalCluster
 
 SRC = Path(__file__).parents[1] / "src"
 #: Every word of the extension's sources that could be the name of an option.
-SOURCES = [SRC / "options.rs", SRC / "guests.rs", SRC / "zookeeper/options.rs"]
+TABLE = SRC.parents[2] / "cluster/src/params/table.rs"
+SOURCES = [TABLE, SRC / "options.rs", SRC / "zookeeper/options.rs"]
 WORDS = {word for file in SOURCES for word in re.findall(r"[a-z][a-z_]+", file.read_text())}
 HERE = "127.0.0.1:0"
 PEM = {"cert_file_pem": "a", "pkey_file_pem": "a", "ca_file_pem": "a"}
@@ -47,7 +48,11 @@ CALLS: dict[Any, Callable[[quorate.Database, Any], object]] = {
     options.ServerTls: lambda db, given: db.serve_zookeeper(HERE, tls=STORES | given),
 }
 #: The other arguments of these calls.
-ARGUMENTS = {*"self name schema cluster durable coordination shared address node_id nodes".split()}
+ARGUMENTS = {*"self name schema cluster durable folder coordination shared address".split()}
+ARGUMENTS |= {"node_id", "nodes"}
+#: For options that do not take just any text.
+TEXTS = {"memory": "1GiB", "durability": "sync", "tls": "a-folder"}
+TEXTS |= dict.fromkeys(["election_timeout", "accept_loss_after"], "1s")
 
 
 def samples(hint: Any) -> list[Any]:
@@ -80,6 +85,9 @@ def test_the_typed_options_are_those_that_the_extension_takes(
     typed: Any, tree_db: quorate.Database, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))  # for `secret=True`
+    monkeypatch.chdir(tmp_path)
+    Path("a").write_text("a" * 64)  # a key, and a secret
+    Path("a-folder").mkdir()
     call, hints = CALLS[typed], get_type_hints(typed)
 
     def refusal(name: str, value: object) -> str:
@@ -93,6 +101,10 @@ def test_the_typed_options_are_those_that_the_extension_takes(
     assert taken == {*hints}
     for name, hint in hints.items():
         for value in samples(hint):
+            if isinstance(value, str | Path) and name in TEXTS:
+                value = type(value)(TEXTS[name])
+            elif isinstance(value, str) and name.endswith("_file"):
+                value = "a"
             assert "the_end" in refusal(name, value), (name, value)
 
 

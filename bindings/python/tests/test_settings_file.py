@@ -6,6 +6,7 @@ import logging
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
+from typing import Any
 from urllib.request import urlopen
 
 import pytest
@@ -79,6 +80,47 @@ def test_a_program_gets_the_ports_of_its_file_and_reads_it_again(tmp_path: Path)
         quorate.open_node(settings(tmp_path, lisen=1), SCHEMA)
     with pytest.raises(quorate.ParameterError, match="log_format"):
         quorate.open_node(settings(tmp_path, log_format="json"), SCHEMA)
+
+
+def test_python_takes_the_names_of_the_file(tmp_path: Path) -> None:
+    node, secret = address(), tmp_path / "secret"
+    secret.write_text(SECRET)
+    cluster = quorate.Cluster(0, [node], secret_file=secret, election_timeout="1s", max_guests=1)
+    name = f"names-{free_port()}"
+    with quorate.open(
+        "shop", SCHEMA, cluster=cluster, folder=tmp_path / "data", memory="10MiB", share=name
+    ) as db:
+        assert db.statistics()["allowed_bytes"] < 10 << 20 and (tmp_path / "data/log").exists()
+        quorate.attach(name).close()
+        with quorate.visit(node, secret_file=secret):
+            with pytest.raises(quorate.OpenError, match="max_guests is 1"):
+                quorate.visit(node, secret=SECRET)
+
+
+@pytest.mark.parametrize(
+    ("options", "words"),
+    [
+        ({"memory": "1GiB", "segment_size_bytes": 1 << 30}, "or memory, not both"),
+        ({"durable": "a", "folder": "b"}, "not both"),
+        ({"folder": "a", "durability": 100}, "is no time"),
+        ({"durability": "100ms"}, "give durable"),
+        ({"max_guests": 1}, "belongs to quorate.Cluster"),
+        ({"backup_folder": "a"}, "belongs to the settings file"),
+        ({"status": "127.0.0.1:1"}, "serve_status"),
+    ],
+)
+def test_a_setting_is_kept_or_refused(options: dict[str, Any], words: str) -> None:
+    with pytest.raises(quorate.ParameterError, match=words):
+        quorate.open("shop", SCHEMA, **options)
+
+
+def test_a_setting_stands_in_the_file_or_in_the_call(tmp_path: Path) -> None:
+    file = settings(tmp_path, listen=address(), max_connections=1)
+    with pytest.raises(quorate.ParameterError, match=r"line 4: max_connections: .* not both"):
+        quorate.open_node(file, SCHEMA, max_connections=2)
+    with quorate.open_node(file, SCHEMA) as db, db.transaction():
+        with pytest.raises(quorate.BusyError, match="max_connections"):
+            db.transaction()
 
 
 def test_an_asynchronous_program_opens_the_file_too(tmp_path: Path) -> None:

@@ -18,7 +18,7 @@ use self::options::{Action, ActionOptions, BackupOptions, Keys};
 use crate::key::{self, KeyFile};
 use crate::output;
 use crate::report::{self, Done, at};
-use crate::source::{self, of_node};
+use crate::source::of_node;
 
 /// Runs a subcommand of `quorate backup`.
 pub(crate) fn run(options: &ActionOptions) -> u8 {
@@ -51,7 +51,7 @@ pub(crate) fn run(options: &ActionOptions) -> u8 {
 
 /// Whether `--attach`, `--node` or its environment variable names a running database.
 pub(crate) fn has_node(options: &BackupOptions) -> bool {
-    options.attach.is_some() || source::address(&options.node).is_some()
+    options.attach.is_some() || options.node.named().is_some()
 }
 
 /// Reads a database alone, or a contradicted node. The folder of any other node may lack commits,

@@ -3,6 +3,7 @@
 //! Each command connects to one node as an admin client, sends a request, and shows the answer. The
 //! cluster defines the requests and their meaning; this module only formats words and tables.
 
+mod choice;
 mod member;
 mod recover;
 mod revoke;
@@ -22,6 +23,7 @@ use quorate::{
 use serde::Serialize;
 
 use crate::output::{self, to_json};
+pub(crate) use choice::{addresses, choose};
 pub(crate) use member::{MemberOptions, member};
 pub(crate) use recover::{RecoverOptions, recover};
 pub(crate) use revoke::{RevokeOptions, revoke};
@@ -75,6 +77,11 @@ impl Reach {
         let given = [&self.ca, &self.cert, &self.key].map(Option::is_some);
         given == [true; 3] || given == [false; 3]
     }
+
+    /// For a question that a working node answers at once.
+    fn briefly(&self) -> Self {
+        Self { timeout: self.timeout.min(CONNECT_LIMIT.as_secs()), ..self.clone() }
+    }
 }
 
 /// Why a command failed.
@@ -119,8 +126,12 @@ impl Failure {
     }
 }
 
-/// Connects to a node.
-fn connect(addr: &str, reach: &Reach) -> Result<AdminClient, Failure> {
+/// Connects to a node, or to one of several with commas between.
+fn connect(list: &str, reach: &Reach) -> Result<AdminClient, Failure> {
+    dial(choose(list, reach).map_err(|error| Failure { error, may_still_happen: false })?, reach)
+}
+
+fn dial(addr: &str, reach: &Reach) -> Result<AdminClient, Failure> {
     let timeout = Duration::from_secs(reach.timeout);
     let credentials =
         credentials(reach).map_err(|error| Failure { error, may_still_happen: false })?;
@@ -184,7 +195,7 @@ fn ask_change(
     let Some(member) = members.into_iter().find(|member| member.info.node_id == leader) else {
         return Err(Failure::refused(&error));
     };
-    let mut leader = connect(&member.info.addr, reach)?;
+    let mut leader = dial(&member.info.addr, reach)?;
     match leader.request(request).map_err(|error| Failure::after(&error))? {
         AdminAnswer::Refused(error) => Err(Failure::refused(&error)),
         answer => Ok(answer),

@@ -7,7 +7,7 @@ use clap::builder::BoolishValueParser;
 use quorate::{AdminAnswer, AdminRequest, ClusterStatus, Recovery};
 use serde::Serialize;
 
-use super::{Failure, Reach, ask_change, ask_status, connect, to_json};
+use super::{Failure, Reach, ask_change, ask_status, choice, dial, to_json};
 use crate::{SUCCESS, output};
 
 /// The word that the user must type, too long to be typed by accident.
@@ -53,14 +53,19 @@ pub(crate) fn recover(options: &RecoverOptions) -> u8 {
 }
 
 fn run(options: &RecoverOptions) -> Result<String, Failure> {
-    let status = ask_status(&mut connect(&options.from, &options.reach)?)?;
+    if choice::addresses(&options.from).len() > 1 {
+        let error = "nothing was changed: the survivor decides which commits are lost, so name one \
+                     node; choose the one whose status has the greatest index";
+        return Err(Failure { error: error.to_owned(), may_still_happen: false });
+    }
+    let status = ask_status(&mut dial(&options.from, &options.reach)?)?;
     refuse_if_removed(&status, &options.reach)?;
     if !options.yes {
         output::note(&warning(&status, &options.from));
         confirm()?;
     }
     // The node closes a connection that has been idle for long.
-    let mut client = connect(&options.from, &options.reach)?;
+    let mut client = dial(&options.from, &options.reach)?;
     let recovery = match ask_change(&mut client, &AdminRequest::Recover, &options.reach)? {
         AdminAnswer::Recovered(recovery) => recovery,
         other => return Err(Failure::unexpected(&other)),
@@ -78,7 +83,7 @@ fn refuse_if_removed(own: &ClusterStatus, reach: &Reach) -> Result<(), Failure> 
     };
     let witness = thread::scope(|scope| {
         let missed = own.members.iter().filter(|member| !member.connected);
-        let ask = |addr| move || ask_status(&mut connect(addr, reach).ok()?).ok();
+        let ask = |addr| move || ask_status(&mut dial(addr, reach).ok()?).ok();
         let asked: Vec<_> = missed.map(|member| scope.spawn(ask(&member.info.addr))).collect();
         asked.into_iter().filter_map(|asked| asked.join().ok()?).find(has_removed)
     });

@@ -81,9 +81,8 @@ impl clap::FromArgMatches for Flags {
 }
 
 fn flag(key: &'static Key) -> Arg {
-    let flag =
-        Arg::new(key.name).long(&*key.flag().leak()).value_name(key.placeholder).help(key.help);
-    let flag = flag.action(ArgAction::Set).help_heading("Settings");
+    let flag = Arg::new(key.name).long(&*key.flag().leak()).value_name(key.placeholder);
+    let flag = flag.action(ArgAction::Set).help(key.flag_help()).help_heading(key.topic());
     match key.placeholder {
         _ if key.is_switch() => {
             flag.num_args(0..=1).require_equals(true).default_missing_value("true")

@@ -64,7 +64,7 @@ pub(crate) fn open(source: &Source, coming: Option<&str>) -> Result<Opened, Fail
     source.expect_no_idle_key()?;
     let mut source = source.clone();
     let is_guest = source.db.is_none() && source.attach.is_none() && source.schema.is_none();
-    if let Some(address) = source::address(&source.node).filter(|_| is_guest) {
+    if is_guest && let Some(address) = source::address(&source.node) {
         let options = source.node.guest_options()?.with_classes([""; 0]);
         let empty = Database::visit(&address, options).map_err(Failure::new)?;
         let lag = source::catch_up(&empty);

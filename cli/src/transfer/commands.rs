@@ -53,7 +53,7 @@ fn destination(source: &Source, options: &ImportOptions) -> Result<Database, Fai
     source.expect_no_idle_key()?;
     let mut source = source.clone();
     let is_guest = source.db.is_none() && source.attach.is_none() && !source.read_only;
-    if let Some(address) = source::address(&source.node).filter(|_| is_guest) {
+    if is_guest && let Some(address) = source::address(&source.node) {
         let guest = source.node.guest_options()?;
         let visit = |options| Database::visit(&address, options).map_err(Failure::new);
         let empty = visit(guest.clone().with_classes([""; 0]))?;

@@ -41,6 +41,26 @@ fn json(arguments: &[&str]) -> (Option<i32>, Value) {
 }
 
 #[test]
+fn several_nodes_are_tried_in_order() {
+    let nodes = start(1);
+    let down = free_addresses(2);
+    let list = format!("{}, {},{}", down[0], nodes.addresses[0], down[1]);
+    let (code, status) = json(&["status", "--node", &list]);
+    assert_eq!((code, &status["ready"]), (Some(0), &true.into()));
+    let (code, rows, errors) =
+        finish(quorate(&["query", "SELECT 6 * 7"]).env("QUORATE_NODE", &list));
+    assert!(code == Some(0) && rows.contains("42") && errors.is_empty(), "{errors}");
+    for command in [&["status"][..], &["query", "SELECT 1"]] {
+        let (code, _, errors) = run(&[command, &["--node", &down.join(",")]].concat());
+        assert!(code == Some(1) && down.iter().all(|it| errors.contains(it)), "{errors}");
+        let (code, _, errors) = run(&[command, &["--node", &format!("{list},db3")]].concat());
+        assert!(code == Some(1) && errors.contains("\"db3\" is no address"), "{errors}");
+    }
+    let (code, _, errors) = run(&["recover", "--yes", "--node", &list]);
+    assert!(code == Some(1) && errors.contains("name one node"), "{errors}");
+}
+
+#[test]
 fn the_status_says_how_the_cluster_is() {
     let mut nodes = start(3);
     insert(nodes.db(1));

@@ -11,6 +11,7 @@ mod restore_note;
 mod data;
 
 mod backup;
+pub(crate) mod by_name;
 mod cluster;
 mod connection;
 mod node;

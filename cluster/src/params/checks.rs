@@ -2,19 +2,15 @@
 
 use quorate_consensus::NodeId;
 
+use super::setting::Target;
+use super::table::SETTINGS;
 use super::{ClusterNodeParams, ClusterParams};
 use crate::address::{Address, NetworkType};
 use crate::error::{MpiError, ParamsError};
 use crate::event::NodeInfo;
-use crate::limits::{NODE_IDS_MAX, NODES_MAX, RANK_TOTAL_MAX, WINDOW_BYTES_MAX};
+use crate::limits::{NODE_IDS_MAX, NODES_MAX, RANK_TOTAL_MAX};
 use crate::secret::Secrets;
 use crate::tls::{Tls, VerifyMode, Who};
-
-/// The longest time any parameter can name: one day, so that sums of times cannot overflow.
-const TIME_MS_MAX: u64 = 86_400_000;
-
-/// The greatest size of a buffer: one gibibyte.
-const BUFFER_BYTES_MAX: u64 = 1 << 30;
 
 impl ClusterParams {
     /// Makes all checks that need no network. Reads the files of `tls`.
@@ -31,6 +27,7 @@ impl ClusterParams {
         let addresses = params.check_addresses()?;
         let listen = self.check_listen()?;
         self.check_ranks()?;
+        self.check_ranges()?;
         self.check_times()?;
         self.check_sizes()?;
         let (tls, secrets) = (self.check_tls()?, self.check_secrets()?);
@@ -141,19 +138,21 @@ impl ClusterParams {
         }
     }
 
+    fn check_ranges(&self) -> Result<(), ParamsError> {
+        for setting in SETTINGS {
+            if let Target::Field { read, .. } = setting.target
+                && let Some(value) = read(self)
+                && let Some((min, max)) = setting.kind.range()
+                && !(min..=max).contains(&value)
+            {
+                let field = setting.alias.unwrap_or(setting.name);
+                return Err(ParamsError::OutOfRange { field, value, min, max });
+            }
+        }
+        Ok(())
+    }
+
     fn check_times(&self) -> Result<(), ParamsError> {
-        in_range("connect_timeout_ms", self.connect_timeout_ms, 1, TIME_MS_MAX)?;
-        in_range("connect_interval_ms", self.connect_interval_ms, 1, TIME_MS_MAX)?;
-        in_range("keep_alive_time_s", self.keep_alive_time_s, 1, TIME_MS_MAX / 1_000)?;
-        in_range("keep_alive_probes", self.keep_alive_probes.into(), 1, 127)?;
-        in_range("window_timeout_ms", self.window_timeout_ms, 0, 10_000)?;
-        in_range("heartbeat_ms", self.heartbeat_ms, 1, TIME_MS_MAX)?;
-        in_range("election_timeout_ms", self.election_timeout_ms, 1, TIME_MS_MAX)?;
-        in_range("commit_limit_ms", self.commit_limit_ms, 1, TIME_MS_MAX)?;
-        in_range("stop_limit_ms", self.stop_limit_ms, 1, TIME_MS_MAX)?;
-        in_range("departed_after_ms", self.departed_after_ms, 1, TIME_MS_MAX)?;
-        in_range("accept_loss_after_ms", self.accept_loss_after_ms, 0, TIME_MS_MAX)?;
-        in_range("quorum_callback_limit_ms", self.quorum_callback_limit_ms, 1, TIME_MS_MAX)?;
         at_least(
             "election_timeout_ms",
             self.election_timeout_ms,
@@ -169,25 +168,6 @@ impl ClusterParams {
     }
 
     fn check_sizes(&self) -> Result<(), ParamsError> {
-        if let Some(bytes) = self.socket_send_buf_bytes {
-            in_range("socket_send_buf_bytes", bytes, 1_024, BUFFER_BYTES_MAX)?;
-        }
-        if let Some(bytes) = self.socket_recv_buf_bytes {
-            in_range("socket_recv_buf_bytes", bytes, 1_024, BUFFER_BYTES_MAX)?;
-        }
-        if let Some(bytes) = self.compression_from_bytes {
-            in_range("compression_from_bytes", bytes, 64, BUFFER_BYTES_MAX)?;
-        }
-        in_range("window_bytes", self.window_bytes, 1, WINDOW_BYTES_MAX)?;
-        in_range("window_transactions", self.window_transactions.into(), 1, 65_536)?;
-        in_range("sync_msg_size_bytes", self.sync_msg_size_bytes, 1_024, 64 << 20)?;
-        in_range("sync_msg_objects", self.sync_msg_objects.into(), 1, 1 << 24)?;
-        in_range("sync_rate_bytes_per_s", self.sync_rate_bytes_per_s, 0, 1 << 40)?;
-        in_range("cluster_send_buf_bytes", self.cluster_send_buf_bytes, 1 << 16, 1 << 32)?;
-        in_range("cluster_recv_buf_bytes", self.cluster_recv_buf_bytes, 4_096, BUFFER_BYTES_MAX)?;
-        in_range("max_guests", self.max_guests.into(), 0, 1024)?;
-        in_range("log_keep_bytes", self.log_keep_bytes, 1, 1 << 40)?;
-        in_range("conn_pool_factor", self.conn_pool_factor.into(), 1, 100)?;
         at_least(
             "cluster_send_buf_bytes",
             self.send_burst_bytes(),
@@ -264,14 +244,6 @@ impl Checked {
     /// The secrets that this node knows, and whether others have to know one.
     pub(crate) fn secrets(&self) -> &Secrets {
         &self.secrets
-    }
-}
-
-fn in_range(field: &'static str, value: u64, min: u64, max: u64) -> Result<(), ParamsError> {
-    if (min..=max).contains(&value) {
-        Ok(())
-    } else {
-        Err(ParamsError::OutOfRange { field, value, min, max })
     }
 }
 

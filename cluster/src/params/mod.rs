@@ -1,8 +1,13 @@
 //! The parameters with which a node takes part in a cluster; [`checks`] validates them.
+//! [`table`] names them, and all other settings, for every interface.
 //!
 //! Every parameter here has an effect. Nothing here opens a socket.
 
 mod checks;
+pub(crate) mod setting;
+#[doc(hidden)]
+pub mod table;
+pub(crate) mod value;
 
 use std::sync::Arc;
 
@@ -121,7 +126,7 @@ pub struct ClusterParams {
     /// the memory, and up to 64 MiB may wait as long as the peer keeps reading.
     pub cluster_send_buf_bytes: u64,
     /// How many guests this node serves at once, each with a thread and a queue of at most
-    /// `cluster_send_buf_bytes`; default 16, at most 1024. With 0 it refuses guests.
+    /// `cluster_send_buf_bytes`; default 16, at most 16 384. With 0 it refuses guests.
     pub max_guests: u32,
     /// How much is read from one connection before the others get their turn, bytes; default
     /// 256 KiB.

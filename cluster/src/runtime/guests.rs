@@ -22,6 +22,9 @@ use crate::wire::{READS_CLIENT_IDS, READS_GUEST_CALLS, READS_GUEST_CHANGES, WANT
 /// This many operators can visit even if other guests have taken all places.
 const OPERATOR_PLACES: usize = 4;
 
+/// The most backups at a time; each has a thread.
+const BACKUPS_MAX: u32 = 16;
+
 /// The visits of a node. Dropping it ends them.
 #[derive(Debug)]
 pub(super) struct Guests {
@@ -41,7 +44,7 @@ struct Visit {
     presence: Presence,
     info: GuestInfo,
     role: UserRole,
-    /// Backups have places of their own, as many as guests have.
+    /// Backups have places of their own.
     is_backup: bool,
 }
 
@@ -74,8 +77,12 @@ impl Guests {
         self.visits.iter().filter(move |it| it.is_backup == is_backup && it.presence.is_here())
     }
 
+    fn limit_of(&self, is_backup: bool) -> u32 {
+        if is_backup { self.limit.min(BACKUPS_MAX) } else { self.limit }
+    }
+
     fn has_room(&self, role: UserRole, is_backup: bool) -> bool {
-        let limit = self.limit as usize;
+        let limit = self.limit_of(is_backup) as usize;
         let operators = self.running(is_backup).filter(|visit| visit.role == UserRole::Operator);
         self.running(is_backup).count() < limit
             || role == UserRole::Operator && operators.count() < OPERATOR_PLACES.min(limit)
@@ -89,7 +96,7 @@ impl Runtime {
         let is_backup = reads & WANTS_BACKUP != 0;
         let Some(role) = self.transport().role_of_guest(token) else { return };
         if !self.guests.has_room(role, is_backup) {
-            let limit = self.guests.limit;
+            let limit = self.guests.limit_of(is_backup);
             return self.transport().refuse_guest(token, limit);
         }
         let granted =

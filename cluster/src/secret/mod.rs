@@ -38,10 +38,10 @@ pub use user::user_secret;
 
 /// The shortest secret, bytes: an attacker can get a proof from either side, and guess a short
 /// secret from it.
-const BYTES_MIN: usize = 16;
+pub(crate) const BYTES_MIN: usize = 16;
 
 /// The longest secret, bytes.
-const BYTES_MAX: usize = 1_024;
+pub(crate) const BYTES_MAX: usize = 1_024;
 
 /// The first bytes of a caller's proof, and of the seal on an answer: neither passes for the other.
 const CALLS: &[u8] = b"quorate calls";

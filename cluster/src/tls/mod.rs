@@ -28,10 +28,10 @@ pub use info::{CertificateError, CertificateInfo};
 pub(crate) use who::{Who, described};
 
 /// The upper bound of `verify_depth`, certificates.
-const DEPTH_MAX: u64 = 8;
+pub(crate) const DEPTH_MAX: u64 = 8;
 
 /// The upper bound of `max_cert_list_bytes`: the TLS library reads no longer handshake message.
-const CERT_LIST_BYTES_MAX: u64 = 65_536;
+pub(crate) const CERT_LIST_BYTES_MAX: u64 = 65_536;
 
 /// How the connections of a cluster are encrypted, and which certificates they trust.
 /// `docs/operating/tls.md` shows how to set it up.

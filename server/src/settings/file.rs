@@ -4,9 +4,10 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
 
+use quorate::settings::Kind;
 use toml::de::{DeTable, DeValue};
 
-use super::keys::{KEYS, Key, nearest};
+use super::keys::{Key, find, named, nearest};
 use super::value::Raw;
 use crate::error::Error;
 
@@ -54,7 +55,7 @@ pub(super) fn entries(path: &Path) -> Result<Vec<Entry>, Error> {
         let offset = error.span().map_or(0, |span| span.start);
         let line = text.split('\n').nth(line_at(text.as_bytes(), offset) - 1).unwrap_or_default();
         let first = line.split(['=', ':']).next().unwrap_or_default().trim();
-        let key = KEYS.iter().find(|key| key.name == first).map(|key| key.name);
+        let key = named(first).map(|key| key.name);
         let why = format!("{}; a line of TOML reads key = \"text\"", error.message().trim_end());
         Error::setting(place(offset), key, why)
     })?;
@@ -76,14 +77,13 @@ pub(super) fn entries(path: &Path) -> Result<Vec<Entry>, Error> {
 fn entry(name: &str, value: &DeValue<'_>) -> Result<(&'static Key, Raw), String> {
     if let DeValue::Table(inner) = value {
         let first = inner.keys().next().map_or("", |key| key.get_ref());
-        let plain = KEYS.iter().copied().find(|key| key.name == first);
+        let plain = named(first);
         let both = format!("{name}_{first}");
         let joined = nearest(&both);
         let key = plain.filter(|_| joined.name != both).unwrap_or(joined);
         return Err(format!("the file has no sections; write keys such as {} alone", key.name));
     }
-    let unknown = || format!("there is no such key; the nearest is {}", nearest(name).name);
-    let key = KEYS.iter().find(|key| key.name == name).ok_or_else(unknown)?;
+    let key = named(name).ok_or_else(|| unknown(name))?;
     let raw = match value {
         DeValue::Array(items) => {
             Raw::List(items.iter().map(|item| scalar(item.get_ref())).collect::<Result<_, _>>()?)
@@ -92,6 +92,16 @@ fn entry(name: &str, value: &DeValue<'_>) -> Result<(&'static Key, Raw), String>
         value => Raw::One(scalar(value)?),
     };
     Ok((key, raw))
+}
+
+fn unknown(name: &str) -> String {
+    match find(name).map(|(setting, _)| setting.kind) {
+        // These have a key for their file, which is the nearest.
+        None | Some(Kind::Secret | Kind::Key) => {
+            format!("there is no such key; the nearest is {}", nearest(name).name)
+        }
+        Some(_) => "this setting would have no effect in a settings file; leave it out".to_owned(),
+    }
 }
 
 fn scalar(value: &DeValue<'_>) -> Result<String, String> {

@@ -1,13 +1,14 @@
-//! The one table of settings. The file's keys, the flags, the variables and `--help` all come from
-//! it, so they cannot drift apart.
+//! The keys of a settings file: the rows of the library's table of settings that a file may have.
+//! Flags, variables and `--help` come from them too, so they cannot drift apart.
 
-use super::value::Kind;
+pub(crate) use quorate::settings::table::*;
+use quorate::settings::{Interface, Kind, Preset, Setting, Way};
 
 /// The beginning of all variables. Clients read `QUORATE_SECRET_FILE` and `QUORATE_MEMORY` with
 /// other meanings, and Kubernetes sets `QUORATE_PORT`, so a node has names of its own.
 pub(super) const PREFIX: &str = "QUORATE_SERVE_";
 
-/// One setting.
+/// One name of a setting. A setting with an alias has two keys.
 #[derive(Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Key {
@@ -15,10 +16,30 @@ pub struct Key {
     pub name: &'static str,
     /// The placeholder for its value in a help text.
     pub placeholder: &'static str,
-    /// Its meaning and its default, in a line or two.
+    /// Its meaning, in a line or two.
     pub help: &'static str,
-    pub(super) kind: Kind,
+    pub(super) setting: &'static Setting,
 }
+
+/// All keys.
+pub const KEYS: &[&Key] = &{
+    const ALL: &[Key; KEY_COUNT] = &all_keys();
+    let mut keys = [&ALL[0]; KEY_COUNT];
+    let mut at = 0;
+    while at < KEY_COUNT {
+        keys[at] = &ALL[at];
+        at += 1;
+    }
+    keys
+};
+
+const KEY_COUNT: usize = {
+    let mut count = 0;
+    while nth_key(count).is_some() {
+        count += 1;
+    }
+    count
+};
 
 impl Key {
     /// Its flag without the leading hyphens, such as `backup-folder`.
@@ -33,93 +54,58 @@ impl Key {
 
     /// Whether its flag may stand without a value, which then means `true`.
     pub fn is_switch(&self) -> bool {
-        self.kind == Kind::Switch
+        self.setting.kind == Kind::Switch
+    }
+
+    /// Its heading in `quorate serve --help`.
+    #[doc(hidden)]
+    pub fn topic(&self) -> &'static str {
+        self.setting.topic
+    }
+
+    /// Its text in `quorate serve --help`, with the default of that command.
+    #[doc(hidden)]
+    pub fn flag_help(&self) -> String {
+        let setting = self.setting;
+        if self.name != setting.name {
+            return format!("The same as --{}", setting.name.replace('_', "-"));
+        }
+        let own = setting.default_in(Interface::Serve).or(setting.default_in(Interface::File));
+        match (own, setting.default) {
+            (Some(text), _) | (None, Preset::Value(text) | Preset::Words(text)) => {
+                format!("{} [default: {text}]", self.help)
+            }
+            _ => self.help.to_owned(),
+        }
+    }
+
+    const fn new(name: &'static str, setting: &'static Setting) -> Self {
+        let placeholder = match setting.kind {
+            Kind::Switch => "BOOL",
+            Kind::Count(..) => "NUMBER",
+            Kind::Size(..) => "SIZE",
+            Kind::Time(..) => "TIME",
+            Kind::SyncOrTime(..) => "MODE",
+            Kind::Word(_) => "WORD",
+            Kind::Names => "NAMES",
+            Kind::Address => "ADDR",
+            Kind::Addresses | Kind::Nodes => "ADDRS",
+            Kind::File | Kind::Files => "FILE",
+            Kind::Folder => "FOLDER",
+            _ => "NAME",
+        };
+        Self { name, placeholder, help: setting.help, setting }
     }
 }
 
-macro_rules! keys {
-    ($($constant:ident $name:literal $kind:expr, $placeholder:literal $help:literal;)*) => {
-        $(pub(crate) const $constant: &Key =
-            &Key { name: $name, placeholder: $placeholder, help: $help, kind: $kind };)*
-
-        /// All settings.
-        pub const KEYS: &[&Key] = &[$($constant),*];
-    };
+/// The key of this name.
+pub(super) fn named(name: &str) -> Option<&'static Key> {
+    KEYS.iter().copied().find(|key| key.name == name)
 }
 
-keys! {
-    FOLDER "folder" Kind::Path, "FOLDER"
-        "Where the node keeps its data; without a file the default is quorate-data";
-    NODES "nodes" Kind::Nodes, "ADDRS"
-        "The addresses of all nodes, in one order everywhere; or a number of nodes to run on this \
-         machine, for a try";
-    NODE_ID "node_id" Kind::Number(0, u16::MAX as u64), "ID"
-        "This node's id; by default from its folder, its certificate or its machine's name";
-    LISTEN "listen" Kind::Address, "ADDR"
-        "Where the node listens, such as 0.0.0.0:7000; by default at its own address, and a single \
-         node at 127.0.0.1:7000";
-    ADDRESS "address" Kind::Address, "ADDR"
-        "Where the other nodes reach this one, if neither the list nor the address to listen at \
-         says so";
-    JOIN "join" Kind::Addresses, "ADDRS"
-        "Nodes of a running cluster, which a node without data asks for its id and the list";
-    RESTORE "restore" Kind::Path, "FILE"
-        "A backup with which a new cluster begins; it counts only while the folder has no data";
-    TLS "tls" Kind::Path, "FOLDER"
-        "A folder with ca.pem, node-ID.pem and node-ID.key, as quorate cert makes them";
-    SECRET_FILE "secret_file" Kind::Path, "FILE"
-        "A file with the cluster's secret; without it, TLS and insecure the user's secret counts";
-    FORMER_SECRET_FILE "former_secret_file" Kind::Path, "FILE"
-        "A second secret that counts while the cluster's is changed";
-    MONITOR_SECRET_FILE "monitor_secret_file" Kind::Paths, "FILE"
-        "The secret of clients that may only ask for the status; two files while it is changed";
-    READER_SECRET_FILE "reader_secret_file" Kind::Paths, "FILE"
-        "The secret of clients that may also read";
-    WRITER_SECRET_FILE "writer_secret_file" Kind::Paths, "FILE"
-        "The secret of clients that may also write";
-    OPERATOR_SECRET_FILE "operator_secret_file" Kind::Paths, "FILE"
-        "The secret of clients that may also change tables and members";
-    INSECURE "insecure" Kind::Switch, "BOOL"
-        "Allow addresses beyond loopback without TLS, because the network is trusted";
-    STATUS "status" Kind::Address, "ADDR"
-        "Serve the status page, /metrics and /health there, without TLS or password";
-    STATUS_HOSTS "status_hosts" Kind::Names, "NAMES"
-        "Further host names by which browsers and scrapers ask for the status port";
-    SCHEMA "schema" Kind::Path, "FILE"
-        "A schema file; without one, SQL and quorate import create the tables";
-    NAME "name" Kind::Text, "NAME"
-        "The database's name, which programs that join must declare; by default the schema's, \
-         else quorate";
-    SHARE "share" Kind::Text, "NAME"
-        "Let processes of this user and machine attach by this name, and read the node's memory";
-    COORDINATION "coordination" Kind::Switch, "BOOL"
-        "Keep the tree for the sessions, locks and shared objects of workers and guests";
-    ZOOKEEPER "zookeeper" Kind::Address, "ADDR"
-        "Serve ZooKeeper's clients there";
-    ZOOKEEPER_TLS "zookeeper_tls" Kind::Path, "FOLDER"
-        "TLS for that port: a folder with server.pem, server.key and the clients' ca.pem";
-    MEMORY "memory" Kind::Size, "SIZE"
-        "Memory for records and indexes, such as 2GiB; by default half of the machine's";
-    DURABILITY "durability" Kind::SyncOrTime, "MODE"
-        "sync, the default, or the time of commits that a power cut may lose, such as 100ms";
-    KEY_FILE "key_file" Kind::Path, "FILE"
-        "A key, as from quorate key new, that encrypts the folder and the node's backups";
-    FORMER_KEY_FILE "former_key_file" Kind::Path, "FILE"
-        "The key that the folder or the backup to restore may still have; the start changes it";
-    BACKUP_FOLDER "backup_folder" Kind::Path, "FOLDER"
-        "Write backups into this folder on a timer";
-    BACKUP_INTERVAL "backup_interval" Kind::Time("1s", "366d"), "TIME"
-        "The time between two backups, such as 6h; default 1d";
-    BACKUP_KEEP "backup_keep" Kind::Number(1, 100_000), "COUNT"
-        "How many of its backups the node keeps; default 7";
-    LOG_FORMAT "log_format" Kind::Word(&["text", "json"]), "FORMAT"
-        "text, the default, or json";
-    LOG_LEVEL "log_level" Kind::Word(&["error", "warn", "info", "debug", "trace"]), "LEVEL"
-        "error, warn, info, debug or trace; default info";
-    ELECTION_TIMEOUT "election_timeout" Kind::Time("20ms", "10m"), "TIME"
-        "The leader's silence that starts an election; default 1s";
-    ACCEPT_LOSS_AFTER "accept_loss_after" Kind::Time("1s", "24h"), "TIME"
-        "Stop waiting for nodes that may hold commits which this disk lost; default no limit";
+/// The first key of a setting that a file may have.
+pub(super) fn of(setting: &Setting) -> &'static Key {
+    named(setting.name).expect("the server names only settings of a file")
 }
 
 /// The key that a wrong name most likely stands for.
@@ -127,16 +113,42 @@ pub(super) fn nearest(wrong: &str) -> &'static Key {
     let wrong: String = wrong.to_lowercase().replace(['-', '.'], "_").chars().take(64).collect();
     // Words of etcd, rqlite and ZooKeeper, whose letters point elsewhere.
     match wrong.as_str() {
-        "data" | "data_dir" | "datadir" | "dir" | "path" | "durable" => return FOLDER,
-        "peers" | "members" | "servers" | "cluster" | "initial_cluster" => return NODES,
-        "id" | "myid" => return NODE_ID,
-        "port" | "host" | "bind" => return LISTEN,
-        "ca" | "cert" | "certs" | "key" => return TLS,
-        "encrypt" | "encryption" | "encryption_key" | "cipher_key" => return KEY_FILE,
-        "metrics" | "http" => return STATUS,
+        "data" | "data_dir" | "datadir" | "dir" | "path" | "durable" => return of(FOLDER),
+        "peers" | "members" | "servers" | "cluster" | "initial_cluster" => return of(NODES),
+        "id" | "myid" => return of(NODE_ID),
+        "port" | "host" | "bind" => return of(LISTEN),
+        "ca" | "cert" | "certs" | "key" => return of(TLS),
+        "encrypt" | "encryption" | "encryption_key" | "cipher_key" => return of(KEY_FILE),
+        "metrics" | "http" => return of(STATUS),
         _ => {}
     }
     let likeness = |key: &Key| strsim::jaro_winkler(&wrong, key.name);
     let best = KEYS.iter().max_by(|a, b| likeness(a).total_cmp(&likeness(b)));
     best.expect("the table has keys")
+}
+
+/// `KEYS` is a public constant, so it is made at compile time, where there are no iterators.
+const fn all_keys() -> [Key; KEY_COUNT] {
+    let mut keys = [const { Key::new(FOLDER.name, FOLDER) }; KEY_COUNT];
+    let mut at = 0;
+    while let Some(key) = nth_key(at) {
+        keys[at] = key;
+        at += 1;
+    }
+    keys
+}
+
+const fn nth_key(mut skipped: usize) -> Option<Key> {
+    let mut rows = SETTINGS;
+    while let [setting, later @ ..] = rows {
+        rows = later;
+        match (skipped, setting.alias) {
+            _ if !setting.is_for(Way::File) => {}
+            (0, _) => return Some(Key::new(setting.name, setting)),
+            (1, Some(alias)) => return Some(Key::new(alias, setting)),
+            (_, Some(_)) => skipped -= 2,
+            (_, None) => skipped -= 1,
+        }
+    }
+    None
 }

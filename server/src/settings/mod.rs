@@ -6,6 +6,8 @@
 pub(crate) mod file;
 pub(crate) mod keys;
 #[cfg(test)]
+mod table_tests;
+#[cfg(test)]
 mod tests;
 mod value;
 
@@ -16,13 +18,17 @@ use std::fmt::Display;
 use std::path::{self, Path, PathBuf};
 use std::time::Duration;
 
+use quorate::SettingError;
+use quorate::settings::{Given, Interface, Preset, Setting, Value};
+
 use self::keys::{
     ADDRESS, BACKUP_FOLDER, BACKUP_INTERVAL, BACKUP_KEEP, COORDINATION, FOLDER, FORMER_KEY_FILE,
     FORMER_SECRET_FILE, JOIN, KEY_FILE, KEYS, Key, LISTEN, LOG_FORMAT, LOG_LEVEL,
     MONITOR_SECRET_FILE, NODE_ID, NODES, OPERATOR_SECRET_FILE, PREFIX, READER_SECRET_FILE, RESTORE,
-    SECRET_FILE, SHARE, STATUS, STATUS_HOSTS, WRITER_SECRET_FILE, ZOOKEEPER, ZOOKEEPER_TLS,
+    SECRET_FILE, SECRET_OPTIONAL, SETTINGS, SHARE, STATUS, STATUS_HOSTS, TLS, WRITER_SECRET_FILE,
+    ZOOKEEPER, ZOOKEEPER_TLS,
 };
-use self::value::{Raw, Value};
+use self::value::Raw;
 use crate::error::Error;
 use crate::machine::{host_and_port, is_wildcard};
 
@@ -36,24 +42,25 @@ const DEFAULT_FOLDER: &str = "quorate-data";
 pub const FILE_VARIABLE: &str = "QUORATE_SERVE_FILE";
 
 /// Keys that have no effect without another.
-const NEEDS: &[(&Key, &Key)] = &[
+const NEEDS: &[(&Setting, &Setting)] = &[
     (BACKUP_INTERVAL, BACKUP_FOLDER),
     (BACKUP_KEEP, BACKUP_FOLDER),
     (FORMER_KEY_FILE, KEY_FILE),
     (STATUS_HOSTS, STATUS),
     (ZOOKEEPER_TLS, ZOOKEEPER),
     (FORMER_SECRET_FILE, SECRET_FILE),
+    (SECRET_OPTIONAL, SECRET_FILE),
     (MONITOR_SECRET_FILE, SECRET_FILE),
     (READER_SECRET_FILE, SECRET_FILE),
     (WRITER_SECRET_FILE, SECRET_FILE),
     (OPERATOR_SECRET_FILE, SECRET_FILE),
 ];
 
-/// The settings of a node. `docs/operating/serve.md` describes the keys.
+/// The settings of a node. `docs/reference/parameters.md` lists the keys.
 #[derive(Clone, Debug)]
 pub struct Settings {
     sources: Sources,
-    given: BTreeMap<&'static str, Given>,
+    given: Entries,
     is_log_taken: bool,
 }
 
@@ -76,8 +83,13 @@ struct Sources {
     flags: Vec<(&'static Key, String)>,
 }
 
+/// By the first name of each setting.
+type Entries = BTreeMap<&'static str, Entry>;
+
 #[derive(Clone, Debug)]
-struct Given {
+struct Entry {
+    /// The name that was written.
+    key: &'static Key,
     value: Value,
     place: String,
 }
@@ -125,7 +137,7 @@ impl Settings {
     /// [`Error::Setting`] if there is no such node.
     pub fn with_node_id(&self, id: u32) -> Result<Self, Error> {
         let mut sources = self.sources.clone();
-        sources.flags.push((NODE_ID, id.to_string()));
+        sources.flags.push((keys::of(NODE_ID), id.to_string()));
         Ok(Self { is_log_taken: self.is_log_taken, ..Self::of(sources)? })
     }
 
@@ -134,46 +146,49 @@ impl Settings {
         self.path(FOLDER).map_or_else(|| self.sources.current.join(DEFAULT_FOLDER), Path::to_owned)
     }
 
-    /// Whether the file, a variable or a flag gives this key.
+    /// Whether the file, a variable or a flag gives this key, by any of its names.
     pub fn is_given(&self, key: &str) -> bool {
-        self.given.contains_key(key)
+        self.entry(key).is_some()
+    }
+
+    /// Refuses a key that the program's own options set too.
+    #[doc(hidden)]
+    pub fn expect_none_of(&self, options: &Given) -> Result<(), Error> {
+        // Either may ask for the tree.
+        let rivals =
+            SETTINGS.iter().filter(|setting| self.has(setting) && **setting != COORDINATION);
+        for setting in rivals {
+            if let Some(name) = options.rival_of(setting) {
+                let why = format!("give this or the program's option {name}, not both");
+                return Err(self.refuse(setting.name, why));
+            }
+        }
+        Ok(())
     }
 
     /// A complaint about a key, with the place where it was given.
     pub fn refuse(&self, key: &str, why: impl Display) -> Error {
-        match (self.given.get(key), &self.sources.file) {
-            (Some(given), _) => Error::setting(&given.place, Some(key), why),
+        match (self.entry(key), &self.sources.file) {
+            (Some(entry), _) => Error::setting(&entry.place, Some(entry.key.name), why),
             (None, Some(file)) => Error::setting(file.display(), Some(key), why),
             (None, None) => Error::setting(format!("--{}", key.replace('_', "-")), Some(key), why),
         }
     }
 
     fn of(sources: Sources) -> Result<Self, Error> {
-        let mut settings = Self { sources, given: BTreeMap::new(), is_log_taken: false };
-        let Sources { current, file, variables, flags } = settings.sources.clone();
-        if let Some(file) = file.map(|file| current.join(file)) {
-            for (key, raw, place) in file::entries(&file)? {
-                settings.set(key, raw, place, file.parent().unwrap_or(&current))?;
-            }
+        let Sources { current, file, variables, flags } = &sources;
+        let mut given = Entries::new();
+        if let Some(file) = file.as_ref().map(|file| current.join(file)) {
+            given.extend(layer(file::entries(&file)?, file.parent().unwrap_or(current))?);
         }
-        for (name, text) in variables.iter().filter(|(_, text)| !text.is_empty()) {
-            let name = name.to_string_lossy();
-            let Some(key) = key_of_variable(&name)? else { continue };
-            let text = text.to_str().ok_or_else(|| Error::setting(&name, None, "it is not UTF-8"));
-            settings.set(key, Raw::One(text?.to_owned()), name.into_owned(), &current)?;
-        }
-        for (key, text) in flags {
-            settings.set(key, Raw::One(text), format!("--{}", key.flag()), &current)?;
-        }
+        given.extend(layer(variable_entries(variables)?, current)?);
+        let flags = flags.iter();
+        let flags =
+            flags.map(|(key, text)| (*key, Raw::One(text.clone()), format!("--{}", key.flag())));
+        given.extend(layer(flags.collect(), current)?);
+        let settings = Self { sources, given, is_log_taken: false };
         settings.check_combinations()?;
         Ok(settings)
-    }
-
-    fn set(&mut self, key: &Key, raw: Raw, place: String, base: &Path) -> Result<(), Error> {
-        let value = key.kind.parse(raw, base);
-        let value = value.map_err(|why| Error::setting(&place, Some(key.name), why))?;
-        self.given.insert(key.name, Given { value, place });
-        Ok(())
     }
 
     fn check_combinations(&self) -> Result<(), Error> {
@@ -183,6 +198,11 @@ impl Settings {
         }
         if let Some((key, other)) = NEEDS.iter().find(|(a, b)| self.has(a) && !self.has(b)) {
             return Err(self.refuse(key.name, format!("it has no effect without {}", other.name)));
+        }
+        if let Some(key) = SETTINGS.iter().find(|key| key.is_of_tls() && self.has(key))
+            && !self.has(TLS)
+        {
+            return Err(self.refuse(key.name, "it has no effect without tls"));
         }
         if self.has(RESTORE) && !self.list(JOIN).is_empty() {
             let why = "a backup begins a new cluster, and join enters one that runs; give only one";
@@ -199,7 +219,7 @@ impl Settings {
                 return Err(self.refuse(key.name, why));
             }
         }
-        let is_unix = |key: &&Key| self.text(key).is_some_and(|text| text.starts_with("unix:"));
+        let is_unix = |key: &&Setting| self.text(key).is_some_and(|text| text.starts_with("unix:"));
         if let Some(key) = [STATUS, ZOOKEEPER].into_iter().find(is_unix) {
             return Err(self.refuse(key.name, "it takes HOST:PORT, not a unix socket"));
         }
@@ -222,8 +242,9 @@ impl Settings {
         if self.node_id().is_some_and(|id| id >= count) {
             return Err(self.refuse(NODE_ID.name, format!("the nodes are 0 to {}", count - 1)));
         }
-        let lacks_room =
-            |key: &&Key| self.text(key).is_some_and(|first| shifted(first, count - 1).is_none());
+        let lacks_room = |key: &&Setting| {
+            self.text(key).is_some_and(|first| shifted(first, count - 1).is_none())
+        };
         match [LISTEN, STATUS, ZOOKEEPER].into_iter().find(lacks_room) {
             Some(key) => Err(self.refuse(key.name, format!("it needs {count} ports in a row"))),
             None => Ok(()),
@@ -233,7 +254,7 @@ impl Settings {
     /// False if the settings, or a file that they name, came through a pipe.
     pub(crate) fn can_be_read_again(&self) -> bool {
         let file = self.sources.file.as_ref().map(|file| self.sources.current.join(file));
-        let mut paths = KEYS.iter().filter_map(|key| self.path(key)).chain(file.as_deref());
+        let mut paths = SETTINGS.iter().filter_map(|key| self.path(key)).chain(file.as_deref());
         paths.all(|path| path.is_file() || path.is_dir() || !path.exists())
     }
 
@@ -244,12 +265,16 @@ impl Settings {
     }
 
     /// Takes these keys from `newer`, and returns the other keys in which the two differ.
-    pub(crate) fn adopt(&mut self, newer: &Self, keys: &[&Key]) -> Vec<&'static str> {
+    pub(crate) fn adopt(&mut self, newer: &Self, keys: &[&Setting]) -> Vec<&'static str> {
         for key in keys {
             self.given.remove(key.name);
             self.given.extend(newer.given.get(key.name).map(|given| (key.name, given.clone())));
         }
-        KEYS.iter().filter(|key| self.value(key) != newer.value(key)).map(|key| key.name).collect()
+        SETTINGS
+            .iter()
+            .filter(|key| self.value(key) != newer.value(key))
+            .map(|key| key.name)
+            .collect()
     }
 
     /// Refuses keys that only a program with more knowledge than this one could keep.
@@ -266,10 +291,24 @@ impl Settings {
                 format!(
                     "this program sets up its own log; give quorate serve the variable {} instead, \
                      or let the program call Settings::take_log",
-                    key.variable()
+                    keys::of(key).variable()
                 ),
             )),
         }
+    }
+
+    /// The chosen settings, for the library to carry out. Reads the keys and secrets among them.
+    pub(crate) fn for_library(&self, is_chosen: impl Fn(&Setting) -> bool) -> Result<Given, Error> {
+        let mut given = Given::default();
+        for Entry { key, value, .. } in self.given.values().filter(|it| is_chosen(it.key.setting)) {
+            given.put(key.setting, key.name, value.clone()).map_err(|why| self.place(&why))?;
+        }
+        Ok(given)
+    }
+
+    /// A complaint of the library, with the place of its key.
+    pub(crate) fn place(&self, error: &SettingError) -> Error {
+        self.refuse(&error.name, &error.why)
     }
 
     /// The number of nodes of a try.
@@ -290,7 +329,7 @@ impl Settings {
     }
 
     /// One of this node's ports. The nodes of a try have neighbouring ones.
-    pub(crate) fn port(&self, key: &Key) -> Option<String> {
+    pub(crate) fn port(&self, key: &Setting) -> Option<String> {
         match self.count().and(self.node_id()) {
             Some(id) => shifted(self.text(key)?, id),
             None => self.text(key).map(str::to_owned),
@@ -304,7 +343,7 @@ impl Settings {
     }
 
     /// The key that asks for ZooKeeper's tree.
-    pub(crate) fn tree_key(&self) -> Option<&'static Key> {
+    pub(crate) fn tree_key(&self) -> Option<&'static Setting> {
         let port = self.has(ZOOKEEPER).then_some(ZOOKEEPER);
         port.or(self.is_on(COORDINATION).then_some(COORDINATION))
     }
@@ -326,41 +365,82 @@ impl Settings {
         self.text(ADDRESS).or(self.text(LISTEN).filter(|it| !has_list && !is_wildcard(it)))
     }
 
-    pub(crate) fn has(&self, key: &Key) -> bool {
-        self.is_given(key.name)
+    pub(crate) fn has(&self, key: &Setting) -> bool {
+        self.given.contains_key(key.name)
     }
 
-    pub(crate) fn is_on(&self, key: &Key) -> bool {
+    pub(crate) fn is_on(&self, key: &Setting) -> bool {
         self.value(key) == Some(&Value::Switch(true))
     }
 
-    pub(crate) fn path(&self, key: &Key) -> Option<&Path> {
+    pub(crate) fn path(&self, key: &Setting) -> Option<&Path> {
         self.paths(key).first().map(PathBuf::as_path)
     }
 
-    pub(crate) fn paths(&self, key: &Key) -> &[PathBuf] {
+    pub(crate) fn paths(&self, key: &Setting) -> &[PathBuf] {
         if let Some(Value::Paths(paths)) = self.value(key) { paths } else { &[] }
     }
 
-    pub(crate) fn text(&self, key: &Key) -> Option<&str> {
+    pub(crate) fn text(&self, key: &Setting) -> Option<&str> {
         if let Value::Text(text) = self.value(key)? { Some(text) } else { None }
     }
 
-    pub(crate) fn number(&self, key: &Key) -> Option<u64> {
+    pub(crate) fn number(&self, key: &Setting) -> Option<u64> {
         if let Value::Number(number) = self.value(key)? { Some(*number) } else { None }
     }
 
-    pub(crate) fn time(&self, key: &Key) -> Option<Duration> {
-        if let Value::Time(time) = self.value(key)? { Some(*time) } else { None }
+    /// The number of a key that has a default in the table.
+    pub(crate) fn number_or_default(&self, key: &Setting) -> u64 {
+        let default = match (key.default_in(Interface::File), key.default) {
+            (Some(text), _) | (None, Preset::Value(text)) => Some(key.parse_default(text)),
+            _ => None,
+        };
+        match self.value(key).or(default.as_ref()) {
+            Some(Value::Number(number)) => *number,
+            _ => unreachable!("{key:?} is a number with a default"),
+        }
     }
 
-    pub(crate) fn list(&self, key: &Key) -> &[String] {
+    pub(crate) fn time(&self, key: &Setting) -> Option<Duration> {
+        self.number(key).map(Duration::from_millis)
+    }
+
+    pub(crate) fn list(&self, key: &Setting) -> &[String] {
         if let Some(Value::List(list)) = self.value(key) { list } else { &[] }
     }
 
-    fn value(&self, key: &Key) -> Option<&Value> {
+    fn value(&self, key: &Setting) -> Option<&Value> {
         self.given.get(key.name).map(|given| &given.value)
     }
+
+    fn entry(&self, name: &str) -> Option<&Entry> {
+        self.given.get(keys::named(name)?.setting.name)
+    }
+}
+
+/// The values of one source. A later source counts over it, but its own names must not compete.
+fn layer(entries: Vec<file::Entry>, base: &Path) -> Result<Entries, Error> {
+    let mut layer = Entries::new();
+    for (key, raw, place) in entries {
+        let refuse = |why: String| Error::setting(&place, Some(key.name), why);
+        let value = value::parse(key, raw, base).map_err(refuse)?;
+        if let Some(other) = layer.get(key.setting.name).filter(|other| other.key != key) {
+            return Err(refuse(format!("it is another name of {}; give only one", other.key.name)));
+        }
+        layer.insert(key.setting.name, Entry { key, value, place });
+    }
+    Ok(layer)
+}
+
+fn variable_entries(variables: &[(OsString, OsString)]) -> Result<Vec<file::Entry>, Error> {
+    let mut entries = Vec::new();
+    for (name, text) in variables.iter().filter(|(_, text)| !text.is_empty()) {
+        let name = name.to_string_lossy();
+        let Some(key) = key_of_variable(&name)? else { continue };
+        let text = text.to_str().ok_or_else(|| Error::setting(&name, None, "it is not UTF-8"))?;
+        entries.push((key, Raw::One(text.to_owned()), name.into_owned()));
+    }
+    Ok(entries)
 }
 
 fn key_of_variable(name: &str) -> Result<Option<&'static Key>, Error> {

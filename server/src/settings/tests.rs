@@ -6,10 +6,11 @@ use std::fs;
 
 use tempfile::TempDir;
 
-use super::keys::{DURABILITY, INSECURE, MEMORY, NAME, TLS};
+use super::keys::{DURABILITY, INSECURE, MEMORY, NAME};
 use super::*;
 use crate::identity::{Identity, Member};
 use crate::machine::Machine;
+use crate::options;
 use crate::place::Evidence;
 
 const NODES_LINE: &str = "nodes = ['db0:7000', 'db1.example.org:7000', '192.0.2.7:7000']";
@@ -25,7 +26,7 @@ impl Desk {
         &self,
         file: &[u8],
         variables: &[(&str, &str)],
-        flags: &[(&'static Key, &str)],
+        flags: &[(&Setting, &str)],
     ) -> Result<Settings, String> {
         fs::create_dir_all(self.0.path().join("etc")).unwrap();
         fs::write(self.0.path().join("etc/node.toml"), file).unwrap();
@@ -33,7 +34,7 @@ impl Desk {
             current: self.0.path().to_owned(),
             file: Some("etc/node.toml".into()),
             variables: variables.iter().map(|(name, text)| (name.into(), text.into())).collect(),
-            flags: flags.iter().map(|(key, text)| (*key, (*text).to_owned())).collect(),
+            flags: flags.iter().map(|(key, text)| (keys::of(key), (*text).to_owned())).collect(),
         };
         Settings::of(sources).map_err(|error| error.to_string())
     }
@@ -125,13 +126,17 @@ fn a_mistake_names_its_line_its_key_and_the_remedy() {
         ("nodes = ['http://a:1']", "nodes: \"http://a:1\" is no address"),
         ("nodes = ['0.0.0.0:1']", "nodes: no node can be reached at 0.0.0.0:1"),
         ("nodes = []", "nodes: give 1 to"),
-        ("nodes = -3", "nodes: \"-3\" is no number from 1 to 9"),
+        ("nodes = -3", "nodes: \"-3\" is no whole number from 1 to 9"),
         ("tls = true", "tls: it takes text"),
         ("tls = '$HOME/certs'", "tls: only a shell knows"),
         ("status = 'a:1'\nlisten = 'a:1'", "status: another key has a:1"),
         ("tls = '~/certs'", "tls: only a shell knows"),
         ("name = \"a\\u001b\"", "name: \"a\\u{1b}\" has control characters"),
         ("backup_keep = 3", "backup_keep: it has no effect without backup_folder"),
+        ("max_guests = 100000", "max_guests: \"100000\" is no whole number from 0 to 16384"),
+        ("segment_size_bytes = 2", "segment_size_bytes: \"2\" is no size from 1MiB"),
+        ("connect_timeout_ms = 1", "connect_timeout_ms: this setting would have no effect"),
+        ("verify_depth = 4", "verify_depth: it has no effect without tls"),
         ("restore = 'a'\njoin = 'a:1'", "restore: a backup begins a new cluster"),
         ("status = 'a:65535'\nnodes = 2", "status: it needs 2 ports in a row"),
     ] {
@@ -152,15 +157,33 @@ fn a_program_keeps_or_refuses_the_keys_of_a_process() {
 }
 
 #[test]
-fn the_manual_has_every_key() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operating/serve.md");
-    let page = fs::read_to_string(page).unwrap();
-    for key in KEYS {
-        let is_row = |line: &str| {
-            line.split('|').nth(1).is_some_and(|it| it.contains(&format!("`{}`", key.name)))
-        };
-        assert!(page.lines().any(is_row), "{}", key.name);
-    }
+fn two_names_of_a_setting_compete_only_in_one_source() {
+    let desk = Desk::new();
+    let both = desk.settings("memory = '1GiB'\nsegment_size_bytes = 2000000");
+    assert_refused(both, "line 3: segment_size_bytes: it is another name of memory");
+    let variable = [("QUORATE_SERVE_SEGMENT_SIZE_BYTES", "2000000")];
+    let settings = desk.read(b"folder = 'data'\nmemory = '1GiB'", &variable, &[]).unwrap();
+    assert_eq!(settings.number(MEMORY), Some(2_000_000));
+    let mut options = Given::default();
+    options.set("max_connections", "5").unwrap();
+    settings.expect_none_of(&options).unwrap();
+    options.set("memory", "1GiB").unwrap();
+    assert_refused(settings.expect_none_of(&options).map_err(|it| it.to_string()), "not both");
+}
+
+#[test]
+fn timers_follow_the_election_timeout_unless_they_are_given() {
+    let timers = |lines: &str| {
+        let desk = Desk::new();
+        let settings = desk.settings(lines)?;
+        let params = options::cluster(&settings, &desk.place(lines, "db0")?);
+        let params = params.map_err(|error| error.to_string())?;
+        Ok([params.election_timeout_ms, params.heartbeat_ms, params.commit_limit_ms])
+    };
+    assert_eq!(timers(""), Ok([1000, 166, 5000]));
+    assert_eq!(timers("election_timeout_ms = 6000"), Ok([6000, 1000, 24_000]));
+    assert_eq!(timers("heartbeat_ms = 10\ncommit_limit_ms = '2s'"), Ok([1000, 10, 2000]));
+    assert_refused(timers("heartbeat_ms = 600"), "election_timeout_ms: it is 1000, but must be");
 }
 
 #[test]

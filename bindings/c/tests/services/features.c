@@ -41,6 +41,9 @@ static void opening(void) {
           "line 2");
     FAILS(refused(OPTIONS("heartbeat_ms", "50")), QUORATE_BAD_OPTION, "heartbeat_ms");
     FAILS(refused(OPTIONS("durability", "sync")), QUORATE_BAD_OPTION, "folder");
+    FAILS(refused(OPTIONS("backup_folder", "a")), QUORATE_BAD_OPTION, "backup_folder");
+    FAILS(refused(OPTIONS("nodes", here)), QUORATE_BAD_OPTION, "node_id");
+    FAILS(refused(OPTIONS("memory", "1KiB")), QUORATE_BAD_OPTION, "64 KiB");
     FAILS(refused(OPTIONS("node", here)), QUORATE_BAD_OPTION, "node_id");
     FAILS(refused(OPTIONS(NODE, "ca_file_pem", "ca")), QUORATE_BAD_OPTION, "pkey_file_pem");
     EQUAL(refused(OPTIONS(NODE, "node", there, "connect_timeout_ms", "200")), QUORATE_NO_QUORUM);

@@ -40,9 +40,6 @@ P = ParamSpec("P")
 # The library's threads call back into Python, and must stop before the interpreter ends.
 atexit.register(_native.interpreter_ends)
 
-#: The default of ``max_connections``. Each open transaction needs one connection.
-_CONNECTIONS = 1000
-
 #: Without any handler, so that Python prints warnings of programs that set up no logging.
 _log = logging.getLogger("quorate")
 
@@ -52,9 +49,9 @@ class Cluster:
 
     ``secret`` is text that a node or operator has to know; without it and ``tls`` every user of the
     machine can take part. ``secret=True`` uses a secret that all programs of this user share.
-    ``listen`` is the address to bind if the other nodes reach this node at another one, as in a
-    container. ``quorate.options.ClusterTuning`` has the other options, such as callbacks and
-    timeouts.
+    ``tls`` is a dict of files, or a folder as ``quorate cert`` makes it. ``listen`` is the address
+    to bind if the other nodes reach this node at another one, as in a container.
+    ``quorate.options.ClusterTuning`` has the other options, such as callbacks and timeouts.
 
     ``nodes`` lists every node's address, or pairs of address and weight in a quorum; ``node_id`` is
     this node's position in it. Each node's program gives the same list:
@@ -69,14 +66,13 @@ class Cluster:
         nodes: Iterable[str | tuple[str, int]],
         *,
         secret: str | bytes | bool | None = None,
-        tls: TlsOptions | None = None,
+        tls: TlsOptions | str | os.PathLike[str] | None = None,
         listen: str | None = None,
         **options: Unpack[ClusterTuning],
     ) -> None:
         if isinstance(nodes, str):
             raise ParameterError(f"nodes is {nodes!r}; give a list with every node's address")
         ranked = [(node, 1) if isinstance(node, str) else node for node in nodes]
-        options.setdefault("connect_timeout_ms", 60_000)  # people start nodes by hand
         self._options: dict[str, Any] = dict(
             node_id=node_id, nodes=ranked, secret=secret, tls=tls, listen=listen, **options
         )
@@ -461,6 +457,7 @@ def open(
     *,
     cluster: Cluster | None = None,
     durable: str | os.PathLike[str] | tuple[str | os.PathLike[str], int] | None = None,
+    folder: str | os.PathLike[str] | None = None,
     procedures: Iterable[Callable[..., Any]] = (),
     coordination: bool | TreeOptions = False,
     shared: bool | str = False,
@@ -475,7 +472,8 @@ def open(
     node can ``call`` them by name while this node leads, so give every node the same ones.
     ``coordination`` adds ZooKeeper's tree, for sessions, recipes and shared objects. ``shared``
     lets other processes ``attach`` under ``name``, or under the name that it gives.
-    ``quorate.options.OpenOptions`` has the other options, such as ``segment_size_bytes``.
+    ``quorate.options.OpenOptions`` has the other options, such as ``memory``. The names of a
+    settings file count too: ``folder`` and ``durability`` for ``durable``, and ``share``.
 
     >>> db = open("demo", "declare database demo; class Note { string text; list; };")
     >>> with db.transaction() as tx:
@@ -487,10 +485,11 @@ def open(
     >>> db.close()
     """
     dictionary = _schema.read(schema)
-    _check_name(name, is_kept=durable is not None or cluster is not None)
+    _check_name(name, is_kept=any(it is not None for it in (durable, folder, cluster)))
     opens = partial(_native.Database.open, name, dictionary)
     shared_as = _workers.shared_name(name, shared)
-    return _open(opens, cluster, durable, procedures, coordination, shared_as, options)
+    given = {**options, "folder": folder, "shared": shared_as}
+    return _open(opens, cluster, durable, procedures, coordination, given)
 
 
 def restore(
@@ -499,6 +498,7 @@ def restore(
     *increments: str | os.PathLike[str],
     cluster: Cluster | None = None,
     durable: str | os.PathLike[str] | tuple[str | os.PathLike[str], int] | None = None,
+    folder: str | os.PathLike[str] | None = None,
     procedures: Iterable[Callable[..., Any]] = (),
     coordination: bool | TreeOptions = False,
     shared: bool | str = False,
@@ -511,10 +511,11 @@ def restore(
     A ``durable`` folder must be empty; afterwards it is opened like any other. To start a
     ``cluster`` from a backup, one node restores it and the others open without data.
     """
-    _check_name(name, is_kept=durable is not None or cluster is not None)
+    _check_name(name, is_kept=any(it is not None for it in (durable, folder, cluster)))
     opens = partial(_native.Database.restore, name, [backup, *increments])
     shared_as = _workers.shared_name(name, shared)
-    return _open(opens, cluster, durable, procedures, coordination, shared_as, options)
+    given = {**options, "folder": folder, "shared": shared_as}
+    return _open(opens, cluster, durable, procedures, coordination, given)
 
 
 def open_node(
@@ -535,7 +536,6 @@ def open_node(
     """
     dictionary = None if schema is None else _schema.read(schema)
     named = _procedures.by_name(procedures)
-    options.setdefault("max_connections", _CONNECTIONS)
     params = {**options, "coordination": _tree(coordination)}
     _forks.notice()
     canceller = canceller or Canceller()
@@ -558,6 +558,7 @@ def visit(
     *,
     classes: str | Iterable[str] | None = None,
     secret: str | bytes | bool | None = None,
+    secret_file: str | os.PathLike[str] | None = None,
     tls: TlsOptions | None = None,
     read_only: bool = False,
     timeout: float = 10.0,
@@ -572,17 +573,16 @@ def visit(
     shared objects if the nodes have ``coordination=True``; but a guest has no node id and no vote.
     What its role does not allow raises ``DeniedError``.
 
-    ``classes`` are the only ones to copy. ``secret`` and ``tls`` are as for ``Cluster``, with a
-    user's certificate. ``read_only`` refuses commits. ``timeout`` is how many seconds to wait
-    for a node, for more of the data, and for a commit. ``addresses`` are the nodes to move to, in
-    place of the cluster's own list. The rest are as for ``open``, such as ``segment_size_bytes``.
+    ``classes`` are the only ones to copy. ``secret``, ``secret_file`` and ``tls`` are as for
+    ``Cluster``, with a user's certificate. ``read_only`` refuses commits. ``timeout`` is how many
+    seconds to wait for a node, for more of the data, and for a commit. ``addresses`` are the nodes
+    to move to, in place of the cluster's list. The rest are as for ``open``, such as ``memory``.
     """
     own = dict(classes=_names(classes), addresses=_names(addresses), secret=secret, tls=tls)
-    given: dict[str, Any] = dict(own, read_only=read_only, timeout=timeout)
-    options.setdefault("max_connections", _CONNECTIONS)
+    given = dict(own, secret_file=secret_file, read_only=read_only, timeout=timeout, **options)
     _forks.notice()
     _logs.forward()
-    return _guest(_native.Database.visit(address, given, options, canceller or Canceller()))
+    return _guest(_native.Database.visit(address, given, canceller or Canceller()))
 
 
 def attach(name: str, **options: Unpack[AttachOptions]) -> Database:
@@ -603,7 +603,7 @@ def attach(name: str, **options: Unpack[AttachOptions]) -> Database:
 
 
 def attach_unless(is_cancelled: Callable[[], bool], name: str, options: AttachOptions) -> Database:
-    given: dict[str, Any] = {"max_connections": _CONNECTIONS, **options}
+    given: dict[str, Any] = {**options}
     way = _workers.Way(name, given, given.pop("wait", 0))
     # A child attaches in the middle of a request, which must not wait for an owner.
     return _guest(way.attach(is_cancelled), way._replace(wait=0).attach)
@@ -642,12 +642,10 @@ def _open(
     durable: Any,
     procedures: Iterable[Callable[..., Any]],
     coordination: bool | TreeOptions,
-    shared: str | None,
-    options: OpenOptions,
+    options: dict[str, Any],
 ) -> Database:
     named = _procedures.by_name(procedures)
-    options.setdefault("max_connections", _CONNECTIONS)
-    given = {**options, "coordination": _tree(coordination), "shared": shared}
+    given = {**options, "coordination": _tree(coordination)}
     native, callbacks = open_native(opens, cluster, durable, given)
     runner = _register(native, named)
     wait_ms = None if cluster is None else cluster._options.get("commit_limit_ms")
@@ -659,6 +657,7 @@ def _open(
     except BaseException:
         native.close()  # the traceback would keep the name, the folder and the ports
         raise
+    shared = options["shared"] or options.get("share")
     objects = _objects.Directory(link, _workers.of_children(shared, options))
     return Database(native, callbacks, objects)
 

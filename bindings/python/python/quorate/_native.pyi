@@ -19,7 +19,7 @@ from ._results import Result
 from ._statements import Fetched, Parameters
 from .exdb import Connection, Object
 from .exdb import Cursor as ExdbCursor
-from .options import MemoryOptions, ServerOptions, SessionOptions
+from .options import ServerOptions, SessionOptions
 from .status import GuestStatus, Health, Recovery, Statistics, Status, Worker
 from .zookeeper._znodes import Request, Tree
 
@@ -168,9 +168,7 @@ class Database:
     def workers(self) -> list[Worker]: ...
     def admit_workers(self) -> None: ...
     @staticmethod
-    def visit(
-        address: str, options: dict[str, Any], params: MemoryOptions, canceller: Canceller
-    ) -> Database: ...
+    def visit(address: str, options: dict[str, Any], canceller: Canceller) -> Database: ...
     @staticmethod
     def open(name: str, dictionary: Dictionary, options: dict[str, Any]) -> Database: ...
     @staticmethod

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 from . import _forks, _logs, _native
 from ._errors import OpenError, ParameterError
-from .options import MemoryOptions
 
 #: Seconds between two looks for an owner.
 _PAUSE = 0.05
@@ -46,9 +45,11 @@ def shared_name(name: str, shared: object) -> str | None:
     return shared
 
 
-def of_children(name: str | None, owners: MemoryOptions) -> Callable[[], _native.Database] | None:
+def of_children(
+    name: str | None, owners: Mapping[str, Any]
+) -> Callable[[], _native.Database] | None:
     """Attaches an owner's forked children, with the owner's limits."""
-    options = {"max_connections": min(owners.get("max_connections", 1), _CONNECTIONS_MAX)}
-    if "transaction_limit_ms" in owners:
-        options["transaction_limit_ms"] = owners["transaction_limit_ms"]
+    options = {limit: owners.get(limit) for limit in ("transaction_limit_ms", "transact_attempts")}
+    if connections := owners.get("max_connections"):
+        options["max_connections"] = min(connections, _CONNECTIONS_MAX)
     return None if name is None else Way(name, options).attach

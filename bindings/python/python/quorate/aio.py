@@ -116,6 +116,7 @@ class _Shared(TypedDict, total=False):
 
 class _Open(OpenOptions, total=False):
     durable: str | os.PathLike[str] | tuple[str | os.PathLike[str], int] | None
+    folder: str | os.PathLike[str] | None
     procedures: Iterable[Callable[..., Any]]
     coordination: bool | TreeOptions
     shared: bool | str

@@ -1,7 +1,8 @@
 """The names and types of the options that calls take as keywords or as dicts.
 
 Every option may be left out, unless its class says otherwise. Times are in seconds unless a name
-has a unit. An unknown name raises ``ParameterError``.
+has a unit. The names of a settings file take its text, such as ``memory="2GiB"``. An unknown name
+raises ``ParameterError``, and so do two names for one setting.
 
 >>> import quorate
 >>> small: quorate.options.OpenOptions = {"segment_size_bytes": 16 << 20}
@@ -22,19 +23,27 @@ _File: TypeAlias = str | os.PathLike[str]
 class MemoryOptions(TypedDict, total=False):
     """The limits of a database in this process, also of a guest's copy."""
 
+    memory: int | str
+    """Memory for records and indexes, in bytes or as "2GiB"; by default half of the machine's."""
     segment_size_bytes: int
-    """Memory for records and indexes, the same on all nodes; by default half of the machine's."""
+    """The same as ``memory``."""
     history_bytes: int
     """Memory to find conflicts with; 64 MiB."""
     max_connections: int
     """How many transactions may be open at once; 1000."""
     transaction_limit_ms: int
     """How long a transaction may be open and still commit; 60 000, and 0 for no limit."""
+    transact_attempts: int
+    """How often an SQL statement runs if it meets conflicts; 100."""
 
 
 class OpenOptions(MemoryOptions, total=False):
     """The options of ``quorate.open`` and ``quorate.restore``."""
 
+    durability: str
+    """With a folder: "sync", or the time of commits that a power cut may lose, such as "100ms"."""
+    share: str | None
+    """The name by which workers attach, as ``shared`` gives it."""
     checkpoint_bytes: int | None
     """The growth of the log that starts a checkpoint; by default in proportion to the data."""
     fields_by_name: bool
@@ -43,6 +52,8 @@ class OpenOptions(MemoryOptions, total=False):
     """Encrypts the folder and backups: 64 hex digits, a passphrase, or a key file's ``Path``."""
     former_key: str | bytes | os.PathLike[str] | None
     """A folder that still has this key is changed to ``key``; a backup may have either."""
+    key_file: _File | None
+    former_key_file: _File | None
     sweeping: bool
     """With False no record expires; in a cluster, none while this node leads."""
 
@@ -71,6 +82,13 @@ class ClusterTuning(TypedDict, total=False):
     """A second secret that counts too, while the secret is changed."""
     role_secrets: dict[Literal["monitor", "reader", "writer", "operator"], str | bytes]
     """Secrets that give only one role each."""
+    secret_file: _File | None
+    """A file with the ``secret``. The next five likewise hold the former one and those of roles."""
+    former_secret_file: _File | None
+    monitor_secret_file: _File | None
+    reader_secret_file: _File | None
+    writer_secret_file: _File | None
+    operator_secret_file: _File | None
     secret_optional: bool
     """Also admits peers without a secret, while the first one is introduced."""
     max_guests: int
@@ -90,10 +108,14 @@ class ClusterTuning(TypedDict, total=False):
     """How long a commit waits before it is in doubt; 5000."""
     election_timeout_ms: int
     """The leader's silence that starts an election."""
+    election_timeout: str
+    """The same with its unit, such as "1s"."""
     heartbeat_ms: int
+    link_silence_ms: int
     stop_limit_ms: int
     departed_after_ms: int
     accept_loss_after_ms: int
+    accept_loss_after: str
 
     # Batches of commits.
     window_bytes: int
@@ -124,7 +146,7 @@ class ClusterOptions(ClusterTuning, total=False):
     """All keywords of ``quorate.Cluster``, for calls that pass them on."""
 
     secret: str | bytes | bool | None
-    tls: TlsOptions | None
+    tls: TlsOptions | _File | None
     listen: str | None
 
 
@@ -133,6 +155,7 @@ class VisitOptions(MemoryOptions, total=False):
 
     classes: str | Iterable[str] | None
     secret: str | bytes | bool | None
+    secret_file: _File | None
     tls: TlsOptions | None
     read_only: bool
     timeout: float
@@ -153,6 +176,7 @@ class AttachOptions(TypedDict, total=False):
     """How many transactions this process may have open at once; 1000, and at most 32 767."""
     transaction_limit_ms: int
     """As for ``quorate.open``."""
+    transact_attempts: int
 
 
 class TreeOptions(TypedDict, total=False):

@@ -44,7 +44,8 @@ each: process and oldest_snapshot).";
 #[derive(clap::Args, Clone, Debug)]
 #[command(mut_arg("json", |json| json.long_help(JSON_HELP)))]
 pub(crate) struct StatusOptions {
-    /// Where a node of the cluster listens: host:port, [ipv6]:port or unix:/path
+    /// Where a node of the cluster listens: host:port, [ipv6]:port or unix:/path. Several, with
+    /// commas between, are tried in order
     #[arg(long, value_name = "ADDR", env = "QUORATE_NODE")]
     node: String,
 

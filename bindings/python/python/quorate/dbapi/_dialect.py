@@ -43,7 +43,11 @@ _OPTIONS: dict[str, _Processor] = {
     "classes": lambda text: text.split(","),
     "read_only": asbool,
     "timeout": float,
+    "memory": str,
     "segment_size_bytes": int,
+    "history_bytes": int,
+    "max_connections": int,
+    "transact_attempts": int,
     "transaction_limit_ms": int,
 }
 

@@ -64,7 +64,9 @@ def of_owner(name: str, options: dict[str, Any]) -> Loan:
 def of_folder(folder: str | os.PathLike[str], options: dict[str, Any]) -> Loan:
     """The options count only for the connection that opens the folder, but all need its key."""
     path = Path(folder).resolve()
-    return _borrow(path, partial(_open_folder, path, options), options.get("key"))
+    file = options.get("key_file")
+    key = options.get("key") if file is None else Path(file)
+    return _borrow(path, partial(_open_folder, path, options), key)
 
 
 def _open_folder(path: Path, options: dict[str, Any]) -> Database:
