@@ -191,6 +191,8 @@ pub use quorate_cluster::{
 
 // For the crates that are built on this one.
 #[doc(hidden)]
+pub use quorate_cluster::{ConnectionSlot, OwnerSlots, SlotError, SlotRequest, SlotTable, Welcome};
+#[doc(hidden)]
 pub use quorate_engine::{DISK_IS_FULL, Remedy, Written};
 #[doc(hidden)]
 pub use {

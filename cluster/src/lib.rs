@@ -68,6 +68,8 @@ pub use cancel::Canceller;
 pub use client::{AdminClient, AdminClientError};
 pub use clients::guest::{AttachOptions, ClusterBackup, GuestError, GuestOptions, GuestStatus};
 pub use clients::place::{AttachError, ShareError};
+#[doc(hidden)]
+pub use clients::exdb::{ConnectionSlot, OwnerSlots, SlotError, SlotRequest, SlotTable, Welcome};
 pub use counters::Counters;
 pub use credentials::Credentials;
 pub use database::by_name::SettingError;

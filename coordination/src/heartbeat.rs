@@ -1,5 +1,6 @@
 //! A node's heartbeat: the thread that keeps the [ledger](crate::liveness) of living sessions,
 //! watches the node's role and memory, and on the leader ends the sessions and znodes that are due.
+//! It also ends the sessions of the node's guests that have [ended](crate::guest::departures).
 //! On a [guest](crate::guest) the thread only relays signs of life.
 
 use std::collections::HashMap;
@@ -18,6 +19,7 @@ use tracing::{debug, warn};
 
 use crate::error::Error;
 use crate::guest::Relay;
+use crate::guest::departures::{Claims, Closing};
 use crate::leader::call::Call;
 use crate::leader::{TICK, expiry, writes};
 use crate::liveness::{GAP_HEARTBEATS, Ledger, Member, Patience, Sign, View};
@@ -31,6 +33,9 @@ const FULL_PERCENT: u64 = 95;
 
 /// The most containers and TTL znodes that one heartbeat looks at.
 const MORTALS_PER_BEAT: usize = 5_000;
+
+/// The guests' claims are checked after so many heartbeats.
+const CLAIMS_HEARTBEATS: u64 = 64;
 
 /// The topic of the ledgers' posts. It ends with the version of their format.
 const TOPIC: &str = "quorate.tree.sessions.1";
@@ -64,6 +69,7 @@ pub(crate) struct Timekeeper {
     pub(crate) ledger: Mutex<Ledger>,
     /// The node's role and rules at its last heartbeat.
     pub(crate) for_guests: Mutex<Option<(Mode, Rules)>>,
+    pub(crate) claims: Mutex<Claims>,
     start: Instant,
 }
 
@@ -74,7 +80,12 @@ impl Timekeeper {
             connection.begin(Access::ReadOnly, Isolation::Snapshot).map_err(Error::database)?;
         let run = u128::from_be_bytes(random()?) as i64;
         let ledger = Ledger::new(options, run, &Tree::new(&tx, indexes))?;
-        Ok(Self { ledger: Mutex::new(ledger), for_guests: Mutex::default(), start: Instant::now() })
+        Ok(Self {
+            ledger: Mutex::new(ledger),
+            for_guests: Mutex::default(),
+            claims: Mutex::default(),
+            start: Instant::now(),
+        })
     }
 
     pub(crate) fn now_ms(&self) -> u64 {
@@ -116,7 +127,9 @@ impl NodeState {
             mode,
             timekeeper: twin.map_or_else(|| Arc::new(own), |twin| Arc::clone(&twin.timekeeper)),
             allowed_bytes: AtomicU64::new(database.statistics().allowed_bytes),
-            relay: database.is_guest().then(Relay::default),
+            relay: database
+                .is_guest()
+                .then(|| Relay::beside(twin.and_then(|it| it.relay.as_ref()))),
             database,
             indexes,
             options,
@@ -320,6 +333,7 @@ impl Beats {
             return relay.run(&self.node.database, || self.node.is_stopped.load(Relaxed));
         }
         let (waker, mut next_beat, mut tick) = (thread_waker(), Instant::now(), None);
+        let mut closing = Closing::default();
         while !self.node.is_stopped.load(Relaxed) {
             if Instant::now() >= next_beat {
                 next_beat = Instant::now() + self.node.options.heartbeat;
@@ -334,9 +348,12 @@ impl Beats {
                 let has_more = self.settle(outcome, *heard_ms);
                 tick = has_more.then(|| self.tick(None, &[]));
             }
+            let pauses = [
+                closing.poll(&self.node, &waker),
+                tick.as_ref().and_then(|tick| tick.call.pause()),
+            ];
             let until_beat = next_beat.saturating_duration_since(Instant::now());
-            let pause = tick.as_ref().and_then(|tick| tick.call.pause());
-            thread::park_timeout(pause.map_or(until_beat, |pause| pause.min(until_beat)));
+            thread::park_timeout(pauses.into_iter().flatten().fold(until_beat, Duration::min));
         }
     }
 
@@ -389,6 +406,9 @@ impl Beats {
         let leads = may_tick && matches!(node.mode(), Mode::Leader | Mode::Standalone);
         let looked = node.read(connection, |tree| {
             node.timekeeper.ledger.lock().look(&tree)?;
+            if count.is_multiple_of(CLAIMS_HEARTBEATS) {
+                node.timekeeper.claims.lock().forget_stale(&tree, Instant::now())?;
+            }
             let due = if leads {
                 search.go_on(&tree, &node.options, node.database.time_ms() as i64)?
             } else {

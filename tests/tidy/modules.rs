@@ -37,6 +37,7 @@ const CLUSTER: Layers = &[
     &["clients"],
     &["runtime"],
     &["database"],
+    &["clients"],
 ];
 
 const CLI: Layers = &[

@@ -40,8 +40,8 @@ mod row;
 mod running;
 mod schema;
 mod search;
-mod seats;
 mod shortcuts;
+mod slots;
 mod sql;
 mod sqlite;
 mod status;
@@ -106,7 +106,7 @@ mod _native {
     #[pymodule_export]
     use super::search::Neighbours;
     #[pymodule_export]
-    use super::seats::{Seat, Seats};
+    use super::slots::{OwnerSlots, Slot, SlotTable};
     #[pymodule_export]
     use super::sql::{Interrupter, SqlCursor, SqlSession};
     #[pymodule_export]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from queue import Queue
 from typing import Any
@@ -136,15 +135,3 @@ def test_a_client_ends_with_its_database(site: Site) -> None:
     until(lambda: isinstance(client.failure, quorate.ClosedError))
     with pytest.raises(zk.SessionExpiredError):
         client.Lock("/l").acquire()
-
-
-def test_another_process_cannot_use_or_close_a_client(
-    client: zk.Client, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    session = client.session
-    with monkeypatch.context() as patch:
-        patch.setattr(os, "getpid", lambda: -1)
-        assert session and not session.close() and not client.close()
-        with pytest.raises(quorate.ForkedError):
-            client.exists("/")
-    assert client.connected and client.session is session

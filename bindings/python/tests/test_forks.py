@@ -55,6 +55,14 @@ def test_a_child_attaches_to_a_shared_database(fork: str) -> None:
     assert "Traceback" not in ended.stderr and "panicked" not in ended.stderr
 
 
+@pytest.mark.usefixtures("share_dir")
+@pytest.mark.parametrize("fork", FORKS[::2])
+def test_a_client_has_a_session_of_its_own_in_a_child(fork: str) -> None:
+    ended = run_python(Path(__file__).with_name("forked_client.py"), fork)
+    assert (ended.returncode, ended.stdout) == (0, "done\n"), ended.stderr
+    assert "Traceback" not in ended.stderr and "panicked" not in ended.stderr
+
+
 @contextmanager
 def master(*arguments: str | int) -> Iterator[Child]:
     """Its children that hang are killed with it."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import signal
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -13,7 +14,7 @@ import pytest
 import quorate
 import sqlalchemy
 from conftest import SCHEMA
-from kit import LIMIT, in_parallel, started, until
+from kit import LIMIT, Child, in_parallel, started, until
 from quorate import aio, dbapi
 from quorate.testing import free_addresses
 
@@ -67,6 +68,42 @@ def test_a_worker_is_an_ordinary_database(owner: quorate.Database) -> None:
         with pytest.raises(quorate.UsageError, match="a worker cannot"):
             db.remove_node(0)
     until(lambda: owner.workers() == [])
+
+
+# Its sessions last an hour, so only the owner can end them within a test.
+HOLDER = """
+import multiprocessing, os, quorate
+db = quorate.attach("shop", timeout=60)
+
+def hold(path):
+    assert db.session(timeout=3600).Lock(path).acquire()
+
+def die():
+    hold("/killed")
+    os.kill(os.getpid(), 9)
+
+hold("/parent")
+for work in (lambda: hold("/child"), die, db.close):
+    child = multiprocessing.get_context("fork").Process(target=work)
+    child.start()
+    child.join()
+    print(child.exitcode, flush=True)
+input()
+db.close()
+input()
+"""
+
+
+def test_a_workers_locks_end_with_its_process_or_its_database(owner: quorate.Database) -> None:
+    with Child.python("-c", HOLDER) as holder, owner.session() as session:
+        assert [holder.hear() for _ in range(3)] == ["0", "-9", "0"]
+        holder.send_signal(signal.SIGSTOP)
+        for path in "/child", "/killed":
+            assert session.Lock(path).acquire(timeout=LIMIT)
+        assert not session.Lock("/parent").acquire(blocking=False)
+        holder.send_signal(signal.SIGCONT)
+        holder.tell()
+        assert session.Lock("/parent").acquire(timeout=LIMIT) and holder.poll() is None
 
 
 def test_the_owner_lists_its_workers_and_their_snapshots() -> None:

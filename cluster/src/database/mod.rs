@@ -332,7 +332,7 @@ impl Database {
         self.node.as_ref().map_or_else(Vec::new, |node| node.shared.nodes())
     }
 
-    fn guest(&self) -> Option<&Guest> {
+    pub(crate) fn guest(&self) -> Option<&Guest> {
         self.route.guest()
     }
 

@@ -3,6 +3,7 @@
 
 mod damaged;
 mod deaths;
+mod exdb;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -79,7 +79,7 @@ impl Account {
         let news = self.signs.iter().filter(|(_, number)| **number > after);
         let heard = news.map(|(session, _)| *session).collect();
         let sent = Sent { number: self.asked, at, after, has_wishes: !wishes.is_empty() };
-        (sent, Question { heard, wishes })
+        (sent, Question { heard, wishes, claims: Vec::new() })
     }
 
     /// Takes the answer to the oldest question under way, or the lack of one.

@@ -1,6 +1,9 @@
-//! A node's side: it takes its guests' signs of life into its ledger, and tells them its rules.
+//! A node's side: it takes its guests' signs of life into its ledger, notes their claims, and tells
+//! them its rules.
 
 use std::sync::Arc;
+
+use quorate::{Departure, ServiceRequest, UserRole};
 
 use super::messages::{Answer, Question, SERVICE};
 use crate::heartbeat::{Mode, NodeState};
@@ -11,8 +14,9 @@ pub(crate) fn offer(node: &NodeState) {
     let (timekeeper, first_rules) = (Arc::clone(&node.timekeeper), node.rules());
     let heartbeat_ms = node.options.heartbeat.as_millis() as u64;
     let is_alone = node.database.cluster().is_none();
-    let answer = move |bytes: &[u8]| {
-        let Question { heard, wishes } = Question::decode(bytes).ok()?;
+    let answer = move |request: &ServiceRequest| {
+        let Question { heard, wishes, claims } = Question::decode(request.bytes()).ok()?;
+        timekeeper.claims.lock().replace(request.client().id, claims);
         let mut ledger = timekeeper.ledger.lock();
         let (mode, rules) = timekeeper.for_guests.lock().unwrap_or((Mode::CutOff, first_rules));
         let mut receipt = ledger.hear_guest(&heard, &wishes, timekeeper.now_ms())?;
@@ -24,5 +28,14 @@ pub(crate) fn offer(node: &NodeState) {
         }
         Some(Answer { rules, heartbeat_ms, receipt }.encode())
     };
-    node.database.offer_service(SERVICE, move |bytes| answer(bytes).unwrap_or_default());
+    let timekeeper = Arc::clone(&node.timekeeper);
+    node.database.on_departure(SERVICE, move |client, departure| {
+        if departure == Departure::Ended {
+            timekeeper.claims.lock().end(client);
+        }
+    });
+    node.database.offer_deferred_service(SERVICE, UserRole::Writer, move |request| {
+        let bytes = answer(&request).unwrap_or_default();
+        request.answer(bytes);
+    });
 }

@@ -14,6 +14,16 @@ pub(super) struct Question {
     pub(super) heard: Vec<i64>,
     /// The sessions that ask for promises.
     pub(super) wishes: Vec<i64>,
+    /// All sessions that end with the guest. Earlier releases neither send nor read this.
+    pub(super) claims: Vec<Claim>,
+}
+
+/// A session of a guest.
+#[derive(Clone, Copy)]
+pub(super) struct Claim {
+    pub(super) session: i64,
+    /// Its owner number when the guest last opened or resumed it.
+    pub(super) owner: i64,
 }
 
 #[derive(Clone, Copy)]
@@ -27,12 +37,18 @@ impl Question {
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         out.list(&self.heard, |out, id| out.long(*id)).list(&self.wishes, |out, id| out.long(*id));
+        out.list(&self.claims, |out, claim| out.long(claim.session).long(claim.owner));
         out
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader(bytes);
-        Ok(Self { heard: reader.list(Reader::long)?, wishes: reader.list(Reader::long)? })
+        let heard = reader.list(Reader::long)?;
+        let wishes = reader.list(Reader::long)?;
+        let claim =
+            |from: &mut Reader<'_>| Ok(Claim { session: from.long()?, owner: from.long()? });
+        let claims = if reader.is_empty() { Vec::new() } else { reader.list(claim)? };
+        Ok(Self { heard, wishes, claims })
     }
 }
 

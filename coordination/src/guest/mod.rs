@@ -6,20 +6,23 @@
 //! ```
 //!
 //! To the ledger a guest's session is a client that can move. Writes do not come this way: they are
-//! calls, as on a node.
+//! calls, as on a node. Each question also claims the guest's sessions, which the node ends when the
+//! guest has ended: see [`departures`].
 //!
 //! Invariants:
 //! * A sign of life is in doubt until a ledger that has received it says that it is confirmed.
 //! * An answer arrives only with the node's data, so a guest that is behind is in doubt too.
-//! * Nothing is sent while no sign is in doubt and no write needs the node's rules.
+//! * A session is claimed before the program can use it, and again before it counts as resumed.
+//! * Nothing is sent while no sign is in doubt, no claim changes, and no write needs the rules.
 
 mod account;
+pub(crate) mod departures;
 pub(crate) mod host;
 mod messages;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
@@ -28,7 +31,7 @@ use quorate::forks::locks::Mutex;
 use quorate::{CallError, CallHandle, CallResult, Database};
 
 use self::account::{Account, Sent};
-use self::messages::{Answer, Question, SERVICE};
+use self::messages::{Answer, Claim, Question, SERVICE};
 use crate::heartbeat::thread_waker;
 use crate::liveness::Sign;
 use crate::tree::Rules;
@@ -43,16 +46,56 @@ const LATE_PAUSE: Duration = Duration::from_millis(250);
 /// The node's rules say whether its memory is full, so a write asks for them again after this time.
 const RULES_AGE_MAX: Duration = Duration::from_secs(1);
 
-/// See the module.
+/// The most claims in a question, which take a quarter of its room. Each session has a thread.
+const CLAIMS_MAX: usize = 1 << 14;
+
+/// Carries a guest's heartbeats and claims to its node.
 #[derive(Default)]
 pub(crate) struct Relay {
     pub(crate) account: Mutex<Account>,
+    /// The owner number of each session. All relays of a database share this, since the node keeps
+    /// only the database's newest claims.
+    claims: Arc<Mutex<BTreeMap<i64, i64>>>,
     /// The node's last answer, and when it came.
     told: Mutex<Option<(Answer, Instant)>>,
     thread: OnceLock<Thread>,
 }
 
 impl Relay {
+    /// `twin` is another relay of the same database.
+    pub(crate) fn beside(twin: Option<&Relay>) -> Self {
+        let claims = twin.map(|twin| Arc::clone(&twin.claims)).unwrap_or_default();
+        Self { claims, ..Self::default() }
+    }
+
+    /// The node learns of this with the next question.
+    pub(crate) fn claim(&self, session: i64, owner: i64) {
+        self.claims.lock().insert(session, owner);
+    }
+
+    /// Undoes [`Relay::claim`].
+    pub(crate) fn disclaim(&self, session: i64) {
+        self.claims.lock().remove(&session);
+    }
+
+    /// Sends the claims now, without waiting.
+    pub(crate) fn send_claims(&self, database: &Database, limit: Duration) -> CallHandle {
+        self.ask(database, Question::default(), limit)
+    }
+
+    /// Sends the claims now, and waits for the node's rules.
+    pub(crate) fn meet_node(&self, database: &Database, limit: Duration) -> Result<(), CallError> {
+        self.read(self.send_claims(database, limit).wait()).map(drop)
+    }
+
+    fn ask(&self, database: &Database, mut question: Question, limit: Duration) -> CallHandle {
+        // Held until the question is queued, so that older claims never follow newer ones.
+        let claims = self.claims.lock();
+        let claim = |(&session, &owner)| Claim { session, owner };
+        question.claims = claims.iter().take(CLAIMS_MAX).map(claim).collect();
+        database.ask_service(SERVICE, &question.encode(), limit)
+    }
+
     pub(crate) fn hear(&self, signs: impl IntoIterator<Item = (i64, Sign)>) {
         let mut account = self.account.lock();
         let was_idle = account.doubt_since().is_none();
@@ -90,8 +133,7 @@ impl Relay {
         if self.told.lock().is_some_and(|(_, at)| at.elapsed() < RULES_AGE_MAX) {
             return Ok(());
         }
-        let asked = database.ask_service(SERVICE, &Question::default().encode(), limit);
-        self.read(asked.wait()).map(drop)
+        self.meet_node(database, limit)
     }
 
     fn read(&self, result: Result<CallResult, CallError>) -> Result<Answer, CallError> {
@@ -124,8 +166,7 @@ impl Relay {
             } else {
                 asked_at = Instant::now();
                 let (sent, question) = self.account.lock().next_question(asked_at);
-                under_way
-                    .push_back((sent, database.ask_service(SERVICE, &question.encode(), LIMIT)));
+                under_way.push_back((sent, self.ask(database, question, LIMIT)));
             }
         }
     }

@@ -21,7 +21,7 @@
 //! sessions: [`Patience`] is one side of this agreement, and `waits_for_host` the other.
 //!
 //! Invariants:
-//! * A session ends only after a whole timeout on the shared clock without a sign of life.
+//! * A session expires only after a whole timeout on the shared clock without a sign of life.
 //! * A session outlives each request that a leader has answered by its timeout, in real time.
 //!   Leases rest on that, so it must not depend on reports, which may be lost. The leader *marks*
 //!   the session in the journal, in the commit of the request, unless a mark is younger than an

@@ -2,6 +2,7 @@
 //! The keeper's thread gives signs of life, renews leases, fires watches and resumes a suspended
 //! session.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
 use std::task::{Context, Poll, Waker};
@@ -10,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use quorate::forks::Thread;
 use quorate::forks::locks::{Mutex, MutexGuard};
-use quorate::{CallError, Connection, Interest, Outcome, Subscription, TransactionId};
+use quorate::{CallError, CallHandle, Connection, Interest, Outcome, Subscription, TransactionId};
 
 use super::lease::Moment;
 use super::shared::{SessionState, Shared, Status};
@@ -21,6 +22,7 @@ use crate::clients::session_id;
 use crate::clients::watches::Watches;
 use crate::coordination::Coordination;
 use crate::error::{Error, ErrorCode};
+use crate::guest::{self, Relay};
 use crate::heartbeat::{Mode, thread_waker};
 use crate::leader::call::{Call, PATIENCE};
 use crate::leader::{WRITE, writes};
@@ -36,6 +38,9 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// Promises take up to three heartbeats, which is too long for a timeout shorter than so many.
 const PROMISE_HEARTBEATS: u32 = 16;
+
+/// How long an abandoned session waits until its node knows of that.
+const DISCLAIM_LIMIT: Duration = Duration::from_secs(1);
 
 pub(super) struct Local {
     coordination: Coordination,
@@ -63,9 +68,16 @@ pub(super) fn open(coordination: &Coordination, shared: &Arc<Shared>) -> Result<
     let connect = link.store_session()?;
     shared.lock().connect = connect;
     shared.enter(&mut shared.lock(), SessionState::Connected);
-    let keeper =
-        Keeper { link: Arc::clone(&link), changes: None, resume: None, sync: None, promises: None };
+    let keeper = Keeper {
+        link: Arc::clone(&link),
+        changes: None,
+        resume: None,
+        claim: None,
+        sync: None,
+        promises: None,
+    };
     let thread = Thread::named("quorate-session").spawn(|| keeper.run());
+    let thread = thread.inspect_err(|_| link.stop());
     *link.keeper.lock() = Some(thread.map_err(Error::io("starting a session's thread"))?);
     Ok(link)
 }
@@ -87,35 +99,73 @@ impl Link for Local {
             keeper.thread().unpark();
             let _ = keeper.join(); // a panic there was reported when it happened
         }
+        if let Some(relay) = self.relay_of_open_database() {
+            let session = self.shared.lock().connect.session;
+            relay.disclaim(session);
+        }
+    }
+
+    fn leave_to_timeout(&self) {
+        if let Some(relay) = self.relay_of_open_database() {
+            // A node that is not told may end the session early, and nobody uses it any more.
+            let _ = relay.meet_node(self.coordination.database(), DISCLAIM_LIMIT);
+        }
     }
 }
 
 impl Local {
+    fn relay(&self) -> Option<&Relay> {
+        self.coordination.node.relay.as_ref()
+    }
+
+    /// A closed database cannot close its sessions. It keeps its claims, so its goodbye ends them.
+    fn relay_of_open_database(&self) -> Option<&Relay> {
+        self.relay().filter(|_| self.coordination.node.connect().is_ok())
+    }
+
     /// Each attempt has a new id. A session that an attempt in doubt has left owns nothing.
     fn store_session(&self) -> Result<Connect, Error> {
         let began = Instant::now();
         let deadline = began + self.shared.options.request_limit;
         while Instant::now() < deadline {
-            if self.coordination.mode() == Mode::CutOff || !self.has_host(began, deadline)? {
-                self.shared.pause(PAUSE);
-                self.coordination.node.connect()?; // fails once the database is closed
-                continue;
-            }
             let (session, password) = (session_id(0, random()?), Password(random()?));
             let connect = Connect { session, password, ..self.shared.lock().connect };
-            match self.wait(self.connect_call(&connect, true), deadline) {
-                Ok(reply) => return reply.body.map(|_| connect).map_err(|code| code.at("/")),
-                Err(Failure::Final(error)) => return Err(error),
-                Err(_) => {}
+            self.relay().inspect(|relay| relay.claim(session, 0));
+            let stored = self.try_to_store(&connect, began, deadline);
+            if matches!(stored, Ok(true)) {
+                return Ok(connect);
             }
+            self.relay().inspect(|relay| relay.disclaim(session));
+            stored?;
         }
         Err(ErrorCode::ConnectionLoss.at("/"))
     }
 
-    /// Whether a ledger would hear the session's signs of life. A guest has to ask its node.
+    /// False if another attempt may succeed.
+    fn try_to_store(
+        &self,
+        connect: &Connect,
+        began: Instant,
+        deadline: Instant,
+    ) -> Result<bool, Error> {
+        if self.coordination.mode() == Mode::CutOff || !self.has_host(began, deadline)? {
+            self.shared.pause(PAUSE);
+            self.coordination.node.connect()?; // fails once the database is closed
+            return Ok(false);
+        }
+        match self.wait(self.connect_call(connect, true), deadline) {
+            Ok(reply) => reply.body.map(|_| true).map_err(|code| code.at("/")),
+            Err(Failure::Final(error)) => Err(error),
+            Err(_) => Ok(false),
+        }
+    }
+
+    /// Whether a ledger would hear the session's signs of life. A guest has to ask its node, which
+    /// so has the claim before the session exists.
     fn has_host(&self, began: Instant, deadline: Instant) -> Result<bool, Error> {
+        let Some(relay) = self.relay() else { return Ok(true) };
         let limit = deadline.saturating_duration_since(Instant::now());
-        match self.coordination.node.learn_rules(limit) {
+        match relay.meet_node(self.coordination.database(), limit) {
             Ok(()) => Ok(true),
             Err(CallError::NoQuorum { .. }) => Ok(false),
             Err(CallError::UnknownProcedure { .. }) if began.elapsed() < PATIENCE => Ok(false),
@@ -310,6 +360,8 @@ struct Keeper {
     changes: Option<Subscription>,
     /// The call that resumes the session, and when it was sent.
     resume: Option<(Call, Moment)>,
+    /// The question that gives a guest's node the owner number of the resumed session.
+    claim: Option<CallHandle>,
     /// The `sync` that renews the leases, and when it was sent.
     sync: Option<(Call, Moment)>,
     /// When the nodes were asked for their promises, and the ticket for the answer.
@@ -330,6 +382,7 @@ impl Keeper {
             if let Err(error) = self.poll_resume(&waker).and_then(|()| self.poll_changes(&waker)) {
                 return shared.fail(&mut shared.lock(), &error);
             }
+            self.poll_claim(&waker);
             let calls = self.resume.iter().chain(&self.sync);
             let pause = calls.filter_map(|(call, _)| call.pause()).min();
             thread::park_timeout(pause.unwrap_or(interval.saturating_sub(last_beat.elapsed())));
@@ -346,7 +399,7 @@ impl Keeper {
         let is_late = node.unconfirmed_for().max(silence) > status.timeout() / 2;
         if is_late || node.mode() == Mode::CutOff {
             shared.enter(&mut status, SessionState::Suspended);
-        } else if status.state == SessionState::Suspended && self.resume.is_none() {
+        } else if status.state == SessionState::Suspended && !self.is_resuming() {
             self.resume = Some((self.link.connect_call(&status.connect, false), Moment::now()));
         }
         if status.state == SessionState::Connected && status.leases > 0 {
@@ -357,6 +410,10 @@ impl Keeper {
             drop(status);
             self.changes = None;
         }
+    }
+
+    fn is_resuming(&self) -> bool {
+        self.resume.is_some() || self.claim.is_some()
     }
 
     fn renew_lease(&mut self, status: &mut Status) {
@@ -405,11 +462,27 @@ impl Keeper {
             && let Ok(body) = first_reply(&answer)?.body
         {
             let mut status = self.link.shared.lock();
-            self.link.owner.store(Reader(&body).long()?, SeqCst);
+            let owner = Reader(&body).long()?;
+            self.link.owner.store(owner, SeqCst);
             status.confirm(asked);
-            self.link.shared.enter(&mut status, SessionState::Connected);
+            if let Some(relay) = self.link.relay() {
+                relay.claim(status.connect.session, owner);
+                let database = self.link.coordination.database();
+                self.claim = Some(relay.send_claims(database, guest::LIMIT));
+            } else {
+                self.link.shared.enter(&mut status, SessionState::Connected);
+            }
         }
         Ok(())
+    }
+
+    /// A claim that failed goes with the next heartbeat.
+    fn poll_claim(&mut self, waker: &Waker) {
+        let context = &mut Context::from_waker(waker);
+        let is_done = self.claim.take_if(|it| Pin::new(it).poll(context).is_ready()).is_some();
+        if is_done && self.link.coordination.mode() != Mode::CutOff {
+            self.link.shared.enter(&mut self.link.shared.lock(), SessionState::Connected);
+        }
     }
 
     fn poll_changes(&mut self, waker: &Waker) -> Result<(), Error> {

@@ -102,6 +102,9 @@ trait Link: Send + Sync {
 
     /// Ends the link's thread. The session has ended before.
     fn stop(&self);
+
+    /// Follows `stop` if the session is to stay until its timeout, whatever this process does.
+    fn leave_to_timeout(&self) {}
 }
 
 struct Exchange<'a> {
@@ -147,7 +150,7 @@ impl Coordination {
     /// Opens a session within the process, without any socket. Blocks until the leader has it.
     ///
     /// The session lives as long as this node reaches the leader. It keeps the database open until
-    /// it is closed or dropped.
+    /// it is closed or dropped. A worker's session ends as soon as its process does.
     pub fn session(&self, options: SessionOptions) -> Result<Session, Error> {
         let shared = Shared::new(options)?;
         let link = local::open(self, &shared)?;
@@ -200,9 +203,14 @@ impl Session {
         self.0.close()
     }
 
-    /// Closes the session as a crash would: its ephemeral znodes stay until its timeout.
+    /// Closes the session here only: its ephemeral znodes stay until its timeout.
+    ///
+    /// On a guest or worker it waits up to a second to tell the node. If their database was closed
+    /// before, the node ends the session as soon as the database is dropped.
     pub fn abandon(&self) {
-        self.0.abandon();
+        if let Some(link) = self.0.stop() {
+            link.leave_to_timeout();
+        }
     }
 
     /// A clone that fails while the session is suspended, and waits at most `limit` for an answer.
@@ -280,19 +288,18 @@ impl Owner {
             SessionState::Suspended => Err(ErrorCode::ConnectionLoss.at("/")),
             SessionState::Expired | SessionState::Closed => Ok(()),
         };
-        self.abandon();
+        self.stop();
         match result {
             Err(error) if error.code() == Some(ErrorCode::SessionExpired) => Ok(()),
             result => result,
         }
     }
 
-    fn abandon(&self) {
+    /// Returns the link, unless it was stopped before.
+    fn stop(&self) -> Option<Arc<dyn Link>> {
         self.shared.enter(&mut self.shared.lock(), SessionState::Closed);
         let link = self.link.lock().take();
-        if let Some(link) = link {
-            link.stop();
-        }
+        link.inspect(|link| link.stop())
     }
 }
 
@@ -308,7 +315,7 @@ impl fmt::Debug for Session {
     }
 }
 
-fn encode(request: &Request<'_>) -> Vec<u8> {
+pub(crate) fn encode(request: &Request<'_>) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(128);
     request.encode(&mut bytes);
     bytes

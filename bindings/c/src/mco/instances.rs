@@ -32,7 +32,7 @@ pub(super) struct Instance {
     /// Counts up when `mco_cluster_attach` replaces the database.
     pub(super) opening: AtomicU64,
     sessions: Mutex<usize>,
-    pub(super) turns: Arc<Turns>,
+    pub(super) turns: Turns,
     pub(super) events: Events,
     pub(super) node: Mutex<Option<Arc<Node>>>,
 }
@@ -50,8 +50,7 @@ impl Instance {
             return Err(refused(E_INSTANCE_DUPLICATE, text));
         }
         let (opening, sessions, events, node) = Default::default();
-        let (name, depth, database, turns) =
-            (name.into(), forks::depth(), database.into(), turns.into());
+        let (name, depth, database) = (name.into(), forks::depth(), database.into());
         let new =
             Arc::new(Instance { name, depth, database, opening, sessions, turns, events, node });
         all.push(Arc::clone(&new));
@@ -89,6 +88,7 @@ impl Instance {
         }
         aside(|| {
             if let Ok(database) = self.database() {
+                self.turns.flush();
                 database.close().map_err(|why| refused(E_OPENED_SESSIONS, why))?;
             }
             *self.database.lock() = None;

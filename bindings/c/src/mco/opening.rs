@@ -2,7 +2,6 @@
 
 use std::ffi::{CStr, c_char, c_int};
 use std::path::Path;
-use std::sync::Arc;
 
 use quorate::{
     ClusterError, Database, DatabaseParams, Dictionary, Durability, Key, OpenError, Options,
@@ -210,8 +209,7 @@ unsafe extern "C" fn quorate_mco_db_open_dev(
             unsafe { (string(name, "name")?, Plan::new(schema, devices, count, params)?) };
         plan.options.database.transaction_limit_ms = 0;
         opening(name, true, |instance| {
-            let database =
-                plan.open(name, None, |database| Arc::clone(&instance.turns).offer(database))?;
+            let database = plan.open(name, None, |database| instance.turns.offer(database))?;
             *instance.database.lock() = Some(database);
             Ok(S_OK)
         })

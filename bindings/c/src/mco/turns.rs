@@ -1,23 +1,19 @@
-//! The writers of a database alone take turns, because their programs have no retry loops.
+//! The writers of a standalone database take turns, because their programs have no retry loops.
 //!
-//! In an attached process the writer that has the turn there asks the owner for the real one. The
-//! messages on its channel take and pass the turn alternately.
+//! The threads of this process queue here. If the database is shared, the first of them then takes
+//! the write lock that all processes have in common, also those in Python.
 
-use std::sync::Arc;
-use std::thread;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use quorate::forks::locks::{Condvar, Mutex};
-use quorate::{Channel, Database};
+use quorate::{ConnectionSlot, Database, OwnerSlots, SlotError, SlotRequest, SlotTable};
 
 use super::codes::{E_NOINSTANCE, E_TRANSACT, refused};
 use crate::results::{Answer, Failure};
 
-const TALK: &str = "mco turns";
-
-/// A holder of the turn may be killed after it has sent its commit. The turn rests this long, so
-/// that the next writer does not conflict with that commit.
-const LAST_COMMIT: Duration = Duration::from_millis(500);
+/// How long a process that detaches waits until the owner knows that it holds no lock.
+const LAST_WORDS: Duration = Duration::from_secs(1);
 
 thread_local! {
     static THREAD: u8 = const { 0 };
@@ -25,32 +21,35 @@ thread_local! {
 
 pub(super) struct Turns {
     pub(super) are_taken: bool,
-    passed: Condvar,
     /// The address of its thread's `THREAD`.
     holder: Mutex<Option<usize>>,
-    owner: Option<Mutex<Channel>>,
+    passed: Condvar,
+    /// Serves all connections of this process. It is not counted, since each process in C has its
+    /// own limit of connections.
+    slot: OnceLock<ConnectionSlot>,
 }
 
 impl Turns {
     pub(super) fn new(are_taken: bool) -> Turns {
-        Turns { are_taken, passed: Condvar::new(), holder: Mutex::new(None), owner: None }
+        Turns { are_taken, holder: Mutex::new(None), passed: Condvar::new(), slot: OnceLock::new() }
     }
 
     pub(super) fn at_owner(database: &Database) -> Answer<Turns> {
-        let owner = database.talk_to_owner(TALK).map_err(lost)?;
-        owner.iter().try_for_each(|it| it.socket().set_read_timeout(None)).map_err(lost)?;
-        Ok(Turns { are_taken: owner.is_some(), owner: owner.map(Mutex::new), ..Turns::new(false) })
+        match OwnerSlots::of(database).map(|slots| slots.take(false)) {
+            Some(Ok((slot, welcome))) if welcome.has_write_lock => {
+                Ok(Turns { slot: slot.into(), ..Turns::new(true) })
+            }
+            None | Some(Ok(_) | Err(SlotError::NoTable)) => Ok(Turns::new(false)),
+            Some(Err(why)) => Err(lost(&why)),
+        }
     }
 
-    pub(super) fn offer(self: Arc<Self>, database: &Database) {
-        database.offer_talk(TALK, move |mut channel| {
-            while channel.receive().is_ok() && matches!(self.take(), Ok(true)) {
-                if channel.send(&[0], &[]).and_then(|()| channel.receive()).is_err() {
-                    thread::sleep(LAST_COMMIT);
-                }
-                self.pass();
-            }
-        });
+    pub(super) fn offer(&self, database: &Database) {
+        if !database.is_private() {
+            let table = SlotTable::new(usize::MAX, true);
+            table.offer(database, None);
+            self.slot.get_or_init(|| table.take(false).expect("a new table has room").0);
+        }
     }
 
     /// Waits for the turn. False if this database has none.
@@ -70,25 +69,34 @@ impl Turns {
         }
         *holder = this;
         drop(holder);
-        let asked = self.owner.iter().map(Mutex::lock).try_for_each(|mut owner| {
-            owner.send(&[0], &[]).and_then(|()| owner.receive().map(drop))
-        });
-        asked.inspect_err(|_| self.pass()).map_err(lost).map(|()| true)
+        if self.slot.get().is_some_and(|slot| !slot.lock()) {
+            self.pass();
+            return Err(lost(&SlotError::Lost));
+        }
+        Ok(true)
     }
 
     /// Does nothing unless the turn is taken.
     pub(super) fn pass(&self) {
         let mut holder = self.holder.lock();
         if holder.take().is_some() {
-            if let Some(owner) = &self.owner {
-                let _ = owner.lock().send(&[0], &[]); // the next `take` reports a lost owner
+            if let Some(slot) = self.slot.get() {
+                slot.ask(SlotRequest::Unlock); // the next `take` reports a lost owner
             }
             self.passed.notify_one();
         }
     }
+
+    /// Comes before the database is dropped. An owner that missed the last `pass` would let the
+    /// next writer wait, as after a kill.
+    pub(super) fn flush(&self) {
+        if let Some(slot) = self.slot.get() {
+            slot.flush(LAST_WORDS);
+        }
+    }
 }
 
-fn lost(why: std::io::Error) -> Failure {
+fn lost(why: &SlotError) -> Failure {
     let advice = "so close all connections and connect again";
     refused(E_NOINSTANCE, format_args!("the database's owner is gone ({why}), {advice}"))
 }

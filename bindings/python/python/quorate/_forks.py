@@ -10,8 +10,11 @@ from __future__ import annotations
 import os
 import threading
 from collections.abc import Callable
+from typing import Generic, Self, TypeVar, overload
 
 from . import _native
+
+T = TypeVar("T")
 
 _resets: list[Callable[[], None]] = []
 #: The depth of the process to which the state belongs.
@@ -36,6 +39,36 @@ def notice() -> None:
             for reset in _resets:
                 reset()
             _depth = depth
+
+
+class ProcessLocal(Generic[T]):
+    """An attribute that each process makes anew, such as a lock that the parent may have held
+    during the fork. It needs no hook. The parent's value is kept, so that nothing finalises it."""
+
+    def __init__(self, make: Callable[[], T]) -> None:
+        self._make = make
+
+    def __set_name__(self, _: type, name: str) -> None:
+        self._name = f"{name}_by_depth"
+
+    @overload
+    def __get__(self, instance: None, _: type) -> Self: ...
+
+    @overload
+    def __get__(self, instance: object, _: type) -> T: ...
+
+    def __get__(self, instance: object, _: object = None) -> Self | T:
+        if instance is None:
+            return self
+        values, depth = self._values(instance), _native.forked()
+        return values[depth] if depth in values else values.setdefault(depth, self._make())
+
+    def __set__(self, instance: object, value: T) -> None:
+        self._values(instance)[_native.forked()] = value
+
+    def _values(self, instance: object) -> dict[int, T]:
+        values: dict[int, T] = vars(instance).setdefault(self._name, {})
+        return values
 
 
 os.register_at_fork(after_in_child=notice)

@@ -97,7 +97,7 @@ from ._exdb.ranges import whole
 from ._exdb.scan import Scan
 from ._exdb.statements import Lent, SqlTransaction, with_naive_times
 from ._exdb.turns import Turns, await_answer, changes
-from ._native import BaseConnection, BaseCursor, BaseObject, Seat
+from ._native import BaseConnection, BaseCursor, BaseObject, Slot
 from ._statements import Description, Fetched, Parameters, Statements
 
 __all__ = [
@@ -357,7 +357,7 @@ def open_database(
     database = Database(dbname, dictionary, *native, db_max_connections)
     database._page_size = mem_page_size or _PAGE_SIZE
     database._folder = None if folder is None else Path(folder).absolute()
-    database._connections = _native.Seats(db_max_connections, chosen.takes_turns)
+    database._connections = _native.SlotTable(db_max_connections, chosen.takes_turns)
     database._options = options if cluster is None and folder is None else None
     try:
         database._take(*native)
@@ -400,7 +400,7 @@ class Database:
         self.dictionary = dictionary
         self._native = native
         self._callbacks = callbacks
-        self._connections = _native.Seats(max_connections, False)
+        self._connections = _native.SlotTable(max_connections, False)
         self._turns = Turns()
         self._lock = threading.Lock()
         self._page_size = _PAGE_SIZE
@@ -460,7 +460,7 @@ class Database:
                 if self._native.is_open:
                     self._connections.reopen()
 
-    def _new_seat(self) -> Seat:
+    def _new_slot(self) -> Slot:
         with self._lock:
             if not self._native.is_open:
                 raise ClosedError(f"{self.name!r} is closed; open it again")
@@ -474,7 +474,7 @@ class _Attached(Database):
     """A database of another process, for one connection."""
 
     def __init__(self, name: str) -> None:
-        self._attachment, self._seat, schema = attachments.join(name, self)
+        self._attachment, self._slot, schema = attachments.join(name, self)
         dictionary = Dictionary(_native.Dictionary(schema), False)
         super().__init__(name, dictionary, self._attachment.native, Callbacks({}), 1)
         self._turns, self._is_open = self._attachment.turns, True
@@ -485,12 +485,12 @@ class _Attached(Database):
         return _AttachedConnection(self)
 
     def close(self) -> None:
-        with contextlib.suppress(ForkedError):  # the seat is the parent's
+        with contextlib.suppress(ForkedError):  # the slot is the parent's
             if self._connections.shut(0):
                 raise BusyError("1 connections are open; close them first")
             self._is_open = False
-            self._seat.leave()
-            await_answer(self._seat, "echo", _SILENCE)  # so the next connection finds it free
+            self._slot.leave()
+            await_answer(self._slot, "echo", _SILENCE)  # so the next connection finds it free
             self._attachment.leave(self)
 
 
@@ -538,8 +538,8 @@ class Connection(BaseConnection):
         self._events: dict[str, _native.Events] = {}
         #: The events that a thread waits for now.
         self._awaited: set[str] = set()
-        self._seat = database._new_seat()
-        self._takes_turns = self._seat.takes_turns
+        self._slot = database._new_slot()
+        self._takes_turns = self._slot.takes_turns
 
     def startTransaction(self, type: int = MCO_READ_WRITE, priority: int = 0) -> None:
         """Begins a transaction. There are no priorities: readers never wait. Writers meet at their
@@ -654,21 +654,21 @@ class Connection(BaseConnection):
             self._awaited.add(id)
             watch, events = None, self._events.get(id)
             if events is None:
-                watch = self._seat.ask("watch")  # a release while it subscribes counts too
+                watch = self._slot.ask("watch")  # a release while it subscribes counts too
                 events = self._events[id] = self.database._native.subscribe(cls)
-            for change in changes(events, self._seat, watch):
+            for change in changes(events, self._slot, watch):
                 if kind in change.changed if is_field else kind == change.kind:
                     return Object(self, self._class(cls), change.after or change.before)
         finally:
             self._awaited.discard(id)
-        if self._seat.has_ended and self._is_open:
+        if self._slot.has_ended and self._is_open:
             self._check()
         return None
 
     def releaseAllEvents(self) -> None:
         """Ends every ``waitEvent`` that waits now for the database, on whichever connection."""
         self._check()
-        await_answer(self._seat, "release")
+        await_answer(self._slot, "release")
 
     def createBackup(
         self,
@@ -776,7 +776,7 @@ class Connection(BaseConnection):
         self._statements = None
         self._is_open = False
         self._events.clear()
-        self._seat.leave()
+        self._slot.leave()
 
     def __enter__(self) -> Connection:
         return self
@@ -849,11 +849,11 @@ class Connection(BaseConnection):
 
     def _take_turn(self, may_write: bool) -> None:
         if may_write and self._takes_turns:
-            self.database._turns.take(self._seat)
+            self.database._turns.take(self._slot)
             self._check()
 
     def _end_turn(self) -> None:
-        self.database._turns.give_up(self._seat)
+        self.database._turns.give_up(self._slot)
 
     def _records(self, cls: Class, index: Index | None = None) -> int:
         self._check()
@@ -950,12 +950,12 @@ class Connection(BaseConnection):
 
 
 class _AttachedConnection(Connection):
-    """A connection to a database of another process. It ends with its seat at that owner."""
+    """A connection to a database of another process. It ends with its slot at that owner."""
 
     def __init__(self, database: _Attached) -> None:
         super().__init__(database)
-        self._counted, self._seat = self._seat, database._seat
-        self._takes_turns = self._seat.takes_turns
+        self._counted, self._slot = self._slot, database._slot
+        self._takes_turns = self._slot.takes_turns
         self._check_always()
 
     def commit(self) -> None:
@@ -996,7 +996,7 @@ class _AttachedConnection(Connection):
 
     def _check(self) -> None:
         super()._check()
-        if self._seat.has_ended:
+        if self._slot.has_ended:
             raise ClosedError(
                 f"the process that has {self.database.name!r} ended the connection; only committed "
                 "transactions are written"
@@ -1009,7 +1009,7 @@ class _AttachedConnection(Connection):
         try:
             yield
         except (BackupError, ClusterError, OSError) as error:
-            await_answer(self._seat, "echo", _SILENCE)
+            await_answer(self._slot, "echo", _SILENCE)
             self._check()
             # Other workers wait for the next owner then, but this connection cannot.
             if isinstance(error, NoQuorumError) and "node is stopped" in str(error):

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::task;
 use std::time::{Duration, Instant};
 
 use quorate_consensus::NodeId;
@@ -44,7 +45,7 @@ pub(crate) struct Desk {
     state: Mutex<State>,
     changed: Condvar,
     waker: Arc<Waker>,
-    pub(super) timeout: Duration,
+    pub(crate) timeout: Duration,
     pub(super) read_only: bool,
     pub(crate) client_id: ClientId,
     /// Counts the provisional ids.
@@ -59,6 +60,10 @@ pub(super) struct State {
     pub(super) questions: Vec<Question>,
     pub(super) is_leaving: bool,
     pub(super) has_ended: bool,
+    /// A worker has a connection to its owner.
+    pub(super) has_owner: bool,
+    /// See [`Desk::wake_at_loss`].
+    at_loss: Vec<task::Waker>,
     pub(super) node: Option<NodeId>,
     pub(super) address: String,
     /// Why the guest has no node, or the trouble that its node reports.
@@ -97,8 +102,18 @@ impl Desk {
 
     /// Changes the state, and wakes the threads that wait for a change.
     pub(super) fn announce(&self, change: impl FnOnce(&mut State)) {
-        change(&mut self.state.lock());
+        let mut state = self.state.lock();
+        change(&mut state);
+        let due = if state.has_owner { Vec::new() } else { std::mem::take(&mut state.at_loss) };
+        drop(state);
         self.changed.notify_all();
+        due.into_iter().for_each(task::Waker::wake);
+    }
+
+    /// Wakes `waker` when a worker's present connection ends, and at once if it has none. That is
+    /// before the worker attaches again.
+    pub(crate) fn wake_at_loss(&self, waker: task::Waker) {
+        self.announce(|state| state.at_loss.push(waker));
     }
 
     pub(super) fn wake(&self) {

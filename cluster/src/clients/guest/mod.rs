@@ -41,11 +41,11 @@ use quorate_schema::Dictionary;
 
 use crate::transport::Watch;
 use crate::wire::guest::Visit;
-use desk::Desk;
 use follower::Follower;
 
 pub use backup::ClusterBackup;
 pub(crate) use calls::UNNAMED;
+pub(crate) use desk::Desk;
 pub use error::GuestError;
 pub use options::GuestOptions;
 pub use status::GuestStatus;

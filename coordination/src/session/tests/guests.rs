@@ -10,18 +10,18 @@ use crate::wire::connect::Connect;
 use crate::wire::request::Request;
 use crate::{ANY_VERSION, WatchMode};
 
-fn address(node: &Node) -> String {
+pub(super) fn address(node: &Node) -> String {
     let database = node.tree.database();
     let own = database.cluster_status().unwrap().node_id;
     database.nodes().swap_remove(own.0 as usize).addr
 }
 
-fn visit(address: &str, options: GuestOptions) -> Coordination {
+pub(super) fn visit(address: &str, options: GuestOptions) -> Coordination {
     let database = Database::visit(address, options.with_timeout(LIMIT)).unwrap();
     Coordination::attach(&database, TreeOptions::default()).unwrap()
 }
 
-fn one_node() -> Node {
+pub(super) fn one_node() -> Node {
     let members = vec![ClusterNodeParams::new(&free_addresses(1)[0])];
     let node = Node::open(Options::default().cluster(ClusterParams::new(0, members)));
     until(|| node.tree.mode() == Mode::Leader);

@@ -1,6 +1,7 @@
 //! Tests of sessions on real databases and sockets, and the nodes that they run on.
 
 mod cluster;
+mod departures;
 mod full_disks;
 mod guests;
 pub(crate) mod interruptions;

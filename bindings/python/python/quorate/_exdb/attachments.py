@@ -34,9 +34,10 @@ class Attachment:
 
     def __init__(self, name: str) -> None:
         self.name, self.native, self.turns = name, _attach(name), Turns()
+        self.owner_slots = _native.OwnerSlots(self.native)
         self.users = weakref.WeakSet[object]()
-        #: For an owner that does not use ``exdb``, and so gives no seats.
-        self.own_seats = _native.Seats(sys.maxsize, False)
+        #: For an owner that is no program for eXtremeDB, and so gives no slots.
+        self.own_slots = _native.SlotTable(sys.maxsize, False)
 
     def retire(self) -> None:
         """Makes later connections attach anew."""
@@ -56,8 +57,8 @@ class Attachment:
             self.native.close()
 
 
-def join(name: str, user: object) -> tuple[Attachment, _native.Seat, str]:
-    """The attachment, a seat for one connection, and the schema. ``user`` must ``leave``."""
+def join(name: str, user: object) -> tuple[Attachment, _native.Slot, str]:
+    """The attachment, a slot for one connection, and the schema. ``user`` must ``leave``."""
     _forks.notice()
     made = None
     while True:
@@ -69,7 +70,7 @@ def join(name: str, user: object) -> tuple[Attachment, _native.Seat, str]:
             made = Attachment(name)
             continue
         try:
-            seat, schema = _native.Seat.at_owner(found.native)
+            slot, schema = found.owner_slots.take(found.native)
         except BaseException as error:
             found.leave(user)
             if not isinstance(error, ClosedError) or error.__cause__ is None:
@@ -78,7 +79,7 @@ def join(name: str, user: object) -> tuple[Attachment, _native.Seat, str]:
             if made is not None:
                 raise
         else:
-            return found, seat or found.own_seats.take(), schema
+            return found, slot or found.own_slots.take(), schema
 
 
 def _attach(name: str) -> _native.Database:

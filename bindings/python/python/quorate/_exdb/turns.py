@@ -1,5 +1,5 @@
 """A connection's waits: for its turn to write, and for events. The connections of a database, in
-all processes, meet through their seats (``_native.Seat``)."""
+all processes, meet through their slots (``_native.Slot``)."""
 
 from __future__ import annotations
 
@@ -8,32 +8,32 @@ import weakref
 from collections.abc import Iterator
 
 from .._errors import UsageError
-from .._native import Change, Events, ReadyQueue, Seat
+from .._native import Change, Events, ReadyQueue, Slot
 
 #: A release travels apart from the changes, so it can overtake the commit before it. A released
 #: wait allows that change this long to arrive, seconds.
 _OVERTAKEN = 0.05
 
 
-def await_answer(seat: Seat, request: str, silence: float | None = None) -> None:
-    """Makes a request. Waits for the answer, the seat's end, or ``silence`` seconds."""
-    ticket = seat.ask(request)
-    if seat.is_answered(request, ticket):
+def await_answer(slot: Slot, request: str, silence: float | None = None) -> None:
+    """Makes a request. Waits for the answer, the slot's end, or ``silence`` seconds."""
+    ticket = slot.ask(request)
+    if slot.is_answered(request, ticket):
         return
-    bell = seat.bell()
-    while not (seat.is_answered(request, ticket) or seat.has_ended) and bell.wait(silence):
+    bell = slot.bell()
+    while not (slot.is_answered(request, ticket) or slot.has_ended) and bell.wait(silence):
         pass
 
 
 class Turns:
     """With eXtremeDB's manager ``mursiw`` one transaction that may write is open at a time, so no
-    commit conflicts. This knows which seat and thread of this process has the turn."""
+    commit conflicts. This knows which slot and thread of this process has the turn."""
 
     def __init__(self) -> None:
-        self._holder: tuple[weakref.ref[Seat], int] | None = None
+        self._holder: tuple[weakref.ref[Slot], int] | None = None
 
-    def take(self, seat: Seat) -> None:
-        """Waits for the turn, or for the seat's end."""
+    def take(self, slot: Slot) -> None:
+        """Waits for the turn, or for the slot's end."""
         holder, thread = self._holder, threading.get_ident()
         other = holder[0]() if holder is not None and holder[1] == thread else None
         if other is not None and not other.has_ended:
@@ -42,35 +42,37 @@ class Turns:
                 "this one would wait for ever; end that first"
             )
         try:
-            await_answer(seat, "turn")
-            if not seat.has_ended:
-                self._holder = weakref.ref(seat), thread
+            await_answer(slot, "lock")
+            while rest := slot.rest:  # the commit of a killed holder may be under way
+                slot.bell().wait(rest)
+            if not slot.has_ended:
+                self._holder = weakref.ref(slot), thread
         except BaseException:
-            seat.ask("done")
+            slot.ask("unlock")
             raise
 
-    def give_up(self, seat: Seat) -> None:
-        """Passes the turn on, if this seat has it."""
+    def give_up(self, slot: Slot) -> None:
+        """Passes the turn on, if this slot has it."""
         holder = self._holder
-        if holder is not None and holder[0]() is seat:
+        if holder is not None and holder[0]() is slot:
             self._holder = None
-            seat.ask("done")
+            slot.ask("unlock")
 
 
-def changes(events: Events, seat: Seat, watch: int | None) -> Iterator[Change]:
-    """Yields changes until waits are released or the seat ends. ``watch`` is the ticket, if the
-    seat watches for a release already."""
-    bell, queue = seat.bell(), ReadyQueue()
+def changes(events: Events, slot: Slot, watch: int | None) -> Iterator[Change]:
+    """Yields changes until waits are released or the slot ends. ``watch`` is the ticket, if the
+    slot watches for a release already."""
+    bell, queue = slot.bell(), ReadyQueue()
     if watch is None:
         if (change := events.poll(queue, 0)) is not None:
             yield change  # most often the last one, which spares the request
-        watch = seat.ask("watch")
-    while not (seat.is_answered("watch", watch) or seat.has_ended):
+        watch = slot.ask("watch")
+    while not (slot.is_answered("watch", watch) or slot.has_ended):
         if (change := events.poll(queue, 0)) is not None:
             yield change
         else:
             bell.wake_when_ready(queue, 0)
             queue.wait()
             bell.take()
-    if not seat.has_ended and (change := events.next(_OVERTAKEN)) is not None:
+    if not slot.has_ended and (change := events.next(_OVERTAKEN)) is not None:
         yield change

@@ -10,6 +10,7 @@ from __future__ import annotations
 import heapq
 import re
 
+from .._forks import ProcessLocal
 from ..zookeeper import (
     EventType,
     SessionBase,
@@ -33,12 +34,14 @@ _Rank = tuple[int, int, str]
 class Backlog:
     """The children of ``entries`` that have no namesake in ``taken``. Both are within ``root``."""
 
+    #: A forked child has none, and so lists again.
+    _watch = ProcessLocal[Watch | None](lambda: None)
+
     def __init__(self, session: SessionBase, root: str, entries: str, taken: str | None) -> None:
         self._session = session
         self._root = root
         self._entries_path = entries
         self._taken_path = taken
-        self._watch: Watch | None = None
         self._entries: dict[str, _Rank] = {}
         self._taken: set[str] = set()
         #: A heap of all free entries. Other ranks are dropped when they come to the top.

@@ -18,7 +18,7 @@ from ..zookeeper import (
     WatchLaggedError,
     WriteInDoubtError,
 )
-from ._claims import Claim
+from ._claims import Claim, Claimant
 from ._names import child, children, encoded, normal
 from ._steps import finish
 from ._waits import TimedOut, Wait, look_after, repeat_in_doubt
@@ -80,7 +80,7 @@ class Barrier:
         return True
 
 
-class DoubleBarrier:
+class DoubleBarrier(Claimant[Claim]):
     """Lets ``num_clients`` members begin a task together and end it together, round after round.
 
     A member whose session expires has left: it does not count for ``enter``, and ``leave`` does not
@@ -97,13 +97,12 @@ class DoubleBarrier:
         self.num_clients = num_clients
         self._data = encoded(identifier or f"{socket.gethostname()}-{os.getpid()}")
         self._ready = child(self.path, _READY)
-        self._member: Claim | None = None
 
     @property
     def participating(self) -> bool:
         """True from a successful ``enter`` until ``leave``, while the others cannot have gone on
         without this member. Once it is False, the member has withdrawn."""
-        member = self._member
+        member = self._held
         if member is not None and member.lease.left() <= 0:
             member.give_up()
         return member is not None and not member.is_given_up
@@ -114,9 +113,9 @@ class DoubleBarrier:
         return finish(self._join(timeout))
 
     async def _join(self, timeout: float | None) -> bool:
-        if self._member is not None and not self._member.is_given_up:
+        if self._held is not None and not self._held.is_given_up:
             raise UsageError(f"this member has entered {self.path!r} already; leave it first")
-        lost, self._member = self._member, None
+        lost, self._held = self._held, None
         wait = Wait(self.client, self.path, timeout)
         try:
             await wait.across_sessions(lambda session: self._enter(session, wait, lost))
@@ -131,9 +130,9 @@ class DoubleBarrier:
         try:
             await self._gather(member, wait)
             await member.lease.begin(wait)
-            self._member = member
+            self._held = member
         finally:
-            if self._member is None:
+            if self._held is None:
                 member.remove()
 
     async def _gather(self, member: Claim, wait: Wait) -> None:
@@ -177,7 +176,7 @@ class DoubleBarrier:
         return finish(self._leave(timeout))
 
     async def _leave(self, timeout: float | None) -> bool:
-        member = self._member
+        member = self._held
         wait = Wait(self.client if member is None else member.session, self.path, timeout)
         if member is None:
             return True
@@ -190,7 +189,7 @@ class DoubleBarrier:
         return True
 
     def _withdraw(self) -> None:
-        member, self._member = self._member, None
+        member, self._held = self._held, None
         if member is not None:
             member.remove()
 

@@ -8,8 +8,10 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import Any, NamedTuple, Self, TypeVar
 
-from .._errors import ParameterError, UsageError
+from .._errors import Error, ParameterError, UsageError
+from .._forks import ProcessLocal
 from .._functions import finished, plain
+from .._native import forked
 from ..zookeeper import (
     ConnectionLoss,
     EventType,
@@ -116,8 +118,12 @@ class TreeCache:
     into one event. After a suspension the cache catches up, and reports the differences.
 
     When the session expires, listeners get ``CONNECTION_LOST``, and the cache keeps its last state.
-    In the next session of a ``Client`` it catches up, after ``CONNECTION_RECONNECTED``.
+    In the next session of a ``Client`` it catches up, after ``CONNECTION_RECONNECTED``. So does
+    a ``Client``'s cache in a forked child, from its first read on.
     """
+
+    _callbacks = ProcessLocal(Callbacks)
+    _following = ProcessLocal(threading.RLock)
 
     def __init__(self, session: SessionBase, path: str) -> None:
         self._session = session
@@ -125,7 +131,7 @@ class TreeCache:
         self._copy = _Copy(self._path)
         self._listeners: list[Callable[[TreeEvent], object]] = []
         self._fault_listeners: list[Callable[[Exception], object]] = []
-        self._callbacks = Callbacks()
+        self._depth = forked()
         self._is_started = self._is_closed = False
         #: None while the copy must be loaded again.
         self._watch: Watch | None = None
@@ -142,6 +148,7 @@ class TreeCache:
         """
         if self._is_started or self._is_closed:
             raise UsageError("a TreeCache can be started only once; make another one")
+        self._notice_fork()
         session = self._session._present()
         repeat_in_doubt(lambda: session.ensure_path(self._path))
         self._initial = [*self._load(), TreeEvent(TreeEvent.INITIALIZED, None)]
@@ -151,6 +158,7 @@ class TreeCache:
     def close(self) -> None:
         """Empties the cache, and ends its watch and its thread. A listener may call this."""
         if self._is_started:
+            self._notice_fork()
             with self._copy.lock:
                 self._is_closed = True
                 self._copy.remove(self._path)
@@ -176,14 +184,40 @@ class TreeCache:
 
     def get_data(self, path: str, default: T | None = None) -> NodeData | T | None:
         """The znode, or ``default``. A path outside the subtree raises a ``ValueError``."""
+        self._follow_fork()
         with self._copy.lock:
             return self._copy.znodes.get(self._inside(path), default)
 
     def get_children(self, path: str, default: T | None = None) -> frozenset[str] | T | None:
         """The names of the znode's children, or ``default`` if there is no such znode."""
+        self._follow_fork()
         with self._copy.lock:
             names = self._copy.children.get(self._inside(path))
             return default if names is None else frozenset(names)
+
+    def _notice_fork(self) -> bool:
+        """True once in a child. Its parent's thread may have been changing the copy."""
+        with self._following:
+            if self._depth == forked():
+                return False
+            copy = _Copy(self._path)
+            copy.replace([self._copy.znodes[path] for path in sorted(self._copy.znodes)])
+            self._copy = copy
+            self._watch = None
+            self._initial = None
+            self._depth = forked()
+            return True
+
+    def _follow_fork(self) -> None:
+        """Reads never wait, so a thread waits for the child's session."""
+        if self._depth != forked() and self._notice_fork() and self._is_started:
+            threading.Thread(target=self._go_on_in_child, name="quorate-cache", daemon=True).start()
+
+    def _go_on_in_child(self) -> None:
+        try:
+            self._follow_next_session()
+        except Error as error:
+            self._report(error)
 
     def _inside(self, path: str) -> str:
         path = normal(path)

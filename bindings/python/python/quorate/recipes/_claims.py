@@ -13,9 +13,10 @@ import time
 import uuid
 from contextlib import suppress
 from enum import Enum, auto
-from typing import NamedTuple
+from typing import Generic, NamedTuple, TypeVar
 
 from .._errors import Error
+from .._native import forked
 from ..zookeeper import NoNodeError, Session, SessionExpiredError, State
 from ._leases import Lease
 from ._names import child, children
@@ -73,6 +74,7 @@ class Claim:
         self._stage = _Stage.ABSENT
         self.is_given_up = False
         self.lease = Lease(session)
+        self.depth = forked()
 
     @property
     def name(self) -> str:
@@ -190,3 +192,22 @@ class Claim:
             with suppress(NoNodeError):
                 self.session.delete(found.path)
         return found is not None
+
+
+C = TypeVar("C", bound=Claim)
+
+
+class Claimant(Generic[C]):
+    """A recipe that holds at most one claim. A forked child does not hold its parent's."""
+
+    #: May be the parent's, whose fence a child can still use for work on the parent's behalf.
+    _claim: C | None = None
+
+    @property
+    def _held(self) -> C | None:
+        claim = self._claim
+        return claim if claim is not None and claim.depth == forked() else None
+
+    @_held.setter
+    def _held(self, claim: C | None) -> None:
+        self._claim = claim

@@ -7,6 +7,7 @@ import warnings
 from abc import ABC, abstractmethod
 from typing import Self
 
+from .._forks import ProcessLocal
 from .._native import Bells, Transaction
 from ..zookeeper import (
     CancelledError,
@@ -16,7 +17,7 @@ from ..zookeeper import (
     SessionBase,
     SessionExpiredError,
 )
-from ._claims import Claim, Fence
+from ._claims import Claim, Claimant, Fence
 from ._names import encoded, normal
 from ._steps import finish
 from ._waits import TimedOut, Wait
@@ -26,8 +27,10 @@ class _PresumedLost(Exception):
     """Ends ``wait_lost`` without an event."""
 
 
-class Holder(ABC):
+class Holder(Claimant[Claim], ABC):
     """An object that holds a lock or a lease through one znode."""
+
+    _releasing = ProcessLocal(threading.RLock)
 
     def __init__(self, session: SessionBase, path: str, identifier: object) -> None:
         self.client = session
@@ -35,8 +38,6 @@ class Holder(ABC):
         self.data = encoded(identifier)
         self._is_cancelled = False
         self._waiters = Bells()
-        self._held: Claim | None = None
-        self._releasing = threading.RLock()
 
     @abstractmethod
     def acquire(self, blocking: bool = True, timeout: float | None = None) -> bool: ...
@@ -76,8 +77,8 @@ class Holder(ABC):
     @property
     def fence(self) -> Fence | None:
         """The holder's znode and token, for a procedure's ``tx.tree.check_fence(*fence)``."""
-        held = self._held
-        return None if held is None else held.fence
+        claim = self._claim
+        return None if claim is None else claim.fence
 
     @property
     def token(self) -> int | None:

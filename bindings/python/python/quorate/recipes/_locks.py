@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any, ClassVar
 
+from .._forks import ProcessLocal
 from .._functions import finished, plain
 from ..zookeeper import CancelledError, NoNodeError, Session, SessionBase
 from ._claims import Claim
@@ -59,6 +60,8 @@ class Lock(Holder):
 
     _NODE_NAME: ClassVar[str] = EXCLUSIVE
     _EXCLUDE_NAMES: ClassVar[tuple[str, ...]] = (EXCLUSIVE,)
+    #: Taken from the start of ``acquire`` until its failure, the release or a reported loss.
+    _turn = ProcessLocal(Gate)
 
     def __init__(
         self,
@@ -73,8 +76,6 @@ class Lock(Holder):
         excluding = [*self._EXCLUDE_NAMES, *extra_lock_patterns]
         self._excluding = contender_pattern(excluding)
         self._contending = contender_pattern([self._NODE_NAME, *excluding])
-        #: Taken from the start of ``acquire`` until its failure, the release or a reported loss.
-        self._turn = Gate()
         self._taker = caller()
         #: The callers that have lost the lock. Their ``release`` must not end another's turn.
         self._losers = weakref.WeakSet[object]()
@@ -83,8 +84,8 @@ class Lock(Holder):
     @property
     def node(self) -> str | None:
         """The name of the holder's znode."""
-        held = self._held
-        return None if held is None else held.name
+        claim = self._claim
+        return None if claim is None else claim.name
 
     def acquire(
         self, blocking: bool = True, timeout: float | None = None, ephemeral: bool = True

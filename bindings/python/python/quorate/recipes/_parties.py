@@ -8,6 +8,7 @@ from contextlib import suppress
 from functools import partial
 
 from .._errors import ParameterError
+from .._native import forked
 from ..zookeeper import NodeExistsError, NoNodeError, Session, SessionBase, SessionExpiredError
 from ._claims import Claim
 from ._names import child, children, encoded, identifiers, normal
@@ -22,10 +23,19 @@ class _Membership:
         self.path = normal(path)
         self.data = encoded(identifier)
         self._suffix = suffix
+        self._begin_process()
+
+    def _begin_process(self) -> None:
         self._name_anew()
         #: The session of the last ``join``.
         self._joined_in: Session | None = None
         self._member: Claim | None = None
+        self._depth = forked()
+
+    def _notice_fork(self) -> None:
+        """A child is another member. Under its parent's name it would delete the parent's znode."""
+        if self._depth != forked():
+            self._begin_process()
 
     def _name_anew(self) -> None:
         self.node = uuid.uuid4().hex + self._suffix
@@ -35,6 +45,7 @@ class _Membership:
     def participating(self) -> bool:
         """True from ``join`` until ``leave``, while the cluster cannot have ended the session.
         Once it is False, the member has left, even if the session recovers."""
+        self._notice_fork()
         member = self._member
         if member is not None and member.lease.left() <= 0:
             member.give_up()
@@ -42,6 +53,7 @@ class _Membership:
 
     def join(self) -> None:
         """Becomes a member. A second call, also after an error, adds no second member."""
+        self._notice_fork()
         session, former = self.client._present(), self._member
         if former is not None and former.is_given_up:
             if former.session is session:
@@ -63,6 +75,7 @@ class _Membership:
 
     def leave(self) -> bool:
         """Ends the membership. False if there was none."""
+        self._notice_fork()
         if self._member is not None and self._member.is_given_up:
             return False
         attempts = 0

@@ -7,6 +7,7 @@ from contextlib import suppress
 from functools import partial
 
 from .._errors import ParameterError
+from .._forks import ProcessLocal
 from ..zookeeper import (
     ConnectionLoss,
     NodeExistsError,
@@ -17,7 +18,7 @@ from ..zookeeper import (
     WriteInDoubtError,
 )
 from ._backlog import PRIORITY_MAX, Backlog
-from ._claims import Claim, Fence
+from ._claims import Claim, Claimant, Fence
 from ._names import child, normal
 from ._steps import finish
 from ._waits import Gate, TimedOut, Wait, look_after, repeat_in_doubt
@@ -84,10 +85,11 @@ class Queue(_Entries):
     is lost if its consumer dies after ``get``; ``LockingQueue`` avoids that.
     """
 
+    _getting = ProcessLocal(threading.Lock)
+
     def __init__(self, session: SessionBase, path: str) -> None:
         super().__init__(session, path, "")
         self._backlog = Backlog(session, self.path, self.path, None)
-        self._getting = threading.Lock()
 
     def get(self) -> bytes | None:
         """Removes the first entry and returns its value, or None if the queue is empty.
@@ -156,7 +158,7 @@ class _EntryLock(Claim):
         return None
 
 
-class LockingQueue(_Entries):
+class LockingQueue(_Entries, Claimant[_EntryLock]):
     """A queue whose entries stay until a consumer has finished them: ``get`` locks an entry, and
     ``consume`` removes it. One object works on one entry, so each consumer needs its own.
 
@@ -165,24 +167,24 @@ class LockingQueue(_Entries):
     ``SessionExpiredError``.
     """
 
+    _getting = ProcessLocal(Gate)
+
     def __init__(self, session: SessionBase, path: str) -> None:
         super().__init__(session, path, "/entries")
         self._taken_path = child(self.path, "taken")
         self._backlog = Backlog(session, self.path, self._entries_path, self._taken_path)
-        self._getting = Gate()
-        self._held: _EntryLock | None = None
 
     @property
     def processing_element(self) -> tuple[str, bytes] | None:
         """The name and value of the locked entry."""
-        held = self._held
-        return None if held is None else (held.name, held.value)
+        claim = self._claim
+        return None if claim is None else (claim.name, claim.value)
 
     @property
     def fence(self) -> Fence | None:
         """The lock of the entry, for ``tx.tree.check_fence(*fence)``."""
-        held = self._held
-        return None if held is None else held.fence
+        claim = self._claim
+        return None if claim is None else claim.fence
 
     def put_all(self, values: list[bytes], priority: int = 100) -> None:
         """As ``put`` for several entries, of which all or none are added."""

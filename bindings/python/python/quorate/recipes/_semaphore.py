@@ -10,6 +10,7 @@ from __future__ import annotations
 from contextlib import suppress
 
 from .._errors import ParameterError
+from .._forks import ProcessLocal
 from ..zookeeper import NoNodeError, Session, SessionBase
 from ._claims import Claim, Fence
 from ._holders import Holder
@@ -48,6 +49,8 @@ class Semaphore(Holder):
     ``SessionExpiredError``, or with a ``Client`` queues again.
     """
 
+    _acquiring = ProcessLocal(Gate)
+
     def __init__(
         self, session: SessionBase, path: str, identifier: object = None, max_leases: int = 1
     ) -> None:
@@ -58,7 +61,6 @@ class Semaphore(Holder):
             raise ParameterError("the root cannot be a semaphore; give a path below it")
         self.max_leases = int(max_leases)
         self.lock_path = f"{self.path}-{EXCLUSIVE}"
-        self._acquiring = Gate()
 
     def acquire(self, blocking: bool = True, timeout: float | None = None) -> bool:
         """Waits for a lease, or raises ``LockTimeout`` after ``timeout`` seconds.

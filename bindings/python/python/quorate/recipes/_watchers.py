@@ -11,6 +11,7 @@ from contextlib import suppress
 from typing import Any, TypeVar
 
 from .._errors import UsageError
+from .._forks import ProcessLocal
 from .._functions import finished, plain
 from ..zookeeper import (
     ConnectionLoss,
@@ -31,16 +32,18 @@ _log = logging.getLogger("quorate")
 
 class _Watcher(ABC):
     _outlives_sessions = True
+    #: True while no watch is set: the session is lost, the last one fired in a suspension, or the
+    #: process is a forked child.
+    _is_behind = ProcessLocal(lambda: True)
+    #: The first call runs in the caller's thread, and must end before the second begins.
+    _running = ProcessLocal(threading.RLock)
 
     def __init__(self, session: SessionBase, path: str, func: Callable[..., object] | None) -> None:
         self._session = session
         self._path = normal(path)
         self._func: Callable[..., object] | None = None
         self._is_used = False
-        #: True while no watch is set: the session is lost, or the last one fired in a suspension.
         self._is_behind = False
-        #: The first call runs in the caller's thread, and must end before the second begins.
-        self._running = threading.RLock()
         if func is not None:
             self(func)
 

@@ -8,18 +8,19 @@ from __future__ import annotations
 
 import atexit
 import logging
-import os
 import queue
 import random
 import threading
+import time
 import weakref
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeAlias, Unpack
 
 from .._errors import ClosedError, ForkedError, ParameterError, UsageError
+from .._forks import ProcessLocal
 from .._functions import finished, plain
-from .._native import Bell, Bells
+from .._native import Bell, Bells, forked
 from ..options import SessionOptions
 from ._errors import ConnectionLoss, SessionExpiredError
 from ._session import Session, SessionBase, connect
@@ -60,7 +61,12 @@ class Client(SessionBase):
     Logins, listeners, ``DataWatch``, ``ChildrenWatch``, ``TreeCache`` and waiting contenders go on
     in the next session. Held locks and ephemeral znodes are lost, and listeners hear ``LOST``.
     Between two sessions a call waits up to ``request_limit``, and then raises ``ConnectionLoss``.
+
+    In a forked child the first use opens a session of the child's own, in which the same things go
+    on. The parent keeps its session, its locks and its ephemeral znodes.
     """
+
+    _following = ProcessLocal(threading.RLock)
 
     def __init__(
         self,
@@ -74,27 +80,40 @@ class Client(SessionBase):
         self._server = server
         self._logins: list[tuple[str, str]] = list(options.pop("auth_data", None) or ())
         self._options = options
-        self._pid = os.getpid()
+        self._is_lazy = lazy
+        self._request_limit = options.get("request_limit") or _REQUEST_LIMIT_SECONDS
+        self._listeners: list[Listener] = []
+        self._failure: Exception | None = None
+        self._depth = forked()
+        #: Until then a forked child waits for its first session, as the constructor does.
+        self._opening_deadline = 0.0
+        self._begin_process(is_over=False)
+        if not lazy:
+            self._open_next()
+            self._announced = State.CONNECTED
+        self._start_keeper()
+        _clients.add(self)
+
+    def _begin_process(self, *, is_over: bool) -> None:
+        """Makes the state that a child cannot share with its parent."""
         self._changed = threading.Condition()
         self._waiters = Bells()
         self._logging_in = threading.RLock()
         self._is_over = threading.Event()
         self._session: Session | None = None
-        self._failure: Exception | None = None
         self._announced = State.SUSPENDED
-        self._listeners: list[Listener] = []
         #: The states for the listeners' thread, once it runs. None ends it.
         self._news: _News | None = None
-        if not lazy:
-            self._open_next()
-            self._announced = State.CONNECTED
-        threading.Thread(target=self._keep, name="quorate-client", daemon=True).start()
-        _clients.add(self)
+        if is_over:
+            self._is_over.set()
 
     @property
     def session(self) -> Session | None:
         """The newest session, which may be lost. None until a ``lazy`` client has its first."""
-        self._refuse_child()
+        self._follow_fork()
+        if self._session is None and (left := self._opening_deadline - time.monotonic()) > 0:
+            with self._changed:
+                self._changed.wait_for(self._has_tried, left)
         return self._session
 
     @property
@@ -127,25 +146,22 @@ class Client(SessionBase):
         if not callable(listener):
             raise TypeError("a listener is a function that takes a state")
         plain(listener, "the listener")
-        self._refuse_child()
+        self._follow_fork()
         with self._changed:
             if self._news is None and not self._is_over.is_set():
-                news: _News = queue.Queue()
-                name = "quorate-listeners"
-                threading.Thread(target=self._tell, args=[news], name=name, daemon=True).start()
-                self._news = news
+                self._start_listeners()
             if listener not in self._listeners:
                 self._listeners.append(listener)
 
     def remove_listener(self, listener: Listener) -> None:
         """Removes a listener that ``add_listener`` added."""
-        self._refuse_child()
+        self._follow_fork()
         with self._changed, suppress(ValueError):
             self._listeners.remove(listener)
 
     def add_auth(self, scheme: str, credential: str) -> None:
         """Proves an identity in this session and in all later ones."""
-        self._refuse_child()
+        self._follow_fork()
         with self._logging_in:
             if (session := self._session) is not None:
                 with suppress(ConnectionLoss, SessionExpiredError):
@@ -155,9 +171,13 @@ class Client(SessionBase):
                 self._logins.append((scheme, credential))
 
     def close(self) -> bool:
-        """Closes the session, as ``Session.close`` does, and opens no other."""
-        if os.getpid() != self._pid:
-            return False
+        """Closes the session, as ``Session.close`` does, and opens no other. In a forked child it
+        leaves the parent's session alone."""
+        with self._following:
+            if self._depth != forked():
+                self._begin_process(is_over=True)
+                self._depth = forked()
+                return False
         with self._changed:
             self._is_over.set()
             self._wake_waiters()
@@ -180,9 +200,8 @@ class Client(SessionBase):
 
     def _present(self) -> Session:
         if (session := self._at_hand()) is None:
-            limit = self._options.get("request_limit") or _REQUEST_LIMIT_SECONDS
             with self._changed:
-                session = self._changed.wait_for(self._at_hand, limit)
+                session = self._changed.wait_for(self._at_hand, self._request_limit)
         if session is None:
             raise ConnectionLoss(
                 f"the client has no session ({self._failure or 'the cluster does not answer'}); "
@@ -191,6 +210,7 @@ class Client(SessionBase):
         return session
 
     def _ring_on_change(self, bell: Bell) -> None:
+        self._follow_fork()
         self._waiters.add(bell)
         if (session := self.session) is not None and session.state != State.LOST:
             session._ring_on_change(bell)
@@ -206,12 +226,40 @@ class Client(SessionBase):
         if (session := self.session) is not None:
             session._remove_watcher(path, watch, is_of_children)
 
-    def _refuse_child(self) -> None:
-        if os.getpid() != self._pid:
-            raise ForkedError(
-                "this client was opened before the process was forked, and belongs to the parent; "
-                "open a client in the child"
-            )
+    def _follow_fork(self) -> None:
+        """Runs at a use and not at the fork, since most children never use the client.
+
+        Listeners do not hear ``LOST`` here: the child had nothing to lose, and a listener may end
+        the process at that state."""
+        if self._depth == forked():
+            return
+        with self._following:
+            if self._depth == forked():
+                return
+            self._begin_process(is_over=self._is_over.is_set())
+            if self._renews:
+                self._open_in_child()
+            self._depth = forked()
+
+    def _open_in_child(self) -> None:
+        self._failure = None
+        if not self._is_lazy:
+            self._opening_deadline = time.monotonic() + self._request_limit
+        if self._listeners:
+            self._start_listeners()
+        self._start_keeper()
+
+    def _has_tried(self) -> bool:
+        return self._session is not None or self._failure is not None or not self._renews
+
+    def _start_keeper(self) -> None:
+        threading.Thread(target=self._keep, name="quorate-client", daemon=True).start()
+
+    def _start_listeners(self) -> None:
+        news: _News = queue.Queue()
+        name = "quorate-listeners"
+        threading.Thread(target=self._tell, args=[news], name=name, daemon=True).start()
+        self._news = news
 
     def _on_session(self, session: Session) -> None:
         """For subclasses: runs before any call can use a new session."""
@@ -230,7 +278,10 @@ class Client(SessionBase):
                 self._give_up(error)
             except Exception as error:  # also a lack of threads or files may pass
                 _log.debug("a client has no session: %s", error)
-                self._failure, pause = error, min(2 * pause, _LONGEST_PAUSE_SECONDS)
+                pause = min(2 * pause, _LONGEST_PAUSE_SECONDS)
+                with self._changed:
+                    self._failure = error
+                    self._changed.notify_all()
             session = None
             if self._session is not None:
                 self._announce(State.LOST)

@@ -170,6 +170,7 @@ impl Tether {
             state.trouble = (!offer.is_current).then(|| "the owner is not up to date".to_owned());
             state.confirmed_at = state.confirmed_at.max(offer.is_current.then_some(asked_at));
             state.images += 1;
+            state.has_owner = true;
         });
         Ok(())
     }
@@ -359,6 +360,7 @@ impl Tether {
         info!(name = self.link.name, %why, "the worker lost its owner, and waits for its return");
         self.desk.announce(|state| {
             state.node = None;
+            state.has_owner = false;
             state.trouble = Some(format!("the worker lost its owner: {why}"));
         });
         self.pieces.clear();
@@ -399,6 +401,7 @@ impl Drop for Tether {
         self.desk.announce(|state| {
             state.questions.drain(..).for_each(|question| self.questions.add(question));
             state.node = None;
+            state.has_owner = false;
             state.trouble = Some(WHY.to_owned());
             state.has_ended = true;
         });
