@@ -25,6 +25,7 @@ mod serve;
 mod shell;
 mod source;
 mod sqlite;
+mod statements;
 mod terminal;
 mod transfer;
 mod whole_file;

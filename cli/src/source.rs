@@ -23,7 +23,7 @@ use crate::operator::Reach;
 use crate::{names, operator, output};
 
 /// A quorum answers much sooner. Without one, old data with a warning is better than a long wait.
-const FRESH_LIMIT: Duration = Duration::from_secs(5);
+pub(crate) const FRESH_LIMIT: Duration = Duration::from_secs(5);
 
 pub(crate) const READ_ONLY: &str = "the database was opened with --read-only";
 
@@ -222,8 +222,7 @@ pub(crate) fn open(source: &Source) -> Result<Opened, Failure> {
         }
         (None, Some(address)) => {
             let database = visit(&address, &source.node, &source.classes, source.read_only)?;
-            let effect = if source.read_only { "read-only" } else { "changes go to all nodes" };
-            (database, format!("A guest of the cluster at {address}; {effect}."))
+            (database, of_guest(&address, source.read_only))
         }
         (None, None) if !source.classes.is_empty() => {
             return Err(Failure::new("--classes needs a cluster: give --node ADDR"));
@@ -236,6 +235,12 @@ pub(crate) fn open(source: &Source) -> Result<Opened, Failure> {
         }
     };
     Ok(Opened { database, description, read_only })
+}
+
+/// The [description](Opened::description) of a guest.
+pub(crate) fn of_guest(address: &str, is_read_only: bool) -> String {
+    let effect = if is_read_only { "read-only" } else { "changes go to all nodes" };
+    format!("A guest of the cluster at {address}; {effect}.")
 }
 
 /// Memory is taken as it is used. People type slowly, so a transaction has no time limit.

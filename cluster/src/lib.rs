@@ -32,6 +32,7 @@ mod disk;
 mod epoch;
 mod error;
 mod event;
+mod exdb;
 mod expiry;
 mod fresh;
 mod health;
@@ -69,7 +70,7 @@ pub use client::{AdminClient, AdminClientError};
 pub use clients::guest::{AttachOptions, ClusterBackup, GuestError, GuestOptions, GuestStatus};
 pub use clients::place::{AttachError, ShareError};
 #[doc(hidden)]
-pub use clients::exdb::{ConnectionSlot, OwnerSlots, SlotError, SlotRequest, SlotTable, Welcome};
+pub use exdb::{ConnectionSlot, OwnerSlots, SlotError, SlotRequest, SlotTable, Welcome};
 pub use counters::Counters;
 pub use credentials::Credentials;
 pub use database::by_name::SettingError;

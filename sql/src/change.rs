@@ -79,6 +79,7 @@ impl Session {
         let table = facts.target.as_ref().and_then(|name| self.tables.find(name));
         let Some(table) = table.cloned() else { return Ok(None) };
         check(&table, &facts)?;
+        self.context.expect_open(&table)?;
         let (omitted, on_violation) = (omitted(&table, dml.columns.as_deref())?, dml.on_violation);
         let mut prepared = Prepared::new(StatementKind::Write, Action::Nothing);
         prepared.has_numeric_text = self.has_numeric_text(&facts) || dml.cut.is_some();

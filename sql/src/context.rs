@@ -1,12 +1,12 @@
 //! The state that a session shares with the callbacks of its virtual tables.
 #![allow(clippy::mem_forget)] // inside of `self_cell!`
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
-use quorate::{Access, BeginError, Connection, Handle, Isolation, Transaction, Value};
+use quorate::{Access, BeginError, Client, Connection, Handle, Isolation, Transaction, Value};
 use self_cell::{MutBorrow, self_cell};
 
 use crate::interrupt::Interrupt;
@@ -87,6 +87,8 @@ pub(crate) type Written = (Handle, Vec<Value>);
 
 #[derive(Default)]
 pub(crate) struct Context {
+    /// Set if a node runs the session for one of its clients.
+    pub(crate) client: OnceCell<Client>,
     /// By their names, for [`STORED`](crate::typing::STORED).
     pub(crate) tables: RefCell<foldhash::HashMap<String, Rc<crate::tables::Table>>>,
     /// Cursors hold it too, and end before the transaction does.

@@ -66,7 +66,7 @@ impl Session {
             let Some(edit) = edit_of(self, from)? else { return Ok(false) };
             self.expect_no_snapshot()?;
             let made = self.explicit.is_some().then(|| Made::by(&edit)).transpose()?;
-            match database.change_schema(from, &edit.apply(from)?) {
+            match self.commit_schema(from, &edit.apply(from)?, None) {
                 Ok(index) => {
                     if let Some(explicit) = &mut self.explicit {
                         explicit.made.extend(made);
@@ -172,7 +172,8 @@ impl Session {
     fn edit_of_rules(&self, name: &str, rules: Vec<Rule>) -> Result<Edit, Error> {
         // A temporary table may hide the class.
         let query = self.main.compile(&format!("SELECT * FROM {}", quote_name(name)));
-        if query.map_err(|error| error.at(None))?.1.uses_temporary {
+        let failed = |error: Error| self.context.failure.take().unwrap_or(error.at(None));
+        if query.map_err(failed)?.1.uses_temporary {
             return Err(expiry::temporary());
         }
         let table = self.changeable(name)?;

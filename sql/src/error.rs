@@ -90,7 +90,9 @@ impl Error {
         self.0.sqlite_code
     }
 
-    pub(crate) fn interrupted() -> Error {
+    /// The error of a statement that was interrupted.
+    #[doc(hidden)]
+    pub fn interrupted() -> Error {
         Error::new(ErrorKind::Interrupted, "the statement was interrupted; it changed nothing")
     }
 

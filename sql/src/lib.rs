@@ -28,12 +28,14 @@
 //! second SQLite connection with an empty ordinary table for each class.
 //! `typing` converts what is compared with a column as a write would.
 //! `direct` runs the plainest statements on one row without SQLite.
+//! `confined` and `allowance` hold a session that a node runs for a client to its limits.
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guides/sql.md")]
 mod manual {}
 
 mod addresses;
+mod allowance;
 mod atomic;
 mod attempts;
 mod bounds;
@@ -41,6 +43,7 @@ mod calendar;
 mod casefold;
 mod catalog;
 mod change;
+mod confined;
 mod context;
 mod convert;
 mod declared;
@@ -81,6 +84,10 @@ mod vtab;
 mod walk;
 mod write;
 
+#[doc(hidden)]
+pub use allowance::Allowance;
+#[doc(hidden)]
+pub use confined::Carried;
 #[doc(hidden)]
 pub use context::Own;
 #[doc(hidden)]

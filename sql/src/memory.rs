@@ -3,6 +3,7 @@
 //! The limit is one for the process, since many statements at once can end it as well as one.
 //! SQLite enforces it on its own heap: sorts, temporary tables, recursion, aggregates and values.
 //! Rows that this crate gathers, and rows that wait for their commit, are counted by a [`Meter`].
+//! A session that a node runs for a client also has a limit of its own, in `allowance`.
 
 use std::sync::Once;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,7 +14,7 @@ use crate::shape::OnViolation;
 use crate::sqlite::Argument;
 use crate::transaction::engine;
 use crate::write::{Target, Writing};
-use crate::{Error, ErrorKind, SqlValue, status};
+use crate::{Error, ErrorKind, SqlValue, allowance, status};
 
 /// The engine's limit on the writes of one transaction.
 pub(crate) const WRITE_SET_BYTES: u64 = 128 << 20;
@@ -92,6 +93,9 @@ fn used_bytes() -> u64 {
 
 #[cold]
 pub(crate) fn exceeded() -> Error {
+    if allowance::is_in_force() {
+        return allowance::Allowance::exceeded();
+    }
     let message = format!(
         "the statement needs more memory than SQL may take in this process ({} MiB); it changed \
          nothing, work on fewer rows at once, end sessions that hold temporary tables, or raise \
@@ -138,8 +142,10 @@ impl Meter {
             enforce();
         }
         METERED.fetch_add(self.bytes - self.reported, Ordering::Relaxed);
+        allowance::charge((self.bytes - self.reported) as i64);
         self.reported = self.bytes;
-        if used_bytes() > limit_bytes() { Err(exceeded()) } else { Ok(()) }
+        let has_room = used_bytes() <= limit_bytes() && allowance::has_room(0);
+        if has_room { Ok(()) } else { Err(exceeded()) }
     }
 
     #[inline]
@@ -147,6 +153,7 @@ impl Meter {
         self.bytes = self.bytes.min(bytes);
         if self.reported > self.bytes {
             METERED.fetch_sub(self.reported - self.bytes, Ordering::Relaxed);
+            allowance::charge(-((self.reported - self.bytes) as i64));
             self.reported = self.bytes;
         }
     }

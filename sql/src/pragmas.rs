@@ -4,11 +4,12 @@ use std::borrow::Cow;
 
 use rusqlite::config::DbConfig;
 
+use crate::confined::only_in_copy;
 use crate::memory::{self, LIMIT_MIN_BYTES};
 use crate::prepare::{Action, Prepared};
 use crate::session::Done;
 use crate::tokens::Token;
-use crate::{Column, Error, ErrorKind, Session, SqlValue, StatementKind};
+use crate::{Allowance, Column, Error, ErrorKind, Session, SqlValue, StatementKind};
 
 /// A pragma with the value that it sets; none if it only asks.
 #[derive(Clone, Copy)]
@@ -103,6 +104,12 @@ impl Session {
                 self.is_stale = true;
             }
             Pragma::ForeignKeys(None) => return answer(0),
+            Pragma::MemoryLimit(chosen) if self.context.client.get().is_some() => {
+                return match chosen {
+                    None => answer(Allowance::limit_bytes()),
+                    Some(_) => Err(only_in_copy("PRAGMA memory_limit")),
+                };
+            }
             Pragma::MemoryLimit(None) => return answer(memory::limit_bytes()),
             Pragma::MemoryLimit(Some(bytes)) => memory::choose(bytes),
             Pragma::ForeignKeys(Some(is_on)) => {

@@ -133,6 +133,19 @@ impl<'s> Rows<'s> {
         self.goes_on = batch.fill(&mut self, most)?;
         Ok((batch, self.goes_on))
     }
+
+    /// True while the rows come from a query that runs, and not from a statement that is complete.
+    #[doc(hidden)]
+    pub fn is_streamed(&self) -> bool {
+        self.session.is_streaming
+    }
+
+    /// Leaves the other rows of a query that runs to [`Session::resume`]. It keeps its snapshot, so
+    /// the caller must limit that time.
+    #[doc(hidden)]
+    pub fn suspend(mut self) {
+        self.goes_on = true;
+    }
 }
 
 impl Drop for Rows<'_> {

@@ -221,7 +221,10 @@ impl Session {
             self.context.ignores_autoids.set(prepared.ignores_autoids);
             let access = match &prepared.action {
                 Action::Read(_) | Action::Temporary { .. } => Some(Access::ReadOnly),
-                Action::Change(_) => Some(Access::ReadWrite),
+                Action::Change(_) => {
+                    self.context.expect_writer()?;
+                    Some(Access::ReadWrite)
+                }
                 _ => None,
             };
             let (writes, begins) =
@@ -293,6 +296,7 @@ impl Session {
     fn prepare(&mut self, sql: &str) -> Result<(), Error> {
         self.refresh()?;
         if !self.cache.select(sql) {
+            let _meter = self.context.meter_text(sql)?;
             let mut prepared = match self.compile(sql) {
                 // Another node may have acknowledged the table or column that is missing here.
                 Err(error) if error.kind() == ErrorKind::Statement && self.finds_newer_schema() => {

@@ -1,7 +1,23 @@
-//! The counters and limits of SQLite that rusqlite does not offer.
+//! The counters, limits and allocator of SQLite, which rusqlite does not offer.
 #![allow(unsafe_code)] // calls to a C library
 
+use std::ffi::{c_int, c_void};
+use std::sync::OnceLock;
+use std::{mem, ptr};
+
 use rusqlite::{Connection, ffi};
+
+use crate::allowance;
+
+/// The functions of SQLite's own allocator, once it is wrapped.
+struct Allocator {
+    allocate: unsafe extern "C" fn(c_int) -> *mut c_void,
+    free: unsafe extern "C" fn(*mut c_void),
+    resize: unsafe extern "C" fn(*mut c_void, c_int) -> *mut c_void,
+    size: unsafe extern "C" fn(*mut c_void) -> c_int,
+}
+
+static WRAPPED: OnceLock<Allocator> = OnceLock::new();
 
 /// The memory of all SQLite connections of the process.
 pub(crate) fn heap_bytes() -> u64 {
@@ -30,4 +46,67 @@ pub(crate) fn has_deferred_violation(connection: &Connection) -> bool {
     // SAFETY: the connection is open, and both numbers outlive the call.
     unsafe { ffi::sqlite3_db_status(connection.handle(), asked, &raw mut now, &raw mut most, 0) };
     now != 0
+}
+
+/// Lets SQLite's allocator charge `allowance`. False if SQLite has started, or the second time.
+pub(crate) fn wrap_allocator() -> bool {
+    // SAFETY: the fields are optional functions and a pointer, for which zero is none.
+    let mut methods: ffi::sqlite3_mem_methods = unsafe { mem::zeroed() };
+    // SAFETY: the option takes this pointer. SQLite refuses once it has started, and the caller
+    // promises that no thread starts it meanwhile.
+    let code = unsafe { ffi::sqlite3_config(ffi::SQLITE_CONFIG_GETMALLOC, &raw mut methods) };
+    let own = || {
+        Some(Allocator {
+            allocate: methods.xMalloc?,
+            free: methods.xFree?,
+            resize: methods.xRealloc?,
+            size: methods.xSize?,
+        })
+    };
+    if code != ffi::SQLITE_OK || own().is_none_or(|own| WRAPPED.set(own).is_err()) {
+        return false;
+    }
+    methods.xMalloc = Some(allocate);
+    methods.xFree = Some(free);
+    methods.xRealloc = Some(resize);
+    // SAFETY: as above, and SQLite copies the methods.
+    unsafe { ffi::sqlite3_config(ffi::SQLITE_CONFIG_MALLOC, &raw const methods) == ffi::SQLITE_OK }
+}
+
+unsafe extern "C" fn allocate(bytes: c_int) -> *mut c_void {
+    let own = WRAPPED.get().filter(|_| allowance::has_room(bytes.unsigned_abs().into()));
+    let Some(own) = own else { return ptr::null_mut() };
+    // SAFETY: SQLite's call is passed on, and only a block of its allocator is measured.
+    unsafe {
+        let block = (own.allocate)(bytes);
+        if !block.is_null() {
+            allowance::charge((own.size)(block).into());
+        }
+        block
+    }
+}
+
+unsafe extern "C" fn free(block: *mut c_void) {
+    let Some(own) = WRAPPED.get() else { return };
+    // SAFETY: SQLite gives a block of its allocator, and never null.
+    unsafe {
+        allowance::charge(-i64::from((own.size)(block)));
+        (own.free)(block);
+    }
+}
+
+unsafe extern "C" fn resize(block: *mut c_void, bytes: c_int) -> *mut c_void {
+    let Some(own) = WRAPPED.get() else { return ptr::null_mut() };
+    // SAFETY: as for `free`. After a refusal the block stays as it is, as SQLite expects.
+    unsafe {
+        let before = (own.size)(block);
+        if bytes > before && !allowance::has_room(bytes.abs_diff(before).into()) {
+            return ptr::null_mut();
+        }
+        let resized = (own.resize)(block, bytes);
+        if !resized.is_null() {
+            allowance::charge(i64::from((own.size)(resized)) - i64::from(before));
+        }
+        resized
+    }
 }

@@ -115,6 +115,9 @@ impl Session {
         }
         self.context.is_used.set(false);
         self.context.open.replace(Some(Rc::new(open)));
+        if self.context.client.get().is_some() {
+            self.context.with_idle(|transaction| transaction.lift_time_limit());
+        }
         Ok(true)
     }
 

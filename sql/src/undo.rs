@@ -124,11 +124,11 @@ impl Session {
             let Some(class) = from.class_by_name(made.class()) else { return Ok(()) };
             let Some(step) = inverse(made, class, &reader)? else { return Ok(()) };
             let to = Edit { class: class.name.clone(), step }.apply(from)?;
-            let changed = match made {
-                Made::Index { .. } | Made::Name { .. } => database.change_schema(from, &to),
-                _ => database.change_schema_if_unwritten(&reader, class.id, &to),
+            let unwritten = match made {
+                Made::Index { .. } | Made::Name { .. } => None,
+                _ => Some((&reader, class.id)),
             };
-            match changed {
+            match self.commit_schema(from, &to, unwritten) {
                 Ok(index) => {
                     self.last_commit = Some(index);
                     return Ok(());

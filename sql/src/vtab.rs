@@ -282,6 +282,7 @@ unsafe extern "C" fn best_index(
     let binding = unsafe { &(*table.cast::<VirtualTable>()).binding };
     let mut is_possible = true;
     let code = binding.run(|| {
+        binding.context.expect_open(&binding.table)?;
         // SAFETY: `info` is that of this call.
         let mut request = unsafe { request(info, binding) };
         let Binding { context, table } = binding;

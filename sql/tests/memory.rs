@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used)] // a test that fails panics
 
 use quorate::{CommitError, Database, Dictionary, Options};
-use quorate_sql::{Error, ErrorKind, Session, SqlValue};
+use quorate_sql::{Allowance, Error, ErrorKind, Session, SqlValue};
 
 const ENDLESS: &str = "WITH RECURSIVE c(i, a) AS (SELECT 1, zeroblob(20000) \
                        UNION ALL SELECT i + 1, a FROM c)";
@@ -60,11 +60,44 @@ fn a_transaction_counts_the_rows_that_it_holds(session: &mut Session) {
     session.execute_script(&format!("{ignored}; COMMIT")).unwrap();
 }
 
+/// The process has room for four such sessions.
+fn an_allowance_limits_one_session_and_its_stack(database: &Database) {
+    let open = || (Session::new(database).unwrap(), Allowance::default());
+    let (mut full, mut its_own) = open();
+    full.execute("PRAGMA memory_limit = 67108864", ()).unwrap();
+    let ten_megabytes = format!("AS {ENDLESS} SELECT * FROM c LIMIT 500");
+    let terms = " + 1".repeat(500);
+    let tables =
+        (1..200).map(|at| format!(", t{at} AS (SELECT (SELECT * FROM t{}){terms})", at - 1));
+    let chain = format!("WITH t0 AS (SELECT 1){} SELECT * FROM t199", String::from_iter(tables));
+    its_own.within(|| {
+        full.execute("CREATE TEMP TABLE own (i, a)", ()).unwrap();
+        statements_without_an_end_fail(&mut full);
+        full.execute(&format!("CREATE TEMP TABLE first {ten_megabytes}"), ()).unwrap();
+    });
+    let second = format!("CREATE TEMP TABLE second {ten_megabytes}");
+    assert!(its_own.within(|| failure(&mut full, &second)).needs_copy());
+    let (mut other, mut its_own) = open();
+    its_own.within(|| other.execute(&second, ())).unwrap();
+
+    other.execute("PRAGMA memory_limit = 1000000000", ()).unwrap();
+    assert!(its_own.within(|| failure(&mut other, &chain)).needs_copy());
+    let sum = format!("SELECT 1{}", " + 1".repeat(900));
+    assert_eq!(its_own.within(|| number(&mut other, &sum)), 901);
+}
+
 #[test]
 fn a_statement_ends_at_the_limit_and_the_session_goes_on() {
+    assert!(Allowance::install());
     let schema = "declare database d; class T { int8 i; blob a; unique tree<i> by_i; };";
     let database = Database::open("d", Dictionary::parse(schema).unwrap(), Options::default());
-    let mut session = Session::new(&database.unwrap()).unwrap();
+    let database = database.unwrap();
+    let thread = std::thread::Builder::new().stack_size(Allowance::STACK_BYTES);
+    let limited = database.clone();
+    let limited = thread.spawn(move || an_allowance_limits_one_session_and_its_stack(&limited));
+    limited.unwrap().join().unwrap();
+    let mut session = Session::new(&database).unwrap();
+    session.execute("PRAGMA memory_limit = 0", ()).unwrap();
     assert!(number(&mut session, "PRAGMA memory_limit") > 16 << 20);
     assert_eq!(failure(&mut session, "PRAGMA memory_limit = 1").kind(), ErrorKind::Statement);
     session.execute_script("PRAGMA memory_limit = 16777216; CREATE TEMP TABLE own (i, a)").unwrap();

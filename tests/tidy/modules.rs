@@ -37,7 +37,7 @@ const CLUSTER: Layers = &[
     &["clients"],
     &["runtime"],
     &["database"],
-    &["clients"],
+    &["exdb"],
 ];
 
 const CLI: Layers = &[
@@ -45,7 +45,7 @@ const CLI: Layers = &[
     &["help", "interrupt", "name_services", "names", "output"],
     &["daemon", "report", "terminal"],
     &["failure"],
-    &["key", "whole_file"],
+    &["key", "statements", "whole_file"],
     // The subcommands, each with its options.
     &["compile"],
     &["demo", "doctor", "lock", "operator", "schema", "zookeeper"],

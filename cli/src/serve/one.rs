@@ -44,6 +44,7 @@ pub(super) fn run(
         })?;
     }
     let Some(mut node) = await_start(settings, &sender, &events)? else { return Ok(()) };
+    let statements = crate::statements::offer(node.database())?;
     let sweeper = super::abandoned::sweep(node.database())?;
     let ending = node.ending();
     report(&sender, move || Event::Left(ending.wait()))?;
@@ -65,6 +66,7 @@ pub(super) fn run(
     }
     notify::stopping();
     drop(sweeper);
+    drop(statements);
     close(node)?;
     Ok(ended?)
 }

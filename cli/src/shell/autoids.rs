@@ -31,7 +31,8 @@ pub(super) struct Inserts {
 }
 
 impl Inserts {
-    /// Obeys the words behind [`MARK`]. None if the next statements run as they are.
+    /// Obeys the words behind [`MARK`], on a database that has its records here. None if the next
+    /// statements run as they are.
     pub(super) fn after(console: &mut Console<'_>, words: &str) -> Option<Inserts> {
         let name = words.trim().strip_prefix("begin ")?;
         let name = &serde_json::from_str(name).unwrap_or_else(|_| name.to_owned());
@@ -40,7 +41,7 @@ impl Inserts {
         let (column, _) = table.columns.iter().find(|(_, field)| field.ty == Type::Autoid)?;
         let start = format!("INSERT INTO {} ({}", quote_name(name), quote_name(column));
         let mut inserts = Inserts { table: table.name, start, is_renumbered: false };
-        if transfer::is_empty(console.database, &table.class) == Some(false) {
+        if transfer::is_empty(&console.sql.opened.database, &table.class) == Some(false) {
             inserts.renumber("the table has rows already");
         }
         Some(inserts)
@@ -58,7 +59,9 @@ impl Inserts {
         };
         if !self.is_renumbered {
             // The numbers ascend, so a table that takes the first one takes them all.
-            let Some(why) = console.sql.insert_with_autoid(text)? else { return Ok(None) };
+            let mut printer = console.printer();
+            let refusal = console.sql.insert_with_autoid(text, &mut printer)?;
+            let Some(why) = refusal else { return Ok(None) };
             self.renumber(&why);
         }
         console.statement(&renumbered)?;

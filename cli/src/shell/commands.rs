@@ -11,11 +11,11 @@ use super::file::OpenFile;
 use super::options::Mode;
 use super::{dump, script};
 use crate::failure::Failure;
+use crate::output;
 use crate::terminal::Look;
 use crate::transfer::datum::Datum;
 use crate::transfer::export;
 use crate::transfer::options::{ExportOptions, ImportOptions};
-use crate::{output, sqlite};
 
 const ONLY_CLASSES: &str = "works only on classes, to which .open without a name goes back; for a \
                             SQLite file use quorate sqlite export, .mode csv, or INSERT ... SELECT \
@@ -107,13 +107,13 @@ pub(super) fn run(console: &mut Console<'_>, line: &str) -> Result<(), Failure> 
         Command::Schema { tables, sql } => return schema(console, &tables, sql),
         Command::Import(mut options) => {
             console.expect_no_transaction(".import")?;
-            console.opened.expect_writable()?;
+            console.sql.opened.expect_writable()?;
             if options.file == Path::new("-") && console.has_prompt {
                 return Err(Failure::new("standard input is the terminal here; name a file"));
             }
             options.file = at_home(&options.file);
             crate::transfer::commands::import_and_tell(
-                console.database,
+                &console.sql.with_records()?.database,
                 &options,
                 !console.has_prompt,
             )?;
@@ -121,7 +121,8 @@ pub(super) fn run(console: &mut Console<'_>, line: &str) -> Result<(), Failure> 
         Command::Export(mut options) => {
             console.expect_no_transaction(".export")?;
             options.file = options.file.as_deref().map(at_home);
-            export::export(console.database, &options)?.inspect(|told| output::note(told));
+            let database = &console.sql.with_records()?.database;
+            export::export(database, &options)?.inspect(|told| output::note(told));
         }
         Command::Dump { tables, to, force } => {
             return dump::run(console, &tables, to.as_deref().map(at_home).as_deref(), force);
@@ -199,23 +200,24 @@ fn schema(console: &mut Console<'_>, names: &[String], is_sql: bool) -> Result<(
 }
 
 fn tables(console: &mut Console<'_>) -> Result<(), Failure> {
-    let (tables, statistics) = (console.sql.tables(&[])?, console.database.statistics());
+    let survey = console.sql.survey()?;
+    let tables = console.sql.tables(&[])?;
     let of_file = console.sql.file.as_mut().map(OpenFile::tables).transpose()?;
     let prefix = if of_file.is_some() { "classes." } else { "" };
     let mut printer = console.printer();
     printer.begin(&["table", "rows", "columns"].map(String::from))?;
     of_file.iter().flatten().try_for_each(|row| printer.row(row))?;
     for table in tables {
-        let counted = statistics.classes.iter().find(|class| class.name == table.class);
-        let count = Datum::Number(counted.map_or(0, |class| class.records).to_string());
+        let counted = survey.counts.iter().find(|(class, _)| *class == table.class);
+        let count = Datum::Number(counted.map_or(0, |(_, records)| *records).to_string());
         let columns: Vec<&str> = table.columns.iter().map(|(name, _)| name.as_str()).collect();
         let name = Datum::Text(format!("{prefix}{}", table.name));
         printer.row(&[name, count, Datum::Text(columns.join(", "))])?;
     }
     printer.end()?;
-    let files = if of_file.is_some() { Vec::new() } else { sqlite::names(console.opened)? };
-    if !files.is_empty() {
-        output::note(&format!("note: .open NAME opens a SQLite file: {}", files.join(", ")));
+    if of_file.is_none() && !survey.files.is_empty() {
+        let files = survey.files.join(", ");
+        output::note(&format!("note: .open NAME opens a SQLite file: {files}"));
     }
     Ok(())
 }

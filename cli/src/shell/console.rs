@@ -3,7 +3,7 @@
 use std::io::{BufRead, Read as _, Write as _};
 use std::time::Instant;
 
-use quorate::{Database, Dictionary};
+use quorate::Dictionary;
 
 use super::autoids::{self, Inserts};
 use super::options::{Mode, Printing};
@@ -11,11 +11,12 @@ use super::screen::Screen;
 use super::script::{Piece, Splitter};
 use super::statement::Sql;
 use super::table::Table;
+use super::target::Target;
 use super::{commands, dump};
 use crate::failure::Failure;
 use crate::interrupt;
 use crate::output;
-use crate::source::{self, Opened};
+use crate::source;
 use crate::terminal::Look;
 use crate::transfer::datum::Datum;
 use crate::transfer::export::Writer;
@@ -29,8 +30,6 @@ const STATEMENT_BYTES_MAX: usize = 256 << 20;
 
 /// A session with the settings that dot commands change.
 pub(super) struct Console<'d> {
-    pub(super) opened: &'d Opened,
-    pub(super) database: &'d Database,
     pub(super) sql: Sql<'d>,
     pub(super) mode: Mode,
     pub(super) has_timer: bool,
@@ -48,15 +47,13 @@ pub(super) struct Console<'d> {
 
 impl<'d> Console<'d> {
     pub(super) fn new(
-        opened: &'d Opened,
+        target: &'d Target,
         printing: &Printing,
         has_prompt: bool,
     ) -> Result<Console<'d>, Failure> {
         interrupt::catch(has_prompt);
         Ok(Console {
-            opened,
-            database: &opened.database,
-            sql: Sql::new(opened)?,
+            sql: Sql::new(target)?,
             mode: printing.mode(),
             has_timer: printing.timer,
             has_pager: true,
@@ -70,7 +67,7 @@ impl<'d> Console<'d> {
     }
 
     pub(super) fn dictionary(&self) -> &'d Dictionary {
-        self.database.dictionary()
+        self.sql.opened.database.dictionary()
     }
 
     pub(super) fn is_in_transaction(&self) -> bool {
@@ -90,7 +87,7 @@ impl<'d> Console<'d> {
     /// Runs the typed or pasted text, up to the first error. False if there was one.
     pub(super) fn run_typed(&mut self, pieces: &[Piece]) -> bool {
         interrupt::lower();
-        if let Some(why) = source::lag(self.database).filter(|_| !pieces.is_empty()) {
+        if let Some(why) = source::lag(&self.sql.opened.database).filter(|_| !pieces.is_empty()) {
             source::warn_of_lag(&why);
         }
         for (at, piece) in pieces.iter().enumerate() {
@@ -160,6 +157,7 @@ impl<'d> Console<'d> {
             return Ok(());
         }
         if let Some(words) = piece.text.strip_prefix(autoids::MARK) {
+            self.sql.with_records()?;
             self.inserts = Inserts::after(self, words);
             return Ok(());
         }

@@ -43,18 +43,21 @@ pub(super) fn name_in(line: &str) -> Option<&str> {
 }
 
 /// Obeys the comment of a dump, unless all of its classes exist.
-pub(super) fn declare(console: &Console<'_>, classes: &str) -> Result<(), Failure> {
+pub(super) fn declare(console: &mut Console<'_>, classes: &str) -> Result<(), Failure> {
+    // At the node, each row of the dump would take a round trip.
+    console.sql.move_to_copy()?;
+    let opened = console.sql.opened;
     let from = console.dictionary();
     let alone =
         Dictionary::parse(&format!("declare database d; {classes}")).map_err(Failure::new)?;
     if alone.classes().iter().all(|class| transfer::class_named(from, &class.name).is_some()) {
         return Ok(());
     }
-    console.opened.expect_writable()?;
+    opened.expect_writable()?;
     console.expect_no_transaction("a dump")?;
     if let Some(name) = name_in(classes).filter(|name| *name != from.name())
         && from.classes().is_empty()
-        && console.database.health().storage != quorate::StorageState::Memory
+        && opened.database.health().storage != quorate::StorageState::Memory
     {
         output::note(&format!(
             "note: this database is called {}, so a program for {name} cannot open it; to keep \
@@ -62,7 +65,7 @@ pub(super) fn declare(console: &Console<'_>, classes: &str) -> Result<(), Failur
             from.name()
         ));
     }
-    transfer::change_schema(console.database, |editor| editor.add_all(&alone)).map_err(Failure::new)
+    transfer::change_schema(&opened.database, |editor| editor.add_all(&alone)).map_err(Failure::new)
 }
 
 /// Whether a statement has the form of those that repeat the comment of a dump for SQLite.
@@ -79,7 +82,8 @@ pub(super) fn run(
     force: bool,
 ) -> Result<(), Failure> {
     console.expect_no_transaction(".dump")?;
-    let mut connection = console.database.connect().map_err(Failure::new)?;
+    let opened = console.sql.with_records()?;
+    let mut connection = opened.database.connect().map_err(Failure::new)?;
     let begun = connection.begin(Access::ReadOnly, Isolation::Snapshot);
     let transaction = begun.map_err(Failure::new)?;
     let all = console.sql.tables(&[])?;
@@ -91,7 +95,7 @@ pub(super) fn run(
         output::note(&format!("note: {} is left out, because SQL cannot write it", table.name));
     }
     if names.is_empty() {
-        for name in sqlite::names(console.opened)? {
+        for name in sqlite::names(opened)? {
             let advice = "copy it with quorate sqlite export, or make a backup";
             output::note(&format!("warning: the SQLite file {name} is left out; {advice}"));
         }

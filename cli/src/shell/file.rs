@@ -8,6 +8,7 @@ use super::console::Printer;
 use super::statement::{datum, failure};
 use crate::failure::Failure;
 use crate::source::Opened;
+use crate::statements::{Problem, Spelling};
 use crate::transfer::datum::Datum;
 use crate::{interrupt, output, sqlite};
 
@@ -58,7 +59,8 @@ impl OpenFile {
         }
         while let Some(values) = row {
             let typed = values.into_iter().zip(&columns);
-            let data = typed.map(|(value, column)| datum(value, column.field_type.as_ref()));
+            let data =
+                typed.map(|(value, column)| datum(value, Spelling::of(column.field_type.as_ref())));
             printer.row(&data.collect::<Vec<_>>())?;
             row = statement.next_row().map_err(failed)?;
         }
@@ -98,7 +100,7 @@ impl OpenFile {
         let (failed, mut rows) = (|error| explained(&error, ""), Vec::new());
         let mut statement = self.session.prepare(sql).map_err(failed)?;
         while let Some(row) = statement.next_row().map_err(failed)? {
-            rows.push(row.into_iter().map(|value| datum(value, None)).collect());
+            rows.push(row.into_iter().map(|value| datum(value, Spelling::Plain)).collect());
         }
         Ok(rows)
     }
@@ -115,5 +117,8 @@ fn hint(name: &str) -> &'static str {
 }
 
 fn explained(error: &quorate_sql::Error, text: &str) -> Failure {
-    error.sqlite_code().and_then(sqlite::reason).unwrap_or_else(|| failure(error, text))
+    error
+        .sqlite_code()
+        .and_then(sqlite::reason)
+        .unwrap_or_else(|| failure(&Problem::of(error), text))
 }

@@ -1,9 +1,11 @@
 //! The commands that run SQL: `shell` and `query`.
 //!
-//! Each opens a database (`source`): a guest of a cluster, a folder, a backup, or an empty one.
-//! From there on all kinds are treated alike. Results go to standard output and nothing else does,
-//! so that a pipe gets data only.
+//! Each opens a database (`target`): a guest of a cluster, a folder, a backup, or an empty one. A
+//! node of `quorate serve` runs the statements itself (`at_node`), and its guest copies the records
+//! only for a command that needs them. Results go to standard output and nothing else does, so that
+//! a pipe gets data only.
 
+mod at_node;
 mod autoids;
 mod commands;
 mod console;
@@ -15,16 +17,18 @@ mod screen;
 mod script;
 mod statement;
 mod table;
+mod target;
 
 use std::io::{self, IsTerminal as _};
 use std::io::{BufRead as _, Read as _};
 
 use crate::failure::{Failure, USAGE, status};
-use crate::source::{self, Opened, Source};
+use crate::output;
+use crate::source::Source;
 use crate::terminal::fitted;
-use crate::{output, sqlite};
 use console::Console;
 use options::{Printing, QueryOptions, ShellOptions};
+use target::Target;
 
 /// Runs `quorate shell`.
 pub(crate) fn shell(options: &ShellOptions) -> u8 {
@@ -34,10 +38,10 @@ pub(crate) fn shell(options: &ShellOptions) -> u8 {
     if !io::stdin().is_terminal() {
         return status(script(&source, file, &options.printing, &[]));
     }
-    let conversed = open(&source, file).and_then(|opened| {
-        let mut console = Console::new(&opened, &options.printing, true)?;
+    let conversed = Target::open(&source, file).and_then(|target| {
+        let mut console = Console::new(&target, &options.printing, true)?;
         console.sql.open(file)?;
-        let banner = format!("{} Type .help for help.", opened.description);
+        let banner = format!("{} Type .help for help.", target.opened.description);
         output::note(&fitted(&banner));
         // The history would keep the values of an encrypted database as plain text.
         let status = editor::converse(&mut console, source.key.path().is_none());
@@ -56,14 +60,6 @@ pub(crate) fn query(options: &QueryOptions) -> u8 {
         return USAGE;
     }
     status(script(&options.source, options.file.as_deref(), &options.printing, &options.sql))
-}
-
-fn open(source: &Source, file: Option<&str>) -> Result<Opened, Failure> {
-    file.map_or(Ok(()), file::check_name)?; // before a folder is created
-    match file {
-        Some(_) if !source.classes.is_empty() => sqlite::open(source, file),
-        _ => source::open(source),
-    }
 }
 
 /// A new database gets the name in the first line of a dump. No schema is this long.
@@ -86,8 +82,8 @@ fn script(
         .strip_prefix(dump::DECLARATION)
         .and_then(dump::name_in)
         .map(str::to_owned);
-    let opened = open(&Source { new_name, ..source.clone() }, file)?;
-    let mut console = Console::new(&opened, printing, false)?;
+    let target = Target::open(&Source { new_name, ..source.clone() }, file)?;
+    let mut console = Console::new(&target, printing, false)?;
     console.sql.open(file)?;
     let mut done = Ok(());
     if is_piped {

@@ -103,12 +103,13 @@ Examples:
 
 Without --node, --attach, --db and the variable QUORATE_NODE the database is empty and in memory. \
 Each statement commits by itself unless it stands between BEGIN and COMMIT. The first error ends \
-the command.
+the command. A node of quorate serve runs the statements itself; other nodes, and --classes, \
+copy the data into this process.
 
 Exit status:
   0    all statements ran, or the reader closed the output
   1    a statement failed, or the database was not reached
   2    wrong arguments
   3    a commit is in doubt: it may still happen
-  4    a conflict or no quorum: that transaction may be run again
+  4    a conflict, no quorum, or a busy or lost node: that transaction may be run again
   130  interrupted";

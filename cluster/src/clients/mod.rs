@@ -12,7 +12,6 @@
 //! This folder knows neither the replica nor the public `Database`. It reaches them only through
 //! [`Node`].
 
-pub(crate) mod exdb;
 pub(crate) mod guest;
 mod node;
 pub(crate) mod place;

@@ -15,6 +15,7 @@ pub(crate) mod by_name;
 mod cluster;
 mod connection;
 mod node;
+mod on_behalf;
 mod route;
 mod schema_change;
 mod sharing;

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use quorate_engine::{CommitError, Database, panic_message};
@@ -41,6 +42,9 @@ pub struct Client {
     pub classes: Option<Vec<String>>,
     /// The serial number of its certificate, for the audit log.
     pub serial: Option<String>,
+    pub(crate) caller: Caller,
+    /// A service has logged a refusal for this connection.
+    pub(crate) was_denied: Arc<AtomicBool>,
 }
 
 /// How a client has left. A commit or call that it had handed over may still be under way.
@@ -91,13 +95,16 @@ impl Client {
             role: caller.role,
             classes: caller.classes.clone(),
             serial: caller.serial.clone(),
+            caller: caller.clone(),
+            was_denied: Arc::default(),
         }
     }
 
     /// A worker, or the database's own process.
     pub(crate) fn process(id: ClientId, process: u32) -> Self {
         let name = format!("process {process}");
-        Self { id, name, role: UserRole::Operator, classes: None, serial: None }
+        let caller = Caller::new("a worker", &name, UserRole::Operator);
+        Self { name, ..Self::guest(id, &caller) }
     }
 }
 

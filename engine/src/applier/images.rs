@@ -39,9 +39,9 @@ impl Applier {
     fn open_tap(&self, limit_bytes: Option<usize>, wake: Box<dyn Fn() + Send + Sync>) -> Tap {
         let shared = &self.database.shared;
         let mut writer = shared.writer.lock();
-        let held = writer.hold();
+        let held = writer.hold_without_history();
         let dictionary = &shared.dictionaries.of(held.version.meta.dictionary).dictionary;
-        let image = ImageStream::new(Arc::clone(dictionary), held).without_history();
+        let image = ImageStream::new(Arc::clone(dictionary), held);
         writer.taps.open((Arc::clone(dictionary), image), limit_bytes, wake)
     }
 

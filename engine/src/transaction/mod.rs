@@ -240,6 +240,12 @@ impl<'c> Transaction<'c> {
         self.access == Access::ReadWrite
     }
 
+    /// Exempts it from `transaction_limit_ms`, for a caller that has a limit of its own.
+    #[doc(hidden)]
+    pub fn lift_time_limit(&mut self) {
+        self.age = None;
+    }
+
     /// True if no commit has become visible since it began. Panics if it is paused.
     #[doc(hidden)]
     pub fn is_newest(&self) -> bool {

@@ -32,13 +32,16 @@ pub(crate) struct Built {
 impl Writer {
     /// Pins the newest state, with its history.
     pub(crate) fn hold(&mut self) -> Held {
+        Held { history: self.base.history(), ..self.hold_without_history() }
+    }
+
+    /// Pins the newest state. It does not sort the history, which takes long after a large commit.
+    pub(crate) fn hold_without_history(&mut self) -> Held {
         self.assert_invariants();
         self.hash_large_records();
-        Held {
-            version: self.store.hold(self.root),
-            exactly_once: self.exactly_once.clone(),
-            history: self.base.history(),
-        }
+        let version = self.store.hold(self.root);
+        let history = History::none(version.meta.index);
+        Held { version, exactly_once: self.exactly_once.clone(), history }
     }
 
     /// Switches to the built state, which has the applied `dictionary`, and keeps the local

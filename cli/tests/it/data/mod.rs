@@ -1,5 +1,6 @@
 //! `quorate shell`, `query`, `import`, `export` and `backup` as scripts and people use them.
 
+mod at_node;
 mod expiry;
 mod indexes;
 mod keys;

@@ -13,7 +13,7 @@ use quorate_forks::locks::{Condvar, Mutex};
 
 use super::messages::{Action, Answer, News, Request, SERVICE, SlotError, Welcome};
 use super::table::{Party, Table};
-use crate::guest::Desk;
+use crate::clients::guest::Desk;
 use crate::procedure::{CallError, CallHandle, CallOptions, CallRequest};
 
 /// The number of the process's newest link.

@@ -30,7 +30,7 @@ use self::link::{Link, Way};
 use self::messages::SERVICE;
 use self::table::Table;
 use crate::database::Database;
-use crate::guest::Desk;
+use crate::clients::guest::Desk;
 use crate::rights::UserRole;
 
 pub use self::messages::{SlotError, SlotRequest, Welcome};

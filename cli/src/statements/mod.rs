@@ -1,0 +1,95 @@
+//! Statements at the node: how `quorate serve` runs the SQL of `shell` and `query`.
+//!
+//! ```text
+//!   link --orders, in pieces--> pool --one order at a time--> runner, with its SQL session
+//!   link <--replies, in pieces- pool <--a batch of rows-------'
+//! ```
+//!
+//! The command is a guest that holds only the schema. Its `link` sends numbered requests, and the
+//! node's `pool` keeps one session for it. A session has a thread only while it works on an order:
+//! between two batches of rows it is parked. `wire` has the messages.
+//!
+//! Invariants:
+//!
+//! * A request may arrive twice. The pool obeys a number once, and repeats its answer.
+//! * Only [`Step::Commit`] commits, and only with the ticket that the session has just given out.
+//!   So a write runs at most once, and after the loss of any other order nothing was written.
+//! * A session ends with its client's connection, and so with the client's rights.
+//! * The threads that serve connections only queue orders and pass pieces on.
+//!
+//! It is not part of `quorate-server`, whose users may link another SQLite.
+
+mod link;
+mod pool;
+mod runner;
+mod slot;
+#[cfg(test)]
+mod tests;
+mod wire;
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate::{Database, UserRole};
+use quorate_sql::Allowance;
+use tracing::warn;
+
+pub(crate) use link::{Link, Loss, greet};
+use pool::Pool;
+pub(crate) use wire::{Cause, End, Order, Problem, Rows, Spelling, State, Step};
+
+/// The name of the service. Other messages need another name.
+const SERVICE: &str = "quorate sql 1";
+
+/// The limits of a node's service.
+#[derive(Clone, Copy)]
+struct Limits {
+    threads: usize,
+    sessions: usize,
+    /// A transaction or a half-read result ends when its client has asked nothing for so long.
+    idle: Duration,
+    /// The interval at which the pool looks at the clock while it has sessions.
+    tick: Duration,
+}
+
+const LIMITS: Limits = Limits {
+    threads: 8,
+    sessions: 256,
+    idle: Duration::from_secs(3600),
+    // A client hears of the node within two ticks, and its least timeout is a second.
+    tick: Duration::from_millis(250),
+};
+
+/// The service of a node. Dropping it ends all sessions, which releases the database.
+pub(crate) struct Service(Arc<Pool>);
+
+/// Lets clients run statements at this node. Call it before any thread can use SQLite.
+pub(crate) fn offer(database: &Database) -> io::Result<Option<Service>> {
+    if !Allowance::install() {
+        warn!(
+            "this process has used SQLite before, so it cannot limit a statement's memory; shell \
+             and query will copy the data"
+        );
+        return Ok(None);
+    }
+    Service::start(database, LIMITS).map(Some)
+}
+
+impl Service {
+    fn start(database: &Database, limits: Limits) -> io::Result<Service> {
+        let service = Service(Pool::new(database, limits));
+        service.0.start()?;
+        let pool = Arc::clone(&service.0);
+        database.on_departure(SERVICE, move |client, how| pool.part_from(client, how));
+        let pool = Arc::clone(&service.0);
+        database.offer_deferred_service(SERVICE, UserRole::Reader, move |it| pool.hear(it));
+        Ok(service)
+    }
+}
+
+impl Drop for Service {
+    fn drop(&mut self) {
+        self.0.stop();
+    }
+}

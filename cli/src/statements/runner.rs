@@ -1,0 +1,261 @@
+//! One client's SQL session at the node: it obeys one order at a time, in any thread of the pool.
+//!
+//! It knows nothing of requests and their numbers. The rights of the client are kept by the
+//! session itself (`Session::for_client`).
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use quorate::forks::locks::Mutex;
+use quorate::schema::bytes::Writer;
+use quorate::{Client, CommitError, Database};
+use quorate_sql::{Allowance, Carried, Error, ErrorKind, Session, SqlValue, StatementKind};
+use quorate_sqlite::{CLASSES, Files};
+
+use super::wire::{self, Cause, End, Order, Problem, Reply, Rows, Spelling, State, Step};
+
+/// A batch of rows ends at this size, so that it is usually one piece.
+const BATCH_BYTES: usize = wire::PIECE_BYTES / 2;
+
+/// It also ends after this time, so that slow rows reach the user and others get the thread.
+const BATCH_TIME: Duration = Duration::from_millis(100);
+
+/// The pool's way to stop a session that works.
+#[derive(Default)]
+pub(super) struct Signals {
+    /// For the present order.
+    pub(super) is_cancelled: AtomicBool,
+    /// Why the session has ended.
+    pub(super) ended: OnceLock<&'static str>,
+}
+
+/// What a thread of the pool brings to a session.
+pub(super) enum Task {
+    /// An encoded [`Order`], and the client's limit for a commit.
+    Obey(Vec<u8>, Duration),
+    /// The order is answered with this, and does not run.
+    Refuse(Problem),
+}
+
+pub(super) struct Runner {
+    allowance: Allowance,
+    work: Work,
+}
+
+/// All that is used within the allowance.
+struct Work {
+    database: Database,
+    client: Client,
+    signals: Arc<Signals>,
+    /// None before the first order.
+    session: Option<Session>,
+    warnings: Arc<Mutex<Vec<String>>>,
+    /// The statement that waits for [`Step::Commit`], with its ticket.
+    unconfirmed: Option<(u64, String)>,
+    has_cursor: bool,
+}
+
+/// The reply to an order while it is made.
+#[derive(Default)]
+struct Draft {
+    columns: Vec<(String, Spelling)>,
+    rows: Writer,
+}
+
+impl Signals {
+    pub(super) fn is_stopped(&self) -> bool {
+        self.is_cancelled.load(Ordering::Relaxed) || self.ended.get().is_some()
+    }
+}
+
+impl Runner {
+    pub(super) fn new(database: Database, client: Client, signals: Arc<Signals>) -> Runner {
+        let work = Work {
+            database,
+            client,
+            signals,
+            session: None,
+            warnings: Arc::default(),
+            unconfirmed: None,
+            has_cursor: false,
+        };
+        Runner { allowance: Allowance::default(), work }
+    }
+
+    /// Returns the encoded [`Reply`].
+    pub(super) fn perform(&mut self, task: Task) -> Vec<u8> {
+        let reply = self.allowance.within(|| self.work.perform(task));
+        let unconfirmed = self.work.unconfirmed.as_ref().map_or(0, |(_, text)| text.len());
+        self.allowance.hold(reply.len() + unconfirmed);
+        reply
+    }
+
+    /// True while a query is half read. The database cannot take its snapshot back.
+    pub(super) fn has_cursor(&self) -> bool {
+        self.work.has_cursor
+    }
+
+    /// True in a transaction, and in the middle of a statement.
+    pub(super) fn is_unfinished(&self) -> bool {
+        let work = &self.work;
+        work.has_cursor || work.unconfirmed.is_some() || work.state().is_in_transaction
+    }
+
+    pub(super) fn has_temporary(&self) -> bool {
+        self.work.state().has_temporary
+    }
+}
+
+impl Work {
+    fn perform(&mut self, task: Task) -> Vec<u8> {
+        let unconfirmed = self.unconfirmed.take();
+        let mut draft = Draft::default();
+        let end = match task {
+            Task::Obey(order, limit) => self.obey(&order, limit, unconfirmed, &mut draft),
+            Task::Refuse(problem) => Err(problem),
+        };
+        let end = end.unwrap_or_else(End::Failed);
+        // A statement of which the client has seen no row can begin again elsewhere.
+        if let End::Failed(Problem { cause: Cause::NeedsCopy | Cause::Ended, .. }) = end {
+            draft = Draft::default();
+        }
+        self.has_cursor = matches!(end, End::More);
+        if let Some(session) = self.session.as_mut().filter(|_| !self.has_cursor) {
+            session.end_query();
+        }
+        let warnings = std::mem::take(&mut *self.warnings.lock());
+        let state = self.session.as_ref().map(|_| self.state());
+        wire::encode(&Reply { warnings, columns: draft.columns, end, state }, draft.rows.as_slice())
+    }
+
+    fn state(&self) -> State {
+        self.session.as_ref().map_or_else(State::default, |session| State {
+            is_in_transaction: session.in_transaction(),
+            has_temporary: session.has_temporary(),
+            carried: session.carried(),
+        })
+    }
+
+    fn obey(
+        &mut self,
+        order: &[u8],
+        limit: Duration,
+        unconfirmed: Option<(u64, String)>,
+        draft: &mut Draft,
+    ) -> Result<End, Problem> {
+        let senseless = || Problem::new(Cause::Other, "nothing was run: the order makes no sense");
+        let (Order { step, carried }, tail) = wire::decode(order).ok_or_else(senseless)?;
+        let signals = Arc::clone(&self.signals);
+        let failed = |error: Error| problem(&error, &signals);
+        if signals.is_stopped() {
+            return Err(failed(Error::interrupted()));
+        }
+        let session = match self.session.take() {
+            Some(session) => session,
+            None => self.open(carried).map_err(failed)?,
+        };
+        let session = self.session.insert(session);
+        match step {
+            Step::Run { is_read_only } => {
+                let text = str::from_utf8(tail).map_err(|_| senseless())?;
+                let kind = session.describe(text).map_err(failed)?.kind;
+                if is_read_only && matches!(kind, StatementKind::Write | StatementKind::Schema) {
+                    return Err(Problem::new(Cause::ReadOnly, "the session is read-only"));
+                }
+                if !session.may_commit() {
+                    return draft.begin(session, text).map_err(failed);
+                }
+                let no_ticket = |error| format!("nothing was run: {error}");
+                let ticket = getrandom::u64();
+                let ticket =
+                    ticket.map_err(|error| Problem::new(Cause::Other, no_ticket(error)))?;
+                self.unconfirmed = Some((ticket, text.to_owned()));
+                Ok(End::Confirm { ticket })
+            }
+            Step::Commit { ticket } => {
+                let (_, text) = unconfirmed.filter(|it| it.0 == ticket).ok_or_else(senseless)?;
+                limit_commit(session, limit, Arc::clone(&signals));
+                draft.begin(session, &text).map_err(failed)
+            }
+            Step::Fetch => session.resume().and_then(|rows| draft.fill(rows)).map_err(failed),
+            Step::Close => Ok(End::Done),
+            Step::Survey => self.survey(&mut draft.rows).map(|()| End::Done),
+        }
+    }
+
+    fn open(&self, carried: Carried) -> Result<Session, Error> {
+        let mut session = Session::for_client(&self.database, self.client.clone())?;
+        session.take_over(carried)?;
+        let signals = Arc::clone(&self.signals);
+        session.set_interrupt_check(move || signals.is_stopped());
+        let warnings = Arc::clone(&self.warnings);
+        session.set_warning_handler(move |text| warnings.lock().push(text.to_owned()));
+        Ok(session)
+    }
+
+    fn survey(&self, rows: &mut Writer) -> Result<(), Problem> {
+        let classes = self.database.statistics().classes;
+        for class in classes.iter().filter(|it| !it.local && self.client.may_read(&it.name)) {
+            let row: [SqlValue<'_>; 2] = [class.name.as_str().into(), class.records.into()];
+            Rows::write(rows, row.into_iter());
+        }
+        let has_files = classes.iter().any(|class| class.name == CLASSES[0]);
+        if has_files && CLASSES.iter().all(|class| self.client.may_read(class)) {
+            let files = Files::of(&self.database).list();
+            for file in files.map_err(|error| Problem::new(Cause::Other, error.to_string()))? {
+                Rows::write(rows, [file.name.into(), SqlValue::Null].into_iter());
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Draft {
+    fn begin(&mut self, session: &mut Session, text: &str) -> Result<End, Error> {
+        let rows = session.query(text, ())?;
+        let spelled =
+            |it: &quorate_sql::Column| (it.name.clone(), Spelling::of(it.field_type.as_ref()));
+        let columns = rows.columns().iter().map(spelled).collect();
+        let end = self.fill(rows);
+        // A query that fails at once prints no header.
+        if end.is_ok() || !self.rows.is_empty() {
+            self.columns = columns;
+        }
+        end
+    }
+
+    /// Takes the next batch of a query, or all rows of a statement that is complete.
+    fn fill(&mut self, mut rows: quorate_sql::Rows<'_>) -> Result<End, Error> {
+        let until = Instant::now() + BATCH_TIME;
+        while let Some(row) = rows.next()? {
+            Rows::write(&mut self.rows, row.values());
+            if rows.is_streamed() && (self.rows.len() >= BATCH_BYTES || Instant::now() >= until) {
+                rows.suspend();
+                return Ok(End::More);
+            }
+        }
+        Ok(rows.changed_rows().map_or(End::Done, End::Changed))
+    }
+}
+
+/// Ctrl-C does not end the wait for a commit, whose outcome the user needs. The limit does.
+fn limit_commit(session: &mut Session, limit: Duration, signals: Arc<Signals>) {
+    let mut began = None;
+    session.set_commit_check(move || {
+        began.get_or_insert_with(Instant::now).elapsed() >= limit || signals.ended.get().is_some()
+    });
+}
+
+fn problem(error: &Error, signals: &Signals) -> Problem {
+    match (signals.ended.get(), error.engine()) {
+        (Some(why), _) if error.kind() == ErrorKind::Interrupted => {
+            Problem::new(Cause::Ended, *why)
+        }
+        // These are states of this node, and the next command may find another one.
+        (_, Some(quorate::Error::Begin(_) | quorate::Error::Commit(CommitError::Stopped))) => {
+            Problem { cause: Cause::Passing, ..Problem::of(error) }
+        }
+        _ => Problem::of(error),
+    }
+}
