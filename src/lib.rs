@@ -193,6 +193,8 @@ pub use quorate_cluster::{
 #[doc(hidden)]
 pub use quorate_cluster::{ConnectionSlot, OwnerSlots, SlotError, SlotRequest, SlotTable, Welcome};
 #[doc(hidden)]
+pub use quorate_cluster::{LOCK_SERVICE, LeaderLock, LockError, LockHolder, LockStatus};
+#[doc(hidden)]
 pub use quorate_engine::{DISK_IS_FULL, Remedy, Written};
 #[doc(hidden)]
 pub use {

@@ -37,6 +37,7 @@ mod expiry;
 mod fresh;
 mod health;
 mod inspector;
+mod leader_locks;
 mod limits;
 mod params;
 mod phase;
@@ -77,12 +78,16 @@ pub use database::by_name::SettingError;
 pub use database::{
     Cluster, Connection, Database, ListenerHandle, OpenError, Options, StoppedNode,
 };
+#[doc(hidden)]
+pub use database::{LeaderLock, LockError, LockStatus};
 pub use epoch::Epoch;
 pub use error::{ClusterError, MpiError, OutcomeError, ParamsError, RejectReason, ReloadError};
 pub use event::{ClusterEvent, NodeInfo, NotifyCallback, QuorumCallback};
 pub use expiry::Expiry;
 pub use fresh::{FreshError, Freshness};
 pub use health::{GuestInfo, Hindrance, Latency, NodeHealth, StorageState};
+#[doc(hidden)]
+pub use leader_locks::{LOCK_SERVICE, LockHolder};
 pub use limits::{NODES_MAX, RANK_TOTAL_MAX};
 #[cfg(feature = "mpi")]
 pub use mpi;

@@ -1,4 +1,4 @@
-//! Frees the pages of large transactions whose process was killed.
+//! Frees the pages of killed large transactions, and tickets that stand in an older writer's way.
 //!
 //! The file's next writer deletes them too, but may never come. [`Abandoned`] acts as that writer.
 //! So the write lock protects a live transaction, and nothing here decides who is alive.
@@ -31,6 +31,30 @@ impl Abandoned {
         let before = std::mem::replace(&mut self.0, untidy(files)?);
         let stalled = self.0.iter().filter(|(name, now)| before.get(*name) == Some(now));
         stalled.for_each(|(name, _)| sweep_file(files, name));
+        Ok(())
+    }
+
+    /// Deletes each standing ticket behind which a process without the lock waits, and so spares
+    /// that process the wait for its eviction.
+    ///
+    /// # Errors
+    ///
+    /// If the database is closed.
+    pub fn make_way(files: &Files) -> Result<(), Error> {
+        let mut connection = files.database()?.connect_internal()?;
+        let tx = connection.begin(Access::ReadOnly, Isolation::Snapshot)?;
+        if !classes::are_in(tx.dictionary()) {
+            return Ok(());
+        }
+        let queues = Indexes::of(&tx)?.queues(&tx)?;
+        drop(tx);
+        for (name, queue) in queues {
+            // A ticket that has beaten has a holder, which will make way itself.
+            let is_standing = queue[0].is_heritable() && queue[0].beats == 0;
+            if is_standing && queue.iter().any(|ticket| !ticket.is_heritable()) {
+                let _ = files.write_locked(&name, std::time::Duration::ZERO, |_| Ok(()));
+            }
+        }
         Ok(())
     }
 }

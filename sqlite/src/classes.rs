@@ -10,6 +10,7 @@
 //! Invariant: unless a file is `untidy`, it has at most one record for each page, none of a coming
 //! generation, and none beyond its end.
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use quorate::schema::FieldId;
@@ -114,7 +115,7 @@ impl Head {
     }
 }
 
-/// A process's place in the queue of a file's writers: see `clerk`.
+/// A process's place in the queue of a file's writers: see `tickets`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ticket {
     pub(crate) handle: Handle,
@@ -129,6 +130,11 @@ impl Ticket {
     fn of((handle, record): (Handle, Record<'_>)) -> Ticket {
         let [number, writer, beats, answered] = numbers(&record);
         Ticket { handle, number, writer, beats, answered }
+    }
+
+    /// True if it belongs to whoever holds the file's lock, and not to one process.
+    pub(crate) fn is_heritable(&self) -> bool {
+        self.writer.is_multiple_of(2)
     }
 }
 
@@ -183,6 +189,21 @@ impl Indexes {
         let mut queue: Vec<Ticket> = rows.map(Ticket::of).collect();
         queue.sort_unstable_by_key(|ticket| ticket.number);
         Ok(queue)
+    }
+
+    /// As [`Indexes::queue`], for all files that have tickets.
+    pub(crate) fn queues(
+        &self,
+        tx: &Transaction<'_>,
+    ) -> Result<BTreeMap<String, Vec<Ticket>>, quorate::Error> {
+        let mut queues = BTreeMap::<String, Vec<Ticket>>::new();
+        for found in tx.cursor_of(&self.ticket)?.rows() {
+            if let Value::Text(name) = found.1.value("name")? {
+                queues.entry(name).or_default().push(Ticket::of(found));
+            }
+        }
+        queues.values_mut().for_each(|queue| queue.sort_unstable_by_key(|ticket| ticket.number));
+        Ok(queues)
     }
 
     /// The record that counts for a page. SQLite leaves some pages unwritten.
@@ -302,7 +323,12 @@ fn sector<'r>(record: &'r Record<'_>, at: usize) -> &'r [u8] {
     record.view().bytes(FieldId((FIRST_SECTOR + at) as u32)).unwrap_or_default()
 }
 
-/// A number that is not 0, and that no other process draws.
+/// The writer of a new [heritable](Ticket::is_heritable) ticket. It is not 0.
+pub(crate) fn random_heritable() -> Result<u64, Error> {
+    Ok(random()? << 1)
+}
+
+/// An odd number that no other process draws.
 pub(crate) fn random() -> Result<u64, Error> {
     let bits =
         getrandom::u64().map_err(|error| Error::Other(format!("no random bits: {error}")))?;

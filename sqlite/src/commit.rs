@@ -14,6 +14,7 @@ use quorate::{Access, CommitError, Freshness, Isolation, Outcome, Transaction, T
 
 use crate::classes::{self, Head, Page};
 use crate::file::File;
+use crate::turn::Held;
 use crate::{Error, stamps};
 
 const READ_FILE_CHANGED: &str = "nothing was committed: another transaction changed an attached \
@@ -33,12 +34,19 @@ const DELETES_MAX: u64 = 8192;
 const PATIENCE: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// The newest record of the file on this node, and the number of this process's ticket.
-pub(crate) fn newest(file: &mut File) -> Result<(Head, Option<u64>), Error> {
+/// The newest record of the file on this node.
+pub(crate) fn newest(file: &mut File) -> Result<Head, Error> {
     let tx = file.connection.begin(Access::ReadOnly, Isolation::Snapshot)?;
-    let (indexes, turn) = (&file.view.indexes, &file.turn);
-    let ticket = indexes.ticket(&tx, &turn.name, turn.writer)?;
-    Ok((indexes.head(&tx, &turn.name)?, ticket.map(|ticket| ticket.number)))
+    Ok(file.view.indexes.head(&tx, &file.turn.name)?)
+}
+
+/// The same for a new writer; none if its ticket is gone.
+pub(crate) fn newest_for(file: &mut File, held: &Held) -> Result<Option<Head>, Error> {
+    let tx = file.connection.begin(Access::ReadOnly, Isolation::Snapshot)?;
+    let (indexes, name) = (&file.view.indexes, &file.turn.name);
+    let ticket = indexes.ticket(&tx, name, held.writer)?.map(|ticket| ticket.number);
+    let head = indexes.head(&tx, name)?;
+    Ok((held.ticket.is_none() || held.ticket == ticket).then_some(head))
 }
 
 /// Commits the transactions of files of one database together.
@@ -109,7 +117,7 @@ fn confirm(file: &mut File) -> Result<(), Error> {
         }
         file.turn.pause(PAUSE)?;
     }
-    (newest(file)?.0.stamp == file.base.stamp).then_some(()).ok_or(Error::Evicted)
+    (newest(file)?.stamp == file.base.stamp).then_some(()).ok_or(Error::Evicted)
 }
 
 /// Moves the written pages into the database, where no other connection reads them yet.
@@ -223,14 +231,14 @@ fn transact(
 /// The stored record of a file; none if its writer has lost the turn.
 fn found(tx: &Transaction<'_>, file: &File) -> Result<Option<Head>, quorate::Error> {
     let (indexes, turn) = (&file.view.indexes, &file.turn);
-    let has_turn = match file.ticket() {
-        Some(own) => {
-            indexes.ticket(tx, &turn.name, turn.writer)?.is_some_and(|it| it.number == own)
+    let has_turn = match &file.held {
+        Some(Held { writer, ticket: Some(own), .. }) => {
+            indexes.ticket(tx, &turn.name, *writer)?.is_some_and(|it| it.number == *own)
         }
-        None if turn.needs_ticket => {
-            indexes.queue(tx, &turn.name)?.iter().all(|it| it.writer == turn.writer)
+        Some(Held { writer, .. }) if turn.needs_ticket => {
+            indexes.queue(tx, &turn.name)?.iter().all(|it| it.writer == *writer)
         }
-        None => true,
+        _ => !turn.needs_ticket,
     };
     if !has_turn {
         return Ok(None);

@@ -196,8 +196,8 @@ impl File {
     /// this one outdated.
     pub(crate) fn reserve(&mut self, patience: Patience<'_>) -> Result<(), Error> {
         if self.held.is_none() {
-            // Asking for a ticket would be in vain, and would hold up the other writers.
-            if commit::newest(self)?.0.stamp != self.base.stamp {
+            // Asking for the turn would be in vain, and would hold up the other writers.
+            if commit::newest(self)?.stamp != self.base.stamp {
                 return Err(Error::Outdated);
             }
             let newest = self.take_turn(false, patience)?;
@@ -221,8 +221,7 @@ impl File {
         loop {
             match waiter.take() {
                 Ok(held) => {
-                    let (newest, ticket) = commit::newest(self)?;
-                    if held.ticket.is_none() || held.ticket == ticket {
+                    if let Some(newest) = commit::newest_for(self, &held)? {
                         self.held = Some(held);
                         return Ok(newest);
                     }
@@ -239,7 +238,7 @@ impl File {
         }
     }
 
-    /// A program's own busy handler sleeps for an unknown time, so the ticket is kept ever longer.
+    /// A program's own busy handler sleeps for an unknown time, so the turn is kept ever longer.
     fn expect_retry(&mut self) {
         self.turn.keep_for(Duration::from_millis(4 << self.refusals.min(6)));
         self.refusals = self.refusals.saturating_add(1);
@@ -281,17 +280,17 @@ impl File {
 
     /// Moves to the newest snapshot, if the file is still as the transaction knows it.
     pub(crate) fn pin_again(&mut self) -> Result<(), Error> {
-        let Turn { name, writer, .. } = &*self.turn;
-        let staged_under = self.ticket().filter(|_| self.has_staged());
+        let name = &self.turn.name;
+        let staging = self.held.as_ref().filter(|_| self.has_staged());
         let mut check = || {
             if self.view.pin(&self.database, name)?.stamp != self.base.stamp {
                 let ended = || CommitError::SnapshotEnded.into();
                 return Err(if self.held.is_some() { Error::Evicted } else { ended() });
             }
             // The next writer deletes the staged pages of one that was evicted.
-            if let Some(own) = staged_under {
+            if let Some(Held { writer, ticket: Some(own), .. }) = staging {
                 let ticket = self.view.with(|indexes, tx| indexes.ticket(tx, name, *writer))?;
-                ticket.filter(|ticket| ticket.number == own).ok_or(Error::Evicted)?;
+                ticket.filter(|ticket| ticket.number == *own).ok_or(Error::Evicted)?;
             }
             Ok(())
         };

@@ -19,26 +19,29 @@
 //! # The way of a transaction
 //!
 //! SQLite calls `vfs` to open a file, and `methods` for all else. Of its `locks`, the shared one
-//! pins a `view`, and the reserved one takes the file's `turn`, which the `clerk` gets from other
-//! processes. `file` collects the written pages, and `commit` stores them in the `classes`.
+//! pins a `view`, and the reserved one takes the file's `turn`, which the `clerk` gets from the
+//! leader. `file` collects the written pages, and `commit` stores them in the `classes`.
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guides/sqlite.md")]
 mod manual {}
 
 mod abandoned;
+mod baton;
 mod classes;
 mod clerk;
 mod commit;
 mod error;
 mod file;
 mod files;
+mod holder;
 mod journal;
 mod library;
 mod locks;
 mod methods;
 mod remote;
 mod stamps;
+mod tickets;
 mod together;
 mod turn;
 mod vfs;
@@ -49,5 +52,7 @@ pub use abandoned::Abandoned;
 pub use classes::CLASSES;
 pub use error::Error;
 pub use files::{FileInfo, Files};
+#[doc(hidden)]
+pub use holder::Holder;
 pub use library::Library;
 pub use rusqlite;

@@ -18,6 +18,7 @@ use rusqlite::ffi;
 
 use crate::file::File;
 use crate::files::Slot;
+use crate::holder::Holder;
 use crate::turn::Waiter;
 use crate::{Error, Files, Library, together};
 
@@ -48,7 +49,14 @@ pub(crate) struct Link {
     pub(crate) slot: Arc<Slot>,
     pub(crate) files: Files,
     siblings: OnceLock<Arc<together::Siblings>>,
-    last_error: Mutex<Option<Error>>,
+    last_error: Mutex<Option<Reason>>,
+}
+
+/// An error, and its text for `PRAGMA quorate_error`.
+#[derive(Clone)]
+struct Reason {
+    error: Error,
+    text: String,
 }
 
 impl Link {
@@ -64,9 +72,19 @@ impl Link {
     pub(crate) fn report(&self, error: Error, otherwise: c_int) -> c_int {
         let code = error.code(otherwise);
         self.library.report(&self.name, &error, code);
-        self.siblings().iter().for_each(|link| *link.last_error.lock() = Some(error.clone()));
-        *self.last_error.lock() = Some(error);
+        let text = match (error == Error::Busy).then(|| self.refused_by()).flatten() {
+            Some(holder) => format!("{error}. The write lock is held by {holder}"),
+            None => error.to_string(),
+        };
+        let reason = Reason { error, text };
+        self.siblings().iter().for_each(|link| *link.last_error.lock() = Some(reason.clone()));
+        *self.last_error.lock() = Some(reason);
         code
+    }
+
+    fn refused_by(&self) -> Option<Holder> {
+        let slot = self.slot.try_lock()?;
+        slot.as_ref()?.turn.state.lock().refused_by.clone()
     }
 
     /// Joins the other files of SQLite's connection at this address.
@@ -169,7 +187,8 @@ impl Main {
             }
             reserved?;
             // SQLite has retried by itself, so the application never saw the refusal.
-            self.link.last_error.lock().take_if(|it| matches!(it, Error::Busy | Error::Outdated));
+            let is_refusal = |it: &mut Reason| matches!(it.error, Error::Busy | Error::Outdated);
+            self.link.last_error.lock().take_if(is_refusal);
         }
         if level == ffi::SQLITE_LOCK_EXCLUSIVE {
             together::locked(&self.link);
@@ -255,7 +274,7 @@ impl Main {
             );
             Some("normal".to_owned())
         } else if is("quorate_error", name) {
-            Some(self.link.last_error.lock().as_ref().map(Error::to_string).unwrap_or_default())
+            Some(self.link.last_error.lock().as_ref().map(|it| it.text.clone()).unwrap_or_default())
         } else {
             None
         }

@@ -1,7 +1,7 @@
 //! One writer at a time: the connections of this process wait here, in order of arrival.
 //!
 //! They share the process's ticket, which the `clerk` gets from the other processes. The process
-//! keeps it between transactions, so that a busy writer pays one commit for each.
+//! keeps it between transactions, so that a busy writer need not ask the leader each time.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,22 +11,23 @@ use std::time::{Duration, Instant};
 use quorate::Database;
 use quorate::forks::locks::{Condvar, Mutex};
 
+use crate::holder::Holder;
 use crate::{Error, classes, clerk};
 
 /// How long a process begins new transactions while another process waits.
 const SLICE: Duration = Duration::from_millis(10);
 
-/// Passing the turn on costs a commit. So with slow commits a process gets this many
-/// transactions, if they begin within as many slices.
+/// Passing the turn on takes about as long as a commit. So with slow commits a process gets this
+/// many transactions, if they begin within as many slices.
 const USES: u32 = 5;
 
-/// How long an unused ticket is kept. It is far shorter than the silence that loses a ticket.
+/// The longest that an unused turn is kept. It is far shorter than the silence that loses it.
 pub(crate) const LINGER: Duration = Duration::from_millis(500);
 
 /// The turn of one file in this process.
 pub(crate) struct Turn {
     pub(crate) name: String,
-    /// The name of this process in the tickets.
+    /// The name of this process in the tickets, while it gets no lock from the leader.
     pub(crate) writer: u64,
     /// False if no other process can write.
     pub(crate) needs_ticket: bool,
@@ -38,25 +39,34 @@ pub(crate) struct State {
     pub(crate) waiters: VecDeque<u64>,
     arrivals: u64,
     pub(crate) is_in_use: bool,
+    in_use_since: Instant,
     /// The open connections.
     pub(crate) users: usize,
     pub(crate) is_closed: bool,
     pub(crate) clerk: Option<Thread>,
+    /// The present name of this process in the tickets.
+    pub(crate) writer: u64,
     /// The number of the process's ticket, while that is the first.
     pub(crate) granted: Option<u64>,
     /// When the first transaction under that ticket began.
-    pub(crate) first_used: Option<Instant>,
-    pub(crate) uses: u32,
-    pub(crate) last_used: Instant,
+    first_used: Option<Instant>,
+    uses: u32,
+    last_used: Instant,
     /// A connection that was refused may be back before this time.
-    pub(crate) kept_until: Instant,
+    kept_until: Instant,
     /// Another process has a ticket.
+    pub(crate) has_rivals: bool,
+    /// Another process has a ticket, or waits for the lock.
     pub(crate) is_contested: bool,
-    /// The process that has the turn was in a transaction after ours had joined the queue.
-    pub(crate) is_answered: bool,
-    /// The ticket must not be used again.
+    /// The process that has the turn, if it was in a transaction after ours had joined the queue.
+    pub(crate) holder: Option<Holder>,
+    /// Who had the turn when a connection was last refused.
+    pub(crate) refused_by: Option<Holder>,
+    /// The process gives up its turn, or its place in the queue.
+    pub(crate) is_yielding: bool,
+    /// No process may use the ticket again.
     pub(crate) is_void: bool,
-    /// The reason why the clerk's last commit failed.
+    /// The reason why the clerk's last request or commit failed.
     pub(crate) trouble: Option<Error>,
 }
 
@@ -66,7 +76,39 @@ impl State {
         let slice = if self.uses < USES { SLICE * USES } else { SLICE };
         let is_over = |first| self.is_contested && now > first + slice;
         self.is_void
+            || self.is_yielding
             || self.first_used.is_some_and(|first| is_over(first) || now > self.last_used + LINGER)
+    }
+
+    pub(crate) fn is_wanted(&self) -> bool {
+        !self.waiters.is_empty() && !self.is_closed
+    }
+
+    /// True if no connection is likely to come soon, after a `pause` since the last transaction.
+    pub(crate) fn is_idle(&self, pause: Duration) -> bool {
+        self.users == 0 || Instant::now() > self.kept_until.max(self.last_used + pause)
+    }
+
+    /// Notes where the process stands, and returns true if that is news for the waiters.
+    pub(crate) fn show(&mut self, granted: Option<u64>, holder: Option<Holder>) -> bool {
+        let is_news = granted != self.granted || holder.is_some() != self.holder.is_some();
+        if granted != self.granted {
+            self.first_used = None;
+            self.uses = 0;
+        }
+        if is_news {
+            self.trouble = None;
+        }
+        self.granted = granted;
+        self.holder = holder;
+        is_news
+    }
+
+    /// The clerk has given up the ticket, so all that spoke against using it is dealt with.
+    pub(crate) fn end_slice(&mut self) {
+        self.first_used = None;
+        self.is_void = false;
+        self.is_yielding = false;
     }
 
     fn wake_clerk(&self) {
@@ -77,26 +119,32 @@ impl State {
 impl Turn {
     pub(crate) fn new(database: &Database, name: &str) -> Result<Turn, Error> {
         let now = Instant::now();
+        let writer = classes::random()?;
         let state = State {
             waiters: VecDeque::new(),
             arrivals: 0,
             is_in_use: false,
+            in_use_since: now,
             users: 0,
             is_closed: false,
             clerk: None,
+            writer,
             granted: None,
             first_used: None,
             uses: 0,
             last_used: now,
             kept_until: now,
+            has_rivals: false,
             is_contested: false,
-            is_answered: false,
+            holder: None,
+            refused_by: None,
+            is_yielding: false,
             is_void: false,
             trouble: None,
         };
         Ok(Turn {
             name: name.to_owned(),
-            writer: classes::random()?,
+            writer,
             needs_ticket: !database.is_private(),
             state: Mutex::new(state),
             changed: Condvar::new(),
@@ -108,9 +156,9 @@ impl Turn {
         let mut state = self.state.lock();
         if state.waiters.is_empty() {
             state.trouble = None;
-            // That answer may be about a transaction which has ended, so a new ticket asks again.
-            if !is_again && std::mem::take(&mut state.is_answered) {
-                state.is_void = true;
+            // That answer may be about a transaction which has ended, so the process asks again.
+            if !is_again && state.holder.take().is_some() {
+                state.is_yielding = true;
             }
         }
         state.arrivals += 1;
@@ -130,8 +178,8 @@ impl Turn {
         self.state.lock().kept_until = Instant::now() + time;
     }
 
-    /// Notes that a connection was closed. The process may end after the last one, and a ticket
-    /// that it left would hold up the next writer.
+    /// Notes that a connection was closed. The process may end after the last one, and a turn
+    /// that it kept would hold up the next writer.
     pub(crate) fn leave(&self) {
         let mut state = self.state.lock();
         state.users -= 1;
@@ -140,13 +188,13 @@ impl Turn {
         self.changed.wait_while_for(&mut state, is_leaving, Duration::from_secs(2));
     }
 
-    /// Asks the clerk to give back a ticket that no connection uses or awaits. Returns true while
+    /// Asks the clerk to give back a turn that no connection uses or awaits. Returns true while
     /// that may be under way. Never blocks.
     pub(crate) fn release(&self) -> bool {
         let Some(mut state) = self.state.try_lock() else { return true };
         let is_unused = state.clerk.is_some() && !state.is_in_use && state.waiters.is_empty();
         if is_unused {
-            state.is_void = true;
+            state.is_yielding = true;
             state.wake_clerk();
         }
         is_unused
@@ -165,7 +213,7 @@ impl Turn {
         self.changed.notify_all();
     }
 
-    /// Waits until the clerk has let go of the database. Each of its commits has a time limit.
+    /// Waits until the clerk has let go of the database. Each of its requests has a time limit.
     pub(crate) fn await_clerk(&self) {
         let mut state = self.state.lock();
         while state.clerk.is_some() {
@@ -183,15 +231,15 @@ pub(crate) struct Waiter {
 
 impl Waiter {
     fn is_due(&self, state: &State) -> bool {
-        let has_ticket = || state.granted.is_some() && !state.is_spent(Instant::now());
         let is_next = !state.is_in_use && state.waiters.front() == Some(&self.number);
         // Without room for a ticket, rows and files must still be deletable.
-        let is_full = matches!(state.trouble, Some(Error::Full(_))) && !state.is_contested;
-        is_next && (!self.turn.needs_ticket || has_ticket() || is_full)
+        let is_full = matches!(state.trouble, Some(Error::Full(_))) && !state.has_rivals;
+        let may_write = || (state.granted.is_some() || is_full) && !state.is_spent(Instant::now());
+        is_next && (!self.turn.needs_ticket || may_write())
     }
 
     /// Takes the turn, or says why not. It blocks until that is known: a process that has the
-    /// first ticket and does not use it, or is dead, makes no writer fail.
+    /// turn and does not use it, or is dead, makes no writer fail.
     pub(crate) fn take(&self) -> Result<Held, Error> {
         let mut state = self.turn.state.lock();
         loop {
@@ -201,12 +249,19 @@ impl Waiter {
                 let now = Instant::now();
                 state.waiters.pop_front();
                 state.uses = state.uses.saturating_add(1);
-                (state.is_in_use, state.kept_until) = (true, now);
-                state.first_used = state.granted.and(state.first_used.or(Some(now)));
-                return Ok(Held { turn: Arc::clone(&self.turn), ticket: state.granted });
+                state.is_in_use = true;
+                state.in_use_since = now;
+                state.kept_until = now;
+                state.first_used.get_or_insert(now);
+                let turn = Arc::clone(&self.turn);
+                return Ok(Held { turn, writer: state.writer, ticket: state.granted });
             } else if let Some(error) = state.trouble.clone() {
                 return Err(error);
-            } else if state.is_in_use || state.is_answered {
+            } else if state.is_in_use {
+                state.refused_by = Some(Holder::of_this_process(state.in_use_since.elapsed()));
+                return Err(Error::Busy);
+            } else if state.holder.is_some() {
+                state.refused_by = state.holder.clone();
                 return Err(Error::Busy);
             }
             state.wake_clerk();
@@ -231,12 +286,14 @@ impl Drop for Waiter {
 /// The turn, until it is dropped.
 pub(crate) struct Held {
     turn: Arc<Turn>,
+    /// The name of this process in the tickets.
+    pub(crate) writer: u64,
     /// None if the database needs none, or has no room for one.
     pub(crate) ticket: Option<u64>,
 }
 
 impl Held {
-    /// Makes the next transaction get a new ticket, which fences all commits of this one.
+    /// Makes the next writer get a new ticket, which fences all commits of this transaction.
     pub(crate) fn void(&self) {
         self.turn.state.lock().is_void = true;
     }

@@ -26,7 +26,7 @@ const CLUSTER: Layers = &[
     &["admin", "problems", "progress"],
     &["codec"],
     // The pure state machine, and the bytes of its messages.
-    &["replica"],
+    &["leader_locks", "replica"],
     &["wire"],
     // Sockets and disks.
     &["secret", "tls"],

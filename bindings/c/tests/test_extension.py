@@ -1,5 +1,6 @@
 """The library as an extension of SQLite: in its shell, in Perl, and in a program that is a node."""
 
+import json
 import os
 import subprocess
 import tempfile
@@ -123,13 +124,11 @@ def test_a_failed_open_has_a_reason(node):
         assert reason in perl(wrong), wrong
 
 
-def test_an_exit_without_closing_leaves_no_ticket(node):
+def test_an_exit_without_closing_leaves_no_lock(node):
     program = '$app->{InactiveDestroy} = 1; $app->do("CREATE TABLE t (x)");'
     assert perl(uri(node, name="left"), program) == ""
-    tickets = """import quorate
-with quorate.attach("shop") as db, db.transaction(write=False) as tx:
-    print([row.name for row in tx.table("quorate_sqlite_ticket")].count("left"))"""
-    assert run(os.environ["QUORATE_PYTHON"], "-c", tickets).strip() == "0"
+    listed = json.loads(run(QUORATE, "sqlite", "list", "--attach", "shop", "--json"))
+    assert {"name": "left", "bytes": 8192} in listed
 
 
 @pytest.mark.parametrize("static", [[], ["static"]])

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import gc
+import json
 import sqlite3
+import sys
 import weakref
 from contextlib import closing
 from pathlib import Path
+from subprocess import PIPE, Popen
 from typing import Any
 
 import pytest
 import quorate
 import sqlalchemy as sa
 from conftest import HAS_LOCK
-from kit import in_parallel, run_python, started
+from kit import in_parallel, run_python, started, until
 from quorate import aio, sqlite
 from quorate.testing import LocalCluster
 
@@ -175,6 +178,28 @@ old.execute("UPDATE t SET n = n + 1")
         write(owner, TABLE)
         assert "belongs to the parent process" in output_of(program)
         assert read(owner) == 4
+
+
+@pytest.mark.usefixtures("share_dir")
+def test_a_workers_lock_is_listed_until_its_process_ends() -> None:
+    def write_lock() -> Any:
+        listed = run_python("-m", "quorate", "sqlite", "list", "--attach", "d", "--json")
+        return json.loads(listed.stdout)[0].get("write_lock")
+
+    program = """import os, sys, quorate.sqlite
+app = quorate.sqlite.connect(quorate.attach("d"), "app")
+print(app.execute("UPDATE t SET n = 7").rowcount, flush=True)
+sys.stdin.read()
+os._exit(0)
+"""
+    with quorate.open("d", EMPTY, shared=True) as owner:
+        write(owner, TABLE)
+        with Popen([sys.executable, "-c", program], stdin=PIPE, stdout=PIPE) as worker:
+            assert worker.stdout and worker.stdout.readline() == b"1\n"
+            assert write_lock()["holder"] == f"process {worker.pid}"
+        until(lambda: write_lock() is None)  # without a waiter, silence would never end it
+        write(owner, "UPDATE t SET n = n + 1")
+        assert read(owner) == 1
 
 
 @pytest.mark.skipif(not HAS_LOCK, reason="gevent needs the global lock")

@@ -59,6 +59,7 @@ pub(super) fn import(options: &Import) -> Result<(), Failure> {
             break;
         } else if began.elapsed() >= source.node.timeout() {
             let why = format!("another connection is writing to {name:?}; try a longer --timeout");
+            let why = why + &super::held_by(&files, name);
             return Err(Failure { is_passing: true, ..refused(why) });
         }
     }

@@ -5,11 +5,13 @@ mod copy;
 pub(crate) mod options;
 mod plain;
 
+use std::collections::BTreeMap;
 use std::ffi::c_int;
+use std::time::UNIX_EPOCH;
 
 use quorate::Database;
 use quorate_sqlite::rusqlite::ffi;
-use quorate_sqlite::{CLASSES, Error, Files};
+use quorate_sqlite::{CLASSES, Error, FileInfo, Files, Holder};
 
 use crate::failure::{Failure, status};
 use crate::source::{self, Opened, Source};
@@ -36,15 +38,38 @@ pub(crate) fn run(action: &Action) -> u8 {
 fn list(source: &Source, is_json: bool) -> Result<(), Failure> {
     let opened = open(&Source { read_only: true, ..source.clone() }, None)?;
     let files = Files::of(&opened.database).list()?;
+    let holders = Holder::all(&Files::of(&opened.database)).unwrap_or_else(|error| {
+        output::note(&format!("the holders of write locks are not shown: {error}"));
+        BTreeMap::new()
+    });
     if is_json {
-        let all = files.iter().map(|it| serde_json::json!({"name": it.name, "bytes": it.bytes}));
+        let all = files.iter().map(|file| file_as_json(file, holders.get(&file.name)));
         output::line(&output::to_json(&all.collect::<Vec<_>>()));
     } else if files.is_empty() {
         output::note("the database has no SQLite files");
     } else {
         files.iter().for_each(|file| output::line(&format!("{:>12}  {}", file.bytes, file.name)));
     }
+    for (name, holder) in holders.iter().filter(|_| !is_json) {
+        output::note(&format!("the write lock of {name:?} is held by {holder}"));
+    }
     Ok(())
+}
+
+fn file_as_json(file: &FileInfo, holder: Option<&Holder>) -> serde_json::Value {
+    let mut json = serde_json::json!({"name": file.name, "bytes": file.bytes});
+    if let Some(holder) = holder {
+        let since = holder.since.and_then(|since| since.duration_since(UNIX_EPOCH).ok());
+        let since_ms = since.map(|since| since.as_millis() as u64);
+        json["write_lock"] = serde_json::json!({"holder": holder.name, "since_unix_ms": since_ms});
+    }
+    json
+}
+
+/// A sentence to follow the message that a file is busy; empty if the holder is not known.
+fn held_by(files: &Files, name: &str) -> String {
+    let holder = Holder::all(files).ok().and_then(|mut holders| holders.remove(name));
+    holder.map(|holder| format!(". The write lock is held by {holder}")).unwrap_or_default()
 }
 
 fn remove(source: &Source, name: &str) -> Result<(), Failure> {
@@ -53,7 +78,14 @@ fn remove(source: &Source, name: &str) -> Result<(), Failure> {
         source.db.as_ref().is_some_and(|path| !path.join("log").exists() && !path.is_file());
     let opened = open(&Source { read_only: source.read_only || is_new, ..source.clone() }, None)?;
     opened.expect_writable()?;
-    Files::of(&opened.database).remove(name, source.node.timeout())?;
+    let files = Files::of(&opened.database);
+    files.remove(name, source.node.timeout()).map_err(|error| match error {
+        Error::Busy => Failure {
+            is_passing: true,
+            ..Failure::new(format!("{error}{}", held_by(&files, name)))
+        },
+        other => other.into(),
+    })?;
     output::line(&format!("removed the SQLite file {name}"));
     Ok(())
 }

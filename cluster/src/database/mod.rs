@@ -14,6 +14,7 @@ mod backup;
 pub(crate) mod by_name;
 mod cluster;
 mod connection;
+mod leader_lock;
 mod node;
 mod on_behalf;
 mod route;
@@ -46,6 +47,7 @@ use sharing::Sharing;
 
 pub use cluster::Cluster;
 pub use connection::Connection;
+pub use leader_lock::{LeaderLock, LockError, LockStatus};
 pub use node::ListenerHandle;
 pub use open::{OpenError, Options};
 pub use stopped::StoppedNode;

@@ -270,7 +270,8 @@ impl Database {
         keeper: Option<Arc<Keeper>>,
         sweeping: Sweeping,
     ) -> Self {
-        let procedures = Arc::default();
+        let procedures = Arc::<Procedures>::default();
+        super::leader_lock::serve_standalone(&procedures);
         let alone = Alone::new(engine.clone(), Arc::clone(&procedures), keeper.is_some());
         let route = Route::Alone(Arc::new(alone));
         let order = if keeper.is_some() { Order::Disk } else { Order::Memory };
@@ -407,6 +408,7 @@ impl Opening<'_> {
             }
         };
         let procedures = Arc::<Procedures>::default();
+        super::leader_lock::serve_as_node(&procedures, &shared);
         let (inbox, known) = (Arc::clone(&shared), Arc::clone(&procedures));
         let made = Runtime::new(checked, transport, inbox, applier, copy, known, birth, disk);
         let starting = |source| OpenError::Io { doing: "starting the delivery thread", source };

@@ -9,7 +9,7 @@ use crate::admin::{AdminAnswer, AdminRequest};
 use crate::error::{ClusterError, ReloadError};
 use crate::fresh::Freshness;
 use crate::params::Checked;
-use crate::procedure::{CallRequest, RanBatch, Reply};
+use crate::procedure::{CallRequest, ClientId, RanBatch, Reply, ServiceRequest};
 use crate::replica::{ChangeRequest, Prepared, Progress, Submitted, Worked};
 use crate::slot::{CommitSlot, FreshSlot, OutcomeSlot, Slot};
 use crate::status::ClusterStatus;
@@ -24,6 +24,10 @@ pub(super) enum Command {
     Outcome { id: TransactionId, wanted: TransactionId, limit_ms: u64, slot: Arc<OutcomeSlot> },
     /// A client calls a procedure.
     Call { id: TransactionId, request: Arc<CallRequest>, limit_ms: Option<u64>, reply: Reply },
+    /// A client asks about the locks in the leader's memory.
+    Lock(ServiceRequest),
+    /// A client has ended, and so do its locks.
+    EndLocks(ClientId),
     /// The node's procedures were run.
     Ran(RanBatch),
     /// The engine is back from a job or a borrower, or the job has panicked.

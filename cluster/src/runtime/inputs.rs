@@ -1,6 +1,7 @@
 //! The way into the replica: its inputs are made of events of links, of commands from clients and
 //! from the node's own threads, and of the time.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use quorate_consensus::Ticks;
@@ -9,6 +10,7 @@ use super::Runtime;
 use super::admin::AdminReply;
 use super::command::Command;
 use super::shared::WaitingCommit;
+use super::slot::FreshSlot;
 use super::waiting::{Client, Key};
 use crate::error::{ClusterError, RejectReason};
 use crate::event::ClusterEvent;
@@ -24,6 +26,7 @@ impl Runtime {
                 LinkEvent::Up(peer) => {
                     self.connected.insert(peer.node);
                     self.checkups.link_came(peer.node, now);
+                    self.relink_locks(peer.node);
                     self.ask(now);
                     self.compare_memory();
                     self.decide_on_patches();
@@ -43,6 +46,7 @@ impl Runtime {
                 LinkEvent::Down(peer) => {
                     self.connected.remove(&peer.node);
                     self.checkups.link_went(peer.node, now);
+                    self.relink_locks(peer.node);
                     self.ask(now);
                     self.decide_on_patches();
                     Input::PeerDown { peer }
@@ -53,6 +57,10 @@ impl Runtime {
                 }
                 LinkEvent::Checkup(node, checkup) => {
                     self.hear_checkup(node, checkup);
+                    continue;
+                }
+                LinkEvent::Letter(node, letter) => {
+                    self.hear_letter(node, letter);
                     continue;
                 }
                 LinkEvent::Guest { token, version, reads } => {
@@ -112,6 +120,8 @@ impl Runtime {
                 self.waiting.add(Key::request(id.sequence), Client::Call(reply, Instant::now()));
                 Input::Call { id, request, limit_ms }
             }
+            Command::Lock(request) => return self.ask_for_lock(request),
+            Command::EndLocks(client) => return self.end_locks(client),
             Command::Ran(ran) => Input::Ran(ran),
             Command::Worked(worked) => {
                 self.job_ended();
@@ -132,10 +142,7 @@ impl Runtime {
                 return;
             }
             Command::Fresh { freshness, limit_ms, slot } => {
-                self.newest_reader += 1;
-                let token = self.newest_reader;
-                self.waiting.add(Key::read(token), Client::Fresh(slot));
-                Input::Fresh { token, freshness, limit_ms }
+                Input::Fresh { token: self.add_reader(slot), freshness, limit_ms }
             }
             Command::End { orderly, slot } => {
                 self.ends.push((orderly, slot));
@@ -165,6 +172,13 @@ impl Runtime {
             }
         };
         self.replica.step(now, input, &mut self.outputs);
+    }
+
+    /// Returns the token under which the reader waits.
+    fn add_reader(&mut self, slot: Arc<FreshSlot>) -> u64 {
+        self.newest_reader += 1;
+        self.waiting.add(Key::read(self.newest_reader), Client::Fresh(slot));
+        self.newest_reader
     }
 
     /// Does the work that is due by now.

@@ -30,6 +30,7 @@ mod guests;
 mod headway;
 mod inputs;
 mod keeper;
+mod leader_locks;
 mod memory;
 mod outputs;
 #[cfg(test)]
@@ -74,6 +75,7 @@ use delivery::Delivery;
 use ending::EndSlot;
 use guests::Guests;
 use keeper::Keeper;
+use leader_locks::LeaderLocks;
 use preparer::Preparer;
 use revocations::Revocations;
 use status_log::StatusLog;
@@ -122,6 +124,7 @@ pub(crate) struct Runtime {
     has_quorum_callback: bool,
     waiting: Waiting,
     runner: Runner,
+    locks: LeaderLocks,
     timing: clocks::Timing,
     worker: Worker,
     preparer: Preparer,

@@ -79,6 +79,7 @@ impl Runtime {
             }
         }
         self.enforce_revocations();
+        self.follow_lock_keeper();
         if self.outputs.is_empty() {
             self.outputs = outputs; // its memory is used again
         }

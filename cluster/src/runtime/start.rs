@@ -165,6 +165,7 @@ impl Runtime {
             has_quorum_callback: params.quorum_callback.is_some(),
             waiting: Waiting::default(),
             runner,
+            locks: super::LeaderLocks::default(),
             timing: Timing::default(),
             worker: Worker::default(),
             preparer: Preparer::default(),

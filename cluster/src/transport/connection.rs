@@ -14,13 +14,16 @@ use thiserror::Error;
 
 use super::admin::AdminState;
 use super::aside::{Aside, Sealing};
+use super::posts::LETTER;
 use super::rights::Pass;
 use super::room::Caller;
 use super::secrets::Visitor;
 use super::socket::Socket;
 use super::state::{Peer, Route, State};
 use crate::admin::AdminRequest;
+use crate::codec::Wire;
 use crate::error::RejectReason;
+use crate::leader_locks::Letter;
 use crate::replica::{Channel, PeerMessage};
 use crate::secret::{Called, Proved};
 use crate::wire::{
@@ -83,7 +86,17 @@ pub(super) enum Received {
     Duplicate,
     Message(Identity, Channel, PeerMessage),
     Checkup(NodeId, wire::Checkup),
+    Letter(NodeId, Letter),
     AdminRequest(AdminRequest),
+}
+
+impl Received {
+    fn of_ping(from: NodeId, payload: &[u8]) -> Result<Self, Malformed> {
+        Ok(match payload {
+            [LETTER, letter @ ..] => Self::Letter(from, Letter::decode(&mut Reader::new(letter))?),
+            _ => Self::Ping(from, payload.to_vec()),
+        })
+    }
 }
 
 /// How much of a connection's received data was handled.
@@ -265,7 +278,7 @@ impl Connection {
                 Received::AdminRequest(wire::decode_admin_request(payload)?)
             }
             (State::AwaitProof(peer), Kind::Ping) => Received::Proof(*peer),
-            (State::Open(peer), Kind::Ping) => Received::Ping(peer.identity.node, payload.to_vec()),
+            (State::Open(peer), Kind::Ping) => Received::of_ping(peer.identity.node, payload)?,
             (State::Open(_), Kind::Duplicate) => Received::Duplicate,
             (State::Open(peer), Kind::Health) => {
                 Received::Checkup(peer.identity.node, wire::Checkup::decode(reader)?)

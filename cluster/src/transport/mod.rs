@@ -79,6 +79,7 @@ use crate::address::Address;
 use crate::admin::AdminRequest;
 use crate::epoch::Epoch;
 use crate::error::RejectReason;
+use crate::leader_locks::Letter;
 use crate::replica::{PeerMessage, Provenance};
 use crate::secret::Secrets;
 use crate::tls::Tls;
@@ -167,6 +168,8 @@ pub(crate) enum LinkEvent {
     Message(Identity, PeerMessage),
     /// A node asks for this one's health, or answers with its own.
     Checkup(NodeId, Checkup),
+    /// A node asks about locks, or the leader answers.
+    Letter(NodeId, Letter),
     /// An operator's request; answer it with [`Transport::answer_admin`].
     Admin { token: Token, request: AdminRequest },
     /// A guest has at least a reader's role, and speaks this version of the protocol; to be

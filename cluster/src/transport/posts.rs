@@ -25,6 +25,9 @@ pub(crate) const POST_BYTES_MAX: usize = 1 << 20;
 /// The first byte of a ping's payload that is a post.
 const POST: u8 = 1;
 
+/// The same for a letter about locks, which is queued like a message and replaces nothing.
+pub(super) const LETTER: u8 = 2;
+
 /// The posts that wait to be sent or to be taken.
 #[derive(Debug)]
 pub(crate) struct Posts {

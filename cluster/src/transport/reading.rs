@@ -99,6 +99,9 @@ impl Transport {
             Received::Checkup(node, checkup) => {
                 self.events.push_back(LinkEvent::Checkup(node, checkup));
             }
+            Received::Letter(node, letter) => {
+                self.events.push_back(LinkEvent::Letter(node, letter))
+            }
             Received::Message(identity, channel, message) => {
                 self.links[identity.node.0 as usize].heard_on = channel;
                 if self.settings.traces_messages {

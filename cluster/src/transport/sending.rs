@@ -10,8 +10,11 @@ use super::admin::AdminState;
 use super::aside::Unsealed;
 use super::connection::{Connection, Ended};
 use super::link::slot;
+use super::posts::LETTER;
 use super::state::State;
 use super::{Transport, protocol};
+use crate::codec::Wire;
+use crate::leader_locks::Letter;
 use crate::replica::{Channel, PeerMessage};
 use crate::wire::{
     Card, Checkup, FrameWriter, Kind, LONG_PAYLOAD_BYTES, PAYLOAD_BYTES_MAX, READS_CLAIMS,
@@ -119,6 +122,23 @@ impl Transport {
             checkup.encode(frame.writer());
             self.queue(token, Kind::Health, frame);
         }
+        true
+    }
+
+    /// Queues a letter, unless the node is not connected. It is lost only with the link.
+    pub(crate) fn send_letter(&mut self, to: NodeId, letter: &Letter) -> bool {
+        let link = self.links.get(to.0 as usize).filter(|link| link.up);
+        let Some(token) = link.and_then(|link| link.tokens[slot(Channel::Control)]) else {
+            return false;
+        };
+        if self.is_overflowing(&self.connections[&token]) {
+            self.end(token, &Ended::Overflow);
+            return false;
+        }
+        let mut frame = FrameWriter::new();
+        frame.writer().u8(LETTER);
+        letter.encode(frame.writer());
+        self.queue(token, Kind::Ping, frame);
         true
     }
 

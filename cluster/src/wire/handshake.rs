@@ -98,6 +98,9 @@ pub const READS_QUALIFIED_VOTES: u64 = 1 << 28;
 /// requests, the refusals of that check, and revocations that name an issuer.
 pub const READS_QUORUM_CHECKS: u64 = 1 << 23;
 
+/// Capability: the program keeps locks in its memory while it leads, and reads letters about them.
+pub(crate) const READS_LOCKS: u64 = 1 << 47;
+
 /// In place of a protocol version: the sender needs [`READS_NEW_WORDS`], and speaks version 1.
 /// Older nodes know no refusal for that, but an unknown version makes them ask for an update.
 pub(crate) const VERSION_NEW_WORDS: u16 = 200;
@@ -112,6 +115,7 @@ pub const READS: u64 = READS_COMPRESSED
     | READS_CLAIMS
     | READS_CLOCKS
     | READS_HEALTH
+    | READS_LOCKS
     | READS_PATCHES
     | READS_QUORUM_CHECKS
     | READS_ROLES

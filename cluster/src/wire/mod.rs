@@ -27,6 +27,7 @@ pub use frame::{
     FrameError, FrameWriter, HANDSHAKE_BYTES_MAX, HEADER_BYTES, Header, Incoming, Kind, Outgoing,
     PAYLOAD_BYTES_MAX, Part, Stamp, VERSION, VERSION_MIN,
 };
+pub(crate) use handshake::READS_LOCKS;
 pub use handshake::READS_QUORUM_CHECKS;
 pub(crate) use handshake::VERSION_NEW_WORDS;
 pub use handshake::{

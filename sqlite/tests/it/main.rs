@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod files;
+mod lock;
 mod model;
 mod support;
 mod writers;

@@ -12,24 +12,34 @@ use quorate_sqlite::{Abandoned, CLASSES, Error, Files};
 
 use crate::support::{ask, assert_tidy, code, connect, load, reason, records, run};
 
-const ADD: &str = "UPDATE t SET n = n + 1";
+pub(crate) const ADD: &str = "UPDATE t SET n = n + 1";
 
-fn start(ranks: &[u32]) -> Cluster {
+pub(crate) fn start(ranks: &[u32]) -> Cluster {
+    start_with(ranks, true)
+}
+
+fn start_with(ranks: &[u32], has_lock: bool) -> Cluster {
     let cluster = Cluster::start(ranks);
+    cluster.live().filter(|_| !has_lock).for_each(|node| without_lock(&node.db));
     run(&connect(cluster.db(0)), "CREATE TABLE t (n); INSERT INTO t VALUES (0)");
     cluster
+}
+
+/// Makes the node's writers queue by tickets alone, as those of older releases do.
+pub(crate) fn without_lock(database: &Database) {
+    database.offer_service(quorate::LOCK_SERVICE, |_| Vec::new());
 }
 
 fn address(cluster: &Cluster) -> String {
     cluster.db(0).nodes()[0].addr.clone()
 }
 
-fn sum(database: &Database) -> u32 {
+pub(crate) fn sum(database: &Database) -> u32 {
     ask(&connect(database), "SELECT n FROM t")
 }
 
 /// A guest that the test can cut off.
-fn behind_relay(cluster: &Cluster) -> (Relay, Database) {
+pub(crate) fn behind_relay(cluster: &Cluster) -> (Relay, Database) {
     let relay = Relay::to(&address(cluster));
     let options = GuestOptions::default().with_addresses::<String>([]);
     let guest = Database::visit(&relay.addr(), options.with_timeout(Duration::from_secs(3)));
@@ -38,7 +48,11 @@ fn behind_relay(cluster: &Cluster) -> (Relay, Database) {
 
 #[test]
 fn no_writer_fails_and_no_update_is_lost() {
-    let cluster = start(&[1, 1, 1]);
+    side_by_side([true, false], write_at_once);
+}
+
+fn write_at_once(has_lock: bool) {
+    let cluster = start_with(&[1, 1, 1], has_lock);
     let guest = Database::visit(&address(&cluster), GuestOptions::default()).unwrap();
     side_by_side(0..8, |writer| {
         let app = connect(if writer % 4 == 3 { &guest } else { cluster.db(writer % 4) });
@@ -55,7 +69,7 @@ fn no_writer_fails_and_no_update_is_lost() {
     for node in cluster.live() {
         assert_eq!(sum(&node.db), 200);
         assert_tidy(&node.db);
-        until(|| records(&node.db)[2] == 0);
+        until(|| records(&node.db)[2] == u64::from(has_lock));
     }
 }
 
@@ -75,7 +89,11 @@ fn only_an_open_transaction_makes_the_file_busy() {
 
 #[test]
 fn a_slow_writer_keeps_its_turn_and_the_others_their_order() {
-    let cluster = start(&[1, 1, 1]);
+    side_by_side([true, false], wait_for_a_slow_writer);
+}
+
+fn wait_for_a_slow_writer(has_lock: bool) {
+    let cluster = start_with(&[1, 1, 1], has_lock);
     let slow = connect(cluster.db(0));
     run(&slow, "BEGIN; UPDATE t SET n = 9");
     std::thread::scope(|scope| {
@@ -83,7 +101,7 @@ fn a_slow_writer_keeps_its_turn_and_the_others_their_order() {
             let app = connect(cluster.db(node));
             scope.spawn(move || run(&app, &format!("UPDATE t SET n = n * 10 + {node}")));
             std::thread::sleep(Duration::from_secs(2));
-            until(|| records(cluster.db(0))[2] == u64::from(node) + 1);
+            until(|| has_lock || records(cluster.db(0))[2] == u64::from(node) + 1);
         }
         run(&slow, "COMMIT");
     });
@@ -101,8 +119,9 @@ fn a_writer_that_was_cut_off_never_commits() {
         ("DELETE FROM t WHERE n; CREATE TABLE o.s (v)", ADD, 1),
         ("END; BEGIN IMMEDIATE", ADD, 1),
     ];
-    side_by_side(cases, |(old, new, expected)| {
-        let cluster = start(&[1]);
+    let cases = cases.into_iter().flat_map(|case| [(case, true), (case, false)]);
+    side_by_side(cases, |((old, new, expected), has_lock)| {
+        let cluster = start_with(&[1], has_lock);
         let (relay, guest) = behind_relay(&cluster);
         let app = connect(&guest);
         run(&app, &format!("ATTACH 'other' AS o; BEGIN; {old}"));
@@ -143,7 +162,7 @@ fn a_read_only_guest_reads() {
 
 #[test]
 fn an_impatient_writer_evicts_no_waiter() {
-    let cluster = start(&[1, 1, 1]);
+    let cluster = start_with(&[1, 1, 1], false);
     let [first, second] = [0, 1].map(|node| connect(cluster.db(node)));
     run(&first, "BEGIN IMMEDIATE");
     let waiter = std::thread::spawn(move || run(&second, ADD));
@@ -173,6 +192,8 @@ fn a_database_without_room_for_a_ticket_can_be_emptied() {
     let database = cluster.db(0);
     run(&connect(database), "CREATE TABLE t (n); INSERT INTO t VALUES (zeroblob(3000))");
     let mut connection = database.connect().unwrap();
+    let standing = |tx: &Transaction<'_>| tx.delete(tx.scan(CLASSES[2])?.next().unwrap().0);
+    connection.transact(Isolation::Snapshot, standing).unwrap();
     (0..).find(|name: &u32| add(&mut connection, &name.to_string(), 1).is_err());
     run(&connect(database), "DELETE FROM t");
     Files::of(database).remove("app", Duration::ZERO).unwrap();

@@ -40,12 +40,6 @@ int main(int argc, char **argv) {
     db = opened(OPTIONS("folder", "data", "node", argv[1], "node_id", "0"));
     OK(quorate_sqlite_register(db, "own"));
     OK(open_app(&app));
-    quorate_cursor tickets;
-    quorate_record ticket;
-    OK(quorate_begin(con = connected(db), QUORATE_READ));
-    OK(quorate_scan(con, "quorate_sqlite_ticket", &tickets));
-    EQUAL(quorate_cursor_next(&tickets, &ticket), QUORATE_END);
-    OK(quorate_disconnect(con));
     OK(execute(app, "SELECT * FROM kept; CREATE TABLE undone (x)"));
     OK(sqlite3_close(app));
     return quorate_close(db);

@@ -46,7 +46,7 @@ pub(crate) struct Desk {
     changed: Condvar,
     waker: Arc<Waker>,
     pub(crate) timeout: Duration,
-    pub(super) read_only: bool,
+    pub(crate) read_only: bool,
     pub(crate) client_id: ClientId,
     /// Counts the provisional ids.
     commits: AtomicU64,

@@ -314,6 +314,7 @@ impl Shared {
             self.settled(queued.submitted.id.sequence);
             commits.push(queued.slot);
         }
+        let mut lock_requests = Vec::new();
         for command in std::mem::take(&mut inbox.commands) {
             match command {
                 Command::Submit(submission, _, slot) => {
@@ -326,6 +327,7 @@ impl Shared {
                 Command::Call { id, reply, .. } => {
                     calls.push((id.sequence, reply, Err(CallError::Stopped)));
                 }
+                Command::Lock(request) => lock_requests.push(request),
                 Command::Status(slot) => slot.fill(status.clone()),
                 Command::Borrow(_, is_lent) => is_lent.fill(false),
                 Command::Change(.., slot) => slot.fill(None),
@@ -336,6 +338,7 @@ impl Shared {
                 }
                 Command::Admin(_, AdminReply::Connection(_)) // its connection is closed
                 | Command::Standing(_) // its thread ends
+                | Command::EndLocks(_)
                 | Command::AdminDone(..)
                 | Command::Verdict { .. }
                 | Command::Ran(_)
@@ -359,6 +362,7 @@ impl Shared {
         // Outside of the lock, since these answers may call the program's wakers.
         commits.iter().for_each(|slot| slot.fill(Err(CommitError::Stopped)));
         self.complete_calls(calls);
+        drop(lock_requests);
     }
 
     /// Hands a batch back to the listener. The thread that ran a lone call logs it itself.

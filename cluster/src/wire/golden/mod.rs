@@ -8,6 +8,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod admin;
+mod locks;
 mod peers;
 
 use std::fmt::Write;
@@ -89,6 +90,7 @@ fn fingerprint(bytes: &[u8], recode: Recode<'_>) -> u32 {
 #[test]
 fn every_message_keeps_its_released_bytes() {
     let mut lines = Lines::default();
+    locks::add(&mut lines);
     peers::add(&mut lines);
     admin::add(&mut lines);
     super::guest::tests::add_golden(&mut lines);

@@ -1,0 +1,180 @@
+//! The requests about locks and their answers, as values and as bytes.
+
+use quorate_schema::bytes::{Malformed, Reader, Writer};
+
+use crate::codec::{Sink, Wire, wire_enum, wire_struct};
+use crate::procedure::{ClientId, ServiceRequest};
+use crate::rights::UserRole;
+
+/// The most bytes of a class's name, of a key and of a baton.
+const PART_BYTES_MAX: usize = 512;
+
+/// A lock belongs to a key of a class, so that the rights for that class apply to it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Name {
+    pub(crate) class: String,
+    pub(crate) key: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Request {
+    Step(Step),
+    /// Asks who holds the locks of this class.
+    Holders(String),
+}
+
+/// All that a client has to say about one lock. Repeating it changes nothing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Step {
+    pub(crate) name: Name,
+    /// Grows each time that the client joins a queue. A later round ends an earlier one.
+    pub(crate) round: u64,
+    pub(crate) wish: Wish,
+    /// The grant that the client has given up, with the baton for the next holder.
+    pub(crate) returned: Option<Grant>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Wish {
+    Leave,
+    Wait {
+        /// How long a new leader is to wait for a claim by the holder under the former one.
+        claim_wait_ms: u64,
+    },
+    /// For a new leader, this is a claim.
+    Keep {
+        grant: u64,
+        held_ms: u64,
+        /// The waiters up to this number are told that the lock is in use.
+        answered: u64,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Grant {
+    pub(crate) number: u64,
+    /// Empty if there is none.
+    pub(crate) baton: Vec<u8>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Answer {
+    /// The client neither holds nor awaits the lock.
+    Outside,
+    /// Names the holder once that has said that the lock is in use.
+    Waiting(Option<LockHolder>),
+    Granted {
+        grant: Grant,
+        /// The number of the newest waiter, or 0.
+        last_waiter: u64,
+    },
+    Holders(Vec<LockHolder>),
+    /// The node reaches no leader now, or another one than before.
+    NoLeader,
+    /// A node runs an older release, or the client may not ask.
+    Unserved,
+    /// The table has no room for another lock or waiter.
+    Full,
+}
+
+/// The holder of a lock in the leader's memory.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LockHolder {
+    /// The lock's key.
+    pub key: String,
+    /// For people, as in `process 1234 on node 2`.
+    pub name: String,
+    /// How long it has held the lock.
+    pub held_ms: u64,
+}
+
+/// The client behind a request, as its node knows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Asker {
+    pub(crate) id: ClientId,
+    pub(crate) name: String,
+}
+
+/// A message between a node and its leader.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Letter {
+    Ask { number: u64, asker: Asker, request: Request },
+    Answer { number: u64, answer: Answer },
+    Ended(ClientId),
+}
+
+impl Request {
+    /// The request of a client; none if it makes no sense or the client lacks the rights.
+    pub(crate) fn of(asked: &ServiceRequest) -> Option<Request> {
+        let request = Request::decode(&mut Reader::new(asked.bytes())).ok()?;
+        let (class, least_role) = match &request {
+            Request::Step(step) => (&step.name.class, UserRole::Writer),
+            Request::Holders(class) => (class, UserRole::Reader),
+        };
+        let client = asked.client();
+        let may_read = client.classes.as_ref().is_none_or(|classes| classes.contains(class));
+        (may_read && client.role >= least_role).then_some(request)
+    }
+}
+
+impl Answer {
+    pub(crate) fn send(&self, to: ServiceRequest) {
+        let mut writer = Writer::new();
+        self.encode(&mut writer);
+        to.answer(writer.finish());
+    }
+}
+
+wire_struct!(Name { class: short_text, key: short_text });
+wire_struct!(Step { name, round, wish, returned });
+wire_struct!(Grant { number, baton: short_bytes });
+wire_struct!(LockHolder { key, name, held_ms });
+wire_struct!(Asker { id, name });
+
+wire_enum!(Request, "no such request about locks", {
+    0 => Step(step),
+    1 => Holders(class: short_text),
+});
+
+wire_enum!(Wish, "no such wish for a lock", {
+    0 => Leave,
+    1 => Wait { claim_wait_ms },
+    2 => Keep { grant, held_ms, answered },
+});
+
+wire_enum!(Answer, "no such answer about locks", {
+    0 => Outside,
+    1 => Waiting(holder),
+    2 => Granted { grant, last_waiter },
+    3 => Holders(holders),
+    4 => NoLeader,
+    5 => Unserved,
+    6 => Full,
+});
+
+wire_enum!(Letter, "no such letter", {
+    0 => Ask { number, asker, request },
+    1 => Answer { number, answer },
+    2 => Ended(client),
+});
+
+impl Wire for ClientId {
+    fn encode(&self, to: &mut impl Sink) {
+        self.0.encode(to);
+    }
+
+    fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        reader.u128().map(ClientId)
+    }
+}
+
+fn short_text(reader: &mut Reader<'_>) -> Result<String, Malformed> {
+    let text = reader.str()?;
+    (text.len() <= PART_BYTES_MAX).then(|| text.to_owned()).ok_or(reader.malformed("a long name"))
+}
+
+fn short_bytes(reader: &mut Reader<'_>) -> Result<Vec<u8>, Malformed> {
+    let bytes = reader.bytes()?;
+    (bytes.len() <= PART_BYTES_MAX).then(|| bytes.to_vec()).ok_or(reader.malformed("a long baton"))
+}
