@@ -244,6 +244,16 @@ impl Database {
 
     /// Documented as `quorate::Database::statistics`.
     pub fn statistics(&self) -> Statistics {
+        let mut statistics = self.own_statistics();
+        if let Some(attached) = &self.shared.attached {
+            attached.complete(&mut statistics);
+        }
+        statistics
+    }
+
+    /// As [`Database::statistics`], without the figures that a worker must ask its owner for.
+    #[doc(hidden)]
+    pub fn own_statistics(&self) -> Statistics {
         let Shared { dictionaries, counters, .. } = &*self.shared;
         let mut writer = self.shared.writer.lock();
         let workers = writer.workers();
@@ -259,9 +269,6 @@ impl Database {
         drop(version);
         statistics.workers = workers;
         (statistics.expired, statistics.expiry_lag_ms) = self.shared.expiry_figures();
-        if let Some(attached) = &self.shared.attached {
-            attached.complete(&mut statistics);
-        }
         statistics
     }
 

@@ -1,7 +1,7 @@
 //! Statements that write, each as a whole or not at all: under a savepoint inside `BEGIN`, and as a
 //! transaction of its own outside.
 
-use quorate::{Access, Index, Isolation};
+use quorate::{Access, Committed, Index, Isolation};
 
 use crate::attempts::Attempts;
 use crate::change::{Change, Changed, run_to_end};
@@ -83,7 +83,7 @@ impl Session {
     }
 
     /// The snapshot of a statement whose result depends on rows, and that no commit will check.
-    fn unchecked_snapshot(&self, error: Option<&Error>) -> Option<Index> {
+    pub(crate) fn unchecked_snapshot(&self, error: Option<&Error>) -> Option<Index> {
         let open = self.context.open.borrow();
         let transaction = open.as_ref()?.transaction();
         let is_unchecked = match error {
@@ -94,7 +94,7 @@ impl Session {
     }
 
     /// Gives the error of `OR FAIL` beside the result, as the rows before that error stay.
-    fn change_atomically(
+    pub(crate) fn change_atomically(
         &mut self,
         values: &[SqlValue<'_>],
     ) -> Result<(Changed, Option<Error>), Error> {
@@ -137,18 +137,28 @@ impl Session {
         values: &[SqlValue<'_>],
         mut changed: Changed,
     ) -> Result<Changed, Error> {
-        let Some(committed) = self.commit_engine()? else { return Ok(changed) };
-        // RETURNING runs again with the numbers that the commit gave. The statement has committed,
-        // so if that fails, the rows of the first run stand.
-        if current_change(&mut self.cache).resolve(&mut changed, &committed)
+        if let Some(committed) = self.commit_engine()? {
+            self.return_again(values, &mut changed, &committed);
+        }
+        Ok(changed)
+    }
+
+    /// Runs `RETURNING` again with the numbers that the commit gave. The statement has committed,
+    /// so if that fails, the rows of the first run stand. The caller ends the transaction.
+    pub(crate) fn return_again(
+        &mut self,
+        values: &[SqlValue<'_>],
+        changed: &mut Changed,
+        committed: &Committed,
+    ) {
+        if current_change(&mut self.cache).resolve(changed, committed)
             && self
                 .enter(Access::ReadOnly, Isolation::Snapshot, &mut Attempts::default())
                 .unwrap_or(false)
         {
             let change = current_change(&mut self.cache);
-            let _ = change.evaluate_returning(&self.context, values, &mut changed);
+            let _ = change.evaluate_returning(&self.context, values, changed);
         }
-        Ok(changed)
     }
 
     pub(crate) fn count(&self, changed_rows: u64) {

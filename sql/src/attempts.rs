@@ -128,20 +128,7 @@ impl Session {
         if self.writes_local_class(sql) {
             return Ok(false);
         }
-        let newest = self.catch_up(None).map_err(|error| {
-            let why = match &error {
-                FreshError::Begin(error) => return engine(error.clone()),
-                FreshError::NoQuorum { reason } => format!("no quorum: {reason}"),
-                FreshError::TimedOut { limit_ms, .. } => format!("no answer in {limit_ms} ms"),
-                _ => "the node takes no part in its cluster".to_owned(),
-            };
-            let message = format!(
-                "the statement found nothing to change, but this node may lack newer commits \
-                 ({why}); nothing was written, run it again once there is a quorum"
-            );
-            Error::new(ErrorKind::NoQuorum, message).caused_by(error)
-        })?;
-        Ok(newest > snapshot)
+        Ok(self.catch_up(None).map_err(unconfirmed)? > snapshot)
     }
 
     /// True if this node lacked a change of the schema, and has it now. A node that cannot catch
@@ -161,7 +148,7 @@ impl Session {
     }
 
     /// No other node has rows of a local class, and it can be written without a quorum.
-    fn writes_local_class(&self, sql: &str) -> bool {
+    pub(crate) fn writes_local_class(&self, sql: &str) -> bool {
         let outer = Tokens::new(sql).filter(|token| token.depth == 0);
         let behind = outer.skip_while(|token| !token.is_any(&["INTO", "UPDATE", "FROM"])).skip(1);
         let mut tables = behind.filter_map(|token| self.tables.find(&token.name()?));
@@ -169,8 +156,23 @@ impl Session {
     }
 }
 
+/// The error of a statement that changed nothing on a node that could not catch up.
+pub(crate) fn unconfirmed(error: FreshError) -> Error {
+    let why = match &error {
+        FreshError::Begin(error) => return engine(error.clone()),
+        FreshError::NoQuorum { reason } => format!("no quorum: {reason}"),
+        FreshError::TimedOut { limit_ms, .. } => format!("no answer in {limit_ms} ms"),
+        _ => "the node takes no part in its cluster".to_owned(),
+    };
+    let message = format!(
+        "the statement found nothing to change, but this node may lack newer commits ({why}); \
+         nothing was written, run it again once there is a quorum"
+    );
+    Error::new(ErrorKind::NoQuorum, message).caused_by(error)
+}
+
 /// The engine has the same error for reads and writes, and the lower limit for reads.
-fn has_read_too_much(error: &Error) -> bool {
+pub(crate) fn has_read_too_much(error: &Error) -> bool {
     matches!(
         error.engine(),
         Some(quorate::Error::Commit(CommitError::TooLarge { limit_bytes, .. }))

@@ -76,6 +76,19 @@ impl Term {
     }
 }
 
+impl Key {
+    /// True if the values have the types of the key's columns, so that SQLite need not convert.
+    #[inline]
+    fn fits(&self, table: &Table, values: &[SqlValue<'_>]) -> bool {
+        let Key(index, terms) = self;
+        terms.iter().zip(&table.indexes[*index].parts).all(|(term, part)| match term.of(values) {
+            SqlValue::Integer(_) => !table.columns[part.0].is_text(),
+            SqlValue::Text(_) => table.columns[part.0].is_text(),
+            _ => false,
+        })
+    }
+}
+
 impl Direct {
     /// True if it writes the only row that it reads, so that all isolations are alike for it.
     pub(crate) fn is_update(&self) -> bool {
@@ -241,15 +254,7 @@ impl Session {
     pub fn is_brief(&self, values: &[SqlValue<'_>]) -> bool {
         let prepared = self.cache.current();
         let Some(Direct { table, work }) = &prepared.kept.direct else { return false };
-        let fits = |Key(index, terms): &Key| {
-            terms.iter().zip(&table.indexes[*index].parts).all(|(term, part)| {
-                match term.of(values) {
-                    SqlValue::Integer(_) => !table.columns[part.0].is_text(),
-                    SqlValue::Text(_) => table.columns[part.0].is_text(),
-                    _ => false,
-                }
-            })
-        };
+        let fits = |key: &Key| key.fits(table, values);
         let is_inside = self.explicit.is_some();
         let may_reserve = is_inside && table.class().autoid.is_some();
         values.len() == prepared.description.parameters.len()
@@ -259,6 +264,24 @@ impl Session {
                 _ if !is_inside || self.may_lag => false,
                 Work::Update(key, _) | Work::Delete(key) => fits(key),
                 Work::Insert(..) => true,
+            }
+    }
+
+    /// As [`Session::is_brief`], for a write that [`Session::write_deferred`] is to run.
+    #[doc(hidden)]
+    pub fn is_brief_until_commit(&self, values: &[SqlValue<'_>]) -> bool {
+        let prepared = self.cache.current();
+        let Some(direct @ Direct { table, work }) = &prepared.kept.direct else { return false };
+        values.len() == prepared.description.parameters.len()
+            && direct.bytes(values).is_some()
+            && match work {
+                Work::Select(..) => false,
+                Work::Update(key, _) | Work::Delete(key) => key.fits(table, values),
+                // A given autoid may have to be reserved, which is a commit of its own.
+                Work::Insert(terms, _) => table.class().autoid.is_none_or(|autoid| {
+                    let mut columns = terms.iter().zip(&table.columns);
+                    columns.all(|(term, it)| term.is_none() || it.field() != autoid.0 as usize)
+                }),
             }
     }
 

@@ -47,6 +47,7 @@ mod confined;
 mod context;
 mod convert;
 mod declared;
+mod deferred;
 mod define;
 mod direct;
 mod driver;
@@ -93,6 +94,8 @@ pub use context::Own;
 #[doc(hidden)]
 pub use convert::declared_type;
 pub use convert::{to_sql, to_value};
+#[doc(hidden)]
+pub use deferred::{Completed, Deferred, Incomplete, Unconfirmed};
 #[doc(hidden)]
 pub use driver::Batch;
 pub use error::{Error, ErrorKind};

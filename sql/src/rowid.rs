@@ -12,7 +12,7 @@ use crate::context::Context;
 use crate::{Error, Session};
 
 /// The last inserted row of a session.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) enum LastRow {
     #[default]
     None,

@@ -1,5 +1,6 @@
 //! A session: one thread's way to run SQL on a database.
 
+use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -208,18 +209,8 @@ impl Session {
         self.leave();
         let mut attempts = Attempts::default();
         loop {
-            self.prepare(sql)?;
-            let prepared = self.cache.current();
-            let values = params.in_order(&prepared.description.parameters)?;
-            for (at, doubt) in &prepared.doubted {
-                if let Some(warning) = doubt.judge(&values[*at])? {
-                    (self.warning_handler)(&warning);
-                }
-            }
-            self.context.has_collate.set(prepared.has_collate);
-            self.context.has_numeric_text.set(prepared.has_numeric_text);
-            self.context.ignores_autoids.set(prepared.ignores_autoids);
-            let access = match &prepared.action {
+            let values = self.bind(sql, params)?;
+            let access = match &self.cache.current().action {
                 Action::Read(_) | Action::Temporary { .. } => Some(Access::ReadOnly),
                 Action::Change(_) => {
                     self.context.expect_writer()?;
@@ -251,6 +242,34 @@ impl Session {
                 return Ok(done);
             }
         }
+    }
+
+    /// Makes the statement the current one, and gives the values of its parameters in order.
+    #[inline]
+    pub(crate) fn bind<'p>(
+        &mut self,
+        sql: &str,
+        params: Params<'p>,
+    ) -> Result<Cow<'p, [SqlValue<'p>]>, Error> {
+        self.prepare(sql)?;
+        let prepared = self.cache.current();
+        let values = params.in_order(&prepared.description.parameters)?;
+        for (at, doubt) in &prepared.doubted {
+            if let Some(warning) = doubt.judge(&values[*at])? {
+                (self.warning_handler)(&warning);
+            }
+        }
+        self.note_statement();
+        Ok(values)
+    }
+
+    /// Tells the callbacks of the tables about the current statement.
+    #[inline]
+    pub(crate) fn note_statement(&self) {
+        let prepared = self.cache.current();
+        self.context.has_collate.set(prepared.has_collate);
+        self.context.has_numeric_text.set(prepared.has_numeric_text);
+        self.context.ignores_autoids.set(prepared.ignores_autoids);
     }
 
     #[inline]

@@ -159,7 +159,7 @@ impl Session {
     }
 
     #[inline]
-    fn take_open(&mut self) -> Option<Open> {
+    pub(crate) fn take_open(&mut self) -> Option<Open> {
         let open = self.context.open.take()?;
         self.context.uncommitted.borrow_mut().lower_to(0);
         if let Some(explicit) = &mut self.explicit {

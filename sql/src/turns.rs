@@ -72,6 +72,12 @@ pub(crate) fn give_way(database: &Database, interrupt: &Interrupt) -> Result<(),
     wait_before(NEXT_TICKET.load(Ordering::Relaxed), database, interrupt)
 }
 
+/// True if a commit of this database would have to give way.
+pub(crate) fn is_queued(database: &Database) -> bool {
+    QUEUED.load(Ordering::Relaxed) > 0
+        && lock().iter().any(|place| place.database == address(database))
+}
+
 fn wait_before(ticket: u64, database: &Database, interrupt: &Interrupt) -> Result<(), Error> {
     // A waiting transaction must not expire.
     let limit = match database.params().transaction_limit_ms {

@@ -756,8 +756,8 @@ int quorate_fresh(struct quorate_con *con, uint64_t index, uint32_t limit_ms);
 // `QUORATE_NO_QUORUM` ask again.
 int quorate_outcome(struct quorate_db *db, struct quorate_commit_id id, uint64_t *index);
 
-// As `quorate_commit_with`, but gives a ticket and waits only while too many commits are under
-// way. They may commit in any order. Until then later transactions do not see their writes.
+// As `quorate_commit_with`, but gives a ticket instead of waiting for the result. Such commits
+// may take effect in any order. Until then later transactions do not see their writes.
 // `quorate_resolve` does not know their new records.
 int quorate_commit_async(struct quorate_con *con,
                          uint32_t flags,
@@ -765,10 +765,16 @@ int quorate_commit_async(struct quorate_con *con,
                          struct quorate_ticket **ticket);
 
 // Gives the commit's result, as often as you ask, or `QUORATE_PENDING` after `timeout_ms`; -1
-// waits for the result. `receipt` may be null.
+// waits for the result. `receipt` may be null. If it is not, a guest or worker waits for the
+// commit's id even after the timeout.
 int quorate_ticket_wait(struct quorate_ticket *ticket,
                         int timeout_ms,
                         struct quorate_receipt *receipt);
+
+// Gives a descriptor for `poll` or `epoll`. When it is readable, call `quorate_ticket_wait` with
+// a timeout of 0 and no receipt; after `QUORATE_PENDING` go on watching. Do not read or close it,
+// and stop watching it before `quorate_ticket_free`.
+int quorate_ticket_fd(struct quorate_ticket *ticket, int *fd);
 
 // Frees a ticket. Its commit goes on.
 int quorate_ticket_free(struct quorate_ticket *ticket);

@@ -15,6 +15,7 @@ use quorate::{
 
 use crate::border::border;
 use crate::catalog::Catalog;
+use crate::commits::LastCommit;
 use crate::cursors::Cursors;
 use crate::database::Db;
 use crate::fields::Loans;
@@ -40,7 +41,7 @@ pub struct Con {
     pub(crate) scopes: Scopes,
     pub(crate) catalog: Catalog,
     held: Option<Box<Held>>,
-    pub(crate) receipt: Receipt,
+    pub(crate) last_commit: LastCommit,
     /// The last commit that has inserted records, with the scopes of its handles.
     pub(crate) inserted: Option<(Committed, Scopes)>,
     /// That of its last call, or of the procedure that has it.
@@ -84,10 +85,15 @@ impl Con {
             scopes: Scopes::default(),
             catalog: Catalog::default(),
             held: None,
-            receipt: Receipt::default(),
+            last_commit: LastCommit::Ended(Receipt::default()),
             inserted: None,
             reply: Vec::new(),
         })
+    }
+
+    #[inline]
+    pub(crate) fn set_receipt(&mut self, receipt: Receipt) {
+        self.last_commit = LastCommit::Ended(receipt);
     }
 
     #[inline(always)]

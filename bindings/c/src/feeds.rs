@@ -3,12 +3,9 @@
 #![allow(clippy::mem_forget, reason = "`self_cell` disarms a guard of its own this way")]
 
 use std::ffi::{c_char, c_int};
-use std::os::fd::{AsFd, AsRawFd};
-use std::sync::Arc;
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Poll};
 use std::{mem, ptr};
 
-use nix::sys::eventfd::{EfdFlags, EventFd};
 use quorate::{
     Access, Error, Event, EventKind, Interest, Isolation, Lagged, Record, Subscription, Transaction,
 };
@@ -20,10 +17,9 @@ use crate::connection::{Con, Seatless, Tx};
 use crate::database::Db;
 use crate::objects::{Object, create, making, object};
 use crate::pointers::{Out, array, expect_flags, string};
+use crate::readiness::Readiness;
 use crate::records::{CRecord, Scopes};
-use crate::results::{
-    Answer, Failure, QUORATE_END, QUORATE_LAGGED, QUORATE_OK, QUORATE_PENDING, QUORATE_SYSTEM,
-};
+use crate::results::{Answer, QUORATE_END, QUORATE_LAGGED, QUORATE_OK, QUORATE_PENDING};
 
 /// The kind of a change, and a flag of `quorate_subscribe`: a record is new.
 pub const QUORATE_INSERTED: u32 = 1;
@@ -62,7 +58,7 @@ pub struct Feed {
     state: Option<State>,
     class_name: Vec<u8>,
     subscription: Subscription,
-    bell: Option<Arc<Bell>>,
+    bell: Option<Readiness>,
     /// The bell is silent, and the subscription will ring it.
     is_armed: bool,
     is_expiry: bool,
@@ -78,14 +74,6 @@ self_cell::self_cell! {
 
 impl Object for Feed {
     const NAME: &'static str = "quorate_feed";
-}
-
-struct Bell(EventFd);
-
-impl Wake for Bell {
-    fn wake(self: Arc<Self>) {
-        let _ = self.0.write(1); // a full counter is readable too
-    }
 }
 
 impl Change {
@@ -104,14 +92,13 @@ impl Feed {
         let is_ready = next.is_some() || self.subscription.is_ended();
         let mut polled = if is_ready { Poll::Ready(next) } else { Poll::Pending };
         if let Some(bell) = &self.bell {
-            let waker = Waker::from(Arc::clone(bell));
             if !is_ready {
-                let _ = bell.0.read(); // it may be silent already
+                bell.clear();
                 self.is_armed = true;
-                polled = self.subscription.poll_next(&mut Context::from_waker(&waker));
+                polled = self.subscription.poll_next(&mut Context::from_waker(bell.waker()));
             }
             if polled.is_ready() && mem::take(&mut self.is_armed) {
-                waker.wake();
+                bell.waker().wake_by_ref();
             }
         }
         polled
@@ -256,20 +243,13 @@ pub unsafe extern "C" fn quorate_feed_is_expiry(feed: *mut Feed, is_expiry: *mut
 /// `QUORATE_PENDING`. Do not read or close it, and stop watching it before `quorate_feed_close`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_feed_fd(feed: *mut Feed, fd: *mut c_int) -> c_int {
-    let new_bell = || {
-        quorate::forks::reserve_stdio();
-        let made = EventFd::from_value_and_flags(1, EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK);
-        made.map(|fd| Arc::new(Bell(fd))).map_err(|why| {
-            Failure::new(QUORATE_SYSTEM, format!("no descriptor: {why}; the feed goes on"))
-        })
-    };
     border(|| {
         // SAFETY: the rules.
         let (feed, fd) = unsafe { (object(feed), Out::new(fd, "fd")?) };
         fd.set(-1);
         feed?.with(|feed| {
-            let bell = feed.bell.take().map_or_else(new_bell, Ok)?;
-            fd.set(feed.bell.insert(bell).0.as_fd().as_raw_fd());
+            let bell = feed.bell.take().map_or_else(|| Readiness::new("the feed"), Ok)?;
+            fd.set(feed.bell.insert(bell).fd());
             Ok(QUORATE_OK)
         })
     })

@@ -20,6 +20,7 @@ mod objects;
 mod params;
 mod paths;
 mod pointers;
+mod readiness;
 
 /// cbindgen:ignore
 #[cfg(not(all(feature = "coordination", feature = "sql")))]

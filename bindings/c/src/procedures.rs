@@ -147,13 +147,13 @@ pub unsafe extern "C" fn quorate_call(
         (options.limit, options.run_limit) = (limit(limit_ms), limit(limit_ms));
         con.with(|con| {
             let called = con.idle()?.call(name, arguments, options);
-            con.receipt = match &called {
+            con.set_receipt(match &called {
                 Ok(result) => Receipt::new(result.index.0, None),
                 Err(CallError::ResultLost { index }) => Receipt::new(index.0, None),
                 Err(CallError::InDoubt(id)) => Receipt::new(0, Some(*id)),
                 Err(CallError::Commit(error)) => Receipt::of(Err(error)),
                 Err(_) => Receipt::default(),
-            };
+            });
             con.reply = called?.bytes;
             reply.set(CValue::borrowed(QUORATE_BYTES, &con.reply));
             Ok(QUORATE_OK)

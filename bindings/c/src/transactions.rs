@@ -87,13 +87,13 @@ impl Con {
     #[inline(never)]
     fn commit(&mut self, options: CommitOptions) -> Answer {
         self.tx()?;
-        self.receipt = Receipt::default();
+        self.set_receipt(Receipt::default());
         let ended = self.end()?.commit_with(options);
         self.note(ended)
     }
 
     fn note(&mut self, ended: Result<Committed, CommitError>) -> Answer {
-        self.receipt = Receipt::of(ended.as_ref());
+        self.set_receipt(Receipt::of(ended.as_ref()));
         let committed = ended?;
         if self.scopes.has_new_records() {
             self.inserted = Some((committed, self.scopes));
@@ -130,7 +130,7 @@ pub unsafe extern "C" fn quorate_commit(con: *mut Con) -> c_int {
             }
             let index = con.tx()?.snapshot().0;
             let left = con.discard()?;
-            con.receipt = Receipt::new(if left.is_ok() { index } else { 0 }, None);
+            con.set_receipt(Receipt::new(if left.is_ok() { index } else { 0 }, None));
             left.map(|()| QUORATE_OK)
         })
     })
@@ -190,7 +190,7 @@ pub unsafe extern "C" fn quorate_transact(
             Ok((run(&tx)?, tx.commit()?))
         })?;
         given.with(|con| {
-            con.receipt = Receipt::default();
+            con.set_receipt(Receipt::default());
             match ended {
                 Ok(((), committed)) => con.note(Ok(committed)),
                 Err(Error::Commit(error)) => con.note(Err(error)),
@@ -227,7 +227,7 @@ pub unsafe extern "C" fn quorate_last_commit(con: *mut Con, receipt: *mut Receip
     border(|| {
         // SAFETY: the rules.
         let (con, receipt) = unsafe { (object(con)?, Out::new(receipt, "receipt")?) };
-        receipt.set(con.with(|con| Ok(con.receipt))?);
+        receipt.set(con.with(|con| Ok(con.last_commit.receipt()))?);
         Ok(QUORATE_OK)
     })
 }

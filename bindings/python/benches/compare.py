@@ -12,23 +12,15 @@ from __future__ import annotations
 import contextlib
 import itertools
 import random
-import shutil
-import socket
 import sqlite3
-import subprocess
-import sys
 import tempfile
 from collections.abc import Iterable, Iterator
-from pathlib import Path
 from typing import Any
 
 import quorate
 from quorate import dbapi, exdb
+from servers import redis_server
 from turns import IS_QUICK, Table, peer, race
-
-sys.path.append(str(Path(__file__).parents[1] / "tests"))
-
-from kit import Child, free_port, until
 
 lmdb, msgpack, redis = map(peer, ["lmdb", "msgpack", "redis"])
 
@@ -303,19 +295,6 @@ class Redis:
             item = unpack(self.db.get(name))
             item[1] = stock
             self.db.set(name, pack(item))
-
-
-@contextlib.contextmanager
-def redis_server() -> Iterator[int]:
-    port = free_port()
-    options = ["--port", str(port), "--save", "", "--bind", "127.0.0.1"]
-    # Debian's redis-tools has the server under another name.
-    program = shutil.which("redis-server") or shutil.which("redis-check-rdb")
-    if program is None:
-        raise FileNotFoundError("redis-server")
-    with Child("redis-server", *options, executable=program, stdout=subprocess.DEVNULL):
-        until(lambda: socket.create_connection(("127.0.0.1", port)), despite=OSError).close()
-        yield port
 
 
 def measure(contenders: dict[str, Any], records: int) -> None:

@@ -1,8 +1,12 @@
 //! The native database object, which lives as long as the program uses the data.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::prelude::*;
@@ -15,21 +19,23 @@ use quorate::{
 use quorate_coordination::{Coordination, with_tree};
 use quorate_sqlite::Files;
 
-use crate::callers::is_greenlet;
+use crate::connections::{Connections, Waiter, may_wait};
 use crate::errors::{OrRaise, error};
 use crate::events::{Events, Kinds};
 use crate::hindrances::{HeldUp, Probe};
+use crate::inquiries::Inquiries;
 use crate::keys::{self, Keys};
 use crate::row::View;
 use crate::schema::Dictionary;
 use crate::shortcuts::Exclusive;
 use crate::transaction::Transaction;
-use crate::vacancies::Vacancies;
-use crate::waiting::{
-    PATIENCE, Process, PyCanceller, briefly, let_go, limit_of, patiently, until_cancelled,
-};
+use crate::waiting::{Process, PyCanceller, briefly, let_go, limit_of, patiently, until_cancelled};
+use crate::wakeups::Bell;
 use crate::zookeeper::{self, Attached, tree_options};
 use crate::{backups, guests, nodes, options, procedures, sql, status, workers};
+
+/// How long an event loop waits for the writer, which applies small commits in microseconds.
+const WRITER_WAIT: Duration = Duration::from_millis(2);
 
 /// A database that this process has open, alone or as a node of a cluster. Threads may share it.
 #[pyclass(frozen, weakref, module = "quorate")]
@@ -40,7 +46,11 @@ pub(crate) struct Database {
     /// True once its SQLite files were used.
     has_files: AtomicBool,
     /// Connections that no transaction uses.
-    idle: Mutex<Vec<Connection>>,
+    pub(crate) connections: Arc<Connections>,
+    /// How many tickets have not given their outcome yet.
+    pub(crate) tickets: AtomicUsize,
+    /// True if the last look of an event loop found the writer busy for long.
+    is_writer_slow: AtomicBool,
     pub(crate) process: Process,
     /// The view of the schema that was requested last.
     view: Exclusive<Option<Arc<View>>>,
@@ -55,7 +65,9 @@ pub(crate) struct Database {
     pub(crate) sessions: sql::Sessions,
     /// True if a commit waits for a disk or for other nodes.
     pub(crate) has_slow_commits: bool,
-    vacancies: Vacancies,
+    /// True for a worker too.
+    pub(crate) is_guest: bool,
+    inquiries: Inquiries,
     name: String,
 }
 
@@ -193,27 +205,16 @@ impl Database {
         freshness: Option<&Bound<'_, PyAny>>,
     ) -> PyResult<Transaction> {
         let (py, this) = (slf.py(), slf.get());
-        let access = if write { Access::ReadWrite } else { Access::ReadOnly };
-        let isolation = if serializable { Isolation::Serializable } else { Isolation::Snapshot };
         let freshness = freshness.map_or(Ok(Freshness::Local), parse_freshness)?;
-        let mut connection = this.take(py)?;
-        if freshness != Freshness::Local {
-            let ask = move |connection: Connection, limit| {
-                let fresh = connection.fresh(freshness, limit);
-                (connection, fresh)
-            };
-            let mut fresh;
-            (connection, fresh) = briefly(py, move || ask(connection, Some(PATIENCE)))?;
-            if matches!(fresh, Err(FreshError::TimedOut { .. } | FreshError::NoQuorum { .. })) {
-                // Wait on in a thread, so that Ctrl-C works. An interrupt drops the connection.
-                (connection, fresh) = patiently(py, move || ask(connection, None))?;
-            }
-            if let Err(problem) = fresh {
-                this.give_back(connection);
-                return Err(problem).or_raise(py);
-            }
+        let connection = this.take(py)?;
+        if freshness != Freshness::Local
+            && let Err(problem) = await_fresh(py, &connection, freshness)
+        {
+            this.give_back(connection);
+            return Err(problem);
         }
-        Transaction::begin(py, slf.clone().unbind(), connection, (access, isolation))
+        let kind = kind_of_transaction(write, serializable);
+        Transaction::begin(py, slf.clone().unbind(), connection, kind)
     }
 
     /// Runs this node's part of the cluster in the calling thread, until the node's end.
@@ -258,7 +259,14 @@ impl Database {
             let database = database.clone();
             briefly(py, move || Files::of(&database).close())?;
         }
-        self.idle.lock().clear();
+        drop(self.connections.take_all());
+        if let tickets @ 1.. = self.tickets.load(Ordering::SeqCst) {
+            let message = format!(
+                "not closed: {tickets} commits, calls or reads of tasks are under way; await them \
+                 first, the database goes on working"
+            );
+            return Err(error(py, "BusyError", message));
+        }
         database.close().or_raise(py)?;
         self.is_closed.store(true, Ordering::Release);
         let last = self.inner.lock().take();
@@ -301,20 +309,25 @@ impl Database {
         index.ok_or_else(|| closed(py))
     }
 
-    /// The cluster's state as this node sees it; None without a cluster.
-    fn status<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyDict>>> {
-        let Some(status) = self.inquire(py, quorate::Database::cluster_status)? else {
-            return Ok(None);
-        };
-        status::status(py, &status).map(Some)
+    /// The cluster's state as this node sees it; None without a cluster. With `promptly`, here and
+    /// below, a worker waits only a moment for its owner, and then answers as if that were silent.
+    #[pyo3(signature = (promptly=false))]
+    fn status<'py>(&self, py: Python<'py>, promptly: bool) -> PyResult<Option<Bound<'py, PyDict>>> {
+        let status = self.inquire_unless_late(py, promptly, quorate::Database::cluster_status)?;
+        status.flatten().map(|status| status::status(py, &status)).transpose()
     }
 
     /// The health of this node, or of this database alone.
-    fn health<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
-        let (health, is_guest, is_worker) =
-            self.inquire(py, |it| (it.health(), it.is_guest(), it.is_attached()))?;
+    #[pyo3(signature = (promptly=false))]
+    fn health<'py>(&self, py: Python<'py>, promptly: bool) -> PyResult<Bound<'py, PyDict>> {
+        let without_owner = |worker: &quorate::Database| {
+            worker.health_from(&self.inquiries.statistics_without_owner(worker))
+        };
+        let health = self.inquire_unless_late(py, promptly, quorate::Database::health)?;
+        let health = health.map_or_else(|| self.ask(py, without_owner), Ok)?;
         let told = status::health(py, &health)?;
-        if is_guest {
+        if self.is_guest {
+            let is_worker = self.ask(py, |database| database.is_attached())?;
             told.set_item("role", if is_worker { "worker" } else { "guest" })?;
         }
         Ok(told)
@@ -327,19 +340,21 @@ impl Database {
     }
 
     /// Runs one SQL statement as a transaction of its own.
-    #[pyo3(signature = (statement, parameters, interrupter=None))]
     fn sql<'py>(
-        &self,
+        slf: &Bound<'py, Self>,
         statement: &str,
         parameters: &Bound<'py, PyAny>,
-        interrupter: Option<&sql::Interrupter>,
     ) -> PyResult<sql::Answer<'py>> {
-        sql::run_pooled(self, statement, parameters, interrupter.cloned())
+        sql::run_pooled(slf, statement, parameters)
     }
 
     /// Counts and sizes.
-    fn statistics<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
-        let statistics = self.inquire(py, quorate::Database::statistics)?;
+    #[pyo3(signature = (promptly=false))]
+    fn statistics<'py>(&self, py: Python<'py>, promptly: bool) -> PyResult<Bound<'py, PyDict>> {
+        let without_owner = |it: &quorate::Database| self.inquiries.statistics_without_owner(it);
+        let answer = self.inquire_unless_late(py, promptly, quorate::Database::statistics)?;
+        let answer = answer.inspect(|statistics| self.inquiries.remember(statistics));
+        let statistics = answer.map_or_else(|| self.ask(py, without_owner), Ok)?;
         let told = PyDict::new(py);
         told.set_item("index", statistics.visible_index.0)?;
         told.set_item("used_bytes", statistics.used_bytes)?;
@@ -405,14 +420,7 @@ impl Database {
         max_bytes: Option<usize>,
         withdraws: bool,
     ) -> PyResult<Vec<u8>> {
-        if procedures::is_one_running() {
-            let message = "a procedure cannot call another one, as all calls wait for it; use its \
-                           function: `f(tx, ...)`";
-            return Err(error(py, "UsageError", message));
-        }
-        let mut options = CallOptions::default();
-        options.limit = limit.map(|limit| limit_of(py, limit)).transpose()?;
-        options.run_limit = run_limit.map(|limit| limit_of(py, limit)).transpose()?;
+        let mut options = call_options(py, limit, run_limit)?;
         options.max_bytes = max_bytes;
         // Taken for every call: `close` and `max_connections` count calls by their connections.
         let mut connection = self.take(py)?;
@@ -439,6 +447,12 @@ impl Database {
         Ok(called.or_raise(py)?.bytes)
     }
 
+    /// True for a database without a cluster: a procedure runs in the thread that calls it.
+    #[getter]
+    pub(crate) fn runs_procedures_in_place(&self) -> bool {
+        self.turn.is_some()
+    }
+
     /// True while the leader's program keeps its procedures from running.
     fn is_leader_hindered(&self, py: Python<'_>) -> PyResult<bool> {
         self.inquire(py, |database| database.health().hindrance.is_some())
@@ -446,20 +460,33 @@ impl Database {
 
     /// Subscribes to future changes of these classes, or of all. `kinds` selects kinds of changes,
     /// and `fields` leaves out the updates that change none of these fields.
-    #[pyo3(signature = (*classes, kinds=None, fields=None))]
+    /// None only with `promptly`, if the owner of a worker is late.
+    #[pyo3(signature = (*classes, kinds=None, fields=None, promptly=false))]
     fn subscribe(
         slf: &Bound<'_, Self>,
         classes: Vec<String>,
         kinds: Option<Vec<String>>,
         fields: Option<Vec<String>>,
-    ) -> PyResult<Events> {
+        promptly: bool,
+    ) -> PyResult<Option<Events>> {
         let py = slf.py();
         let kinds = Kinds::new(py, kinds, fields)?;
         let interests = classes.iter().map(|class| kinds.of(Interest::class(class)));
         let interest = interests.reduce(Interest::and);
         let interest = interest.unwrap_or_else(|| kinds.of(Interest::all_classes()));
-        let subscription = slf.get().inquire(py, |database| database.subscribe(interest))?;
-        Ok(Events::new(slf.clone().unbind(), subscription.or_raise(py)?))
+        let subscribe = |database: &quorate::Database| database.subscribe(interest);
+        let subscription = slf.get().inquire_unless_late(py, promptly, subscribe)?;
+        let subscription = subscription.transpose().or_raise(py)?;
+        Ok(subscription.map(|subscription| Events::new(slf.clone().unbind(), subscription)))
+    }
+
+    /// False if no record can have changed since `index` was the visible log index. Changes of
+    /// local classes do not move that.
+    fn may_have_changed(&self, py: Python<'_>, index: u64) -> PyResult<bool> {
+        self.ask(py, |database| {
+            let has_local_class = database.dictionary().classes().iter().any(|class| class.local);
+            has_local_class || database.visible_index() != Index(index)
+        })
     }
 
     fn __repr__(&self) -> String {
@@ -472,10 +499,13 @@ impl Database {
     fn new(inner: quorate::Database, is_alone: bool, has_slow_commits: bool) -> Database {
         Database {
             name: inner.name().to_owned(),
+            is_guest: inner.is_guest(),
             inner: Mutex::new(Some(inner)),
             is_closed: AtomicBool::new(false),
             has_files: AtomicBool::new(false),
-            idle: Mutex::default(),
+            connections: Arc::default(),
+            tickets: AtomicUsize::new(0),
+            is_writer_slow: AtomicBool::new(false),
             process: Process::this(),
             view: Exclusive::default(),
             turn: is_alone.then(Arc::default),
@@ -485,7 +515,7 @@ impl Database {
             node: Mutex::default(),
             sessions: sql::Sessions::default(),
             has_slow_commits,
-            vacancies: Vacancies::default(),
+            inquiries: Inquiries::default(),
         }
     }
 
@@ -560,18 +590,94 @@ impl Database {
         if is_worker { briefly(py, ask) } else { Ok(py.detach(ask)) }
     }
 
-    /// An idle connection, or a new one. A greenlet waits while all are in use.
-    pub(crate) fn take(&self, py: Python<'_>) -> PyResult<Connection> {
-        self.process.check(py)?;
-        let take = || {
-            let idle = self.idle.lock().pop();
-            idle.map_or_else(|| self.ask(py, quorate::Database::connect), |idle| Ok(Ok(idle)))
+    /// As [`Database::inquire`]. With `promptly` it is `None` if the owner of a worker is late.
+    fn inquire_unless_late<R: Send + 'static>(
+        &self,
+        py: Python<'_>,
+        promptly: bool,
+        ask: impl FnOnce(&quorate::Database) -> R + Send + 'static,
+    ) -> PyResult<Option<R>> {
+        if !promptly || !self.ask(py, |database| database.is_attached())? {
+            return self.inquire(py, ask).map(Some);
+        }
+        let worker = self.get(py)?;
+        self.inquiries.ask(py, move || ask(&worker))
+    }
+
+    /// Asks for data of this freshness. The future keeps no connection.
+    pub(crate) fn fresh(
+        &self,
+        py: Python<'_>,
+        freshness: Freshness,
+    ) -> PyResult<Pin<Box<impl Future<Output = Result<Index, FreshError>> + Send + use<>>>> {
+        let start = |database: &quorate::Database| {
+            database.connect_internal().map(|it| Box::pin(it.fresh_async(freshness)))
         };
-        match take()? {
-            Err(full @ ConnectError::ConnectionLimit { .. }) if is_greenlet(py)? => {
-                self.vacancies.wait(py, || take().map(Result::ok))?.ok_or(full).or_raise(py)
+        self.ask(py, start)?.or_raise(py)
+    }
+
+    /// True if an event loop may submit this commit itself: that takes about a millisecond at most.
+    pub(crate) fn is_commit_brief(&self, transaction: &quorate::Transaction<'_>) -> bool {
+        if !transaction.is_commit_small() {
+            return false;
+        }
+        // While a large commit is applied, only the first small one pays for finding that out.
+        let was_slow = self.is_writer_slow.load(Ordering::Relaxed);
+        let mut start = None;
+        while transaction.is_writer_busy() {
+            if was_slow || start.get_or_insert_with(Instant::now).elapsed() >= WRITER_WAIT {
+                self.is_writer_slow.store(true, Ordering::Relaxed);
+                return false;
             }
+            thread::yield_now();
+        }
+        self.is_writer_slow.store(false, Ordering::Relaxed);
+        true
+    }
+
+    /// An idle connection, or a new one. While all are in use, some callers wait: see [`may_wait`].
+    pub(crate) fn take(&self, py: Python<'_>) -> PyResult<Connection> {
+        match self.try_take(py)? {
+            Err(ConnectError::ConnectionLimit { .. }) if may_wait(py)? => self.await_connection(py),
             taken => taken.or_raise(py),
+        }
+    }
+
+    /// As [`Database::take`], but it never waits.
+    #[inline]
+    pub(crate) fn try_take(&self, py: Python<'_>) -> PyResult<Result<Connection, ConnectError>> {
+        self.process.check(py)?;
+        let idle = self.connections.take();
+        idle.map_or_else(|| self.ask(py, quorate::Database::connect), |idle| Ok(Ok(idle)))
+    }
+
+    #[cold]
+    fn await_connection(&self, py: Python<'_>) -> PyResult<Connection> {
+        let (waiter, bell) = (self.connections.waiter(), Bell::new());
+        loop {
+            let claim = |context: &mut Context<'_>| self.claim(py, &waiter, context);
+            if let Some(claimed) = bell.until(py, Some(waiter.deadline()), claim)? {
+                return claimed;
+            }
+        }
+    }
+
+    /// The connection of a waiter whose turn has come, or `BusyError` after its deadline.
+    pub(crate) fn claim(
+        &self,
+        py: Python<'_>,
+        waiter: &Waiter,
+        context: &Context<'_>,
+    ) -> Poll<PyResult<Connection>> {
+        if let Some(connection) = waiter.claim(context.waker()) {
+            return Poll::Ready(Ok(connection));
+        }
+        // A connection that was dropped, and not given back, has made room for a new one.
+        match self.ask(py, quorate::Database::connect)? {
+            Err(ConnectError::ConnectionLimit { .. }) if Instant::now() < waiter.deadline() => {
+                Poll::Pending
+            }
+            connected => Poll::Ready(connected.or_raise(py)),
         }
     }
 
@@ -579,8 +685,7 @@ impl Database {
         if !self.process.is_this() || self.is_closed.load(Ordering::Acquire) {
             return let_go(connection, self.process);
         }
-        self.idle.lock().push(connection);
-        self.vacancies.announce();
+        self.connections.put(connection);
     }
 
     pub(crate) fn lookup(&self, py: Python<'_>, class: &str, index: &str) -> PyResult<Lookup> {
@@ -592,11 +697,12 @@ impl Drop for Database {
     fn drop(&mut self) {
         if self.process.is_this() {
             let_go(status::take_monitors(&self.monitors), self.process);
+            let_go(self.connections.take_all(), self.process);
         }
         let_go(std::mem::take(&mut self.sessions), self.process);
         let_go(self.tree.write().take(), self.process);
         let_go(self.node.get_mut().take(), self.process);
-        let_go(std::mem::take(self.idle.get_mut()), self.process);
+        let_go(std::mem::take(&mut self.connections), self.process);
         let_go(self.inner.get_mut().take(), self.process);
     }
 }
@@ -605,7 +711,37 @@ pub(crate) fn closed(py: Python<'_>) -> PyErr {
     error(py, "ClosedError", "the database is closed; open it again")
 }
 
-fn parse_freshness(given: &Bound<'_, PyAny>) -> PyResult<Freshness> {
+fn await_fresh(py: Python<'_>, connection: &Connection, freshness: Freshness) -> PyResult<Index> {
+    let mut fresh = Box::pin(connection.fresh_async(freshness));
+    let fresh = Bell::new().until(py, None, |context| fresh.as_mut().poll(context))?;
+    fresh.expect("the wait has no limit").or_raise(py)
+}
+
+#[inline]
+pub(crate) fn kind_of_transaction(write: bool, serializable: bool) -> (Access, Isolation) {
+    let access = if write { Access::ReadWrite } else { Access::ReadOnly };
+    let isolation = if serializable { Isolation::Serializable } else { Isolation::Snapshot };
+    (access, isolation)
+}
+
+/// The options of a call, from limits in seconds. Refuses a call from a procedure.
+pub(crate) fn call_options(
+    py: Python<'_>,
+    limit: Option<f64>,
+    run_limit: Option<f64>,
+) -> PyResult<CallOptions> {
+    if procedures::is_one_running() {
+        let message = "a procedure cannot call another one, as all calls wait for it; use its \
+                       function: `f(tx, ...)`";
+        return Err(error(py, "UsageError", message));
+    }
+    let mut options = CallOptions::default();
+    options.limit = limit.map(|limit| limit_of(py, limit)).transpose()?;
+    options.run_limit = run_limit.map(|limit| limit_of(py, limit)).transpose()?;
+    Ok(options)
+}
+
+pub(crate) fn parse_freshness(given: &Bound<'_, PyAny>) -> PyResult<Freshness> {
     if let Ok(index) = given.extract::<u64>() {
         return Ok(Freshness::AtLeast(Index(index)));
     }

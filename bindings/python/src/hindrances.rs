@@ -103,6 +103,15 @@ impl<'a> HeldUp<'a> {
         Ok(())
     }
 
+    /// The exception for the error of a call whose caller has not looked at the leader meanwhile.
+    pub(crate) fn explain(py: Python<'_>, database: &quorate::Database, error: CallError) -> PyErr {
+        let mut held_up = HeldUp::new(database, false);
+        if matches!(error, CallError::InDoubt(_)) && !database.is_guest() {
+            held_up.hindrance = py.detach(|| database.health().hindrance);
+        }
+        held_up.raise(py, error)
+    }
+
     /// The exception for the call's error.
     pub(crate) fn raise(&self, py: Python<'_>, error: CallError) -> PyErr {
         // A guest cannot see the leader's health. It withdraws a call that its node is in doubt of.

@@ -11,11 +11,13 @@
 
 mod ahead;
 mod arrow;
+mod awaited;
 mod backups;
 mod callbacks;
 mod callers;
 mod command;
 mod commits;
+mod connections;
 mod cursor;
 mod database;
 mod errands;
@@ -26,6 +28,7 @@ mod forks;
 mod frames;
 mod guests;
 mod hindrances;
+mod inquiries;
 mod keys;
 mod logs;
 mod members;
@@ -46,8 +49,8 @@ mod sql;
 mod sqlite;
 mod status;
 mod table;
+mod tickets;
 mod transaction;
-mod vacancies;
 mod values;
 mod waiting;
 mod wakeups;
@@ -76,11 +79,15 @@ mod _native {
     #[pymodule_export]
     use super::arrow::{Columns, number_column, plain_column, result_columns};
     #[pymodule_export]
+    use super::awaited::{start_call, start_commit, start_fresh, start_transaction};
+    #[pymodule_export]
     use super::backups::backup_head;
     #[pymodule_export]
     use super::command::command;
     #[pymodule_export]
     use super::commits::CommitHandle;
+    #[pymodule_export]
+    use super::connections::wait_for_connections;
     #[pymodule_export]
     use super::cursor::{Cursor, Rows, Tuples};
     #[pymodule_export]
@@ -108,7 +115,7 @@ mod _native {
     #[pymodule_export]
     use super::slots::{OwnerSlots, Slot, SlotTable};
     #[pymodule_export]
-    use super::sql::{Interrupter, SqlCursor, SqlSession};
+    use super::sql::{SqlCursor, SqlSession, Statement};
     #[pymodule_export]
     use super::sqlite::{
         sqlite_check_name, sqlite_files, sqlite_register, sqlite_remove, sqlite_take_error,
@@ -117,6 +124,8 @@ mod _native {
     use super::status::{StatusServer, serve_status};
     #[pymodule_export]
     use super::table::Table;
+    #[pymodule_export]
+    use super::tickets::Ticket;
     #[pymodule_export]
     use super::transaction::{Committed, Transaction};
     #[pymodule_export]

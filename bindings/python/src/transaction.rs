@@ -21,7 +21,7 @@ use smallvec::SmallVec;
 use crate::callers::is_greenlet;
 use crate::commits::{CommitHandle, Underway};
 use crate::database::Database;
-use crate::errors::{OrRaise, error};
+use crate::errors::{OrRaise, Raise, error};
 use crate::procedures::in_lent;
 use crate::row::{Count, Found, Row, RowClass, View, Written};
 use crate::running::Running;
@@ -331,7 +331,7 @@ impl Transaction {
             if underway.is_done_within(Duration::ZERO) {
                 return underway.wait().or_raise(py);
             }
-            Underway::new(underway).wait(py, None)?.expect("it has no limit").or_raise(py)
+            Underway::new(underway, self.database.get()).finish(py)?.or_raise(py)
         });
         self.give_back(connection); // not earlier: it blocks `close`
         self.ended(py, ended)
@@ -341,8 +341,7 @@ impl Transaction {
     /// commits pending. A transaction begun meanwhile does not see their writes. Wait for them
     /// before closing the database: `committed` and the rows learn the outcome only from that wait.
     ///
-    /// Raises the errors that are known immediately. If too many commits are pending it waits for
-    /// room, some seconds in a cluster, and ignores Ctrl-C meanwhile.
+    /// Raises the errors that are known immediately.
     #[pyo3(signature = (*, everywhere=false, limit=None))]
     fn commit_async(
         slf: &Bound<'_, Self>,
@@ -351,17 +350,10 @@ impl Transaction {
     ) -> PyResult<CommitHandle> {
         let (py, this) = (slf.py(), slf.get());
         let options = commit_options(py, everywhere, limit)?;
-        let (connection, submitted) = this.submit(py, options, Duration::ZERO)?;
-        this.give_back(connection);
-        match submitted {
-            Ok(underway) => {
-                this.end(py, "handed over to be committed");
-                Ok(CommitHandle::new(slf.clone().unbind(), underway))
-            }
-            Err(refused) => {
-                Err(this.ended(py, Err(refused).or_raise(py)).err().expect("it is one"))
-            }
-        }
+        let handle =
+            this.hand_over(py, options, |it| CommitHandle::new(slf.clone().unbind(), it))?;
+        this.end(py, "handed over to be committed");
+        Ok(handle)
     }
 
     /// Ends the transaction and discards its writes.
@@ -607,15 +599,40 @@ impl Transaction {
         }
     }
 
-    /// Submits the commit, and waits at most `limit` for its outcome.
+    /// Submits the commit without waiting for it, and frees the connection once `keep` has the
+    /// commit's handle.
+    pub(crate) fn hand_over<R>(
+        &self,
+        py: Python<'_>,
+        options: CommitOptions,
+        keep: impl FnOnce(quorate::CommitHandle) -> R,
+    ) -> PyResult<R> {
+        let (connection, submitted) = self.submit(py, options, Duration::ZERO)?;
+        let kept = submitted.map(keep);
+        self.give_back(connection);
+        kept.map_err(|refused| self.ended(py, Err(refused.raise(py))).err().expect("it is one"))
+    }
+
+    /// See [`Database::is_commit_brief`].
+    pub(crate) fn is_commit_brief(&self, py: Python<'_>) -> PyResult<bool> {
+        self.database.get().process.check(py)?;
+        let Some(mut state) = self.state.take(py) else { return Ok(true) };
+        // Without a snapshot, and in any other state, the commit fails at once.
+        let State::Running(running) = &mut *state else { return Ok(true) };
+        Ok(resumed(running, |tx| self.database.get().is_commit_brief(tx)).unwrap_or(true))
+    }
+
+    /// Submits the commit, and waits at most `limit` for its outcome. A greenlet does not wait.
     fn submit(
         &self,
         py: Python<'_>,
         mut options: CommitOptions,
         limit: Duration,
     ) -> PyResult<(Connection, Submitted)> {
+        let is_on_hub = !self.is_read_only && self.would_stop_greenlets(py)?;
+        let limit = if is_on_hub { Duration::ZERO } else { limit };
         options.is_awaited = !limit.is_zero();
-        let is_aside = !self.is_read_only && self.would_stop_greenlets(py)?;
+        let is_aside = is_on_hub && !self.is_commit_brief(py)?;
         let mut running = self.leave(py)?;
         let submit = move || {
             let mut submitted = running
@@ -626,7 +643,6 @@ impl Transaction {
             (running.into_owner().into_inner(), submitted)
         };
         if is_aside {
-            // Even submitting may wait: for room among the commits, for a guest's id, for an owner.
             return patiently(py, submit).inspect_err(|_| self.end(py, "ended by an error"));
         }
         Ok(if self.is_read_only { submit() } else { py.detach(submit) })
@@ -764,7 +780,11 @@ fn is_certain(py: Python<'_>, error: &PyErr) -> bool {
     is("CommitError") && !is("InDoubtError") && !is("NotEverywhereError")
 }
 
-fn commit_options(py: Python<'_>, everywhere: bool, limit: Option<f64>) -> PyResult<CommitOptions> {
+pub(crate) fn commit_options(
+    py: Python<'_>,
+    everywhere: bool,
+    limit: Option<f64>,
+) -> PyResult<CommitOptions> {
     let mut options = CommitOptions::default();
     if everywhere {
         options = options.acknowledge(Acknowledge::AllLive);

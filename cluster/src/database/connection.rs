@@ -1,5 +1,6 @@
 //! A connection: one thread's handle for transactions, and for running and stopping the node.
 
+use std::future::poll_fn;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use crate::clients::guest::Guest;
 use crate::error::ClusterError;
 use crate::fresh::{FreshError, Freshness};
 use crate::procedure::{CallError, CallHandle, CallOptions, CallResult};
+use crate::slot::FreshSlot;
 use crate::sweeper::Sweeper;
 
 /// A connection to a [`Database`](crate::Database), from [`connect`](crate::Database::connect). It
@@ -29,6 +31,12 @@ pub struct Connection {
     /// Keeps the disk writer alive as long as this connection can commit.
     _keeper: Option<Arc<Keeper>>,
     route: Route,
+}
+
+/// A request for freshness that was made.
+enum Fresh {
+    Visible(Index),
+    Awaited(Arc<FreshSlot>),
 }
 
 impl Connection {
@@ -222,19 +230,46 @@ impl Connection {
         freshness: Freshness,
         limit: Option<Duration>,
     ) -> Result<Index, FreshError> {
+        match self.start_fresh(freshness, limit)? {
+            Fresh::Visible(index) => Ok(index),
+            Fresh::Awaited(slot) => slot.wait(),
+        }
+    }
+
+    /// As [`Connection::fresh`] without a limit of its own. The request is made at once, and the
+    /// future needs no connection. Blocks only while a node's listener has not started.
+    #[doc(hidden)]
+    pub fn fresh_async(
+        &self,
+        freshness: Freshness,
+    ) -> impl Future<Output = Result<Index, FreshError>> + Send + use<> {
+        let started = self.start_fresh(freshness, None);
+        async move {
+            match started? {
+                Fresh::Visible(index) => Ok(index),
+                Fresh::Awaited(slot) => poll_fn(|context| slot.poll(context)).await,
+            }
+        }
+    }
+
+    fn start_fresh(
+        &self,
+        freshness: Freshness,
+        limit: Option<Duration>,
+    ) -> Result<Fresh, FreshError> {
         let visible = self.engine.database().visible_index();
         match (freshness, &self.node) {
-            (Freshness::Local, _) => Ok(visible),
-            (Freshness::AtLeast(wanted), _) if wanted <= visible => Ok(visible),
-            (_, Some(node)) => node.shared.fresh(freshness, limit),
+            (Freshness::Local, _) => Ok(Fresh::Visible(visible)),
+            (Freshness::AtLeast(wanted), _) if wanted <= visible => Ok(Fresh::Visible(visible)),
+            (_, Some(node)) => node.shared.start_fresh(freshness, limit).map(Fresh::Awaited),
             (_, None) => match (freshness, self.route.guest()) {
                 (Freshness::AtLeast(wanted), Some(Guest { owner: Some(owner), .. })) => {
-                    owner.at_least((wanted, visible), limit)?.wait()
+                    owner.at_least((wanted, visible), limit).map(Fresh::Awaited)
                 }
-                (_, Some(guest)) => guest.desk.fresh(freshness, limit),
+                (_, Some(guest)) => Ok(Fresh::Awaited(guest.desk.fresh(freshness, limit))),
                 // A database alone returns a log index only once it is visible.
                 (Freshness::AtLeast(wanted), _) => Err(FreshError::NotGivenOut { wanted, visible }),
-                _ => Ok(visible),
+                _ => Ok(Fresh::Visible(visible)),
             },
         }
     }

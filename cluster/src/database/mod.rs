@@ -29,7 +29,7 @@ use std::sync::Arc;
 
 use quorate_consensus::Role;
 use quorate_durable::{Fate, Keeper};
-use quorate_engine::{ConnectError, Error, Outcome, Transaction, TransactionId};
+use quorate_engine::{ConnectError, Error, Outcome, Statistics, Transaction, TransactionId};
 use quorate_forks::Thread;
 
 use crate::clients::guest::{Guest, UNNAMED};
@@ -266,25 +266,29 @@ impl Database {
     /// of all nodes.
     pub fn health(&self) -> NodeHealth {
         let own = self.cluster_status().and_then(|status| status.health().cloned());
-        own.unwrap_or_else(|| {
-            let storage = match self.keeper().map(Keeper::trouble) {
-                None => StorageState::Memory,
-                Some(None) => StorageState::Ok,
-                Some(Some(reason)) => StorageState::Stuck { since_unix_ms: None, reason },
-            };
-            let mut health = NodeHealth::alone(self.name(), &self.statistics(), storage);
-            if let Some(inspector) = &self.inspector {
-                inspector.inspect();
-                inspector.describe(&mut health);
-            }
-            if let Some(guest) = self.guest_status() {
-                (health.role, health.ready) = (Role::Follower, guest.problem.is_none());
-            } else if self.node().is_ok() {
-                // A node that has left the list, or whose listener has panicked.
-                (health.phase, health.role, health.ready) = (Phase::Ended, Role::Follower, false);
-            }
-            health
-        })
+        own.unwrap_or_else(|| self.health_from(&self.statistics()))
+    }
+
+    /// The health as far as it is known without asking a listener or an owner.
+    #[doc(hidden)]
+    pub fn health_from(&self, statistics: &Statistics) -> NodeHealth {
+        let storage = match self.keeper().map(Keeper::trouble) {
+            None => StorageState::Memory,
+            Some(None) => StorageState::Ok,
+            Some(Some(reason)) => StorageState::Stuck { since_unix_ms: None, reason },
+        };
+        let mut health = NodeHealth::alone(self.name(), statistics, storage);
+        if let Some(inspector) = &self.inspector {
+            inspector.inspect();
+            inspector.describe(&mut health);
+        }
+        if let Some(guest) = self.guest_status() {
+            (health.role, health.ready) = (Role::Follower, guest.problem.is_none());
+        } else if self.node().is_ok() {
+            // A node that has left the list, or whose listener has panicked.
+            (health.phase, health.role, health.ready) = (Phase::Ended, Role::Follower, false);
+        }
+        health
     }
 
     /// The key of its data directory.

@@ -97,6 +97,12 @@ impl<T> Slot<T> {
         self.state.lock().answer.take()
     }
 
+    /// The answer, if it is there. Otherwise the task is woken when it comes.
+    pub(crate) fn poll(&self, context: &task::Context<'_>) -> task::Poll<T> {
+        let _dropped_unlocked = self.state.lock().task.replace(context.waker().clone());
+        self.try_wait().map_or(task::Poll::Pending, task::Poll::Ready)
+    }
+
     /// The answer, if it comes in time.
     pub(crate) fn wait_for(&self, limit: Duration) -> Option<T> {
         self.cohort.sleep(|| self.is_filled(), Some(limit));

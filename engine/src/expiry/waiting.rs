@@ -51,6 +51,17 @@ impl Account {
 }
 
 impl Shared {
+    /// True if [`Shared::await_sweeps`] may delay a commit of about this size.
+    pub(crate) fn may_await_sweeps(&self, kind: Kind, inserts: usize, bytes: usize) -> bool {
+        let Some(time) = self.expiry.timekeeper.get() else { return false };
+        let is_local = kind == Kind::Local;
+        let account = &self.expiry.accounts[usize::from(is_local)];
+        // Index entries take room too.
+        let lacks_room = 2 * bytes as i64 > account.free_bytes.load(Relaxed);
+        let owes = 2 * inserts as i64 > account.credit.load(Relaxed);
+        (owes || lacks_room) && self.is_sweeping_behind(time.now_ns(is_local), is_local, lacks_room)
+    }
+
     /// Delays a commit with these inserts and this growth, by half of its `limit` at most.
     pub(crate) fn await_sweeps(
         &self,
@@ -75,11 +86,7 @@ impl Shared {
             if lacks_room {
                 self.expiry.pauses.end_all();
             }
-            let (now_ns, mut backlogs) = (time.now_ns(is_local), self.backlogs());
-            backlogs
-                .retain(|it| it.is_local == is_local && !it.is_paused && it.has_work(Some(now_ns)));
-            let is_far = |it: &Backlog| it.surplus > SURPLUS_MAX || it.lag_ms(now_ns) > LAG_MAX_MS;
-            let waits = backlogs.iter().any(|it| lacks_room || is_far(it))
+            let waits = self.is_sweeping_behind(time.now_ns(is_local), is_local, lacks_room)
                 && !account.is_stalled.load(Relaxed)
                 && time.hurry(is_local);
             if !waits {
@@ -97,5 +104,13 @@ impl Shared {
             }
             std::thread::park_timeout(PAUSE);
         }
+    }
+
+    /// True if a class is far behind, or has anything due while a commit lacks room.
+    fn is_sweeping_behind(&self, now_ns: i64, is_local: bool, lacks_room: bool) -> bool {
+        let mut backlogs = self.backlogs();
+        backlogs.retain(|it| it.is_local == is_local && !it.is_paused && it.has_work(Some(now_ns)));
+        let is_far = |it: &Backlog| it.surplus > SURPLUS_MAX || it.lag_ms(now_ns) > LAG_MAX_MS;
+        backlogs.iter().any(|it| lacks_room || is_far(it))
     }
 }

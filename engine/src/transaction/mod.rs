@@ -36,6 +36,7 @@ mod ascending;
 mod autoid;
 mod batch;
 mod changes;
+mod effort;
 mod handle;
 mod listed;
 mod load;

@@ -47,8 +47,9 @@ const UNOPTIMISED_ARROW: &[&str] = &[
 pub(crate) const PIP_INSTALL: &[&str] = &["install", "--quiet", "--no-compile"];
 
 /// The programs of `benches/` that `bench NAME` runs.
-const BENCHES: &[&str] =
-    &["commits", "compare", "frames", "objects", "oltp", "recipes", "sql", "tpch"];
+const BENCHES: &[&str] = &[
+    "clients", "commits", "compare", "frames", "objects", "oltp", "recipes", "sql", "tpch", "web",
+];
 
 /// Runs the tests: with `shipped` on the package as users have it, with `newest` under other
 /// Pythons. `bench` runs the comparison with the alternatives in Python. Other arguments go to
@@ -94,7 +95,7 @@ fn bench(tools: &Environment, args: &[String]) -> Result<(), String> {
     }
     tools.run("maturin", &develop("shipped"))?;
     tools.run("pip", &["install", "--quiet", "-r", "../../benches/manual/requirements.txt"])?;
-    if name == "compare" {
+    if name == "compare" || name == "clients" {
         tools::REDIS.want();
     } else if name == "recipes" {
         tools::ZOOKEEPER.want();
@@ -102,6 +103,14 @@ fn bench(tools: &Environment, args: &[String]) -> Result<(), String> {
         let package = ["--package", "quorate-benches", "--bin", "bench"];
         process::run(process::cargo(&["build", "--profile", "shipped"]).args(package))?;
         args.insert(0, "../../target/shipped/bench");
+    } else if name == "web" {
+        build_helpers()?;
+        args.insert(0, "../../target/debug/examples/judge_history");
+    }
+    if name == "clients" || name == "web" {
+        let package = ["--package", "quorate-cli"];
+        process::run(process::cargo(&["build", "--profile", "shipped"]).args(package))?;
+        args.extend(["--command", "../../target/shipped/quorate"]);
     }
     tools.run("python", &[&[format!("benches/{name}.py").as_str()], &args[..]].concat())
 }

@@ -2,6 +2,8 @@
 
 #include "common.h"
 
+#include <sys/epoll.h>
+
 static const char *here, *there;
 static quorate_db *db;
 
@@ -135,6 +137,40 @@ static void tickets(void) {
     OK(quorate_ticket_free(all[0]));
     MISUSE(quorate_ticket_wait(all[0], 0, NULL));
     EQUAL(count_of(db = opened(OPTIONS(NODE, "folder", "data"))), 20);
+    OK(quorate_close(db));
+}
+
+static void tickets_in_epoll(void) {
+    quorate_con *con = connected(db = opened(OPTIONS(NODE, "folder", "data")));
+    int poller = epoll_create1(0), fd, again;
+    for (int at = 0; at < 50; at++) {
+        quorate_ticket *ticket;
+        OK(quorate_begin(con, QUORATE_WRITE));
+        OK(at ? insert(con, at, "") : 0); // one has its result before it has a descriptor
+        OK(quorate_commit_async(con, 0, 0, &ticket));
+        MISUSE(quorate_ticket_fd(ticket, NULL));
+        OK(quorate_ticket_fd(ticket, &fd));
+        OK(quorate_ticket_fd(ticket, &again));
+        EQUAL(again, fd);
+        struct epoll_event event = {.events = EPOLLIN, .data.ptr = ticket};
+        OK(epoll_ctl(poller, EPOLL_CTL_ADD, fd, &event));
+    }
+    for (int left = 50; left > 0;) {
+        struct epoll_event event;
+        EQUAL(epoll_wait(poller, &event, 1, 60000), 1);
+        int result = quorate_ticket_wait(event.data.ptr, 0, NULL);
+        if (result == QUORATE_PENDING) continue;
+        OK(result);
+        OK(quorate_ticket_fd(event.data.ptr, &fd));
+        OK(epoll_ctl(poller, EPOLL_CTL_DEL, fd, NULL));
+        OK(quorate_ticket_free(event.data.ptr));
+        MISUSE(quorate_ticket_fd(event.data.ptr, &fd));
+        EQUAL(fd, -1);
+        left--;
+    }
+    EQUAL(count_of(db), 49);
+    OK(close(poller));
+    OK(quorate_disconnect(con));
     OK(quorate_close(db));
 }
 
@@ -426,6 +462,7 @@ int main(int argc, char **argv) {
     CASE(opening);
     CASE(backups);
     CASE(tickets);
+    CASE(tickets_in_epoll);
     CASE(close_under_way);
     CASE(undone_insert);
     CASE(descriptor);

@@ -1,9 +1,9 @@
-"""Lets event loops await blocking calls, bells and changes of records.
+"""Lets event loops await tickets, blocking calls, bells and changes of records.
 
 ::
 
-    a task -- call() ----------------> Threads, one for each call --> call_soon_threadsafe
-    a task -- next(), until_rung() --> a thread of the library -----> the loop's descriptor
+    a task -- redeem(), next(), until_rung() --> a thread of the library --> the loop's descriptor
+    a task -- call() --------------------------> Threads ------------------> call_soon_threadsafe
 
 The loop's own executor is never used: it has few threads, and the rest of the program needs them.
 """
@@ -24,7 +24,7 @@ from functools import partial
 from typing import Any, ParamSpec, TypeVar
 
 from . import _forks
-from ._native import Bell, Change, Events, ReadyQueue, Transaction, forked
+from ._native import Bell, Change, Events, ReadyQueue, Ticket, forked, wait_for_connections
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -32,15 +32,26 @@ T = TypeVar("T")
 #: How long an idle thread waits for the next call, seconds.
 _REST = 10.0
 
+#: A thrifty pool with a queue grows if its threads finish fewer calls each in so many seconds.
+_PACE_CALLS = 10
+_PACE_SECONDS = 0.02
+
 
 class Threads:
     """Threads for blocking calls: one per call, at most ``most`` at a time. Without ``most`` no
     call is queued, so calls that wait for each other, as the nodes of a cluster do, cannot
-    deadlock."""
+    deadlock.
 
-    def __init__(self, most: int | None = None) -> None:
+    A thrifty pool is for calls that are mostly short. It queues them for one thread, and starts
+    another only in ``keep_pace``.
+    """
+
+    def __init__(self, most: int | None = None, *, is_thrifty: bool = False) -> None:
         _forks.notice()
         self._most = most
+        self.is_thrifty = is_thrifty
+        #: How many calls its threads have taken from the queue.
+        self.taken = 0
         self.forget()
         _threads.add(self)
 
@@ -57,20 +68,42 @@ class Threads:
             self._waiting.append(work)
             if self._idle >= len(self._waiting):
                 return self._changed.notify()
-            if self._count == self._most:
+            if self._count == self._most or self.is_thrifty and self._count > 0:
                 return None
             self._count += 1
         try:
-            threading.Thread(target=self._serve, name="quorate-call", daemon=True).start()
-        except RuntimeError:  # the system's limit of threads
+            self._start_thread()
+        except RuntimeError:
             with self._changed:
-                self._count -= 1
                 if self._count == 0:
                     self._waiting.remove(work)
                     raise
         return None
 
+    def keep_pace(self, taken_before: int) -> bool:
+        """Starts a thread if the queue has moved too slowly. False once the queue is empty."""
+        with self._changed:
+            if not self._waiting:
+                return False
+            is_slow = self.taken - taken_before < _PACE_CALLS * self._count
+            if not is_slow or self._idle > 0 or self._count == self._most:
+                return True
+            self._count += 1
+        with contextlib.suppress(RuntimeError):  # the other threads go on
+            self._start_thread()
+        return True
+
+    def _start_thread(self) -> None:
+        """Starts a thread that is counted already."""
+        try:
+            threading.Thread(target=self._serve, name="quorate-call", daemon=True).start()
+        except RuntimeError:  # the system's limit of threads
+            with self._changed:
+                self._count -= 1
+            raise
+
     def _serve(self) -> None:
+        wait_for_connections()
         while True:
             with self._changed:
                 self._idle += 1
@@ -80,6 +113,7 @@ class Threads:
                     self._count -= 1
                     return
                 work = self._waiting.popleft()
+                self.taken += 1
             work()
             del work  # release its references before this thread waits
 
@@ -117,22 +151,31 @@ class Loop:
         self._depth = forked()
         self._ready = ReadyQueue()
         self._numbers = itertools.count()
-        #: Tasks that wait for a change or a bell, by their numbers.
+        #: Tasks that wait for a ticket, a change or a bell, by their numbers.
         self._listening: dict[int, asyncio.Future[None]] = {}
         #: Unfinished calls, including those that no task awaits any more.
         self._underway: set[asyncio.Future[None]] = set()
         self._end: AsyncGenerator[None, None] | None = None
+        #: The thrifty pools whose queues a timer watches.
+        self._paced: set[Threads] = set()
 
     async def call(
         self, threads: Threads, work: Callable[P, T], *args: P.args, **named: P.kwargs
     ) -> T:
         """Runs ``work`` in a thread and returns its result. Cancelling does not stop it."""
+        return await (await self._start(threads, partial(work, *args, **named)))
+
+    async def leave(self, threads: Threads, work: Callable[[], object]) -> None:
+        """Starts ``work`` in a thread and drops its outcome. This never suspends the task."""
+        (await self._start(threads, work)).cancel()
+
+    async def _start(self, threads: Threads, work: Callable[[], T]) -> asyncio.Future[T]:
         if self._end is None:
             self._end = self._until_the_end()
             await anext(self._end)
         answer: asyncio.Future[T] = self._loop.create_future()
         ended: asyncio.Future[None] = self._loop.create_future()
-        bound = partial(contextvars.copy_context().run, work, *args, **named)
+        bound = partial(contextvars.copy_context().run, work)
 
         def run() -> None:
             settle = partial(_settle, answer, ended, *_outcome(bound))
@@ -146,7 +189,18 @@ class Loop:
         except RuntimeError:
             ended.cancel()
             raise
-        return await answer
+        if threads.is_thrifty and threads not in self._paced:
+            self._watch_pace(threads)
+        return answer
+
+    def _watch_pace(self, threads: Threads) -> None:
+        self._paced.add(threads)
+        self._loop.call_later(_PACE_SECONDS, self._check_pace, threads, threads.taken)
+
+    def _check_pace(self, threads: Threads, taken_before: int) -> None:
+        self._paced.remove(threads)
+        if threads.keep_pace(taken_before):
+            self._watch_pace(threads)
 
     async def _until_the_end(self) -> AsyncGenerator[None, None]:
         """A loop that shuts down cleanly, as with ``asyncio.run``, closes its generators. This one
@@ -156,6 +210,13 @@ class Loop:
         finally:
             while self._underway:
                 await asyncio.wait(self._underway)
+
+    async def redeem(self, ticket: Ticket[T], seconds: float = math.inf) -> T:
+        """The ticket's outcome. Asks when it is woken, and also after so many seconds."""
+        number = next(self._numbers)
+        while (outcome := ticket.poll(self._ready, number)) is None:
+            await self._until_ready(number, seconds)
+        return outcome
 
     async def next(self, events: Events) -> Change | None:
         """The next change, or None at the end of the feed. Cancelling loses no change."""
@@ -219,9 +280,8 @@ def _settle(
 ) -> None:
     ended.set_result(None)
     if answer.done():  # it was cancelled
-        if isinstance(value, Transaction) and value.is_open:
-            value.rollback()
-    elif error is None:
+        return
+    if error is None:
         answer.set_result(value)
     else:
         answer.set_exception(error)

@@ -8,7 +8,18 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from os import PathLike
 from types import TracebackType
-from typing import Any, Literal, Protocol, Self, TypeAlias, final, overload, type_check_only
+from typing import (
+    Any,
+    Generic,
+    Literal,
+    Protocol,
+    Self,
+    TypeAlias,
+    TypeVar,
+    final,
+    overload,
+    type_check_only,
+)
 
 from typing_extensions import disjoint_base
 
@@ -111,10 +122,38 @@ _Answer: TypeAlias = tuple[
     tuple[str, ...], tuple[str | None, ...], list[tuple[Any, ...]], int | None, Any
 ]
 
+_Outcome = TypeVar("_Outcome", covariant=True)
+
 @final
-class Interrupter:
-    def __new__(cls) -> Interrupter: ...
+class Ticket(Generic[_Outcome]):
+    def poll(self, queue: ReadyQueue, token: int) -> _Outcome | None: ...
+    def wait(self) -> _Outcome: ...
+    def discard(self) -> None: ...
+
+def start_commit(
+    transaction: Transaction, may_block: bool, everywhere: bool = False, limit: float | None = None
+) -> Ticket[Committed] | None: ...
+def start_call(
+    database: Database,
+    name: str,
+    arguments: bytes,
+    limit: float | None = None,
+    run_limit: float | None = None,
+) -> Ticket[bytes | Literal[False]] | None: ...
+def start_fresh(database: Database, freshness: str | int) -> Ticket[int]: ...
+def start_transaction(
+    database: Database, write: bool, serializable: bool
+) -> Ticket[Transaction]: ...
+def wait_for_connections() -> None: ...
+
+@final
+class Statement:
+    def __new__(cls, database: Database, text: str, parameters: object) -> Statement: ...
     def interrupt(self) -> None: ...
+    def start(
+        self, may_block: bool
+    ) -> Ticket[_Answer | Literal[False]] | _Answer | Literal[False] | None: ...
+    def finish(self) -> _Answer: ...
 
 @disjoint_base
 class SqlCursor:
@@ -193,13 +232,11 @@ class Database:
     def detach(self) -> None: ...
     def close(self) -> None: ...
     def outcome(self, transaction_id: str) -> tuple[str, int | None]: ...
-    def status(self) -> Status | None: ...
-    def health(self) -> Health: ...
+    def status(self, promptly: bool = False) -> Status | None: ...
+    def health(self, promptly: bool = False) -> Health: ...
     def guest_status(self) -> GuestStatus | None: ...
-    def sql(
-        self, statement: str, parameters: object, interrupter: Interrupter | None = None
-    ) -> _Answer: ...
-    def statistics(self) -> Statistics: ...
+    def sql(self, statement: str, parameters: object) -> _Answer: ...
+    def statistics(self, promptly: bool = False) -> Statistics: ...
     def backup(
         self, path: str | PathLike[str], since: int | None = None, key: object = None
     ) -> int: ...
@@ -216,10 +253,22 @@ class Database:
         max_bytes: int | None = None,
         withdraws: bool = False,
     ) -> bytes: ...
+    @property
+    def runs_procedures_in_place(self) -> bool: ...
     def is_leader_hindered(self) -> bool: ...
+    @overload
     def subscribe(
         self, *classes: str, kinds: list[str] | None = None, fields: list[str] | None = None
     ) -> Events: ...
+    @overload
+    def subscribe(
+        self,
+        *classes: str,
+        kinds: list[str] | None = None,
+        fields: list[str] | None = None,
+        promptly: bool = False,
+    ) -> Events | None: ...
+    def may_have_changed(self, index: int) -> bool: ...
 
 @final
 class Committed:
@@ -319,8 +368,7 @@ class Transaction:
         them before closing the database: `committed` and the rows learn the outcome only from
         that wait.
 
-        Raises the errors that are known immediately. If too many commits are pending it waits
-        for room, some seconds in a cluster, and ignores Ctrl-C meanwhile.
+        Raises the errors that are known immediately.
         """
     def rollback(self) -> None:
         """Ends the transaction and discards its writes."""

@@ -1,7 +1,7 @@
 """Databases in asyncio programs.
 
-Reading and writing records takes microseconds and is done in place. A call that can wait for other
-nodes or for a disk runs in one of this package's threads, and is awaited::
+Reading and writing records takes microseconds and is done in place. A commit, a call or a fresh
+read is awaited on the event loop, and needs no thread::
 
     db = await quorate.aio.open("demo", schema, cluster=cluster)
     async with db.transaction() as tx:
@@ -16,13 +16,14 @@ from __future__ import annotations
 import asyncio
 import os
 import threading
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
+from contextlib import AbstractAsyncContextManager
 from functools import partial
-from types import TracebackType
 from typing import Any, TypedDict, TypeVar, Unpack
 
-from . import _database, _native, zookeeper
+from . import _database, zookeeper
+from ._aio.changes import Changes
+from ._aio.jobs import Call, Run, Sql
 from ._aio.recipes import (
     Barrier,
     Counter,
@@ -34,10 +35,11 @@ from ._aio.recipes import (
     Queue,
     Semaphore,
 )
+from ._aio.requests import Block, Requests
 from ._aio.sessions import Session, Watch
 from ._database import Cluster
 from ._loops import Threads, here
-from ._native import Canceller, Change, Committed, Dictionary, Events, StatusServer, Transaction
+from ._native import Canceller, Change, Committed, Dictionary, StatusServer, Transaction
 from ._results import Result
 from ._statements import Parameters
 from .options import (
@@ -76,34 +78,11 @@ __all__ = [
 
 T = TypeVar("T")
 
-#: Unlimited threads: for calls that may wait for each other, and for commits, which already hold a
-#: connection.
+#: Unlimited threads, for rare calls that may wait for each other.
 _patient = Threads()
-
-#: How many calls that need a connection of their own run at once on one database.
-_CALLS = 32
-
-#: Other tasks get a turn after this many changes without a wait.
-_AT_ONCE = 64
 
 
 # The keywords of the blocking calls, which keep the defaults.
-class _Begin(TypedDict, total=False):
-    write: bool
-    serializable: bool
-    freshness: str | int | None
-
-
-class _Run(TypedDict, total=False):
-    serializable: bool
-    attempts: int
-
-
-class _Limits(TypedDict, total=False):
-    limit: float | None
-    run_limit: float | None
-
-
 class _ServeStatus(TypedDict, total=False):
     insecure: bool
     host_names: str | Iterable[str]
@@ -127,53 +106,55 @@ class Database:
 
     def __init__(self, blocking: _database.Database) -> None:
         self.blocking = blocking
-        self._calls = Threads(_CALLS)
+        self._requests = Requests(blocking)
 
-    def _must_attach(self) -> bool:
-        """True before a forked child's first call, which waits for the owner."""
-        return self.blocking._objects.link.depth != _native.forked()
-
-    @asynccontextmanager
-    async def transaction(self, **options: Unpack[_Begin]) -> AsyncIterator[Transaction]:
+    def transaction(
+        self,
+        *,
+        write: bool = True,
+        serializable: bool = False,
+        freshness: str | int | None = None,
+    ) -> AbstractAsyncContextManager[Transaction, None]:
         """As ``quorate.Database.transaction``, for ``async with`` only. If it is cancelled while it
-        commits, the commit goes on: ``tx.committed`` shows the outcome later."""
-        if options.get("freshness") is None and not self._must_attach():
-            tx = self.blocking.transaction(**options)
-        else:
-            tx = await here().call(self._calls, self.blocking.transaction, **options)
-        try:
-            yield tx
-        except BaseException:
-            if tx.is_open:
-                tx.rollback()
-            raise
-        if not tx.is_open:
-            return
-        try:
-            await here().call(_patient, tx.commit)
-        except asyncio.CancelledError as cancelled:
-            cancelled.add_note("the commit goes on; the transaction's `committed` tells if it did")
-            raise
+        commits, the commit goes on: ``tx.committed`` shows the outcome later.
 
-    async def run(self, body: Callable[[Transaction], T], **options: Unpack[_Run]) -> T:
-        """As ``quorate.Database.run``; ``body`` runs in another thread."""
-        return await here().call(self._calls, lambda: self.blocking.run(body, **options))
+        While ``max_connections`` transactions are open it waits, and raises ``BusyError`` if none
+        of them ends within ten seconds.
+        """
+        block = Block()
+        block.requests = self._requests
+        block.write = write
+        block.serializable = serializable
+        block.freshness = freshness
+        block.tx = None
+        return block
+
+    async def run(
+        self, body: Callable[[Transaction], T], *, serializable: bool = False, attempts: int = 100
+    ) -> T:
+        """As ``quorate.Database.run``. ``body`` runs in another thread, so it may block. Short
+        bodies share one thread, and their commits are awaited on the loop."""
+        job = Run(self.blocking, body, serializable, attempts)
+        return await self._requests.finish(job, self._requests.waits)
 
     async def sql(self, statement: str, parameters: Parameters | None = None) -> Result:
         """As ``quorate.Database.sql``. If it is cancelled, a long statement ends and changes
         nothing; a short one, or one whose commit has begun, goes on."""
-        if self._must_attach():
-            await here().call(self._calls, self.blocking._objects.own_link)
-        interrupter, run = _native.Interrupter(), self.blocking._native.sql
-        try:
-            return Result(*await here().call(self._calls, run, statement, parameters, interrupter))
-        except asyncio.CancelledError:
-            interrupter.interrupt()
-            raise
+        job = Sql(await self._requests.native(), statement, parameters)
+        return await self._requests.finish(job, self._requests.waits)
 
-    async def call(self, procedure: str, *arguments: Any, **limits: Unpack[_Limits]) -> Any:
+    async def call(
+        self,
+        procedure: str,
+        *arguments: Any,
+        limit: float | None = None,
+        run_limit: float | None = None,
+    ) -> Any:
         """As ``quorate.Database.call``."""
-        return await here().call(self._calls, self.blocking.call, procedure, *arguments, **limits)
+        requests = self._requests
+        native = await requests.native()
+        threads = requests.procedures if native.runs_procedures_in_place else requests.waits
+        return await requests.finish(Call(native, procedure, arguments, limit, run_limit), threads)
 
     def changes(
         self,
@@ -187,8 +168,9 @@ class Database:
         A subscriber needs no thread, and no commit waits for it. A subscriber that is too slow gets
         a ``LaggedError`` in place of the missed changes. Later changes are complete again, so it
         may reread the data and go on with the same iterator. A cancelled step loses nothing.
+        In a worker whose owner is stalled, the first step may raise that error too.
         """
-        return _Changes(partial(self.blocking.subscribe, *classes, kinds=kinds, fields=fields))
+        return Changes(self._requests, classes, kinds, fields)
 
     @property
     def name(self) -> str:
@@ -201,12 +183,14 @@ class Database:
         return self.blocking.index
 
     def status(self) -> Status | None:
-        """The cluster's state as this node sees it; None without a cluster."""
-        return self.blocking.status()
+        """The cluster's state as this node sees it; None without a cluster. A worker waits a tenth
+        of a second for its owner at most, and then gives None too."""
+        return self.blocking._native.status(promptly=True)
 
     def health(self) -> Health:
-        """As ``quorate.Database.health``."""
-        return self.blocking.health()
+        """As ``quorate.Database.health``. If the owner of a worker does not answer within a tenth
+        of a second, this is the worker's own view."""
+        return self.blocking._native.health(promptly=True)
 
     def guest_status(self) -> GuestStatus | None:
         """As ``quorate.Database.guest_status``."""
@@ -223,14 +207,15 @@ class Database:
         return await here().call(_patient, self.blocking.serve_status, address, **options)
 
     def statistics(self) -> Statistics:
-        """The database's counters and sizes."""
-        return self.blocking.statistics()
+        """The database's counters and sizes. If the owner of a worker does not answer within a
+        tenth of a second, the figures that only it has are those of its last answer."""
+        return self.blocking._native.statistics(promptly=True)
 
     async def commit(
         self, tx: Transaction, *, everywhere: bool = False, limit: float | None = None
     ) -> Committed:
         """As ``tx.commit``. Unlike ``async with`` it takes arguments and returns the result."""
-        return await here().call(_patient, tx.commit, everywhere=everywhere, limit=limit)
+        return await self._requests.commit(tx, everywhere, limit)
 
     async def session(self, **options: Unpack[SessionOptions]) -> zookeeper.Session:
         """As ``quorate.Database.session``. Its calls block; ``Session(await db.session())`` has
@@ -317,52 +302,6 @@ class Database:
         await self.close()
 
 
-class _Changes(AsyncGenerator[Change, None]):
-    """An iterator that goes on after an error or a cancelled step, as a generator would not."""
-
-    def __init__(self, subscribe: Callable[[], Events]) -> None:
-        self._subscribe = subscribe
-        self._events: Events | None = None
-        self._is_over = self._is_waited_for = False
-        self._at_once = 0
-
-    async def asend(self, value: None) -> Change:
-        self._refuse_a_second_task()
-        if self._is_over:
-            raise StopAsyncIteration
-        if self._events is None:
-            self._events = self._subscribe()
-        self._is_waited_for = True
-        try:
-            self._at_once += 1
-            if self._at_once % _AT_ONCE == 0:
-                await asyncio.sleep(0)
-            change = await here().next(self._events)
-        finally:
-            self._is_waited_for = False
-        if change is None:
-            self._is_over = True
-            raise StopAsyncIteration
-        return change
-
-    def _refuse_a_second_task(self) -> None:
-        if self._is_waited_for:  # a generator raises that, too
-            raise RuntimeError("another task waits for these changes; call changes() for each task")
-
-    async def athrow(
-        self,
-        typ: type[BaseException] | BaseException,
-        val: BaseException | object = None,
-        tb: TracebackType | None = None,
-    ) -> Change:
-        """Ends the iteration, as ``aclose()`` does."""
-        self._refuse_a_second_task()
-        self._is_over, self._events = True, None
-        error = typ if isinstance(typ, BaseException) else typ() if val is None else val
-        assert isinstance(error, BaseException)
-        raise error.with_traceback(tb)
-
-
 async def open(
     name: str,
     schema: str | Dictionary | os.PathLike[str],
@@ -418,7 +357,12 @@ async def visit(address: str, **options: Unpack[VisitOptions]) -> Database:
 async def attach(name: str, **options: Unpack[AttachOptions]) -> Database:
     """As ``quorate.attach``. If it is cancelled, it no longer waits for the owner."""
     over = threading.Event()
-    attaches = partial(_database.attach_unless, over.is_set, name, options)
+
+    def attaches() -> _database.Database:
+        worker = _database.attach_unless(over.is_set, name, options)
+        worker.statistics()  # the figures to report if the owner stalls later
+        return worker
+
     try:
         return Database(await here().call(_patient, attaches))
     finally:

@@ -5,9 +5,10 @@
 //! * a statement, and a transaction between statements, holds one of the database's connections as
 //!   a token. `close` is refused meanwhile, as it is during any other transaction;
 //! * a session is taken from its place only with a token, and is back before the token is. So a
-//!   `close` that succeeds finds every session, and ends it.
+//!   `close` that succeeds finds every session, and ends it. A ticket counts as a token.
 
 mod cursor;
+mod deferred;
 mod errors;
 mod running;
 mod session;
@@ -21,13 +22,14 @@ use pyo3::sync::PyOnceLock;
 use quorate::forks::locks::Mutex;
 
 pub(crate) use self::cursor::SqlCursor;
-pub(crate) use self::running::Interrupter;
+pub(crate) use self::deferred::Statement;
 use self::running::{Job, Watched};
 use self::session::Held;
 pub(crate) use self::session::SqlSession;
 use self::shape::Kind;
 pub(crate) use self::values::Answer;
 use self::values::Given;
+use crate::callers::is_greenlet;
 use crate::database::Database;
 use crate::errors::error;
 use crate::procedures::is_one_running;
@@ -72,14 +74,21 @@ impl Sessions {
 
 /// Runs one statement as a transaction of its own, on a session of the pool.
 pub(crate) fn run_pooled<'py>(
-    database: &Database,
+    database: &Bound<'py, Database>,
     statement: &str,
     parameters: &Bound<'py, PyAny>,
-    interrupter: Option<Interrupter>,
 ) -> PyResult<Answer<'py>> {
     let py = parameters.py();
-    let given = Given::new(parameters)?;
-    let job = Job { statement, given, interrupter, is_pooled: true, most: None };
+    if database.get().has_slow_commits && is_greenlet(py)? {
+        return deferred::run_on_hub(database, statement, parameters);
+    }
+    let job = Job { statement, given: Given::new(parameters)?, is_pooled: true, ..Job::default() };
+    run_job(py, database.get(), job)
+}
+
+#[inline]
+fn run_job<'py>(py: Python<'py>, database: &Database, job: Job<'_>) -> PyResult<Answer<'py>> {
+    let statement = job.statement;
     let token = database.take(py)?;
     let outcome = database.sessions.lend(|place| {
         let shape = Watched::at(py, database, place)?.compile(py, statement)?;

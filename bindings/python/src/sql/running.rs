@@ -3,7 +3,8 @@
 //! A statement runs in the caller's thread, and without the interpreter unless it is brief. In the
 //! main thread, the only one that Python gives signals to, SQLite's progress callback and the wait
 //! for a commit look for them. Other waits for a cluster cannot, so the main thread hands such a
-//! statement to a helper thread, and looks for signals meanwhile. A greenlet hands over every one.
+//! statement to a helper thread, and looks for signals meanwhile. A greenlet hands over every one
+//! that [`deferred`](super::deferred) does not run.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,25 +27,18 @@ use crate::waiting::PATIENCE;
 /// How long an interrupted caller waits for the helper, so that it can say how the statement ended.
 const GRACE: Duration = Duration::from_millis(250);
 const COMPLETED: &str = "the statement was completed all the same";
+pub(super) const COMMIT_GOES_ON: &str =
+    "the commit goes on, and may succeed; look for what it wrote";
 
 /// Ends one statement from another thread, also if that begins only later.
-#[pyclass(frozen, module = "quorate._native")]
 #[derive(Clone, Default)]
-pub(crate) struct Interrupter(Arc<AtomicBool>);
+pub(super) struct Interrupter(Arc<AtomicBool>);
 
-#[pymethods]
 impl Interrupter {
-    #[new]
-    fn new() -> Interrupter {
-        Interrupter::default()
-    }
-
-    fn interrupt(&self) {
+    pub(super) fn interrupt(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
-}
 
-impl Interrupter {
     fn is_asked(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
@@ -154,8 +148,7 @@ fn by_helper(
         Err(raised) => {
             interrupter.interrupt();
             let Ok(Some(ended)) = errand.wait_until(py, Some(Instant::now() + GRACE)) else {
-                raised
-                    .add_note(py, "the commit goes on, and may succeed; look for what it wrote")?;
+                raised.add_note(py, COMMIT_GOES_ON)?;
                 return Err(raised);
             };
             (ended, Some(raised))

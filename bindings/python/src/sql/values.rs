@@ -28,7 +28,7 @@ pub(crate) type Answer<'py> =
     (Bound<'py, PyTuple>, Bound<'py, PyTuple>, Bound<'py, PyList>, Option<u64>, Option<i64>);
 
 /// Parameters that need no interpreter any more.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Given {
     pub(super) values: Vec<SqlValue<'static>>,
     /// The name of each value, unless they go by position.

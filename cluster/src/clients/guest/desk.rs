@@ -21,7 +21,7 @@ use super::question::{Question, Reply};
 use super::{GuestError, GuestOptions, GuestStatus};
 use crate::cancel::Canceller;
 use crate::error::{OutcomeError, RejectReason};
-use crate::fresh::{FreshError, Freshness};
+use crate::fresh::Freshness;
 use crate::limits::{LIMIT_MAX, WRITE_SET_BYTES_MAX};
 use crate::procedure::{Budget, CallError, CallHandle, CallRequest, ClientId, QueueId};
 use crate::slot::{FreshSlot, Slot};
@@ -175,11 +175,7 @@ impl Desk {
     }
 
     /// See [`Connection::fresh`](crate::Connection::fresh).
-    pub(crate) fn fresh(
-        &self,
-        freshness: Freshness,
-        limit: Option<Duration>,
-    ) -> Result<Index, FreshError> {
+    pub(crate) fn fresh(&self, freshness: Freshness, limit: Option<Duration>) -> Arc<FreshSlot> {
         let limit = limit.unwrap_or(self.timeout).min(LIMIT_MAX);
         let (limit_ms, slot) = (millis(limit), Slot::new());
         let reply = Reply::Fresh { limit_ms, slot: Arc::clone(&slot) };
@@ -187,10 +183,10 @@ impl Desk {
             Freshness::AtLeast(index) => Question::for_index(index, reply, limit),
             _ => Question::new(Request::Fresh { limit_ms }, reply, limit),
         });
-        slot.wait()
+        slot
     }
 
-    /// Waits until a worker's owner has published `index`, and its events have come.
+    /// The slot is filled once a worker's owner has published `index`, and its events have come.
     pub(super) fn reach(&self, index: Index, limit: Option<Duration>) -> Arc<FreshSlot> {
         let limit = limit.unwrap_or(self.timeout).min(LIMIT_MAX);
         let (limit_ms, slot) = (millis(limit), Slot::new());

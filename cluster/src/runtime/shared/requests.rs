@@ -16,7 +16,7 @@ use crate::fresh::{FreshError, Freshness};
 use crate::limits::LIMIT_MAX;
 use crate::params::Checked;
 use crate::replica::{ChangeRequest, Progress};
-use crate::slot::Slot;
+use crate::slot::{FreshSlot, Slot};
 use crate::status::ClusterStatus;
 
 impl Shared {
@@ -27,12 +27,20 @@ impl Shared {
         deadline: Instant,
         command: impl FnOnce(&mut Inbox, Arc<Slot<T>>) -> Command,
     ) -> Result<T, Absent> {
+        Ok(self.hand_in(deadline, command)?.wait())
+    }
+
+    /// As [`Shared::ask`], but returns the slot without waiting for the answer.
+    fn hand_in<T>(
+        &self,
+        deadline: Instant,
+        command: impl FnOnce(&mut Inbox, Arc<Slot<T>>) -> Command,
+    ) -> Result<Arc<Slot<T>>, Absent> {
         let slot = Slot::new();
         let mut inbox = self.listening(deadline)?;
         let command = command(&mut inbox, Arc::clone(&slot));
         self.push(&mut inbox, command);
-        drop(inbox);
-        Ok(slot.wait())
+        Ok(slot)
     }
 
     /// Asks to stop in order or to detach, and waits until the listener has ended.
@@ -95,13 +103,22 @@ impl Shared {
         freshness: Freshness,
         limit: Option<Duration>,
     ) -> Result<Index, FreshError> {
+        self.start_fresh(freshness, limit)?.wait()
+    }
+
+    /// As [`Shared::fresh`], but returns the slot without waiting for the answer.
+    pub(crate) fn start_fresh(
+        &self,
+        freshness: Freshness,
+        limit: Option<Duration>,
+    ) -> Result<Arc<FreshSlot>, FreshError> {
         let start = Instant::now();
         let limit = limit.unwrap_or(self.limits.wait).min(LIMIT_MAX);
-        let answer = self.ask(start + limit, |_, slot| {
+        let slot = self.hand_in(start + limit, |_, slot| {
             let left_ms = limit.saturating_sub(start.elapsed()).as_millis() as u64;
             Command::Fresh { freshness, limit_ms: left_ms.max(1), slot }
         });
-        answer.map_err(|absent| absent.choose(FreshError::NotListening, FreshError::Stopped))?
+        slot.map_err(|absent| absent.choose(FreshError::NotListening, FreshError::Stopped))
     }
 
     /// The final outcome of a transaction; `known` is its outcome by the visible state. Asks the

@@ -1,1 +1,1 @@
-"""The sessions and recipes of ``quorate.aio``."""
+"""The private parts of ``quorate.aio``: requests of databases, sessions and recipes."""

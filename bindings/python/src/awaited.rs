@@ -1,0 +1,95 @@
+//! The forms of a database's calls that `quorate.aio` uses. They wait for nothing: each returns a
+//! [`Ticket`], or tells the caller to make the blocking call in a thread.
+
+use std::task::Poll;
+
+use pyo3::IntoPyObjectExt;
+use pyo3::prelude::*;
+use pyo3::types::PyBytes;
+use quorate::CallError;
+
+use crate::database::{Database, call_options, kind_of_transaction, parse_freshness};
+use crate::errors::OrRaise;
+use crate::hindrances::HeldUp;
+use crate::tickets::Ticket;
+use crate::transaction::{Transaction, commit_options};
+
+/// Submits a commit; the ticket gives its `Committed`. None, and the transaction stays open, if
+/// submitting could take long and the caller may not block.
+#[pyfunction]
+#[pyo3(signature = (transaction, may_block, everywhere=false, limit=None))]
+pub(crate) fn start_commit(
+    transaction: &Bound<'_, Transaction>,
+    may_block: bool,
+    everywhere: bool,
+    limit: Option<f64>,
+) -> PyResult<Option<Ticket>> {
+    let (py, this) = (transaction.py(), transaction.get());
+    let options = commit_options(py, everywhere, limit)?;
+    if !may_block && !this.is_commit_brief(py)? {
+        return Ok(None);
+    }
+    let owned = transaction.clone().unbind();
+    let finish =
+        move |py: Python<'_>, outcome: Result<_, _>| owned.get().ended(py, outcome.or_raise(py));
+    let ticket = |underway| Ticket::of(this.database.clone_ref(py), underway, finish);
+    this.hand_over(py, options, ticket).map(Some)
+}
+
+/// Starts a call of a procedure; the ticket gives its answer, or False if there was no room for it.
+/// None for a database without a cluster, which runs a procedure in its caller's thread.
+#[pyfunction]
+#[pyo3(signature = (database, name, arguments, limit=None, run_limit=None))]
+pub(crate) fn start_call(
+    database: &Bound<'_, Database>,
+    name: &str,
+    arguments: &[u8],
+    limit: Option<f64>,
+    run_limit: Option<f64>,
+) -> PyResult<Option<Ticket>> {
+    let (py, this) = (database.py(), database.get());
+    if this.runs_procedures_in_place() {
+        return Ok(None);
+    }
+    let options = call_options(py, limit, run_limit)?;
+    let inner = this.get(py)?;
+    let underway = py.detach(move || inner.call_async(name, arguments, options));
+    let owned = database.clone().unbind();
+    let finish = move |py: Python<'_>, called: Result<quorate::CallResult, _>| match called {
+        Ok(result) => PyBytes::new(py, &result.bytes).into_py_any(py),
+        Err(CallError::Busy { .. }) => false.into_py_any(py),
+        Err(error) => Err(HeldUp::explain(py, &owned.get().get(py)?, error)),
+    };
+    Ok(Some(Ticket::of(database.clone().unbind(), underway, finish)))
+}
+
+/// Asks for data as fresh as `freshness` says; the ticket gives a log index that is visible then.
+#[pyfunction]
+pub(crate) fn start_fresh(
+    database: &Bound<'_, Database>,
+    freshness: &Bound<'_, PyAny>,
+) -> PyResult<Ticket> {
+    let fresh = database.get().fresh(database.py(), parse_freshness(freshness)?)?;
+    let finish = |py: Python<'_>, fresh: Result<quorate::Index, _>| Ok(fresh.or_raise(py)?.0);
+    Ok(Ticket::of(database.clone().unbind(), fresh, finish))
+}
+
+/// Joins the line for a connection; the ticket gives a transaction on it. Poll it now and then:
+/// it is not woken for the `BusyError` that ends a standstill.
+#[pyfunction]
+pub(crate) fn start_transaction(
+    database: &Bound<'_, Database>,
+    write: bool,
+    serializable: bool,
+) -> PyResult<Ticket> {
+    database.get().process.check(database.py())?;
+    let waiter = database.get().connections.waiter();
+    let owned = database.clone().unbind();
+    Ok(Ticket::new(database.clone().unbind(), move |py, context| {
+        let Poll::Ready(connection) = owned.get().claim(py, &waiter, context)? else {
+            return Poll::Pending;
+        };
+        let kind = kind_of_transaction(write, serializable);
+        Poll::Ready(Transaction::begin(py, owned.clone_ref(py), connection, kind)?.into_py_any(py))
+    }))
+}

@@ -1,0 +1,226 @@
+//! Single statements of tasks and greenlets, whose commits are tickets.
+//!
+//! A statement on one row runs in the event loop's thread, and any other in a thread of the
+//! package. Neither waits there for its commit. Whatever must wait before it, such as a change of
+//! the schema or a statement that has to take its turn, is left to the blocking form.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use pyo3::IntoPyObjectExt;
+use pyo3::prelude::*;
+use quorate::{CommitError, Committed, Freshness};
+use quorate_sql::{Deferred, Error, ErrorKind, Incomplete};
+
+use super::running::{self, Interrupter, Job, Watched};
+use super::shape::{Inserts, Kind, Shape};
+use super::values::{Answer, Given, LastId, Outcome};
+use crate::database::Database;
+use crate::errors::{OrRaise, Raise};
+use crate::tickets::Ticket;
+
+/// A greenlet starts a statement so often before it leaves it to a thread.
+const STARTS_MAX: usize = 3;
+
+/// A statement with its parameters, which may be started again.
+#[pyclass(frozen, module = "quorate._native")]
+pub(crate) struct Statement {
+    database: Py<Database>,
+    text: String,
+    given: Given,
+    interrupter: Interrupter,
+    /// The node has caught up since the statement was given.
+    is_fresh: AtomicBool,
+}
+
+/// The state of a statement after its run.
+enum Ran {
+    Query(Outcome),
+    Write(Deferred, Arc<Shape>),
+    /// It lost a conflict that this node knew of.
+    Lost,
+    NotHere,
+}
+
+#[pymethods]
+impl Statement {
+    #[new]
+    fn new(database: Py<Database>, text: String, parameters: &Bound<'_, PyAny>) -> PyResult<Self> {
+        Ok(Statement {
+            database,
+            text,
+            given: Given::new(parameters)?,
+            interrupter: Interrupter::default(),
+            is_fresh: AtomicBool::new(false),
+        })
+    }
+
+    /// Ends a run that takes long, also one that begins only later.
+    fn interrupt(&self) {
+        self.interrupter.interrupt();
+    }
+
+    /// Runs the statement once, and gives its answer or a ticket for it. Either may be False: then
+    /// nothing was written, and it is to be started again. None if it cannot be run this way, or
+    /// could take long while the caller may not block.
+    fn start(slf: &Bound<'_, Self>, may_block: bool) -> PyResult<Option<Py<PyAny>>> {
+        let (py, this) = (slf.py(), slf.get());
+        let database = this.database.get();
+        let token = if may_block { Some(database.take(py)?) } else { database.try_take(py)?.ok() };
+        let Some(token) = token else { return Ok(None) };
+        let ran = database.sessions.lend(|place| this.run(py, place, may_block));
+        let started = ran.and_then(|ran| Statement::go_on(slf, ran));
+        database.give_back(token); // not earlier: it blocks `close` until the ticket does
+        started
+    }
+
+    /// Runs the statement to its end in this thread.
+    fn finish<'py>(&self, py: Python<'py>) -> PyResult<Answer<'py>> {
+        super::run_job(py, self.database.get(), self.job())
+    }
+}
+
+impl Statement {
+    fn job(&self) -> Job<'_> {
+        Job {
+            statement: &self.text,
+            given: self.given.clone(),
+            interrupter: Some(self.interrupter.clone()),
+            is_pooled: true,
+            most: None,
+        }
+    }
+
+    fn run(
+        &self,
+        py: Python<'_>,
+        place: &mut Option<Box<Watched>>,
+        may_block: bool,
+    ) -> PyResult<Ran> {
+        let database = self.database.get();
+        if !may_block && !place.as_mut().is_some_and(|watched| self.is_brief(watched)) {
+            return Ok(Ran::NotHere);
+        }
+        let watched = Watched::at(py, database, place)?;
+        let shape = watched.compile(py, &self.text)?;
+        match shape.kind {
+            Kind::Query => running::run(py, database, place, &shape, self.job()).map(Ran::Query),
+            Kind::Write => {
+                let interrupter = Some(self.interrupter.clone());
+                let write = |watched: &mut Watched| self.write(watched, may_block);
+                watched.detached(py, &self.text, interrupter, write).map(|it| match it {
+                    Some(deferred) => Ran::Write(deferred, shape),
+                    None => Ran::Lost,
+                })
+            }
+            _ => Ok(Ran::NotHere),
+        }
+    }
+
+    fn is_brief(&self, Watched { session, .. }: &mut Watched) -> bool {
+        let values = &self.given.values;
+        self.given.names.is_none()
+            && session.select(&self.text)
+            && (session.is_brief(values) || session.is_brief_until_commit(values))
+    }
+
+    /// None after a conflict.
+    fn write(&self, watched: &mut Watched, may_block: bool) -> Result<Option<Deferred>, Error> {
+        self.given.check(&mut watched.session, &self.text)?;
+        let is_fresh = self.is_fresh.load(Ordering::Relaxed);
+        let may_submit =
+            |tx: &quorate::Transaction<'_>| may_block || self.database.get().is_commit_brief(tx);
+        let deferred = self.given.with_params(|params| {
+            watched.session.write_deferred(&self.text, params, is_fresh, may_submit)
+        });
+        match deferred {
+            Err(error) if error.kind() == ErrorKind::Conflict => Ok(None),
+            deferred => deferred.map(Some),
+        }
+    }
+
+    fn go_on(slf: &Bound<'_, Self>, ran: Ran) -> PyResult<Option<Py<PyAny>>> {
+        let (py, owned) = (slf.py(), slf.clone().unbind());
+        let database = slf.get().database.clone_ref(py);
+        let ticket = match ran {
+            Ran::NotHere | Ran::Write(Deferred::Declined, _) => return Ok(None),
+            Ran::Lost => return false.into_py_any(py).map(Some),
+            Ran::Query(outcome) => return outcome.into_python(py)?.into_py_any(py).map(Some),
+            Ran::Write(Deferred::Submitted(underway, incomplete), shape) => {
+                Ticket::of(database, underway, move |py, outcome| {
+                    owned.get().complete(py, incomplete, shape, outcome)
+                })
+            }
+            Ran::Write(Deferred::Unconfirmed(unconfirmed), _) => {
+                let fresh = database.get().fresh(py, Freshness::Linearizable)?;
+                Ticket::of(database, fresh, move |py, fresh| {
+                    let this = owned.get();
+                    fresh.map_err(|why| (unconfirmed.into_error(why), &*this.text).raise(py))?;
+                    this.is_fresh.store(true, Ordering::Relaxed);
+                    Ok(false)
+                })
+            }
+        };
+        ticket.into_py_any(py).map(Some)
+    }
+
+    /// The ticket stands in for a token.
+    fn complete(
+        &self,
+        py: Python<'_>,
+        incomplete: Incomplete,
+        shape: Arc<Shape>,
+        outcome: Result<Committed, CommitError>,
+    ) -> PyResult<Py<PyAny>> {
+        let committed = match outcome {
+            Err(lost) if lost.is_retryable() => return false.into_py_any(py),
+            outcome => outcome.or_raise(py)?,
+        };
+        let database = self.database.get();
+        let completed = database.sessions.lend(|place| {
+            let session = &mut Watched::at(py, database, place)?.session;
+            let completed = self
+                .given
+                .with_params(|params| session.complete(&self.text, params, incomplete, &committed));
+            completed.map_err(|error| (error, &*self.text)).or_raise(py)
+        })?;
+        let has_inserted = match shape.inserts {
+            Inserts::None => false,
+            Inserts::Some => completed.is_last_rowid_new,
+            Inserts::All => true,
+        };
+        let last_id = completed.last_rowid.filter(|_| has_inserted && completed.changed_rows > 0);
+        let outcome = Outcome {
+            shape,
+            batch: completed.rows,
+            goes_on: false,
+            changes: Some(completed.changed_rows),
+            last_id: last_id.map(LastId::Known),
+        };
+        outcome.into_python(py)?.into_py_any(py)
+    }
+}
+
+/// Runs a statement for a greenlet, which awaits the commit of a write to one row on its hub.
+pub(crate) fn run_on_hub<'py>(
+    database: &Bound<'py, Database>,
+    text: &str,
+    parameters: &Bound<'py, PyAny>,
+) -> PyResult<Answer<'py>> {
+    let py = database.py();
+    let statement = Statement::new(database.clone().unbind(), text.to_owned(), parameters)?;
+    let statement = Bound::new(py, statement)?;
+    for _ in 0..STARTS_MAX {
+        let Some(mut answer) = Statement::start(&statement, false)? else { break };
+        if let Ok(ticket) = answer.bind(py).cast::<Ticket>() {
+            answer = ticket.get().wait_or_interrupt(py).or_else(|raised| {
+                raised.add_note(py, running::COMMIT_GOES_ON)?;
+                Err(raised)
+            })??;
+        }
+        if answer.is_truthy(py)? {
+            return answer.bind(py).extract();
+        }
+    }
+    statement.get().finish(py)
+}
