@@ -70,8 +70,6 @@ pub use cancel::Canceller;
 pub use client::{AdminClient, AdminClientError};
 pub use clients::guest::{AttachOptions, ClusterBackup, GuestError, GuestOptions, GuestStatus};
 pub use clients::place::{AttachError, ShareError};
-#[doc(hidden)]
-pub use exdb::{ConnectionSlot, OwnerSlots, SlotError, SlotRequest, SlotTable, Welcome};
 pub use counters::Counters;
 pub use credentials::Credentials;
 pub use database::by_name::SettingError;
@@ -83,6 +81,8 @@ pub use database::{LeaderLock, LockError, LockStatus};
 pub use epoch::Epoch;
 pub use error::{ClusterError, MpiError, OutcomeError, ParamsError, RejectReason, ReloadError};
 pub use event::{ClusterEvent, NodeInfo, NotifyCallback, QuorumCallback};
+#[doc(hidden)]
+pub use exdb::{ConnectionSlot, OwnerSlots, SlotError, SlotRequest, SlotTable, Welcome};
 pub use expiry::Expiry;
 pub use fresh::{FreshError, Freshness};
 pub use health::{GuestInfo, Hindrance, Latency, NodeHealth, StorageState};

@@ -5,6 +5,7 @@ mod decoded;
 mod images;
 mod renewal;
 mod replay;
+mod turns;
 mod unwritten;
 
 use std::sync::Arc;
@@ -19,6 +20,7 @@ use crate::writer::Writer;
 use crate::{Batch, Database, Footprint, Index, Outcome, Settled, TransactionId};
 
 pub use decoded::{Certified, DecodedWriteSet};
+pub use turns::InTurn;
 pub use unwritten::Unwritten;
 
 /// The interface for the code that runs a node: it certifies, applies in order, publishes, and

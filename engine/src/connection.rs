@@ -2,13 +2,12 @@
 
 use std::cell::Cell;
 use std::marker::PhantomData;
-use std::sync::atomic::Ordering;
 
 use quorate_store::Reading;
 
 use crate::store::Root;
 use crate::transact;
-use crate::transaction::{Pinned, RetryHistory};
+use crate::transaction::Pinned;
 use crate::{Access, BeginError, Committed, Database, Error, Isolation, Transaction};
 
 /// A connection to a database. It counts against `max_connections` until it is dropped.
@@ -83,25 +82,6 @@ impl Connection {
         let Connection { database, reading, .. } = self;
         let shared = &database.shared;
         Ok(place(Transaction::new(shared, || Pinned::Session(reading.pin()), access, isolation)))
-    }
-
-    /// Begins a read-write transaction that repeats one which has lost `losses` conflicts, so that
-    /// the leader reserves its data as for [`Connection::transact`]. `series` is 0 at first, and
-    /// the caller keeps it between the runs. For libraries whose retry loop cannot be a closure.
-    #[doc(hidden)]
-    pub fn begin_again(
-        &mut self,
-        isolation: Isolation,
-        losses: u32,
-        series: &mut u64,
-    ) -> Result<Transaction<'_>, BeginError> {
-        if *series == 0 {
-            *series = self.database.shared.series.fetch_add(1, Ordering::Relaxed);
-        }
-        let mut transaction = self.begin(Access::ReadWrite, isolation)?;
-        let attempts = u16::try_from(losses).unwrap_or(u16::MAX);
-        transaction.set_retries(RetryHistory { attempts, series: *series });
-        Ok(transaction)
     }
 
     /// Documented as `quorate::Connection::transact`.

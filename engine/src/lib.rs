@@ -61,9 +61,9 @@ mod write_set;
 mod writer;
 
 pub use accessor::{Accessor, Viewer};
-pub use applier::{Applier, Certified, DecodedWriteSet, Unwritten};
+pub use applier::{Applier, Certified, DecodedWriteSet, InTurn, Unwritten};
 pub use budget::MemoryBudget;
-pub use certify::{Footprint, ReadSet, Refusal, Reservations, Tail};
+pub use certify::{Footprint, ReadSet, Refusal, Reservations, Tail, Turns};
 pub use commit_path::{Acknowledge, Acknowledged, CommitOptions, CommitPath, CommitTicket};
 pub use connection::Connection;
 pub use database::Database;

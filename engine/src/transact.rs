@@ -1,9 +1,7 @@
 //! The retry loop: run, commit, and on a conflict run again on a newer snapshot.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::transaction::RetryHistory;
 use crate::{Access, CommitError, Committed, Connection, Error, Isolation, Transaction};
 
 /// The first attempts only yield to other threads, without a pause.
@@ -20,10 +18,12 @@ pub(crate) fn transact<R>(
 ) -> Result<(R, Committed), Error> {
     let limit = connection.database().params().transact_attempts;
     let mut attempts = 0;
-    let mut retries = RetryHistory::default();
+    let mut series = 0;
     loop {
-        let mut transaction = connection.begin(Access::ReadWrite, isolation)?;
-        transaction.set_retries(retries);
+        let transaction = connection.begin(Access::ReadWrite, isolation)?;
+        if limit > 1 {
+            series = transaction.will_retry(series, attempts);
+        }
         let result = body(&transaction)?;
         attempts += 1;
         match transaction.commit() {
@@ -31,10 +31,6 @@ pub(crate) fn transact<R>(
             Err(last) if last.is_retryable() => give_up_or_wait(attempts, limit, last)?,
             Err(error) => return Err(error.into()),
         }
-        if retries.series == 0 {
-            retries.series = connection.database().shared.series.fetch_add(1, Ordering::Relaxed);
-        }
-        retries.attempts = retries.attempts.saturating_add(1);
     }
 }
 

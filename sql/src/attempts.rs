@@ -2,7 +2,8 @@
 //!
 //! * Outside of `BEGIN` a statement that loses a conflict runs again. A serializable statement
 //!   loses to any write of the rows that it has read, so a long one needs help against short ones:
-//!   it takes a [`Turn`] among this node's sessions, and the leader reserves its rows.
+//!   it waits in line at the leader, or else takes a [`Turn`] among this node's sessions, and the
+//!   leader reserves its rows.
 //! * A transaction that writes nothing is never certified. On a node that lags, an UPDATE would
 //!   then miss a row that another node has acknowledged. So the node catches up in that case, and
 //!   the statement runs once more.
@@ -21,6 +22,8 @@ use crate::{Error, ErrorKind, Session};
 
 /// A statement takes a turn after so many losses.
 const LOSSES_BEFORE_TURN: u32 = 2;
+/// The same where the certifier keeps lines. Its line comes first, as two orders hinder each other.
+const LOSSES_BEFORE_TURN_WITH_LINES: u32 = 4;
 /// Far more than a statement loses with a turn and a reservation.
 const LOSSES_BEFORE_SNAPSHOT: u32 = 24;
 /// The first attempts only yield to other threads, without a pause.
@@ -32,7 +35,7 @@ const SCHEMA_WAIT: Duration = Duration::from_secs(2);
 #[derive(Default)]
 pub(crate) struct Attempts {
     pub(crate) losses: u32,
-    /// The number by which the leader knows these runs as one statement's.
+    /// The number by which the leader knows these runs as one statement's; 0 without lines.
     pub(crate) series: u64,
     /// The node has caught up since the statement was given.
     pub(crate) is_fresh: bool,
@@ -100,7 +103,9 @@ impl Session {
         if may_weaken && attempts.losses >= LOSSES_BEFORE_SNAPSHOT && !self.queries_its_table() {
             attempts.weakened = Some("other transactions kept writing the rows that it read");
         }
-        if attempts.losses >= LOSSES_BEFORE_TURN {
+        let has_lines = attempts.series != 0;
+        let enough = if has_lines { LOSSES_BEFORE_TURN_WITH_LINES } else { LOSSES_BEFORE_TURN };
+        if attempts.losses >= enough {
             self.take_turn(attempts)?;
         }
         match attempts.losses.checked_sub(EAGER_ATTEMPTS + 1) {

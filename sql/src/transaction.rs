@@ -12,7 +12,6 @@ use std::time::Duration;
 use quorate::{
     Access, BeginError, CommitOptions, Committed, Handle, Isolation, Savepoint, Transaction,
 };
-use self_cell::MutBorrow;
 
 use crate::attempts::Attempts;
 use crate::context::{Open, Own};
@@ -132,14 +131,11 @@ impl Session {
             Some(connection) => connection,
             None => self.database.connect_internal().map_err(|_| BeginError::Closed)?,
         };
-        if attempts.losses == 0 {
-            return Open::begin(connection, access, isolation);
+        let open = Open::begin(connection, access, isolation)?;
+        if access == Access::ReadWrite && self.explicit.is_none() {
+            attempts.series = open.transaction().will_retry(attempts.series, attempts.losses);
         }
-        Own::try_new(MutBorrow::new(connection), |connection| {
-            let Attempts { losses, series, .. } = attempts;
-            connection.borrow_mut().begin_again(isolation, *losses, series).map(Some)
-        })
-        .map(Open::Own)
+        Ok(open)
     }
 
     /// A node that cannot write can still be read, and BEGIN does not say which is wanted.

@@ -147,6 +147,16 @@ impl Transaction {
         Ok(tree)
     }
 
+    /// See [`quorate::Transaction::will_retry`].
+    fn _will_retry(&self, py: Python<'_>, series: u64, losses: u32) -> PyResult<u64> {
+        self.inside(py, |tx| tx.will_retry(series, losses))
+    }
+
+    /// See [`quorate::Transaction::ask_for_turn`].
+    fn _ask_for_turn(&self, py: Python<'_>) -> PyResult<u64> {
+        self.inside(py, |tx| tx.ask_for_turn())
+    }
+
     /// The records of a class. Use this if the class has the name of a method.
     fn table(slf: &Bound<'_, Self>, name: &str) -> PyResult<Table> {
         Table::new(slf, name)

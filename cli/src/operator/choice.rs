@@ -1,4 +1,4 @@
-//! Chooses one node if `--node` names several. A command then talks to that node as to a single one.
+//! Chooses one node if `--node` names several. The command then talks to that node alone.
 
 use std::path::Path;
 

@@ -60,8 +60,9 @@ impl Connection {
     /// effects. An error from `body` rolls back and is returned, as is any other error of the
     /// commit.
     ///
-    /// In a cluster, a transaction that has lost six times gets its data reserved for a while, so
-    /// that a long transaction gets its turn among short ones.
+    /// In a cluster or on disk, callers that keep conflicting at one record take turns, so a change
+    /// costs about two runs. A transaction that has lost six times gets its data reserved for a
+    /// while, so that a long transaction gets its turn among short ones.
     ///
     /// ```
     /// use quorate::{Database, Dictionary, Isolation, Options};

@@ -10,8 +10,8 @@ use quorate_schema::Dictionary;
 use tracing::info;
 
 use crate::procedure::Client;
-use crate::rights::{AUDIT, Caller, Denied, UserRole};
 use crate::rights::described_change;
+use crate::rights::{AUDIT, Caller, Denied, UserRole};
 
 impl Client {
     /// Whether it may read the class that has this name now.

@@ -29,8 +29,8 @@ use quorate_forks::locks::Mutex;
 use self::link::{Link, Way};
 use self::messages::SERVICE;
 use self::table::Table;
-use crate::database::Database;
 use crate::clients::guest::Desk;
+use crate::database::Database;
 use crate::rights::UserRole;
 
 pub use self::messages::{SlotError, SlotRequest, Welcome};

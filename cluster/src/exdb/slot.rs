@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::task::Waker;
-use std::thread;
 use std::time::{Duration, Instant};
 
 use super::link::{Answers, Inbox, Link, Way};
@@ -79,8 +78,11 @@ impl ConnectionSlot {
     pub fn lock(&self) -> bool {
         let ticket = self.ask(SlotRequest::Lock);
         let is_open = |answers: &mut Answers| answers.granted < ticket && !self.has_ended();
-        self.inbox.changed.wait_while(&mut self.inbox.answers.lock(), is_open);
-        thread::sleep(self.rest());
+        let mut answers = self.inbox.answers.lock();
+        self.inbox.changed.wait_while(&mut answers, is_open);
+        if let Some(end) = answers.rests_until {
+            self.inbox.changed.wait_while_until(&mut answers, |_| !self.has_ended(), end);
+        }
         !self.has_ended()
     }
 

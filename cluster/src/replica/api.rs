@@ -261,6 +261,12 @@ pub enum Output {
         /// The transaction.
         id: TransactionId,
     },
+    /// The transaction has lost, and waits in line at a hot record: the answer is still to come. It
+    /// must not count as under way, or the line could keep out the commit that it waits for.
+    Queued {
+        /// The transaction.
+        id: TransactionId,
+    },
     /// Run these calls concurrently with other work, for as long as they take, and answer with
     /// [`Input::Ran`]. Batches of one queue must run in the order of their numbers.
     Run(CallBatch),

@@ -322,6 +322,9 @@ pub enum RefusalReason {
         /// The next log index, which that transaction may get.
         next: Index,
     },
+    /// A `Conflict` at a hot record. A `Lost` for the same request follows when its turn begins.
+    /// Only for a node that reads turns.
+    Queued,
     /// Certification: the history does not reach back to its snapshot.
     SnapshotTooOld {
         /// The oldest snapshot that could still be certified.
@@ -358,7 +361,7 @@ impl RefusalReason {
     #[must_use]
     pub fn for_first_release(self) -> Self {
         match self {
-            Self::Lost { .. } | Self::Reserved { .. } => Self::Conflict,
+            Self::Lost { .. } | Self::Reserved { .. } | Self::Queued => Self::Conflict,
             known => known,
         }
     }

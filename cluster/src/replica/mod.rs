@@ -166,6 +166,12 @@ impl Replica {
         self.node.released.extend(is_earlier.then_some(peer));
     }
 
+    /// Notes, before an [`Input::PeerUp`], whether the peer reads [`RefusalReason::Queued`].
+    pub fn note_turns(&mut self, peer: NodeId, reads_them: bool) {
+        self.node.without_turns.remove(&peer);
+        self.node.without_turns.extend((!reads_them).then_some(peer));
+    }
+
     /// Notes, before an [`Input::PeerUp`], whether the peer's release reads qualified votes.
     pub(crate) fn note_votes_read(&mut self, peer: NodeId, reads: bool) {
         self.node.witness.note_release(peer, !reads);

@@ -87,6 +87,8 @@ pub(super) struct Node {
     pub(super) released: BTreeSet<NodeId>,
     /// The nodes whose last handshake was that of a release without the new words of schemas.
     pub(super) without_words: BTreeSet<NodeId>,
+    /// The nodes whose last handshake was that of a release whose transactions wait in no line.
+    pub(super) without_turns: BTreeSet<NodeId>,
     /// The fitness that each node reported over its last link.
     pub(super) fitness: BTreeMap<NodeId, Fitness>,
     pub(super) backup: Option<HeldBackup>,
@@ -156,6 +158,7 @@ impl Node {
             links: BTreeMap::new(),
             released: BTreeSet::new(),
             without_words: BTreeSet::new(),
+            without_turns: BTreeSet::new(),
             fitness: BTreeMap::new(),
             backup: None,
             awaited_voters: Vec::new(),
@@ -361,6 +364,12 @@ impl Node {
         debug_assert!(!self.pending.contains(sequence), "committed request {sequence} is pending");
         let id = self.transaction_id(sequence);
         self.outbox.push(Output::Through { id });
+    }
+
+    /// Reports that a local transaction has lost, and waits for its turn.
+    pub(super) fn queued(&mut self, sequence: u64) {
+        let id = self.transaction_id(sequence);
+        self.outbox.push(Output::Queued { id });
     }
 
     /// The outcome of a settled transaction, according to the applied state.

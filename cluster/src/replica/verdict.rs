@@ -24,34 +24,43 @@ pub(super) fn of_transaction(
     id: TransactionId,
     bytes: &[u8],
 ) -> Result<(Submission, DecodedWriteSet), Loss> {
-    let (submission, decoded) = match decode(applier, bytes) {
-        Ok(read) => read,
-        // The first copy is in the log, before a schema change.
-        Err(_) if applier.known(tail, id) != Outcome::Unknown => return Err(Loss::Duplicate),
-        Err(_) => return Err(Loss::Refused(unreadable(applier, bytes))),
-    };
-    if submission.id != id {
-        return Err(Loss::Refused(RefusalReason::Malformed));
-    }
-    of_decoded(applier, tail, (reservations, now), (&submission, &decoded))?;
+    let (submission, decoded) = read(applier, tail, id, bytes)?;
+    let asked = (&submission, &decoded);
+    let certified = applier.certify_decoded(tail, asked, reservations, now);
+    certified.map_err(|refusal| loss(applier, tail, asked, refusal))?;
     Ok((submission, decoded))
 }
 
-/// Certifies a submission whose write set is decoded under the applied dictionary.
-pub(super) fn of_decoded(
+/// Decodes the submission of transaction `id` under the applied dictionary.
+pub(super) fn read(
     applier: &Applier,
     tail: &Tail,
-    (reservations, now): (&mut Reservations, Ticks),
+    id: TransactionId,
+    bytes: &[u8],
+) -> Result<(Submission, DecodedWriteSet), Loss> {
+    match decode(applier, bytes) {
+        Ok((submission, _)) if submission.id != id => Err(Loss::Refused(RefusalReason::Malformed)),
+        Ok(read) => Ok(read),
+        // The first copy is in the log, before a schema change.
+        Err(_) if applier.known(tail, id) != Outcome::Unknown => Err(Loss::Duplicate),
+        Err(_) => Err(Loss::Refused(unreadable(applier, bytes))),
+    }
+}
+
+/// What the certifier's refusal of this submission means for its node.
+pub(super) fn loss(
+    applier: &Applier,
+    tail: &Tail,
     asked: (&Submission, &DecodedWriteSet),
-) -> Result<(), Loss> {
-    match applier.certify_decoded(tail, asked, reservations, now) {
-        Ok(()) => Ok(()),
-        Err(Refusal::Known(_)) => Err(Loss::Duplicate),
-        Err(Refusal::Conflict) => Err(Loss::Refused(match applier.rival_of_decoded(tail, asked) {
+    refusal: Refusal,
+) -> Loss {
+    match refusal {
+        Refusal::Known(_) => Loss::Duplicate,
+        Refusal::Conflict => Loss::Refused(match applier.rival_of_decoded(tail, asked) {
             Some(to) => RefusalReason::Lost { to },
             None => RefusalReason::Reserved { next: tail.next() },
-        })),
-        Err(refusal) => Err(Loss::Refused(reason(refusal))),
+        }),
+        refusal => Loss::Refused(reason(refusal)),
     }
 }
 

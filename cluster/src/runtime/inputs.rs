@@ -10,13 +10,13 @@ use super::Runtime;
 use super::admin::AdminReply;
 use super::command::Command;
 use super::shared::WaitingCommit;
-use super::slot::FreshSlot;
 use super::waiting::{Client, Key};
 use crate::error::{ClusterError, RejectReason};
 use crate::event::ClusterEvent;
 use crate::replica::Input;
+use crate::slot::FreshSlot;
 use crate::transport::LinkEvent;
-use crate::wire::{READS_CLAIMS, READS_NEW_WORDS, READS_QUALIFIED_VOTES};
+use crate::wire::{READS_CLAIMS, READS_NEW_WORDS, READS_QUALIFIED_VOTES, READS_TURNS};
 
 impl Runtime {
     /// Handles all events of the links.
@@ -39,6 +39,7 @@ impl Runtime {
                     let reads = self.transport().reads(peer.node);
                     let has_ended = !self.transport().is_up(peer.node);
                     self.replica.note_words(peer.node, has_ended || reads & READS_NEW_WORDS != 0);
+                    self.replica.note_turns(peer.node, reads & READS_TURNS != 0);
                     let provenance = self.transport().provenance(peer.node);
                     self.status_log.peers.link_up(self.own, peer, provenance);
                     Input::PeerUp { peer, provenance }
@@ -108,7 +109,7 @@ impl Runtime {
         }
         let input = match command {
             Command::Submit(submission, options, slot) => {
-                let commit = WaitingCommit { slot, through: false, since: Instant::now() };
+                let commit = WaitingCommit::new(slot);
                 self.waiting.add(Key::request(submission.id.sequence), Client::Commit(commit));
                 Input::Submit(submission, options)
             }

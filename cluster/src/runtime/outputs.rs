@@ -52,6 +52,7 @@ impl Runtime {
                 Output::Prepare(preparation) => self.prepare(Some(preparation)),
                 Output::EndPreparation => self.prepare(None),
                 Output::Through { id } => self.through(id),
+                Output::Queued { id } => self.queued(id),
                 Output::Settled { id, committed } => {
                     self.shared.doubt_settled(id.sequence, committed);
                 }
@@ -112,5 +113,12 @@ impl Runtime {
         let waiting = waiting.expect("the replica reports only submitted commits");
         assert!(!std::mem::replace(&mut waiting.through, true), "{id} was through before");
         self.shared.through();
+    }
+
+    fn queued(&mut self, id: TransactionId) {
+        let waiting = self.waiting.commit(id.sequence);
+        let waiting = waiting.expect("the replica reports only submitted commits");
+        assert!(!std::mem::replace(&mut waiting.is_queued, true), "{id} was queued before");
+        self.shared.queued();
     }
 }

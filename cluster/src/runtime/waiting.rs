@@ -166,7 +166,7 @@ mod tests {
         let mut waiting = Waiting::default();
         waiting.add(Key::request(2), Client::Outcome(Slot::new()));
         assert!(waiting.has_only_outcomes() && !waiting.has_commits());
-        let commit = WaitingCommit { slot: Slot::new(), through: false, since: Instant::now() };
+        let commit = WaitingCommit::new(Slot::new());
         waiting.add(Key::request(1), Client::Commit(commit));
         waiting.add(Key::read(1), Client::Fresh(Slot::new()));
         assert!(waiting.has_commits() && waiting.commit(2).is_none());

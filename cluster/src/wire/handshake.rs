@@ -101,6 +101,14 @@ pub const READS_QUORUM_CHECKS: u64 = 1 << 23;
 /// Capability: the program keeps locks in its memory while it leads, and reads letters about them.
 pub(crate) const READS_LOCKS: u64 = 1 << 47;
 
+/// Capability: the program reads that a transaction waits in line at a hot record. The transactions
+/// of a peer without it get no place in a line.
+pub(crate) const READS_TURNS: u64 = 1 << 40;
+
+/// In a guest's hello: the guest converts its copy for a schema change. One without it is sent a
+/// new image.
+pub(crate) const READS_GUEST_RENEWALS: u64 = 1 << 41;
+
 /// In place of a protocol version: the sender needs [`READS_NEW_WORDS`], and speaks version 1.
 /// Older nodes know no refusal for that, but an unknown version makes them ask for an update.
 pub(crate) const VERSION_NEW_WORDS: u16 = 200;
@@ -119,6 +127,7 @@ pub const READS: u64 = READS_COMPRESSED
     | READS_PATCHES
     | READS_QUORUM_CHECKS
     | READS_ROLES
+    | READS_TURNS
     | READS_AUTOIDS
     | READS_NEW_WORDS
     | READS_WORKING;

@@ -170,6 +170,7 @@ wire_enum!(RefusalReason, "no such reason to refuse", {
     9 => Lost { to },
     10 => Reserved { next },
     15 => Quorum(shortfall),
+    20 => Queued,
 });
 
 wire_cases!(Testimony, "no such testimony", {

@@ -1,8 +1,8 @@
 //! A node's list of its guests' sessions, by which it ends them when a guest is known to be gone.
 //!
-//! Each question of a guest or worker *claims* all its sessions. So the list needs no disk: the next
-//! node or owner has it after one question. It only saves time, since a session that is missing
-//! from it ends after its timeout.
+//! Each question of a guest or worker *claims* all its sessions. So the list needs no disk: the
+//! next node or owner has it after one question. It only saves time, since a session that is
+//! missing from it ends after its timeout.
 //!
 //! Invariants:
 //! * Only a goodbye or the end of a process ends a session here, and never a broken connection.

@@ -6,8 +6,8 @@
 //! ```
 //!
 //! To the ledger a guest's session is a client that can move. Writes do not come this way: they are
-//! calls, as on a node. Each question also claims the guest's sessions, which the node ends when the
-//! guest has ended: see [`departures`].
+//! calls, as on a node. Each question also claims the guest's sessions, which the node ends when
+//! the guest has ended: see [`departures`].
 //!
 //! Invariants:
 //! * A sign of life is in doubt until a ledger that has received it says that it is confirmed.

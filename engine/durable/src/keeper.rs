@@ -17,8 +17,8 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use quorate_engine::{
-    Acknowledged, Applier, Certified, CommitError, Index, Refusal, Remedy, Reservations,
-    SchemaChangeError, Tail, TransactionId, Unwritten,
+    Acknowledged, Applier, Certified, CommitError, InTurn, Index, Refusal, Remedy, Reservations,
+    SchemaChangeError, Tail, TransactionId, Turns, Unwritten,
 };
 use quorate_forks::Thread;
 use quorate_forks::locks::Mutex;
@@ -115,6 +115,7 @@ impl Keeper {
             has_failed: false,
             reservations: Reservations::new(RESERVE_MS),
             certified: Certified::default(),
+            turns: Turns::default(),
             losers: Losers::default(),
             start: now,
             own_writes: 0,
@@ -278,6 +279,8 @@ struct Storing {
     reservations: Reservations,
     /// The decoded write sets of the commits that are being stored.
     certified: Certified,
+    /// The lines at hot records, with the sequences of the commits that wait.
+    turns: Turns<u64>,
     losers: Losers,
     start: Instant,
     /// This many writes are not for stand-ins.
@@ -316,6 +319,7 @@ impl Storing {
     }
 
     fn end(&mut self) {
+        self.losers.call(|_| true);
         self.tell_losers(true);
         self.look_at_checkpoint(true);
         self.checkpoints.end();
@@ -384,6 +388,8 @@ impl Storing {
         // Not before the next retry is due.
         let sync = wanted.map(|at| self.trouble.next_at().map_or(at, |next| at.max(next)));
         let wake_at = rest.min(sync.or(rest));
+        let turn_ends = self.turns.next_deadline().map(|ms| self.start + Duration::from_millis(ms));
+        let wake_at = wake_at.min(turn_ends.or(wake_at));
         wake_at.min(self.losers.next_at().or(wake_at))
     }
 
@@ -462,6 +468,10 @@ impl Storing {
 
     /// Answers the losers that can now see the commit that they lost to. True if there were any.
     fn tell_losers(&mut self, is_something_new: bool) -> bool {
+        let called = self.turns.call(self.start.elapsed().as_millis() as u64);
+        if !called.is_empty() {
+            self.losers.call(|sequence| called.contains(&sequence));
+        }
         let told = self.losers.take(is_something_new);
         let has_some = !told.is_empty();
         for Loser { sequence, error, .. } in told {
@@ -535,22 +545,25 @@ impl Storing {
                 continue;
             };
             let asked = (submission, &decoded);
-            match self.applier.certify_decoded(&tail, asked, &mut self.reservations, now) {
-                Ok(()) => {
+            let sequence = submission.id.sequence;
+            let Storing { applier, reservations, turns, .. } = self;
+            match applier.certify_in_turn(&tail, asked, reservations, turns, sequence, now) {
+                InTurn::Admitted => {
                     tail.observe(tail.next(), decoded.footprint());
                     self.certified.keep(tail.last(), decoded);
                     admitted.push(waiting);
                 }
-                Err(Refusal::Conflict) => {
-                    let (sequence, error) = (submission.id.sequence, CommitError::Conflict);
+                InTurn::Queued => self.losers.queue(sequence),
+                InTurn::Refused(Refusal::Conflict) => {
+                    let error = CommitError::Conflict;
                     match self.applier.rival_of_decoded(&tail, asked) {
                         Some(rival) if rival < first => self.path.answer(sequence, Err(error)),
                         rival => self.losers.push(sequence, error, rival.is_none()),
                     }
                 }
-                Err(Refusal::DiskFull) => self.refuse_for_room(waiting),
-                Err(refusal) => {
-                    self.path.answer(submission.id.sequence, Err(refusal.into_commit_error()));
+                InTurn::Refused(Refusal::DiskFull) => self.refuse_for_room(waiting),
+                InTurn::Refused(refusal) => {
+                    self.path.answer(sequence, Err(refusal.into_commit_error()));
                 }
             }
         }

@@ -68,6 +68,10 @@ impl DecodedWriteSet {
         &self.footprint
     }
 
+    pub(super) fn is_expiry(&self) -> bool {
+        self.bytes.with_dependent(|_, write_set| write_set.is_expiry)
+    }
+
     fn cost_bytes(&self) -> usize {
         let bytes = self.bytes.borrow_owner();
         bytes.len() + listed_weight(bytes) + OVERHEAD_BYTES

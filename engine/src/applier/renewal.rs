@@ -62,6 +62,28 @@ impl Applier {
         Ok(())
     }
 
+    /// [`Applier::renew`] for a guest, with the `digest` of
+    /// [`Tap::follow_renewal`](crate::Tap::follow_renewal). False if the converted records would
+    /// have another digest: nothing has changed then.
+    #[doc(hidden)]
+    pub fn renew_like(
+        &self,
+        index: Index,
+        dictionary: &Arc<Dictionary>,
+        digest: u128,
+    ) -> Result<bool, EvolveError> {
+        assert_eq!(index, self.applied().next(), "applied out of order");
+        let plan = self.plan(dictionary).inspect_err(|_| self.abandon_renewal())?;
+        let mut writer = self.database.shared.writer.lock();
+        writer.finish_renewal(&plan, Limited::Nothing)?;
+        if writer.prepared_digest() != digest {
+            writer.abandon_renewal();
+            return Ok(false);
+        }
+        self.switch_to_prepared(&mut writer, index);
+        Ok(true)
+    }
+
     /// [`Applier::prepare_renewal`], [`Applier::renew`] and [`Applier::publish`] for a database
     /// that orders its own commits. Commits go on meanwhile; other schema changes wait. `from` is
     /// the digest of the dictionary to be replaced.

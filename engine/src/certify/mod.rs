@@ -40,6 +40,7 @@ mod points;
 mod reservations;
 mod runs;
 mod tail;
+mod turns;
 
 pub(crate) use base::{BOUNDARY, Base};
 pub use footprint::{Footprint, ReadSet};
@@ -48,6 +49,8 @@ pub(crate) use history::{Generation, History};
 pub(crate) use reservations::RESERVE_ATTEMPTS;
 pub use reservations::Reservations;
 pub use tail::Tail;
+pub(crate) use turns::ASKS_FOR_TURN;
+pub use turns::Turns;
 
 use thiserror::Error;
 

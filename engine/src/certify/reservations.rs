@@ -3,7 +3,8 @@
 //! The first committer wins, so a long transaction can lose for ever against short ones that write
 //! its data. `transact` therefore reports how often it has lost. From the sixth loss on, the data
 //! that the loser used is reserved for it for a while: other transactions that write the data are
-//! refused with a conflict. They retry, and the loser commits first.
+//! refused with a conflict. They retry, and the loser commits first. This is the last resort where
+//! `turns` do not help: against transactions that do not wait in line, and for large losers.
 //!
 //! ```text
 //!   loss 5 ---- period ---- loss 6 |------- at most 4 periods ------| reservation over
@@ -25,7 +26,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use super::footprint::{Footprint, RangeRead, ReadSet, adder_point};
+use super::footprint::{Footprint, RangeRead, adder_point};
 use crate::{Isolation, Refusal, Remedy, Submission};
 
 /// After this many losses, a transaction's next loss is noted, and the loss after that gets it a
@@ -42,7 +43,7 @@ const PERIODS: u64 = 4;
 ///
 /// A reservation belongs to one run of `transact`, not to a node, so that short transactions on the
 /// loser's own node cannot slip through.
-type Series = (u128, u64);
+pub(super) type Series = (u128, u64);
 
 /// The reservations that one leader holds for transactions that have lost often.
 #[derive(Clone, Debug)]
@@ -59,9 +60,14 @@ struct Claim {
     lost_at: u64,
     /// The time at which the reservation ends.
     until: u64,
-    /// The points that other transactions must not write.
+    /// What other transactions must not write.
+    uses: Uses,
+}
+
+/// Every point and range where a write would make a transaction lose.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Uses {
     points: HashSet<u64>,
-    /// The ranges that other transactions must not write.
     ranges: Vec<RangeRead>,
 }
 
@@ -93,15 +99,15 @@ impl Reservations {
     /// True if nothing that `footprint` writes is reserved for others.
     pub(crate) fn admit(&self, submission: &Submission, footprint: &Footprint, now: u64) -> bool {
         let own = series(submission);
-        self.claims
-            .iter()
-            .all(|(series, claim)| *series == own || !claim.holds(now) || !claim.hinders(footprint))
+        self.claims.iter().all(|(series, claim)| {
+            *series == own || !claim.holds(now) || !claim.uses.are_written_by(footprint)
+        })
     }
 
     /// In debug builds, panics if a bound of the module is exceeded.
     fn assert_invariants(&self) {
         debug_assert!(self.claims.len() <= CLAIMS_MAX, "{} losers are known", self.claims.len());
-        for (series, Claim { points, ranges, .. }) in &self.claims {
+        for (series, Claim { uses: Uses { points, ranges }, .. }) in &self.claims {
             // A record is reserved with its adder point.
             debug_assert!(points.len() <= 2 * USES_MAX, "{series:?} holds too many points");
             debug_assert!(ranges.len() <= USES_MAX, "{series:?} holds too many ranges");
@@ -139,9 +145,9 @@ impl Reservations {
         let mut claim = Claim::noted(now);
         if uses(submission, footprint) <= USES_MAX {
             claim.until = until;
-            claim.reserve(footprint, &submission.reads, submission.isolation);
+            claim.uses = Uses::of(submission, footprint);
         }
-        let taken = |other: &Claim| other.holds(now) && other.overlaps(&claim);
+        let taken = |other: &Claim| other.holds(now) && other.uses.overlap(&claim.uses);
         if self.claims.values().any(taken) {
             claim = Claim::noted(now);
         }
@@ -150,12 +156,12 @@ impl Reservations {
     }
 }
 
-fn series(submission: &Submission) -> Series {
+pub(super) fn series(submission: &Submission) -> Series {
     (submission.id.origin, submission.series)
 }
 
 /// The number of points and ranges that a reservation for the transaction needs.
-fn uses(submission: &Submission, footprint: &Footprint) -> usize {
+pub(super) fn uses(submission: &Submission, footprint: &Footprint) -> usize {
     let Footprint { points, dependencies, adders, .. } = footprint;
     let reads = submission.reads.points.len() + submission.reads.ranges.len();
     points.len() + dependencies.len() + adders.len() + reads
@@ -163,27 +169,29 @@ fn uses(submission: &Submission, footprint: &Footprint) -> usize {
 
 impl Claim {
     fn noted(now: u64) -> Claim {
-        Claim { lost_at: now, until: now, points: HashSet::new(), ranges: Vec::new() }
+        Claim { lost_at: now, until: now, uses: Uses::default() }
     }
 
     fn holds(&self, now: u64) -> bool {
         now < self.until
     }
+}
 
-    /// Reserves every point and range where a write would make the transaction lose.
-    fn reserve(&mut self, footprint: &Footprint, reads: &ReadSet, isolation: Isolation) {
-        debug_assert!(self.points.is_empty() && self.ranges.is_empty(), "a claim reserves once");
+impl Uses {
+    pub(super) fn of(submission: &Submission, footprint: &Footprint) -> Uses {
+        let mut uses = Uses::default();
         let mut alone = footprint.points.clone();
-        if isolation == Isolation::Serializable {
-            alone.extend(&reads.points);
-            self.ranges.clone_from(&reads.ranges);
+        if submission.isolation == Isolation::Serializable {
+            alone.extend(&submission.reads.points);
+            uses.ranges.clone_from(&submission.reads.ranges);
         }
-        self.points.extend(alone.iter().map(|point| adder_point(*point)));
-        self.points.extend(alone);
-        self.points.extend(footprint.dependencies.iter().chain(&footprint.adders));
+        uses.points.extend(alone.iter().map(|point| adder_point(*point)));
+        uses.points.extend(alone);
+        uses.points.extend(footprint.dependencies.iter().chain(&footprint.adders));
+        uses
     }
 
-    fn hinders(&self, footprint: &Footprint) -> bool {
+    pub(super) fn are_written_by(&self, footprint: &Footprint) -> bool {
         let inside = |range: &RangeRead| {
             let key = |(index, key): &(_, _)| {
                 *index == range.index && (range.low..=range.high).contains(key)
@@ -194,8 +202,8 @@ impl Claim {
             || self.ranges.iter().any(inside)
     }
 
-    /// True if the two claims share a point or part of a range.
-    fn overlaps(&self, other: &Claim) -> bool {
+    /// True if the two share a point or part of a range.
+    fn overlap(&self, other: &Uses) -> bool {
         let meets =
             |a: &RangeRead, b: &RangeRead| a.index == b.index && a.low <= b.high && b.low <= a.high;
         let ranges = self.ranges.iter().any(|a| other.ranges.iter().any(|b| meets(a, b)));
@@ -204,13 +212,13 @@ impl Claim {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use crate::certify::key_prefix;
-    use crate::{Index, TransactionId};
+    use crate::{Index, ReadSet, TransactionId};
     use quorate_schema::IndexId;
 
-    fn submission(series: u64, attempts: u16) -> Submission {
+    pub(in crate::certify) fn submission(series: u64, attempts: u16) -> Submission {
         Submission {
             id: TransactionId { origin: 1, sequence: 1 },
             low_water: 0,
@@ -223,7 +231,7 @@ mod tests {
         }
     }
 
-    fn writes(points: &[u64]) -> Footprint {
+    pub(in crate::certify) fn writes(points: &[u64]) -> Footprint {
         Footprint {
             id: TransactionId { origin: 1, sequence: 1 },
             low_water: 0,

@@ -1,4 +1,5 @@
-//! A tap: an image of the state, followed by every applied write set, for one reader.
+//! A tap: an image of the state, followed by every applied write set and schema change, for one
+//! reader.
 //!
 //! The writer never waits for the reader. A tap ends when its queue is full, or when its image
 //! holds memory that a commit needs. Without taps a commit pays for one test of a length.
@@ -7,7 +8,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 
 use quorate_forks::locks::Mutex;
-use quorate_schema::Dictionary;
+use quorate_schema::{ClassId, Dictionary};
 
 use super::part;
 use crate::store::Given;
@@ -29,6 +30,8 @@ pub struct Tap {
     is_image_read: bool,
     /// The reader has received everything up to this log index.
     told: Index,
+    /// The classes of the last schema change that was taken, by class id.
+    renewed: Arc<[RenewedClass]>,
 }
 
 /// The next item of a [`Tap`].
@@ -39,6 +42,9 @@ pub enum Tapped {
     Piece(Arc<[u8]>),
     /// The write set at this log index. Log indexes that were left out changed no chosen class.
     Commit(Index, Arc<[u8]>),
+    /// The schema changed at this log index, to [`Tap::dictionary`]. Call [`Tap::follow_renewal`]
+    /// next, or begin again with a new tap.
+    Renewed(Index),
     /// No chosen class changed up to this log index.
     Reached(Index),
     /// Nothing more is visible now.
@@ -53,7 +59,7 @@ pub enum Tapped {
 pub enum TapEnd {
     /// The reader was too slow for the limit of the queue, or for the database's memory.
     Behind,
-    /// The state was replaced as a whole: by an image, a schema change or a new epoch.
+    /// The state was replaced as a whole: by an image or a new epoch.
     Replaced,
 }
 
@@ -87,18 +93,33 @@ struct Queue {
 /// All taps share one copy.
 struct Commit {
     index: Index,
-    write_set: Arc<[u8]>,
-    given: Vec<Given>,
+    content: Content,
+}
+
+enum Content {
+    Writes { write_set: Arc<[u8]>, given: Vec<Given> },
+    Renewal { dictionary: Arc<Dictionary>, classes: Arc<[RenewedClass]> },
+}
+
+/// A class just after a schema change.
+pub(crate) struct RenewedClass {
+    /// The old class whose records it has.
+    pub(crate) origin: Option<ClassId>,
+    pub(crate) digest: u128,
 }
 
 impl Commit {
     fn bytes(&self) -> usize {
-        COMMIT_OVERHEAD_BYTES + self.write_set.len() + size_of_val(&*self.given)
+        let content_bytes = match &self.content {
+            Content::Writes { write_set, given } => write_set.len() + size_of_val(&**given),
+            Content::Renewal { classes, .. } => size_of_val(&**classes),
+        };
+        COMMIT_OVERHEAD_BYTES + content_bytes
     }
 }
 
 impl Tap {
-    /// The dictionary of the image and of all write sets.
+    /// The dictionary of the image, or of the last schema change that was taken.
     pub fn dictionary(&self) -> &Arc<Dictionary> {
         &self.dictionary
     }
@@ -112,13 +133,39 @@ impl Tap {
     /// ([`Dictionary::as_stored`]). Call it before anything is taken. Pass the resulting write sets
     /// to [`Applier::apply_part`](crate::Applier::apply_part).
     pub fn choose(&mut self, names: &[String]) {
-        let stored = self.dictionary.as_stored();
-        let chosen = stored.classes().iter().map(|class| names.contains(&class.name));
-        let chosen: Vec<bool> = chosen.collect();
+        let chosen = self.choice_of(names);
         if let Some(image) = &mut *self.pipe.image.lock() {
             image.choose(chosen.clone());
         }
         self.chosen = Some(chosen);
+    }
+
+    /// Chooses the classes again after [`Tapped::Renewed`]; `None` goes on with all. Returns the
+    /// digest that their converted records have, for `Applier::renew_like`.
+    ///
+    /// `None` if the reader needs a new image: it has records of a class that is no longer chosen,
+    /// or lacks those of one that is chosen now.
+    #[doc(hidden)]
+    pub fn follow_renewal(&mut self, names: Option<&[String]>) -> Option<u128> {
+        let wanted = names.map(|names| self.choice_of(names));
+        let is_among = |choice: &Option<Vec<bool>>, at| choice.as_ref().is_none_or(|all| all[at]);
+        let mut digest = 0u128;
+        let classes = self.dictionary.classes().iter().zip(&*self.renewed).enumerate();
+        for (at, (_, renewed)) in classes.filter(|(_, (class, _))| !class.local) {
+            if renewed.origin.is_some() && is_among(&wanted, at) != is_among(&self.chosen, at) {
+                return None;
+            }
+            if is_among(&wanted, at) {
+                digest = digest.wrapping_add(renewed.digest);
+            }
+        }
+        self.chosen = wanted;
+        Some(digest)
+    }
+
+    fn choice_of(&self, names: &[String]) -> Vec<bool> {
+        let stored = self.dictionary.as_stored();
+        stored.classes().iter().map(|class| names.contains(&class.name)).collect()
     }
 
     /// The next piece of the image, and after the last one the next visible commit. Never waits.
@@ -143,11 +190,28 @@ impl Tap {
         drop(queue);
         debug_assert!(commit.index > self.told, "{} comes after {}", commit.index, self.told);
         self.told = commit.index;
+        let (write_set, given) = match &commit.content {
+            Content::Writes { write_set, given } => (write_set, given),
+            Content::Renewal { dictionary, classes } => {
+                self.renew(dictionary, classes);
+                return Tapped::Renewed(commit.index);
+            }
+        };
         let write_set = match &self.chosen {
-            None => Some(Arc::clone(&commit.write_set)),
-            Some(chosen) => part::of(&self.dictionary, &commit.write_set, &commit.given, chosen),
+            None => Some(Arc::clone(write_set)),
+            Some(chosen) => part::of(&self.dictionary, write_set, given, chosen),
         };
         write_set.map_or(Tapped::Reached(commit.index), |set| Tapped::Commit(commit.index, set))
+    }
+
+    /// The choice follows the records.
+    fn renew(&mut self, dictionary: &Arc<Dictionary>, classes: &Arc<[RenewedClass]>) {
+        if let Some(chosen) = &mut self.chosen {
+            let was_chosen = |old: ClassId| chosen[old.0 as usize];
+            *chosen = classes.iter().map(|class| class.origin.is_some_and(was_chosen)).collect();
+        }
+        self.dictionary = Arc::clone(dictionary);
+        self.renewed = Arc::clone(classes);
     }
 
     fn take_piece(&mut self) -> Tapped {
@@ -193,7 +257,7 @@ impl Taps {
         let pipe = Arc::new(Pipe { image: Mutex::new(Some(image)), queue, limit_bytes, wake });
         pipes.retain(|pipe| pipe.strong_count() > 0);
         pipes.push(Arc::downgrade(&pipe));
-        Tap { pipe, dictionary, chosen: None, is_image_read: false, told }
+        Tap { pipe, dictionary, chosen: None, is_image_read: false, told, renewed: Arc::default() }
     }
 
     /// A write set was applied.
@@ -202,7 +266,25 @@ impl Taps {
         if self.following.is_empty() {
             return;
         }
-        let commit = Arc::new(Commit { index, write_set: write_set.into(), given: given.to_vec() });
+        self.push(index, Content::Writes { write_set: write_set.into(), given: given.to_vec() });
+    }
+
+    /// The schema was changed to `dictionary`.
+    pub(crate) fn renewed(
+        &mut self,
+        index: Index,
+        dictionary: &Arc<Dictionary>,
+        describe: impl Fn(ClassId) -> RenewedClass,
+    ) {
+        if self.following.is_empty() {
+            return;
+        }
+        let classes = dictionary.classes().iter().map(|class| describe(class.id)).collect();
+        self.push(index, Content::Renewal { dictionary: Arc::clone(dictionary), classes });
+    }
+
+    fn push(&mut self, index: Index, content: Content) {
+        let commit = Arc::new(Commit { index, content });
         self.retain(|pipe| {
             let mut queue = pipe.queue.lock();
             if !queue.commits.is_empty() && queue.bytes + commit.bytes() > pipe.limit_bytes {

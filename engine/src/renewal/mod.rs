@@ -139,6 +139,15 @@ impl Preparation {
         })
     }
 
+    /// The sum of the replicated records' digests under the new schema.
+    pub(crate) fn digest(&self, region: &mut Region, tallies: &Tallies) -> u128 {
+        debug_assert!(self.is_finished(), "some records were not converted");
+        region.with_drafts(|drafts| {
+            let tasks = self.plan.tasks(REPLICATED);
+            tasks.map(|task| self.class_digest(task, drafts, tallies)).fold(0, u128::wrapping_add)
+        })
+    }
+
     fn class_bytes(&self, task: Task<'_>, drafts: &Drafts<'_>, tallies: &Tallies) -> u64 {
         let drafted = self.conversion(task.class).map_or(0, |one| one.bytes);
         sizes::shared_bytes(task, drafts.shown(), tallies) + drafted

@@ -103,6 +103,11 @@ impl Plan {
         &self.evolutions.borrow_owner().new
     }
 
+    /// The old class whose records a new class takes over.
+    pub(crate) fn origin(&self, class: ClassId) -> Option<ClassId> {
+        self.classes[class.0 as usize].as_ref().map(|shared| shared.old)
+    }
+
     /// The position of the index by which a new class is clustered.
     pub(super) fn clustering_position(&self, class: ClassId) -> Option<usize> {
         clustering_position(&self.evolutions.borrow_owner().seen, class)

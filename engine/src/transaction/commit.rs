@@ -7,7 +7,6 @@ use quorate_schema::{ClassDef, ClassId, Dictionary, Key, PatchWhat};
 use super::handle::Underway;
 use super::overlay::{Changed, Overlay};
 use super::{OLDER_NODE, State, Transaction};
-use crate::certify::RESERVE_ATTEMPTS;
 use crate::clock::Age;
 use crate::elements::by_position;
 use crate::keys::{entry_bytes, key_of, record_bytes};
@@ -206,7 +205,7 @@ impl Transaction<'_> {
             lineage: self.snapshot.meta.lineage,
             dictionary: self.known.digest,
             local_index: self.snapshot.meta.local_index,
-            retries: self.retries,
+            retries: self.retries.get(),
             reads: Cow::Borrowed(&state.reads),
             local_reads: Cow::Borrowed(&state.local_reads),
             write_set: &draft.encode(),
@@ -261,13 +260,13 @@ impl Transaction<'_> {
             return Err(CommitError::Rejected { reason: OLDER_NODE.to_owned() });
         }
         self.check_local_reads(state)?;
-        // A frequent loser must reach the leader, which makes the reservations.
+        // A second loss must reach the leader, which gives turns and reservations.
         let changes = draft.changes.len()
             + draft.inserts.len()
             + draft.additions.len()
             + draft.listed.as_deref().map_or(0, Listed::entry_count);
         let is_short = changes + state.reads.encoded_bytes() / 8 <= EARLY_USES_MAX;
-        if self.retries.attempts < RESERVE_ATTEMPTS && is_short {
+        if self.retries.get().attempts == 0 && is_short {
             self.abort_early(&draft, &state.reads)?;
         }
         Ok(draft.encode())
@@ -293,8 +292,8 @@ impl Transaction<'_> {
             isolation: self.isolation,
             write_set: write_set.into(),
             reads,
-            attempts: self.retries.attempts,
-            series: self.retries.series,
+            attempts: self.retries.get().attempts,
+            series: self.retries.get().series,
         };
         shared.pending.expect(id);
         let decoded = (path.takes_decoded(&submission.write_set))

@@ -27,6 +27,7 @@ mod typed;
 // Ending a transaction, or a part of it.
 mod commit;
 mod pause;
+mod retry;
 mod savepoint;
 
 // Special writes, other types, and internals.
@@ -51,7 +52,7 @@ mod undo;
 mod versions;
 mod view;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -67,6 +68,7 @@ pub use handle::CommitHandle;
 pub(crate) use handle::Underway;
 pub use read::Scan;
 pub use record::Record;
+pub(crate) use retry::RetryHistory;
 pub use savepoint::Savepoint;
 pub use search::{Matches, Search, SearchProgress};
 
@@ -116,7 +118,7 @@ pub struct Transaction<'c> {
     open_writer: Option<OpenWriter<'c>>,
     access: Access,
     isolation: Isolation,
-    retries: RetryHistory,
+    retries: Cell<RetryHistory>,
     /// None if it has no time limit.
     age: Option<Age>,
     state: RefCell<State>,
@@ -145,15 +147,6 @@ impl Deref for Pinned<'_> {
             Pinned::Paused(..) | Pinned::Ended(_) => pause::not_resumed(),
         }
     }
-}
-
-/// The earlier losses of one run of `transact`.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct RetryHistory {
-    /// How often it lost.
-    pub(crate) attempts: u16,
-    /// The run's number in this process; 0 if it never lost.
-    pub(crate) series: u64,
 }
 
 /// The mutable state of a transaction.
@@ -193,15 +186,10 @@ impl<'c> Transaction<'c> {
             open_writer,
             access,
             isolation,
-            retries: RetryHistory::default(),
+            retries: Cell::default(),
             age,
             state: RefCell::default(), // last, so that it is built in place
         }
-    }
-
-    /// Sets the retry history that the commit reports to the certifier.
-    pub(crate) fn set_retries(&mut self, retries: RetryHistory) {
-        self.retries = retries;
     }
 
     /// The log index of its snapshot.

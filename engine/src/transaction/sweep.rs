@@ -30,7 +30,7 @@ impl Transaction<'_> {
     ///
     /// Unless the transaction is new, may write and has snapshot isolation.
     #[doc(hidden)]
-    pub fn sweep(mut self, class: ClassId, until_ns: Option<i64>, pace: Pace) -> Swept {
+    pub fn sweep(self, class: ClassId, until_ns: Option<i64>, pace: Pace) -> Swept {
         assert_eq!((self.access, self.isolation), (Access::ReadWrite, Isolation::Snapshot));
         assert!(self.state.borrow().overlay.is_empty(), "a sweep would drop other writes");
         let Some(class) = self.dictionary.class(class) else {
@@ -49,8 +49,8 @@ impl Transaction<'_> {
         } else {
             has_more |= surplus(self.dictionary, class, table) > draft.changes.len() as u64;
         }
-        self.retries =
-            RetryHistory { attempts: pace.losses, series: SERIES | u64::from(class.id.0) };
+        let series = SERIES | u64::from(class.id.0);
+        self.retries.set(RetryHistory { attempts: pace.losses, series });
         let records = draft.changes.len();
         let shared = self.shared;
         let result = if records == 0 { Ok(()) } else { self.commit_sweep(draft) };

@@ -32,7 +32,8 @@ pub struct Submission {
     pub reads: ReadSet,
     /// How often `transact` has run it before and lost. This does not enter the log either.
     pub attempts: u16,
-    /// The run of `transact` it belongs to, by its number at the origin; 0 if it never lost.
+    /// The run of `transact` it belongs to, by its number at the origin; 0 if it will not run
+    /// again. Older releases also give 0 to a first attempt.
     pub series: u64,
 }
 

@@ -84,6 +84,7 @@ impl Writer {
         let sums = Tally { bytes: root.used_bytes, digest: root.digest };
         assert_eq!(tallies.total(), sums, "the classes' shares are not the image's sums");
         self.break_off(root.index, history);
+        self.taps.replaced();
         (self.root.used_bytes, self.root.digest) = (root.used_bytes, root.digest);
         self.root.lineage = self.root.lineage.wrapping_add(1);
         self.tallies[REPLICATED] = tallies;
@@ -94,7 +95,6 @@ impl Writer {
     /// Moves to `index` by other means than a write set, so every record may have changed.
     pub(super) fn break_off(&mut self, index: Index, history: History) {
         self.feed.break_off(self.root.index.next());
-        self.taps.replaced();
         self.large.clear();
         self.root.index = index;
         self.base = self.base.restored(history);

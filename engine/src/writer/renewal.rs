@@ -10,6 +10,7 @@ use quorate_store::REGIONS;
 use super::{LOCAL, Writer};
 use crate::certify::History;
 use crate::dictionaries::Dictionaries;
+use crate::guest::RenewedClass;
 use crate::renewal::{self, NoMemory, Outdated, Plan, Preparation};
 use crate::store::{self, Given, REPLICATED};
 use crate::write_set::WriteSet;
@@ -176,6 +177,13 @@ impl Writer {
         fit.inspect_err(|_| self.abandon_renewal())
     }
 
+    /// The digest of the replicated records after the switch to the finished preparation.
+    pub(crate) fn prepared_digest(&mut self) -> u128 {
+        self.hash_large_records();
+        let preparation = self.preparation.as_ref().expect("it was finished under this lock");
+        preparation.digest(self.store.region_mut(REPLICATED), &self.tallies[REPLICATED])
+    }
+
     /// Switches to the finished preparation at `index`.
     pub(crate) fn renew(&mut self, index: Index, dictionaries: &Dictionaries) {
         assert_eq!(index, self.root.index.next(), "applied out of order");
@@ -186,6 +194,11 @@ impl Writer {
         let total = self.tallies[REPLICATED].total();
         (self.root.used_bytes, self.root.digest) = (total.bytes, total.digest);
         self.switch_dictionary(&preparation, dictionaries);
+        let dictionary = &dictionaries.applied().dictionary;
+        self.taps.renewed(index, dictionary, |class| RenewedClass {
+            origin: preparation.plan.origin(class),
+            digest: self.tallies[REPLICATED].of(class).digest,
+        });
     }
 
     /// Switches the local classes and the dictionary, once the replicated classes are new.

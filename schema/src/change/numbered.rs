@@ -3,11 +3,13 @@
 //! A running program remembers numbers: a class in a handle, the position of a field. They keep
 //! their meaning across a schema change, and placeholders hold those of dropped things.
 
-use super::past::Scope;
+use std::collections::BTreeSet;
+
+use super::past::{Kind, Scope};
 use crate::ddl::marks::{placeholder_class_field, placeholder_field};
 use crate::ddl::syntax::{ClassSyntax, FieldSyntax, Name};
 use crate::dictionary::{position_by, starts_with};
-use crate::{Dictionary, FieldDef, MAX_DDL_BYTES};
+use crate::{ClassDef, Dictionary, FieldDef, MAX_DDL_BYTES};
 
 impl Dictionary {
     /// The same declarations with the numbers of an older dictionary: its classes, enums and
@@ -46,6 +48,34 @@ impl Dictionary {
             numbered.past.dropped.insert(scope, dropped.clone());
         }
         Some(numbered)
+    }
+
+    /// The stored form of this dictionary, with a `drop` for all that `older` has and it lacks. A
+    /// copy that follows a schema change needs these, and the stored text no longer names them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn dropping_the_rest_of(&self, older: &Dictionary) -> Dictionary {
+        let new = self.as_stored();
+        let older = older.as_stored();
+        let kept: BTreeSet<_> = new.places().map(|(at, name)| (at.0, at.1, name)).collect();
+        let is_live = |at: usize| !new.classes[at].is_placeholder();
+        let mut dropping = Dictionary::clone(&new);
+        for ((old_scope, kind, at), name) in older.places() {
+            let Some(scope) = new.same_scope(&older, old_scope) else { continue };
+            let is_dropped = match (scope, kind) {
+                (_, Kind::Class) => {
+                    let class = &older.classes[at];
+                    !class.local && new.namesake(class).is_none_or(ClassDef::is_placeholder)
+                }
+                (Scope::Class(class), _) if !is_live(class) => false,
+                (_, Kind::Field | Kind::Member) => !kept.contains(&(scope, kind, name)),
+                _ => false,
+            };
+            if is_dropped {
+                dropping.past.dropped.entry(scope).or_default().push(vec![name.to_owned()]);
+            }
+        }
+        dropping
     }
 
     /// True if each class, enum, struct and field of `older` has the same name and number here.

@@ -174,15 +174,19 @@ class Database:
     ) -> T:
         """Runs ``body(tx)``, commits, and returns the body's result. Retries after a conflict.
 
-        So ``body`` may run many times, and should have no other effects.
+        So ``body`` may run many times, and should have no other effects. Callers that keep
+        conflicting at one record take turns.
 
         >>> with open("demo", "declare database demo; class Note { string text; };") as db:
         ...     db.run(lambda tx: tx.Note.insert(text="hello"))
         Note(text='hello')
         """
+        series = 0
         for attempt in range(attempts):
             try:
                 with self.transaction(serializable=serializable) as tx:
+                    if attempts > 1:
+                        series = tx._will_retry(series, attempt)
                     result = body(tx)
                     if isinstance(result, GeneratorType):
                         plain(body, "the body")

@@ -1,24 +1,46 @@
 //! The guest's copy of the data: images are built beside it and replace it, commits are applied.
 //!
+//! A schema change converts the copy. The commits that arrive meanwhile wait in a backlog.
+//!
 //! Nothing from the node is trusted. After an error the copy is a state that the cluster had, and
 //! the follower gives up the connection; after [`TooSmall`] it gives up the visit.
 
+use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use quorate_engine::{Applier, ImageBuilder, ImageError, Index, dictionary_digest};
 use quorate_schema::Dictionary;
 
+use super::conversion::{Conversion, Renewal};
 use super::error::TooSmall;
 use crate::wire::guest::{INDEX_MAX, stored_names};
 
 /// The most log indexes that may be skipped at once. A node reports its progress far more often.
 const GAP_MAX: u64 = 1 << 24;
 
-/// See the module.
+/// Beyond this backlog the guest gives up its conversion, and gets a new image.
+const BACKLOG_BYTES_MAX: usize = 64 << 20;
+
+/// The backlog is applied for this long before the guest's thread turns to its other work.
+const SLICE: Duration = Duration::from_millis(50);
+
+/// The data of a guest, and the changes that it has received and not applied yet.
 pub(super) struct Copy {
     applier: Applier,
     stage: Stage,
+    conversion: Option<Conversion>,
+    /// The steps behind a conversion, each with its share of `backlog_bytes`.
+    backlog: VecDeque<(Step, usize)>,
+    backlog_bytes: usize,
+}
+
+/// A change that follows the image.
+enum Step {
+    Commit(Index, Arc<[u8]>),
+    Reach(Index),
+    Renew(Box<Renewal>),
 }
 
 enum Stage {
@@ -36,7 +58,8 @@ pub(super) fn parse(ddl: &str) -> io::Result<Dictionary> {
 
 impl Copy {
     pub(super) fn new(applier: Applier) -> Self {
-        Self { applier, stage: Stage::Waiting }
+        let backlog = VecDeque::new();
+        Self { applier, stage: Stage::Waiting, conversion: None, backlog, backlog_bytes: 0 }
     }
 
     /// Makes all applied commits visible, and returns the visible log index.
@@ -56,22 +79,23 @@ impl Copy {
         matches!(self.stage, Stage::Following)
     }
 
-    /// The connection is gone, and with it the rest of an image.
+    /// The connection is gone, and with it the rest of an image or of a conversion.
     pub(super) fn break_off(&mut self) {
         self.stage = Stage::Waiting;
+        self.conversion = None;
+        self.backlog = VecDeque::new();
+        self.backlog_bytes = 0;
     }
 
     /// Returns the stored names that the chosen classes have in this image, if the guest has any.
     pub(super) fn begin_image(&mut self, ddl: &str) -> io::Result<Option<Vec<String>>> {
-        self.stage = Stage::Waiting; // frees an unfinished image
+        self.break_off();
         let dictionary = parse(ddl)?;
-        let chosen = self.applier.database().chosen_classes();
-        let stored = |dictionary: &Dictionary| chosen.map(|names| stored_names(dictionary, names));
         let (needed, builder) =
             if dictionary_digest(&dictionary) == self.applier.dictionary_digest() {
-                (stored(self.applier.dictionary()), self.applier.image_builder())
+                (self.needed_in(self.applier.dictionary()), self.applier.image_builder())
             } else {
-                (stored(&dictionary), self.applier.image_builder_of(Arc::new(dictionary)))
+                (self.needed_in(&dictionary), self.applier.image_builder_of(Arc::new(dictionary)))
             };
         self.stage = Stage::Building(Box::new(builder));
         Ok(needed)
@@ -100,9 +124,82 @@ impl Copy {
         Ok(None)
     }
 
-    pub(super) fn commit(&self, index: Index, write_set: &[u8]) -> io::Result<()> {
-        let before = index.0.checked_sub(1).ok_or_else(out_of_order)?;
-        self.reach(Index(before))?;
+    pub(super) fn commit(&mut self, index: Index, write_set: Arc<[u8]>) -> io::Result<()> {
+        let bytes = write_set.len();
+        self.take(Step::Commit(index, write_set), bytes)
+    }
+
+    /// Skips the log indexes up to this one.
+    pub(super) fn reach(&mut self, index: Index) -> io::Result<()> {
+        self.take(Step::Reach(index), 0)
+    }
+
+    /// The stored names that the chosen classes have in this schema, if the guest has any.
+    pub(super) fn needed_in(&self, dictionary: &Dictionary) -> Option<Vec<String>> {
+        self.applier.database().chosen_classes().map(|names| stored_names(dictionary, names))
+    }
+
+    /// Follows a schema change, whose text took `bytes`.
+    pub(super) fn renew(&mut self, renewal: Renewal, bytes: usize) -> io::Result<()> {
+        self.take(Step::Renew(Box::new(renewal)), bytes)
+    }
+
+    /// Ends a conversion that is prepared, and works on the backlog. True if more can be done now.
+    pub(super) fn catch_up(&mut self) -> io::Result<bool> {
+        if !self.is_behind() {
+            return Ok(false);
+        }
+        let end = Instant::now() + SLICE;
+        while Instant::now() < end {
+            self.switch_if_prepared()?;
+            let next = self.conversion.is_none().then(|| self.backlog.pop_front()).flatten();
+            let Some((step, bytes)) = next else { return Ok(false) };
+            self.backlog_bytes -= bytes;
+            self.perform(step)?;
+        }
+        Ok(true)
+    }
+
+    fn is_behind(&self) -> bool {
+        self.conversion.is_some() || !self.backlog.is_empty()
+    }
+
+    fn take(&mut self, step: Step, content_bytes: usize) -> io::Result<()> {
+        if !self.is_behind() {
+            return self.perform(step);
+        }
+        if self.backlog_bytes > BACKLOG_BYTES_MAX {
+            return Err(io::Error::other("too many commits came during a schema change"));
+        }
+        let bytes = content_bytes + size_of::<(Step, usize)>();
+        self.backlog_bytes += bytes;
+        self.backlog.push_back((step, bytes));
+        Ok(())
+    }
+
+    fn perform(&mut self, step: Step) -> io::Result<()> {
+        match step {
+            Step::Commit(index, write_set) => self.apply(index, &write_set),
+            Step::Reach(index) => self.skip_to(index),
+            Step::Renew(renewal) => {
+                self.skip_to_before(renewal.index)?;
+                self.conversion = Some(Conversion::begin(&self.applier, *renewal)?);
+                self.switch_if_prepared()
+            }
+        }
+    }
+
+    fn switch_if_prepared(&mut self) -> io::Result<()> {
+        let Some(conversion) = self.conversion.take_if(|it| it.is_prepared()) else {
+            return Ok(());
+        };
+        conversion.finish()?;
+        self.applier.publish(); // so that the old records can be freed before the next change
+        self.expect_room(self.applier.used_bytes())
+    }
+
+    fn apply(&self, index: Index, write_set: &[u8]) -> io::Result<()> {
+        self.skip_to_before(index)?;
         let applied = match self.applier.database().chosen_classes() {
             Some(_) => self.applier.apply_part(index, write_set),
             None => self.applier.apply(index, write_set),
@@ -121,8 +218,11 @@ impl Copy {
         Err(io::Error::other(TooSmall { allowed_bytes: Some(allowed_bytes) }))
     }
 
-    /// Skips the log indexes up to this one.
-    pub(super) fn reach(&self, index: Index) -> io::Result<()> {
+    fn skip_to_before(&self, index: Index) -> io::Result<()> {
+        self.skip_to(Index(index.0.checked_sub(1).ok_or_else(out_of_order)?))
+    }
+
+    fn skip_to(&self, index: Index) -> io::Result<()> {
         let applied = self.applier.applied().0;
         let gap = index.0.checked_sub(applied);
         if !self.is_following() || gap.is_none_or(|gap| gap > GAP_MAX) {
@@ -142,4 +242,76 @@ fn of_image(error: ImageError) -> io::Error {
 
 fn out_of_order() -> io::Error {
     io::Error::other("a commit that is out of order")
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use quorate_engine::{Database, DatabaseParams, Isolation, Tapped};
+
+    use super::*;
+
+    /// A node that has added a field to a large class, a copy from before, and the change.
+    fn changed() -> (Database, Copy, Renewal) {
+        let old = parse("declare database d; class A { string text; list; };").unwrap();
+        let open = || Database::open("d", old.clone(), DatabaseParams::default()).unwrap();
+        let node = open();
+        node.transact(Isolation::Snapshot, |tx| {
+            let values = [("text", "a".repeat(4_000).as_str().into())];
+            (0..500).try_for_each(|_| tx.insert_values("A", &values).map(drop))
+        })
+        .unwrap();
+        let mut tap = node.applier().tap(usize::MAX, || {});
+        let mut copy = Copy::new(open().applier());
+        copy.begin_image(&old.to_kept_ddl()).unwrap();
+        while let Tapped::Piece(piece) = tap.take() {
+            copy.piece(&piece).unwrap();
+        }
+        let new = "declare database d; class A { string text; nullable string s; list; };";
+        let dictionary = parse(new).unwrap();
+        let from = dictionary_digest(&old);
+        let index = node.applier().renew_alone(from, &Arc::new(dictionary.clone())).unwrap();
+        assert_eq!(tap.take(), Tapped::Renewed(index));
+        let digest = tap.follow_renewal(None).unwrap();
+        (node, copy, Renewal { index, dictionary, digest })
+    }
+
+    fn finish(copy: &mut Copy) -> io::Result<()> {
+        while copy.is_behind() {
+            copy.catch_up()?;
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn a_large_class_is_converted_beside_the_guests_thread_while_later_steps_wait() {
+        let (node, mut copy, renewal) = changed();
+        let index = renewal.index;
+        copy.renew(renewal, 0).unwrap();
+        copy.reach(index.next()).unwrap();
+        assert_eq!(copy.publish().next(), index, "this thread has converted the class");
+        finish(&mut copy).unwrap();
+        assert_eq!(copy.publish(), index.next());
+        assert_eq!(copy.applier.state_hash(), node.state_hash());
+    }
+
+    #[test]
+    fn a_conversion_that_differs_or_has_too_long_a_backlog_changes_nothing() {
+        for differs in [true, false] {
+            let (_, mut copy, mut renewal) = changed();
+            let before = copy.applier.digest(&[]);
+            let later = renewal.index.next();
+            renewal.digest ^= u128::from(differs);
+            let mut followed = copy.renew(renewal, 0);
+            if !differs {
+                let large: Arc<[u8]> = vec![0; 1 << 20].into();
+                followed = (0..65).try_for_each(|_| copy.commit(later, Arc::clone(&large)));
+            }
+            let error = followed.and_then(|()| finish(&mut copy)).unwrap_err().to_string();
+            assert!(error.contains(if differs { "differs" } else { "too many" }), "{error}");
+            copy.break_off();
+            assert_eq!(copy.applier.digest(&[]), before);
+        }
+    }
 }

@@ -16,7 +16,8 @@ use quorate_forks::Thread;
 use tracing::{info, warn};
 
 use super::GuestOptions;
-use super::copy::Copy;
+use super::conversion::Renewal;
+use super::copy::{Copy, parse};
 use super::desk::{Desk, millis};
 use super::error::{MORE_ROOM, TooSmall};
 use super::questions::{Outlook, Questions};
@@ -176,17 +177,26 @@ impl Follower {
         if has_read {
             self.questions.await_changes_until(now + self.options.timeout.max(PATIENCE));
         }
+        let has_backlog = self.copy.catch_up()?;
         self.settle(false); // first, as it makes room for more requests
         self.questions.send(&mut line)?;
         line.flush()?;
         self.watch.add(&mut line)?;
         self.line = Some(line);
-        Ok(has_read)
+        Ok(has_read || has_backlog)
     }
 
     fn hear(&mut self, message: FromNode) -> io::Result<()> {
         match message {
-            FromNode::Image(ddl) => self.begin_image(&ddl)?,
+            FromNode::Image(ddl) => {
+                let needed = self.copy.begin_image(&ddl)?;
+                self.expect_sent(needed)?;
+            }
+            FromNode::Renewed { index, ddl, digest } => {
+                let dictionary = parse(&ddl)?;
+                self.expect_sent(self.copy.needed_in(&dictionary))?;
+                self.copy.renew(Renewal { index, dictionary, digest }, ddl.len())?;
+            }
             FromNode::Piece(piece) => match self.copy.piece(&piece)? {
                 Some(objects) => {
                     let mut state = self.desk.state();
@@ -198,7 +208,7 @@ impl Follower {
                     self.desk.announce(|state| state.images += 1);
                 }
             },
-            FromNode::Commit(index, write_set) => self.copy.commit(index, &write_set)?,
+            FromNode::Commit(index, write_set) => self.copy.commit(index, write_set)?,
             FromNode::Reached(index) => self.copy.reach(index)?,
             FromNode::Receiving => self.questions.excuse(Instant::now()),
             FromNode::Pong(at_ms, standing) => {
@@ -226,8 +236,7 @@ impl Follower {
 
     /// A schema change can give a chosen name to a class that the node does not send. The guest
     /// must not show that class as empty, so it visits again.
-    fn begin_image(&mut self, ddl: &str) -> io::Result<()> {
-        let needed = self.copy.begin_image(ddl)?;
+    fn expect_sent(&mut self, needed: Option<Vec<String>>) -> io::Result<()> {
         let is_sent = |name| self.classes.as_ref().is_none_or(|sent| sent.contains(name));
         let Some(name) = needed.iter().flatten().find(|name| !is_sent(*name)) else {
             return Ok(());

@@ -23,6 +23,7 @@
 mod backup;
 mod calls;
 mod commits;
+mod conversion;
 mod copy;
 mod desk;
 mod error;

@@ -11,7 +11,9 @@ use crate::credentials::Credentials;
 use crate::error::RejectReason;
 use crate::transport::Line;
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Visit};
-use crate::wire::{READS_CLIENT_IDS, READS_GUEST_CALLS, READS_GUEST_CHANGES, READS_GUESTS};
+use crate::wire::{
+    READS_CLIENT_IDS, READS_GUEST_CALLS, READS_GUEST_CHANGES, READS_GUEST_RENEWALS, READS_GUESTS,
+};
 
 /// A node that admitted the guest, and is sending its image.
 pub(super) struct Found {
@@ -110,7 +112,12 @@ pub(super) fn knock(
     needed: u64,
 ) -> Result<(AdminClient, Admitted), GuestError> {
     let addr = address.to_owned();
-    let wanted = READS_GUESTS | READS_GUEST_CHANGES | READS_GUEST_CALLS | READS_CLIENT_IDS | needed;
+    let wanted = READS_GUESTS
+        | READS_GUEST_CHANGES
+        | READS_GUEST_CALLS
+        | READS_GUEST_RENEWALS
+        | READS_CLIENT_IDS
+        | needed;
     let mut client = AdminClient::dial(address, timeout, credentials, wanted)?;
     if !client.is_granted(needed) {
         return Err(GuestError::Unsupported { addr });

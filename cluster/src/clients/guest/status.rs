@@ -23,7 +23,7 @@ pub struct GuestStatus {
     /// it is too small for the data, or `age` is above three seconds. `None` while all is well.
     pub problem: Option<String>,
     /// How often the guest has received the whole state: once at first, and again after each move,
-    /// schema change or time that it fell behind.
+    /// time that it fell behind, or schema change that it could not follow.
     pub images: u64,
 }
 

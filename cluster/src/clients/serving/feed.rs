@@ -1,4 +1,4 @@
-//! The data on its way to one guest: an image, and the commits after it.
+//! The data on its way to one guest: an image, and the commits and schema changes after it.
 //!
 //! More is taken from the tap only while little waits for the socket. So a slow guest fills its
 //! tap, which ends at its limit; the guest then gets a new image once it reads again.
@@ -6,7 +6,7 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use quorate_engine::{Tap, TapEnd, Tapped};
+use quorate_engine::{Index, Tap, TapEnd, Tapped};
 use tracing::warn;
 
 use super::UNSENT_BYTES_MAX;
@@ -49,6 +49,13 @@ impl Feed {
                     reached = None;
                     line.send(FromNode::Commit(index, write_set).encode())?;
                 }
+                Some(Tapped::Renewed(index)) => match self.renewal(host, index) {
+                    Some(message) => {
+                        reached = None;
+                        line.send(message.encode())?;
+                    }
+                    None => self.tap = None,
+                },
                 Some(Tapped::Reached(index)) => reached = Some(index),
                 Some(Tapped::Ended(end)) => {
                     self.tap = None;
@@ -63,6 +70,15 @@ impl Feed {
         }
         reached.map_or(Ok(()), |index| line.send(FromNode::Reached(index).encode()))?;
         Ok(taken)
+    }
+
+    /// The message for a schema change. `None` if the guest needs a new image: it is older, or the
+    /// change has given it a class with records, or taken one that it may no longer read.
+    fn renewal(&mut self, host: &Host, index: Index) -> Option<FromNode> {
+        let tap = self.tap.as_mut().filter(|_| host.knows_renewals)?;
+        let classes = host.readable(tap.dictionary(), self.classes.as_deref());
+        let digest = tap.follow_renewal(classes.as_deref())?;
+        Some(FromNode::Renewed { index, ddl: tap.dictionary().to_kept_ddl(), digest })
     }
 
     fn open(&mut self, host: &Host) -> io::Result<FromNode> {

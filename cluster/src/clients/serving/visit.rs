@@ -19,7 +19,7 @@ use crate::procedure::{Client, ClientId};
 use crate::rights::{Caller, UserRole};
 use crate::transport::Line;
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Standing, Visit, stored_names};
-use crate::wire::{READS_GUEST_CHANGES, READS_NEW_WORDS, WANTS_BACKUP};
+use crate::wire::{READS_GUEST_CHANGES, READS_GUEST_RENEWALS, READS_NEW_WORDS, WANTS_BACKUP};
 
 /// While commits flow the task looks for more after this long, so that the event loop need not wake
 /// it for each.
@@ -55,6 +55,8 @@ pub(super) struct Host {
     pub(super) knows_roles: bool,
     /// Whether it reads schemas with new words.
     pub(super) knows_words: bool,
+    /// Whether it converts its copy for a schema change.
+    pub(super) knows_renewals: bool,
     pub(super) wants_backup: bool,
     _presence: Arc<()>,
 }
@@ -99,6 +101,7 @@ impl Server {
                 caller: arrival.line.caller().clone(),
                 knows_roles: arrival.reads & READS_GUEST_CHANGES != 0,
                 knows_words: arrival.reads & READS_NEW_WORDS != 0,
+                knows_renewals: arrival.reads & READS_GUEST_RENEWALS != 0,
                 wants_backup: arrival.reads & WANTS_BACKUP != 0,
                 _presence: held,
             };

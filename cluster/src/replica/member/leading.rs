@@ -14,7 +14,7 @@ use std::sync::Arc;
 use quorate_consensus::{Body, Entry, Identity, Input as CoreInput, NodeId, Payload, Term, Ticks};
 use quorate_engine::{
     Certified, DecodedWriteSet, Index, Outcome, Reservations, Submission, Tail, TransactionId,
-    WriteSet, effort_us,
+    Turns, WriteSet, effort_us,
 };
 use quorate_planted::plant;
 use quorate_schema::bytes::Malformed;
@@ -51,6 +51,8 @@ pub(super) struct Leading {
     /// The roster after all changes in the tail.
     pub(super) roster: Roster,
     pub(super) reservations: Reservations,
+    /// The lines at hot records, with the requests that wait.
+    pub(super) turns: Turns<(Identity, TransactionId)>,
     pub(super) calls: Calls,
     pub(super) barrier: Barrier,
     /// The requests that wait for the barrier or for the engine, oldest first.
@@ -87,6 +89,7 @@ impl Leading {
             marks: BTreeMap::new(),
             roster: node.roster.clone(),
             reservations: Reservations::new(node.settings.commit_limit_ms),
+            turns: Turns::default(),
             calls: Calls::new(node.logged_time_ms),
             barrier: Barrier::default(),
             deferred: VecDeque::new(),
@@ -142,6 +145,7 @@ impl Leading {
         (self.refused, self.deferred) = (before.refused, before.deferred);
         // After a schema change a reservation may name other keys. That costs a retry at most.
         (self.reservations, self.under_way) = (before.reservations, before.under_way);
+        self.turns = before.turns;
         self.calls = before.calls.behind_those(&self.calls);
     }
 
@@ -151,7 +155,7 @@ impl Leading {
         refused.get(&id.sequence).copied()
     }
 
-    fn note_refused(&mut self, id: TransactionId, term: Term, reason: RefusalReason) {
+    pub(super) fn note_refused(&mut self, id: TransactionId, term: Term, reason: RefusalReason) {
         // `WrongTerm` is retried at another leader, and `Malformed` recurs for every copy.
         if term != self.term
             || matches!(reason, RefusalReason::WrongTerm | RefusalReason::Malformed)
@@ -176,10 +180,15 @@ impl Leading {
 
     /// When the open window closes at the latest.
     pub(super) fn window_deadline(&self, node: &Node) -> Ticks {
-        if self.open.count() == 0 || node.settings.window_timeout_ms == 0 {
+        if self.open.count() == 0 {
             return NEVER;
         }
-        self.open_since + node.settings.window_timeout_ms
+        let too_old_at = match node.settings.window_timeout_ms {
+            0 => NEVER,
+            timeout_ms => self.open_since + timeout_ms,
+        };
+        let follows_at = self.under_way.next_at(node.settings.core.max_in_flight);
+        follows_at.map_or(too_old_at, |at| at.max(self.open_since).min(too_old_at))
     }
 
     /// Gives the next log index to a certified write set.
@@ -377,15 +386,16 @@ impl Member {
             return Ok(());
         }
         let leading = self.leading.as_mut().ok_or(RefusalReason::WrongTerm)?;
-        let (tail, reservations) = (&leading.tail, (&mut leading.reservations, node.now));
         let is_this = |(submission, decoded): &mut (Submission, DecodedWriteSet)| {
             submission.id == id && decoded.stands_for(&submission.write_set, &node.applier)
         };
-        let verdict = match self.decoded.take_if(|own| is_this(own)) {
-            Some(own) => verdict::of_decoded(&node.applier, tail, reservations, (&own.0, &own.1))
-                .map(|()| *own),
-            None => verdict::of_transaction(&node.applier, tail, reservations, id, &bytes),
+        let read = match self.decoded.take_if(|own| is_this(own)) {
+            Some(own) => Ok(*own),
+            None => verdict::read(&node.applier, &leading.tail, id, &bytes),
         };
+        let verdict = read.and_then(|read| {
+            leading.certify_in_turn(node, from, (&read.0, &read.1)).map(|()| read)
+        });
         let (submission, decoded) = match verdict {
             Ok(winner) => winner,
             Err(Loss::Duplicate) => {
@@ -470,9 +480,8 @@ impl Member {
         Err(RefusalReason::WrongTerm)
     }
 
-    /// Closes the open window by the adaptive rule: at once if nothing is in flight; on slow links
-    /// when it holds its share of the transactions in flight; otherwise when it is full or old
-    /// enough.
+    /// Closes the open window by the adaptive rule: at once if nothing is in flight; on slow and
+    /// far links as `under_way` says; otherwise when it is full or old enough.
     pub(super) fn close_window_if_due(&mut self, node: &mut Node) {
         let Some(leading) = &self.leading else { return };
         let open = u64::from(leading.open.count());

@@ -10,6 +10,10 @@
 //! * when this node cannot commit: the winner may take any time, and a retry reports the reason;
 //! * when the time limit of the commit is over, or the node ends.
 //!
+//! A loser that waits in line at a hot record learns its log index only when its turn begins
+//! (`turns`). It stops waiting when the link to the leader breaks, which may have lost that
+//! message, and after half of its time. Its retry keeps its place.
+//!
 //! Invariant: a transaction that waits here is no longer in `pending`, and its caller has not been
 //! answered.
 
@@ -28,6 +32,9 @@ use super::Member;
 
 /// The longest wait for a transaction that has a reservation, ms: it may never come.
 const RESERVED_MS: Ticks = 10;
+
+/// In place of the log index of a loser that waits in line.
+const IN_LINE: Index = Index(u64::MAX);
 
 /// A transaction that lost.
 #[derive(Debug)]
@@ -120,10 +127,32 @@ impl Member {
         match node.pending.remove(sequence) {
             Some(Ended { kind: None, .. }) => node.settled(sequence, None),
             Some(Ended { wait, kind: Some(kind) }) => {
-                let loser = Loser { kind, error, term, deadline: wait.deadline.min(latest) };
+                let mut deadline = wait.deadline.min(latest);
+                if reason == RefusalReason::Queued && kind == RequestKind::Transaction {
+                    // A guest or worker must hear in time that its commit is not in doubt.
+                    deadline = node.now.midpoint(deadline);
+                    node.queued(sequence);
+                }
+                let loser = Loser { kind, error, term, deadline };
                 self.losers.insert((index, sequence), loser);
             }
             None => {}
+        }
+    }
+
+    /// The turn of a loser that waits in line begins once `index` is visible.
+    pub(super) fn turn_begins(&mut self, node: &mut Node, sequence: u64, index: Index) {
+        let Some(loser) = self.losers.waiting.remove(&(IN_LINE, sequence)) else { return };
+        if index > node.applier.applied() {
+            return self.losers.insert((index, sequence), loser);
+        }
+        node.complete(sequence, loser.kind, Err(loser.error));
+    }
+
+    /// Answers the losers that wait in line.
+    pub(super) fn leave_lines(&mut self, node: &mut Node) {
+        for ((_, sequence), loser) in self.losers.waiting.split_off(&(IN_LINE, 0)) {
+            node.complete(sequence, loser.kind, Err(loser.error));
         }
     }
 
@@ -160,6 +189,7 @@ fn awaited(node: &Node, reason: RefusalReason) -> Option<(Index, Ticks)> {
         RefusalReason::Lost { to } => Some((to, NEVER)),
         RefusalReason::SnapshotTooOld { floor } => Some((Index(floor), NEVER)),
         RefusalReason::Reserved { next } => Some((next, node.now + RESERVED_MS)),
+        RefusalReason::Queued => Some((IN_LINE, NEVER)),
         _ => None,
     }
 }

@@ -5,6 +5,7 @@
 //! open window of the term that this node leads), `calls` (procedures that it runs as leader),
 //! `requests` (local requests in flight), `reads` (fresh reads, on both the reader's and the
 //! leader's side), `losers` (local transactions that wait for the winner of their conflict),
+//! `turns` (the leader's lines at hot records),
 //! `arrival` (whether a restarted node has caught up), `renewal` (schema changes), `admission` (new
 //! incarnations), `transfer` (images), `digests` (comparing states), `work` (long work in another
 //! thread), `deferred` (requests that wait for it), `succession` (nodes without a program) and
@@ -46,6 +47,7 @@ mod requests;
 mod storing;
 mod succession;
 mod transfer;
+mod turns;
 mod under_way;
 mod work;
 
@@ -331,6 +333,9 @@ impl Member {
         if let Some(leading) = &mut self.leading {
             leading.barrier.link_broke(peer);
         }
+        if self.core.leader() == Some(peer) {
+            self.leave_lines(node);
+        }
         self.drive(node, CoreInput::PeerDown { peer });
     }
 
@@ -437,6 +442,7 @@ impl Member {
     pub(super) fn settle_commit(&mut self, node: &mut Node) {
         if !self.has_diverged() {
             self.take_deferred(node);
+            self.call_turns(node);
             self.settle_losers(node);
         }
     }
@@ -475,6 +481,7 @@ impl Member {
             self.run_calls(node);
             self.look_at_succession(node);
         }
+        self.call_turns(node);
         self.settle_losers(node);
         self.settle_everywhere(node);
         self.finish(node);
@@ -507,6 +514,8 @@ impl Member {
         let calls = self.leading.as_ref().and_then(|leading| leading.calls.next_run(node.now));
         let waits = reads.min(everywhere).min(deadline).min(calls.unwrap_or(NEVER));
         let waits = waits.min(self.losers.next_deadline()).min(self.work_deadline(node));
+        let turn = self.leading.as_ref().and_then(|leading| leading.turns.next_deadline());
+        let waits = waits.min(turn.unwrap_or(NEVER));
         self.core.next_wakeup().min(window).min(round).min(waits).min(piece)
     }
 

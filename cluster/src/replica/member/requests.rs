@@ -143,7 +143,13 @@ impl Member {
         reason: RefusalReason,
     ) {
         let sequence = id.sequence;
-        if id.origin != node.origin() || !node.pending.is_asked(sequence, term) {
+        if id.origin != node.origin() {
+            return;
+        }
+        if !node.pending.is_asked(sequence, term) {
+            if let RefusalReason::Lost { to } = reason {
+                self.turn_begins(node, sequence, to);
+            }
             return;
         }
         let error = match reason {
@@ -155,7 +161,8 @@ impl Member {
             }
             RefusalReason::Conflict
             | RefusalReason::Lost { .. }
-            | RefusalReason::Reserved { .. } => CommitError::Conflict,
+            | RefusalReason::Reserved { .. }
+            | RefusalReason::Queued => CommitError::Conflict,
             RefusalReason::SnapshotTooOld { floor } => {
                 CommitError::SnapshotTooOld { floor: Index(floor) }
             }

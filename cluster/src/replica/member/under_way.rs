@@ -1,12 +1,18 @@
-//! The windows that a leader has in flight, and whether its links are slow.
+//! The windows that a leader has in flight, and whether the next may follow them.
 //!
 //! Nodes that are close to each other commit a window in less than a tick, and that keeps the
 //! machine busy: a second window in flight only adds cost. Distant nodes wait for the network, and
-//! a commit that just missed a window would wait for two round trips. So on slow links the next
-//! window may follow as soon as it holds its share of the transactions in flight.
+//! a commit that just missed a window would wait for two round trips. So the rule depends on how
+//! long the last windows took:
 //!
-//! The links count as slow once [`SLOW_WINDOWS`] windows in a row took a tick or more. An
-//! overloaded machine looks the same, but there windows are large, and a second one costs nothing.
+//! | links | the last windows took | the next window follows |
+//! | --- | --- | --- |
+//! | near | less than a tick, at times | when none is in flight |
+//! | slow | a tick or more, [`SLOW_WINDOWS`] in a row | when it holds its share of the commits |
+//! | far | [`FAR_MS`] or more | a small part of a round trip after the one before |
+//!
+//! An overloaded machine looks like a slow link, but there windows are large, and a second one
+//! costs nothing. Far links are known after one window, as each takes long.
 
 use std::collections::VecDeque;
 
@@ -19,6 +25,15 @@ const SLOW_WINDOWS: u32 = 32;
 /// transactions, which keeps the number of windows logarithmic.
 const SHARE: u64 = 2;
 
+/// A round trip of this length counts as far, ms. Even a window each tick costs little beside it.
+const FAR_MS: Ticks = 8;
+
+/// The round trip is the shortest time of this many windows, so that one stall does not count.
+const MEASURED_WINDOWS: usize = 4;
+
+/// On far links this many windows share a round trip: a commit waits for a sixteenth at most.
+const WINDOWS_A_ROUND_TRIP: usize = 16;
+
 /// A window of this many commits shares its round trip well enough, and waits for no more.
 const EXPECTED_MAX: u64 = 16;
 
@@ -28,6 +43,8 @@ pub(super) struct UnderWay {
     /// Oldest first: the entry of each, and when it was proposed.
     windows: VecDeque<(EntryIndex, Ticks)>,
     slow_in_a_row: u32,
+    /// How long the last windows took to commit, oldest first.
+    durations: VecDeque<Ticks>,
     /// How many clients had a commit in the log or in the open window at the last answers.
     clients: u64,
 }
@@ -52,8 +69,24 @@ impl UnderWay {
             );
             let is_slow = now > proposed;
             self.slow_in_a_row = if is_slow { self.slow_in_a_row.saturating_add(1) } else { 0 };
+            if self.durations.len() == MEASURED_WINDOWS {
+                self.durations.pop_front();
+            }
+            self.durations.push_back(now - proposed);
             self.windows.pop_front();
         }
+    }
+
+    /// On far links, when the next window may follow those in flight. More windows than
+    /// `appends_max`, the appends that a follower may have in flight, would only wait in the log.
+    pub(super) fn next_at(&self, appends_max: usize) -> Option<Ticks> {
+        let (_, last_proposed) = self.windows.back()?;
+        let windows = WINDOWS_A_ROUND_TRIP.min(appends_max) as Ticks;
+        Some(last_proposed + self.far_round_trip()?.div_ceil(windows))
+    }
+
+    fn far_round_trip(&self) -> Option<Ticks> {
+        self.durations.iter().min().copied().filter(|round_trip| *round_trip >= FAR_MS)
     }
 
     /// The clients of `answered` commits get their answers, while `open` others wait.
@@ -63,14 +96,15 @@ impl UnderWay {
 
     /// True if an open window of this many commits is likely to get more in a moment.
     pub(super) fn expects_more(&self, open: u32) -> bool {
-        let is_near = self.slow_in_a_row < SLOW_WINDOWS;
+        let is_near = self.slow_in_a_row < SLOW_WINDOWS && self.far_round_trip().is_none();
         is_near && (1..self.clients.min(EXPECTED_MAX)).contains(&u64::from(open))
     }
 
-    /// May a window of `open` transactions follow `under_way` others that are not committed?
+    /// On slow links, may a window of `open` transactions follow `under_way` uncommitted others?
     pub(super) fn may_follow(&self, open: u64, under_way: u64) -> bool {
         debug_assert!(open > 0, "an empty window follows {under_way} transactions");
-        self.slow_in_a_row >= SLOW_WINDOWS && under_way <= open.saturating_mul(SHARE)
+        let is_slow = self.slow_in_a_row >= SLOW_WINDOWS && self.far_round_trip().is_none();
+        is_slow && under_way <= open.saturating_mul(SHARE)
     }
 }
 
@@ -89,6 +123,25 @@ mod tests {
         }
         way.slow_in_a_row = SLOW_WINDOWS;
         assert!(!way.expects_more(1), "on slow links the other clients are far");
+    }
+
+    #[test]
+    fn far_links_are_known_after_one_window_and_a_stall_does_not_pass_for_them() {
+        let after = |durations: &[Ticks], appends_max| {
+            let mut way = UnderWay::default();
+            for (entry, ticks) in (1..).zip(durations) {
+                way.proposed(EntryIndex(entry), 0);
+                way.committed(EntryIndex(entry), *ticks);
+            }
+            way.proposed(EntryIndex(99), 1000);
+            way.next_at(appends_max)
+        };
+        assert_eq!(after(&[], 32), None);
+        assert_eq!(after(&[96], 32), Some(1006));
+        assert_eq!(after(&[96], 4), Some(1024));
+        assert_eq!(after(&[0, 500, 500, 500], 32), None);
+        assert_eq!(after(&[0, 96, 500, 96, 96], 32), Some(1006));
+        assert_eq!(after(&[96, 96, 7], 32), None);
     }
 
     #[test]

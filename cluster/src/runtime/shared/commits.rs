@@ -27,11 +27,26 @@ pub(in super::super) struct WaitingCommit {
     pub(in super::super) slot: Arc<CommitSlot>,
     /// The commit is done on this node, and waits for other nodes only.
     pub(in super::super) through: bool,
+    /// The commit has lost, and waits in line at a hot record.
+    pub(in super::super) is_queued: bool,
     /// When the listener took it.
     pub(in super::super) since: Instant,
 }
 
+impl WaitingCommit {
+    pub(in super::super) fn new(slot: Arc<CommitSlot>) -> Self {
+        Self { slot, through: false, is_queued: false, since: Instant::now() }
+    }
+}
+
 impl Shared {
+    /// A commit waits in line. It gives up its room, which the commits before it may need.
+    pub(in super::super) fn queued(&self) {
+        let mut inbox = self.inbox.lock();
+        inbox.in_flight -= 1;
+        self.dequeue(&mut inbox);
+    }
+
     /// A commit is done on this node, and waits for other nodes: other commits may take its room.
     pub(in super::super) fn through(&self) {
         let mut inbox = self.inbox.lock();
@@ -44,9 +59,10 @@ impl Shared {
     /// want the same locks.
     pub(in super::super) fn complete(&self, done: Vec<(u64, WaitingCommit, CommitResult)>) {
         let through = done.iter().filter(|(_, waiting, _)| waiting.through).count() as u32;
+        let queued = done.iter().filter(|(_, waiting, _)| waiting.is_queued).count() as u32;
         let mut inbox = self.inbox.lock();
         inbox.everywhere -= through;
-        inbox.in_flight -= done.len() as u32 - through;
+        inbox.in_flight -= done.len() as u32 - through - queued;
         self.dequeue(&mut inbox);
         drop(inbox);
         let mut ids = self.ids.lock();

@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use mio::{Poll, Token};
 use quorate_engine::{
@@ -92,8 +92,7 @@ fn an_unawaited_commit_makes_room_and_settles_its_id_all_the_same() {
         let (id, low_water) = shared.next_id();
         assert_eq!(id.sequence, low_water, "a complete commit is settled");
         shared.inbox.lock().in_flight += 1; // as submitting does
-        let waiting =
-            WaitingCommit { slot: Arc::clone(&slot), through: false, since: Instant::now() };
+        let waiting = WaitingCommit::new(Arc::clone(&slot));
         shared.complete(vec![(id.sequence, waiting, outcome)]);
         assert_eq!(shared.inbox.lock().in_flight, 0, "no room behind {id}");
     }
@@ -113,7 +112,7 @@ fn a_commit_that_waits_for_other_nodes_leaves_its_room_to_plain_commits() {
     assert_eq!(taken(&shared), [3], "commits that wait for others are bounded too");
     for (sequence, through) in [(3, false), (1, true)] {
         assert!(taken(&shared).is_empty());
-        let waiting = WaitingCommit { slot: Slot::new(), through, since: Instant::now() };
+        let waiting = WaitingCommit { through, ..WaitingCommit::new(Slot::new()) };
         shared.complete(vec![(sequence, waiting, Ok(Acknowledged::from(Index(1))))]);
     }
     assert_eq!(taken(&shared), [2]);

@@ -130,6 +130,7 @@ fn refusals() -> Vec<PeerMessage> {
         RefusalReason::Disputed,
         RefusalReason::Lost { to: Index(1) },
         RefusalReason::Reserved { next: Index(2) },
+        RefusalReason::Queued,
     ];
     reasons.map(|reason| PeerMessage::Refused { id: ID, copy: 5, term: Term(6), reason }).into()
 }

@@ -6,7 +6,7 @@
 //!                                  <-------   welcome with READS_GUESTS, or a refusal
 //!   Visit                          ------->
 //!                                  <-------   Admitted, or UnknownClass, or Unable
-//!                                  <-------   Image, Piece ..., then Commit and Reached ...
+//!                                  <-------   Image, Piece ..., then Commit, Reached, Renewed ...
 //!   Ping, Ask, Heard               ------->   (a new Image may begin at any time)
 //!                                  <-------   Pong, Answer
 //! ```
@@ -147,6 +147,13 @@ pub(crate) enum FromNode {
     /// A write set. Skipped log indexes changed nothing that the guest holds.
     Commit(Index, Arc<[u8]>),
     Reached(Index),
+    /// The schema changed; only for a guest with `READS_GUEST_RENEWALS`. `digest` is that of the
+    /// guest's records once it has converted them.
+    Renewed {
+        index: Index,
+        ddl: String,
+        digest: u128,
+    },
     /// A keep-alive, sent while a long message from the guest is arriving and delays its pings.
     Receiving,
     Pong(u64, Standing),
@@ -274,6 +281,7 @@ wire_enum!(FromNode, "no message of a node to a guest", {
     14 => Named(token, id),
     15 => Committed { token, index, id, applied_by, numbers },
     16 => Clock(now_ms),
+    40 => Renewed { index: log_index, ddl, digest },
 });
 
 wire_struct!(Change { from, ddl, unwritten });

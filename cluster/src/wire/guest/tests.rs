@@ -151,7 +151,8 @@ fn from_node(parts: Parts) -> Vec<FromNode> {
         FromNode::Commit(index, bytes),
         FromNode::Reached(index),
         FromNode::Receiving,
-        FromNode::Denied(text),
+        FromNode::Denied(text.clone()),
+        FromNode::Renewed { index, ddl: text, digest: id.origin },
     ];
     let answers = answers.map(|answer| FromNode::Answer { token: number, after: index, answer });
     answers.chain(others).collect()

@@ -2,8 +2,8 @@
 
 use std::thread;
 
-use quorate_cluster::Database;
-use quorate_engine::{Access, Index, Isolation, SchemaChangeError};
+use quorate_cluster::{Database, Freshness};
+use quorate_engine::{Access, Index, Isolation, SchemaChangeError, Transaction};
 use quorate_schema::Dictionary;
 
 use super::wire::{ANSWER_LOST, COMMIT_LOST, Wire};
@@ -94,5 +94,46 @@ fn a_chosen_name_follows_the_class_that_has_it() {
     (0..2).for_each(|_| put(node, "Memo", "new"));
     eventually("the guest has caught up", || guest.visible_index() == node.visible_index());
     assert_eq!((count(&guest, "Memo"), count(&guest, "Former")), (Some(2), None));
+    cluster.stop();
+}
+
+#[test]
+fn guests_follow_every_kind_of_schema_change_without_a_new_image() {
+    const CLASSES: &str = "
+        enum Kind { plain, rare }; struct Size { unsigned<4> wide; unsigned<4> high; };
+        class Memo { string text; Kind kind = rare; Size size; unsigned<4> old = 7; list; };
+        class Other { string text; list; };";
+    let cluster = Cluster::start(&[1]);
+    let node = cluster.db(0);
+    node.change_schema(node.dictionary(), &node.dictionary().including(CLASSES).unwrap()).unwrap();
+    // So much that a thread converts it.
+    let long = [("text", text(&"a".repeat(4_000)))];
+    let memo = |tx: &Transaction<'_>| tx.insert_values("Memo", &long).map(drop);
+    node.transact(Isolation::Snapshot, |tx| (0..500).try_for_each(|_| memo(tx))).unwrap();
+    put(node, "Other", "not chosen");
+    let whole = visit(&cluster, 0);
+    let part = Database::visit(&cluster.addresses[0], patient().with_classes(["Memo"])).unwrap();
+    let replace = |old: &str, new: &str| {
+        let ddl = node.dictionary().to_ddl();
+        assert!(ddl.contains(old), "{ddl}");
+        let to = Dictionary::parse(&ddl.replacen(old, new, 1)).unwrap();
+        node.change_schema(node.dictionary(), &to).unwrap();
+        put(node, "Memo", "between two changes");
+    };
+    replace("old = 7;", "old = 7; signed<8> new = -1; tree<new> by_new;");
+    replace("unsigned<4> old = 7;", "drop old;");
+    replace("unsigned<4> high;", "drop high;");
+    replace("Kind kind = rare;", "Kind sort was kind = rare;");
+    rename(node, "Other", "Further");
+    create(&whole, "Late").unwrap();
+    put(&whole, "Late", "by the guest");
+    let from = node.dictionary();
+    node.change_schema(from, &from.edit().drop_class("Further").finish().unwrap()).unwrap();
+    put(&part, "Memo", "by the guest");
+    expect_equal(&whole, node);
+    part.connect().unwrap().fresh(Freshness::Linearizable, None).unwrap();
+    part.check().unwrap();
+    assert_eq!((count(&part, "Memo"), count(&part, "Late")), (Some(505), None));
+    assert_eq!([&whole, &part].map(|guest| guest.guest_status().unwrap().images), [1, 1]);
     cluster.stop();
 }

@@ -161,6 +161,10 @@ fn a_reader_of_listed_classes_gets_no_other_record() {
     let guest = Database::visit(address, ann).unwrap();
     let held = || guest.statistics().classes.iter().map(|class| class.records).sum::<u64>();
     assert_eq!((count(&guest, "Open"), count(&guest, "Counter"), held()), (Some(1), None, 1));
+    create(node, "Secret").unwrap();
+    put(node, "Secret", "for few");
+    eventually("the guest has caught up", || guest.visible_index() == node.visible_index());
+    assert_eq!((held(), guest.guest_status().unwrap().images), (1, 1));
     rename(node, "Open", "Closed");
     put(node, "Closed", "for few");
     eventually("the guest has caught up", || guest.visible_index() == node.visible_index());

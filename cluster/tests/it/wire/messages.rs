@@ -148,6 +148,7 @@ fn refusal() -> impl Strategy<Value = RefusalReason> {
         Just(RefusalReason::WrongTerm),
         Just(RefusalReason::Conflict),
         any::<u64>().prop_map(|to| RefusalReason::Lost { to: Index(to) }),
+        Just(RefusalReason::Queued),
         any::<u64>().prop_map(|next| RefusalReason::Reserved { next: Index(next) }),
         any::<u64>().prop_map(|floor| RefusalReason::SnapshotTooOld { floor }),
         any::<(u64, u64, u64)>().prop_map(|(used_bytes, needed_bytes, allowed_bytes)| {

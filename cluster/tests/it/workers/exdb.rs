@@ -26,17 +26,17 @@ fn writers_of_both_kinds_and_all_processes_exclude_each_other() {
         (&workers[0], slot_of(&workers[0], true)),
         (&workers[1], slot_of(&workers[1], false)),
     ];
+    assert_eq!(table.take(true).err(), Some(SlotError::Full { limit: 2 }));
     let is_held = AtomicBool::new(false);
-    side_by_side(&writers, |(db, slot)| {
+    side_by_side(writers, |(db, slot)| {
         for _ in 0..25 {
             assert!(slot.lock() && !is_held.swap(true, Ordering::SeqCst));
-            try_add(db, "n", 1).unwrap();
+            add(&mut db.connect().unwrap(), "n", 1).unwrap();
             is_held.store(false, Ordering::SeqCst);
             slot.ask(SlotRequest::Unlock);
         }
     });
     assert_eq!(amount(&owner, "n"), Some(100));
-    assert_eq!(table.take(true).err(), Some(SlotError::Full { limit: 2 }));
 }
 
 #[test]

@@ -2,7 +2,10 @@
 
 While the leader's interpreter is busy, a node runs the procedure itself, in an ordinary transaction
 that needs no Python on the leader. It withdraws its call through the log first, so only one of the
-two runs can take effect.
+two runs can take effect. The same holds if the leader has no Python, as under ``quorate serve``.
+
+Such transactions wait in the leader's line if they keep conflicting. A caller that has just met a
+conflict at an object asks for its turn first, and so spares the run that would lose.
 """
 
 from __future__ import annotations
@@ -17,8 +20,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 from .. import _native
-from .._errors import ConflictError, Error, ProcedureError, UsageError
-from . import runner
+from .._errors import ConflictError, Error, InDoubtError, ProcedureError, UsageError
+from . import runner, stored
 from .classes import RUN_LIMIT
 from .stored import BYTES_MAX, Swap
 
@@ -30,6 +33,12 @@ _COMMIT_LIMIT_MS = 5000
 
 #: A swap may carry an object and an answer, both in Base64. Pages of tiny entries double its size.
 _REQUEST_BYTES = 5 * BYTES_MAX
+
+#: After a conflict, so many changes of the object ask for their turn before they run.
+_ASKS_AFTER_CONFLICT = 8
+
+#: The most objects whose conflicts are remembered.
+_HOT_MAX = 1024
 
 
 def attempts() -> Iterator[None]:
@@ -44,6 +53,23 @@ def attempts() -> Iterator[None]:
         f"other changes came first for {_PATIENCE:.0f} s; the shared object was not changed by this"
         " call, try again"
     )
+
+
+class _Change:
+    """One request, through all its attempts."""
+
+    __slots__ = ("is_fresh", "losses", "request", "run_limit", "runs_here", "series")
+
+    def __init__(self, request: bytes, run_limit: float) -> None:
+        self.request = request
+        self.run_limit = run_limit
+        #: The leader is not written in Python.
+        self.runs_here = False
+        #: This node has all that was committed before the request.
+        self.is_fresh = False
+        #: The number by which the leader knows the attempts as those of one caller.
+        self.series = 0
+        self.losses = 0
 
 
 class Link:
@@ -64,6 +90,9 @@ class Link:
         #: Seconds to wait for an outcome. None is the cluster's limit for a commit.
         self._limit: float | None = None
         self._is_leader_busy = False
+        #: By path: how many more changes ask for their turn. A race only miscounts.
+        self._hot: dict[str, int] = {}
+        self._leader_gives_turns = True
         self._progress: _native.Database | _native.Progress | None = None
         self.depth = _native.forked()
 
@@ -98,58 +127,101 @@ class Link:
                 "a method of a shared object cannot change another one, since all changes wait for"
                 " it; nothing was changed, put both into one object"
             )
+        change = _Change(request, run_limit)
         try:
-            return self._attempt(request, run_limit)
+            return self._attempt(change)
         except ConflictError:
-            return self._again(request, run_limit)
+            return self._again(change)
 
-    def _again(self, request: bytes, run_limit: float) -> bytes:
+    def _again(self, change: _Change) -> bytes:
+        if self._leader_gives_turns and (path := runner.path_of(change.request)):
+            if len(self._hot) >= _HOT_MAX:
+                self._hot.clear()
+            self._hot[path] = _ASKS_AFTER_CONFLICT
         for _ in attempts():
+            change.losses += 1
             with suppress(ConflictError):
-                return self._attempt(request, run_limit)
+                return self._attempt(change)
         raise AssertionError("the attempts end with an error")
 
     def swap(self, swaps: Sequence[Swap]) -> bool:
         return self.send(runner.encode_swaps(swaps)) == runner.DONE
 
-    def _attempt(self, request: bytes, run_limit: float) -> bytes:
+    def _attempt(self, change: _Change) -> bytes:
         if self._turn is not None:  # without a cluster, a procedure would cost a thread
             _ = self.native.index  # refuses a forked child, where the lock may be held for ever
+            change.is_fresh = True
             with self._turn:
-                return self._here(request)
+                return self._here(change, math.inf)
+        if change.runs_here:
+            return self._here(change, math.inf)
         if self._is_leader_busy:
             if self.native.is_leader_hindered():
-                return self._here(request, "linearizable", run_limit)
+                return self._in_turn(change, change.run_limit)
             self._is_leader_busy = False
         try:
             return self.native.call(
                 runner.PROCEDURE,
-                request,
+                change.request,
                 limit=self._limit,
-                run_limit=run_limit,
+                run_limit=change.run_limit,
                 max_bytes=_REQUEST_BYTES,
                 withdraws=True,
             )
         except ProcedureError as error:
             if error._cause == "run limit":
-                raise _too_long(run_limit) from None
+                raise _too_long(change.run_limit) from None
             if error._cause == "withdrawn":
                 self._is_leader_busy = True
-            elif error._cause == "unknown":  # the leader is not written in Python
-                run_limit = math.inf
+            elif error._cause == "unknown":
+                change.runs_here = True
             else:
                 raise
-        return self._here(request, "linearizable", run_limit)
+        return self._in_turn(change, math.inf if change.runs_here else change.run_limit)
 
-    def _here(
-        self, request: bytes, freshness: str | None = None, run_limit: float = math.inf
-    ) -> bytes:
-        with self.native.begin(serializable=True, freshness=freshness) as tx:
+    def _in_turn(self, change: _Change, run_limit: float) -> bytes:
+        path = runner.path_of(change.request) if self._hot and not change.series else None
+        if path and (asks := self._hot.get(path, 0)):
+            if asks > 1:
+                self._hot[path] = asks - 1
+            else:
+                self._hot.pop(path, None)
+            self._await_turn(change, path)
+        return self._here(change, run_limit)
+
+    def _await_turn(self, change: _Change, path: str) -> None:
+        """Submits an update that changes nothing. The leader refuses it when the turn begins."""
+        try:
+            with self._begin(change) as tx:
+                if (row := stored.table(tx).get(path)) is None:
+                    return
+                change.series = tx._ask_for_turn()
+                tx.update(row, stamp=row.stamp)
+        except ConflictError:
+            change.losses += 1
+        except InDoubtError:
+            pass  # whatever its outcome, the object is the same
+        else:
+            self._leader_gives_turns = False
+            self._hot.clear()
+
+    def _here(self, change: _Change, run_limit: float) -> bytes:
+        with self._begin(change) as tx:
+            change.series = tx._will_retry(change.series, change.losses)
             began = time.monotonic()
-            answer = self.runner.serve(tx, request)
+            answer = self.runner.serve(tx, change.request)
             if time.monotonic() - began > run_limit:
                 raise _too_long(run_limit)
-            return answer
+        if self._hot and tx.committed and tx.committed.transaction_id is None:
+            # The leader does not hear of a run that wrote nothing, so others waited out its turn.
+            self._hot.pop(runner.path_of(change.request) or "", None)
+        return answer
+
+    def _begin(self, change: _Change) -> _native.Transaction:
+        freshness = None if change.is_fresh else "linearizable"
+        tx = self.native.begin(serializable=True, freshness=freshness)
+        change.is_fresh = True
+        return tx
 
 
 def _may_divide(database: weakref.ref[_native.Database]) -> bool:

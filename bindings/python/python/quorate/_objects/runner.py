@@ -68,6 +68,11 @@ class Call(NamedTuple):
         return Call(*texts, member.decode(), arguments, kind.decode() == _MARKED_CALL)
 
 
+def path_of(request: bytes) -> str | None:
+    """The object that a call uses; None for a swap."""
+    return None if request.startswith(b"swap") else Call.decode(request).path
+
+
 def encode_swaps(swaps: Sequence[Swap]) -> bytes:
     lines = [b"swap"]
     for path, expected, data in swaps:

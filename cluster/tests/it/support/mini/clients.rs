@@ -7,7 +7,8 @@ use quorate_cluster::{
     AdminAnswer, AdminRequest, CallError, CallRequest, CallResult, Clock, Freshness,
 };
 use quorate_engine::{
-    Access, CommitOptions, CommitPath, Index, Isolation, Outcome, Submission, TransactionId,
+    Access, CommitOptions, CommitPath, Index, Isolation, Outcome, Submission, Transaction,
+    TransactionId,
 };
 use quorate_schema::Value;
 
@@ -94,11 +95,18 @@ impl Mini {
 
     /// The submission of a transaction that writes all of these.
     pub fn prepare_all(&mut self, node: usize, names: &[&str]) -> Submission {
+        self.prepare_with(node, |tx| {
+            for name in names {
+                tx.insert_values("Fact", &[("name", Value::Text((*name).into()))]).unwrap();
+            }
+        })
+    }
+
+    /// The submission of a transaction with this body.
+    pub fn prepare_with(&mut self, node: usize, body: impl FnOnce(&Transaction<'_>)) -> Submission {
         let MiniNode { connection, path, .. } = &mut self.nodes[node];
         let tx = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
-        for name in names {
-            tx.insert_values("Fact", &[("name", Value::Text((*name).into()))]).unwrap();
-        }
+        body(&tx);
         let _ = tx.commit();
         path.take().unwrap()
     }

@@ -18,6 +18,7 @@ struct Flying {
     from: usize,
     to: usize,
     message: PeerMessage,
+    arrives_at: u64,
 }
 
 /// Which messages wait: from, to, message.
@@ -30,6 +31,8 @@ pub struct Mini {
     hold: Option<Hold>,
     /// Batches wait until they are run one by one.
     pub hold_batches: bool,
+    /// How long a message takes, ms.
+    pub delay_ms: u64,
     now: u64,
     outputs: Vec<Output>,
 }
@@ -137,6 +140,7 @@ impl Mini {
             flying: VecDeque::new(),
             hold: None,
             hold_batches: false,
+            delay_ms: 0,
             now: 0,
             outputs: Vec::new(),
         }
@@ -198,6 +202,7 @@ impl Mini {
             flying: VecDeque::new(),
             hold: None,
             hold_batches: false,
+            delay_ms: 0,
             now: 0,
             outputs: Vec::new(),
         };
@@ -340,10 +345,11 @@ impl Mini {
             let waits = |flying: &Flying| {
                 hold.as_ref().is_some_and(|hold| hold(flying.from, flying.to, &flying.message))
             };
-            let next = self.flying.iter().position(|flying| !waits(flying));
+            let arrives = |flying: &Flying| flying.arrives_at <= self.now && !waits(flying);
+            let next = self.flying.iter().position(arrives);
             self.hold = hold;
             let Some(next) = next else { return };
-            let Flying { from, to, message } = self.flying.remove(next).unwrap();
+            let Flying { from, to, message, .. } = self.flying.remove(next).unwrap();
             let message = match message {
                 _ if self.nodes[to].reads_claims => message,
                 PeerMessage::Fitness(_) => continue,
@@ -375,7 +381,8 @@ impl Mini {
             match output {
                 Output::Send { to, message } => {
                     let to = to.node.0 as usize;
-                    self.flying.push_back(Flying { from: node, to, message });
+                    let arrives_at = self.now + self.delay_ms;
+                    self.flying.push_back(Flying { from: node, to, message, arrives_at });
                 }
                 Output::Complete { id, result } => {
                     let before = this.completed.insert(id, result);
