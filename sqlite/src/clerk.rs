@@ -4,10 +4,9 @@
 //! one of the stored `tickets` too, since each commit checks that. But it leaves that ticket
 //! standing when it is done, and passes it to the next holder in the `baton`:
 //!
-//! | the new holder gets | since the former one | so it |
-//! | --- | --- | --- |
-//! | a ticket | has ended all its commits | waits for the baton's log index, and writes |
-//! | none | was killed or silent, had a commit fail, or had another leader | deletes the standing ticket and inserts its own, in one commit that fences the former |
+//! - A holder that inherits the ticket waits for the baton's log index, and writes.
+//! - It inherits none if the former holder was killed or silent, had a commit fail, or had another
+//!   leader. It then replaces the standing ticket by a new one, in a commit that fences the former.
 //!
 //! So only one process can commit under a ticket, whatever any leader believes.
 //!

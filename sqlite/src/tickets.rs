@@ -119,7 +119,7 @@ impl Change {
         };
         if let Some(ticket) = doomed {
             tx.delete(ticket.handle)?;
-            // Another's ticket may have come first by now. An own one that never did has no commits.
+            // Another's ticket may have come first by now. An own one that never did is unused.
             let may_commit = ticket.writer != writer || Some(ticket.number) == first;
             let head = indexes.head(tx, name)?;
             if may_commit && head.handle.is_some() {

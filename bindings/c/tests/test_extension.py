@@ -1,7 +1,6 @@
 """The library as an extension of SQLite: in its shell, in Perl, and in a program that is a node."""
 
 import json
-import os
 import subprocess
 import tempfile
 from contextlib import contextmanager

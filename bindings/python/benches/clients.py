@@ -124,14 +124,21 @@ async def commit_in_tasks(nodes: ServedNodes) -> list[Line]:
         of_redis = await stack.enter_async_context(redis_writes())
         contenders = ways | ({"redis.asyncio": of_redis} if of_redis else {})
         rates: dict[str, list[float]] = {name: [] for name in contenders}
+        costs_us: dict[str, list[float]] = {name: [] for name in contenders}
         for _, (name, write) in itertools.product(range(ROUNDS), contenders.items()):
+            start, used = time.monotonic(), time.process_time()
             rates[name].append(await rate(write, TASKS))
+            busy = (time.process_time() - used) / (time.monotonic() - start)
+            costs_us[name].append(1e6 * busy / rates[name][-1])
     medians = {name: statistics.median(measured) for name, measured in rates.items()}
     for name, median in medians.items():
         figure, target = f"{median:.0f} a second", ""
         if name in ways and of_redis:
             figure, target = f"{figure}, {median / medians['redis.asyncio']:.2f} times", "2 times"
         lines.append((f"commits of {TASKS} tasks, {name}", figure, target))
+    for name, costs in costs_us.items():
+        figure = f"{statistics.median(costs):.0f} us"
+        lines.append((f"the client's processor time for one, {name}", figure, ""))
     return lines
 
 

@@ -14,8 +14,10 @@ use crate::errors::error;
 use crate::waiting::let_go;
 use crate::wakeups::{Bell, ReadyQueue};
 
+type Polled = Poll<PyResult<Py<PyAny>>>;
+
 /// Gives the outcome, or arranges for the waker to be woken when it is worth asking again.
-type Look = Box<dyn FnMut(Python<'_>, &mut Context<'_>) -> Poll<PyResult<Py<PyAny>>> + Send>;
+type Look = Box<dyn FnMut(Python<'_>, &mut Context<'_>) -> Polled + Send>;
 
 /// A request under way, for one waiter. It gives its outcome once, and that is never None. The
 /// database cannot be closed until then.
@@ -55,7 +57,7 @@ impl Ticket {
 impl Ticket {
     pub(crate) fn new(
         database: Py<Database>,
-        look: impl FnMut(Python<'_>, &mut Context<'_>) -> Poll<PyResult<Py<PyAny>>> + Send + 'static,
+        look: impl FnMut(Python<'_>, &mut Context<'_>) -> Polled + Send + 'static,
     ) -> Ticket {
         database.get().tickets.fetch_add(1, Ordering::SeqCst);
         Ticket { database, look: Mutex::new(Some(Box::new(look))) }
@@ -86,7 +88,7 @@ impl Ticket {
         Ok(outcome.expect("the wait has no limit"))
     }
 
-    fn look(&self, py: Python<'_>, context: &mut Context<'_>) -> Poll<PyResult<Py<PyAny>>> {
+    fn look(&self, py: Python<'_>, context: &mut Context<'_>) -> Polled {
         let database = self.database.get();
         database.process.check(py)?;
         let taken = self.look.lock().take();

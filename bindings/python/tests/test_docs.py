@@ -34,7 +34,7 @@ def test_the_programs_of_the_documentation_run(
     assert run("guides/python.md", "cluster=" if HAS_LOCK else "cluster=|polars") >= 3
     said = capsys.readouterr().out
     assert "Vienna False" in said
-    assert said.endswith("memory []\n")
+    assert said.endswith("memory []\n1000\n")
     assert run("reference/schema.md", "cluster=") == 1
     assert capsys.readouterr().out == "1\n"
 

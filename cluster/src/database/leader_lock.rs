@@ -112,12 +112,8 @@ impl LeaderLock {
         limit: Duration,
     ) -> Result<Vec<LockHolder>, LockError> {
         let asked = ask(database, &Request::Holders(class.to_owned()), limit);
-        let began = Instant::now();
-        while !asked.is_done() {
-            if began.elapsed() > limit {
-                return Err(silent());
-            }
-            std::thread::sleep(Duration::from_millis(1));
+        if !asked.is_done_within(limit) {
+            return Err(silent());
         }
         match answer_of(database, asked.wait())? {
             Answer::Holders(holders) => Ok(holders),

@@ -76,6 +76,15 @@ impl CallHandle {
         self.meeting.as_ref().is_none_or(|meeting| meeting.state.lock().outcome.is_some())
     }
 
+    /// As [`CallHandle::is_done`], after waiting up to `limit` for the outcome.
+    pub(crate) fn is_done_within(&self, limit: std::time::Duration) -> bool {
+        self.meeting.as_ref().is_none_or(|meeting| {
+            let mut state = meeting.state.lock();
+            meeting.done.wait_while_for(&mut state, |state| state.outcome.is_none(), limit);
+            state.outcome.is_some()
+        })
+    }
+
     /// The call's id; only a node gives one, unless it refuses the call at once. Asking for its
     /// [outcome](crate::Database::outcome) withdraws a call that is not done yet: the handle then
     /// gives [`CallError::NotDone`].
