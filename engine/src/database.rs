@@ -215,8 +215,8 @@ impl Database {
         store::state_hash(dictionary, &root, version.reader(REPLICATED))
     }
 
-    /// True if another thread keeps the writer's lock for longer than a small commit would. A thread
-    /// that serves many clients then comes back later.
+    /// True if another thread keeps the writer's lock for longer than a small commit would. A
+    /// thread that serves many clients then comes back later.
     #[doc(hidden)]
     pub fn is_writer_busy(&self) -> bool {
         let is_free = |_| {

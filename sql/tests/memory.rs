@@ -71,8 +71,11 @@ fn an_allowance_limits_one_session_and_its_stack(database: &Database) {
         (1..200).map(|at| format!(", t{at} AS (SELECT (SELECT * FROM t{}){terms})", at - 1));
     let chain = format!("WITH t0 AS (SELECT 1){} SELECT * FROM t199", String::from_iter(tables));
     its_own.within(|| {
-        full.execute("CREATE TEMP TABLE own (i, a)", ()).unwrap();
-        statements_without_an_end_fail(&mut full);
+        // SQLite holds the rows of the first, and a meter counts those of the second.
+        for rest in ["SELECT * FROM c ORDER BY -i", "INSERT INTO T SELECT * FROM c"] {
+            let error = failure(&mut full, &format!("{ENDLESS} {rest}"));
+            assert!(error.to_string().contains("at most 16 MiB"), "{rest}: {error}");
+        }
         full.execute(&format!("CREATE TEMP TABLE first {ten_megabytes}"), ()).unwrap();
     });
     let second = format!("CREATE TEMP TABLE second {ten_megabytes}");

@@ -211,6 +211,17 @@ impl Work {
     }
 }
 
+/// The session rolls back as it is dropped, and no client hears of a table that stays.
+impl Drop for Work {
+    fn drop(&mut self) {
+        if let Some(session) = &mut self.session {
+            let client = self.client.name.clone();
+            session.set_interrupt_check(|| false);
+            session.set_warning_handler(move |text| tracing::warn!(client, "{text}"));
+        }
+    }
+}
+
 impl Draft {
     fn begin(&mut self, session: &mut Session, text: &str) -> Result<End, Error> {
         let rows = session.query(text, ())?;

@@ -1,4 +1,5 @@
-//! Opening a database as a guest of a cluster; the work is done in [`guest`](crate::clients::guest).
+//! Opening a database as a guest of a cluster; the work is done in
+//! [`guest`](crate::clients::guest).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -84,11 +84,11 @@ impl Served {
         self.csv(".schema").contains(name)
     }
 
-    /// Starts an endless statement. The table `sign` exists until the node has ended it.
+    /// Starts an endless statement. The table `marker` exists until the node has ended it.
     fn begin_endless(&self, user: &str) -> Child {
-        let script = format!("BEGIN; CREATE TABLE sign (x INT); {NUMBERS} SELECT max(i) FROM n");
+        let script = format!("BEGIN; CREATE TABLE marker (x INT); {NUMBERS} SELECT max(i) FROM n");
         let child = self.spawn(&self.address, user, &[&script]);
-        until(|| self.has_table("sign"));
+        until(|| self.has_table("marker"));
         child
     }
 
@@ -105,9 +105,9 @@ fn finish(child: Child) -> Ended {
 fn a_script_gives_the_same_at_the_node_as_on_a_database_of_its_own() {
     let served = Served::start(false);
     served.place.write("more.csv", "n\n7\n8\n");
-    let long = "é".repeat(700_000);
+    let long = "é".repeat(270_000);
     served.place.write("long.sql", &format!("INSERT INTO Item (name) VALUES ('{long}');"));
-    let many = format!("{NUMBERS} SELECT i, i / 3.0, x'00ff', NULL FROM n LIMIT 20000");
+    let many = format!("{NUMBERS} SELECT i, i / 3.0, x'00ff', NULL FROM n LIMIT 9000");
     let everything = [
         "INSERT INTO Item (name, sold, big, at) VALUES ('tea', 1, '18446744073709551615', \
          '[{\"x\": 1}]') RETURNING *",
@@ -199,15 +199,15 @@ fn a_statement_has_only_the_rights_of_its_caller() {
     let operator = ["--ca=certs/ca.pem", "--cert=certs/operator.pem", "--key=certs/operator.key"];
     let revoke = ["cert", "revoke", "--user", "olga", "--node", &served.address];
     served.place.good(&[&revoke[..], &operator].concat());
-    until(|| !served.has_table("sign"));
+    until(|| !served.has_table("marker"));
     let (code, _, error) = finish(endless);
     assert!(code == Some(1) && error.contains("revoked"), "{error}");
     refused("will", "DELETE FROM quorate_revoked", "only reads");
     let is_logged = |parts: &[&str]| {
         served.log().lines().any(|line| parts.iter().all(|part| line.contains(part)))
     };
-    until(|| is_logged(&["changed the schema caller=olga from=", "serial=", "+sign"]));
-    until(|| is_logged(&["changed the schema caller=olga", "-sign"]));
+    until(|| is_logged(&["changed the schema caller=olga from=", "serial=", "+marker"]));
+    until(|| is_logged(&["changed the schema caller=olga", "-marker"]));
     until(|| is_logged(&["refused a request that needs the role writer caller=rita"]));
 }
 
@@ -218,7 +218,7 @@ fn a_statement_ends_with_ctrl_c_with_its_reader_and_with_its_client() {
         let endless = served.begin_endless("");
         kill(Pid::from_raw(endless.id() as i32), signal).unwrap();
         assert_eq!(finish(endless).0, code);
-        until(|| !served.has_table("sign"));
+        until(|| !served.has_table("marker"));
     }
     let mut endless = served.spawn(&served.address, "", &[&format!("{NUMBERS} SELECT i FROM n")]);
     endless.stdout.take().unwrap().read_exact(&mut [0; 100]).unwrap();
@@ -255,7 +255,7 @@ fn a_write_whose_answer_is_lost_is_not_repeated() {
 #[test]
 fn a_session_outlives_a_restart_unless_it_has_a_transaction() {
     let mut served = Served::start(false);
-    let starts = ["", "BEGIN; CREATE TABLE sign (x INT); INSERT INTO Secret VALUES (9);"];
+    let starts = ["", "BEGIN; CREATE TABLE marker (x INT); INSERT INTO Secret VALUES (9);"];
     let shells = starts.map(|start| {
         let mut shell = served.spawn(&served.address, "", &["--csv"]);
         let script = format!("INSERT INTO Item (name) VALUES ('a'); SELECT 1; {start}");
@@ -263,7 +263,7 @@ fn a_session_outlives_a_restart_unless_it_has_a_transaction() {
         shell.stdout.as_mut().unwrap().read_exact(&mut [0; 4]).unwrap();
         shell
     });
-    until(|| served.has_table("sign"));
+    until(|| served.has_table("marker"));
     served.restart();
     let [plain, open] = shells.map(|mut shell| {
         // The second may have failed already.

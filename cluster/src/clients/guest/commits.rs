@@ -3,7 +3,7 @@
 //! ```text
 //!   guest    Unwritten --> Reserved --> Submitted --> the answer
 //!   worker   Unwritten --> Handed ----> Submitted --> the answer
-//!                ^                          '--> InDoubt, if the answer is lost: asks for the outcome
+//!                ^                          '--> InDoubt: the answer is lost, ask for the outcome
 //!                '-- whenever it is certain that nothing was written
 //! ```
 //!

@@ -286,7 +286,10 @@ impl Questions {
     /// at `now`. A worker must have read all that its owner had sent by then.
     pub(super) fn settle(&mut self, now: Instant, trouble: Option<&str>, outlook: Outlook) {
         let visible = self.database.visible_index();
-        let is_answered = |question: &Question| matches!(question.progress, Progress::Answered(after, _) if after <= visible);
+        let is_answered = |question: &Question| match question.progress {
+            Progress::Answered(after, _) => after <= visible,
+            _ => false,
+        };
         let is_stranded = |question: &Question| match outlook {
             _ if !matches!(question.progress, Progress::Unsent(_)) => false,
             Outlook::Connected => false,

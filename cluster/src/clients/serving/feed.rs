@@ -20,8 +20,9 @@ pub(super) const TAKES_A_TURN: usize = 4096;
 /// The pause before a guest that fell behind gets its next image.
 const PAUSE: Duration = Duration::from_millis(250);
 
-pub(super) const TOO_OLD: &str = "its schema has rules of expiry, or nocase, vector, prefix or spatial \
-     indexes, which the guest's release cannot read; upgrade the guest";
+pub(super) const TOO_OLD: &str = "\
+    its schema has rules of expiry, or nocase, vector, prefix or spatial indexes, which the \
+    guest's release cannot read; upgrade the guest";
 
 /// The data on its way to the guest.
 pub(super) struct Feed {

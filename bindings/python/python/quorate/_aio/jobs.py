@@ -104,6 +104,8 @@ class Run(Job[T]):
         self._body = body
         self._serializable = serializable
         self._attempts_left = attempts
+        self._losses = 0
+        self._series = 0
 
     def _start_or_give_up(self) -> None:
         self.is_due = False
@@ -116,6 +118,8 @@ class Run(Job[T]):
     def _run_body(self) -> Ticket[Committed] | None:
         tx = self._database.transaction(serializable=self._serializable)
         try:
+            if self._attempts_left > 0:
+                self._series = tx._will_retry(self._series, self._losses)
             result = self._body(tx)
             if isinstance(result, GeneratorType):
                 plain(self._body, "the body")
@@ -130,6 +134,7 @@ class Run(Job[T]):
 
     def lose(self, conflict: ConflictError) -> None:
         self.ticket = None
+        self._losses += 1
         if self._attempts_left == 0:
             raise conflict
         self.is_due = True
