@@ -114,7 +114,8 @@ fn callers_that_freeze_hold_the_others_up_briefly_and_go_on_when_they_thaw() {
     let mut callers = callers(60);
     compete(&mut mini, &mut callers, 1, 300);
     count(&mut callers);
-    compete(&mut mini, &mut callers[..2], 1, 200);
+    // A missed turn for each of the frozen callers would take more than a second.
+    compete(&mut mini, &mut callers[..2], 1, 300);
     let (_, changes) = count(&mut callers);
     assert!(changes[..2].iter().all(|made| *made > 10), "{changes:?}");
     compete(&mut mini, &mut callers, 1, 400);

@@ -5,11 +5,10 @@
 //! open window of the term that this node leads), `calls` (procedures that it runs as leader),
 //! `requests` (local requests in flight), `reads` (fresh reads, on both the reader's and the
 //! leader's side), `losers` (local transactions that wait for the winner of their conflict),
-//! `turns` (the leader's lines at hot records),
-//! `arrival` (whether a restarted node has caught up), `renewal` (schema changes), `admission` (new
-//! incarnations), `transfer` (images), `digests` (comparing states), `work` (long work in another
-//! thread), `deferred` (requests that wait for it), `succession` (nodes without a program) and
-//! `farewell` (stop and detach).
+//! `turns` (the leader's lines at hot records), `arrival` (whether a restarted node has caught up),
+//! `renewal` (schema changes), `admission` (new incarnations), `transfer` (images), `digests`
+//! (comparing states), `work` (long work in another thread), `deferred` (requests that wait for
+//! it), `succession` (nodes without a program) and `farewell` (stop and detach).
 //!
 //! Invariants (`invariants` checks these and the parts' after every step, as far as that is cheap):
 //!

@@ -4,7 +4,7 @@ use std::thread;
 
 use quorate_cluster::{Database, Freshness};
 use quorate_engine::{Access, Index, Isolation, SchemaChangeError, Transaction};
-use quorate_schema::Dictionary;
+use quorate_schema::{Dictionary, Editor};
 
 use super::wire::{ANSWER_LOST, COMMIT_LOST, Wire};
 use super::{expect_equal, patient, visit};
@@ -101,8 +101,8 @@ fn a_chosen_name_follows_the_class_that_has_it() {
 fn guests_follow_every_kind_of_schema_change_without_a_new_image() {
     const CLASSES: &str = "
         enum Kind { plain, rare }; struct Size { unsigned<4> wide; unsigned<4> high; };
-        class Memo { string text; Kind kind = rare; Size size; unsigned<4> old = 7; list; };
-        class Other { string text; list; };";
+        class Memo { string text; Kind kind; Size size; unsigned<4> old = 7; list; };
+        class Other { string text = \"\"; list; };";
     let cluster = Cluster::start(&[1]);
     let node = cluster.db(0);
     node.change_schema(node.dictionary(), &node.dictionary().including(CLASSES).unwrap()).unwrap();
@@ -121,10 +121,19 @@ fn guests_follow_every_kind_of_schema_change_without_a_new_image() {
         put(node, "Memo", "between two changes");
     };
     replace("old = 7;", "old = 7; signed<8> new = -1; tree<new> by_new;");
-    replace("unsigned<4> old = 7;", "drop old;");
-    replace("unsigned<4> high;", "drop high;");
-    replace("Kind kind = rare;", "Kind sort was kind = rare;");
+    replace("unsigned<4> high;", "drop field high;");
+    replace("rare = 1", "drop member rare");
+    let edit = |edit: &dyn Fn(Editor<'_>) -> Editor<'_>| {
+        let from = node.dictionary();
+        node.change_schema(from, &edit(from.edit()).finish().unwrap()).unwrap();
+        put(node, "Memo", "between two changes");
+    };
+    let other = node.dictionary().class_by_name("Other").unwrap();
+    let same_name = other.field("text").unwrap().1.clone();
+    edit(&|editor| editor.drop_field("Memo", "old"));
+    edit(&|editor| editor.rename_field("Memo", "text", "title").add_field("Memo", &same_name));
     rename(node, "Other", "Further");
+    expect_equal(&whole, node);
     create(&whole, "Late").unwrap();
     put(&whole, "Late", "by the guest");
     let from = node.dictionary();
@@ -133,7 +142,7 @@ fn guests_follow_every_kind_of_schema_change_without_a_new_image() {
     expect_equal(&whole, node);
     part.connect().unwrap().fresh(Freshness::Linearizable, None).unwrap();
     part.check().unwrap();
-    assert_eq!((count(&part, "Memo"), count(&part, "Late")), (Some(505), None));
+    assert_eq!((count(&part, "Memo"), count(&part, "Late")), (Some(506), None));
     assert_eq!([&whole, &part].map(|guest| guest.guest_status().unwrap().images), [1, 1]);
     cluster.stop();
 }
