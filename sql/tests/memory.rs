@@ -19,6 +19,9 @@ fn failure(session: &mut Session, sql: &str) -> Error {
 }
 
 fn statements_without_an_end_fail(session: &mut Session) {
+    let doubled = (1..40).map(|at| format!(", t{at} AS (SELECT *, * FROM t{})", at - 1));
+    let unused = format!("WITH t0 AS (SELECT 1){} SELECT 1", String::from_iter(doubled));
+    assert_eq!(failure(session, &unused).kind(), ErrorKind::Memory);
     for rest in [
         "SELECT * FROM c",
         "SELECT * FROM c ORDER BY -i",

@@ -239,14 +239,29 @@ impl Draft {
     /// Takes the next batch of a query, or all rows of a statement that is complete.
     fn fill(&mut self, mut rows: quorate_sql::Rows<'_>) -> Result<End, Error> {
         let until = Instant::now() + BATCH_TIME;
+        let is_streamed = rows.is_streamed();
         while let Some(row) = rows.next()? {
+            // A row is copied twice on its way out. The rows of a write were counted already.
+            if is_streamed
+                && row.values().map(|it| length(&it)).sum::<u64>() > Allowance::limit_bytes() / 8
+            {
+                return Err(Allowance::exceeded());
+            }
             Rows::write(&mut self.rows, row.values());
-            if rows.is_streamed() && (self.rows.len() >= BATCH_BYTES || Instant::now() >= until) {
+            if is_streamed && (self.rows.len() >= BATCH_BYTES || Instant::now() >= until) {
                 rows.suspend();
                 return Ok(End::More);
             }
         }
         Ok(rows.changed_rows().map_or(End::Done, End::Changed))
+    }
+}
+
+fn length(value: &SqlValue<'_>) -> u64 {
+    match value {
+        SqlValue::Text(text) => text.len() as u64,
+        SqlValue::Blob(blob) => blob.len() as u64,
+        _ => 0,
     }
 }
 

@@ -118,6 +118,8 @@ impl<'t> Parser<'t> {
                 Some(column)
             })?,
         };
+        // Repeats would copy a record many times, outside of the limit of memory.
+        are_distinct(columns.iter().copied())?;
         self.expect("FROM").map(|()| columns)
     }
 

@@ -192,6 +192,8 @@ struct Typer<'a> {
     missed: BTreeSet<String>,
     warnings: Vec<String>,
     refusal: Option<Error>,
+    /// Counts the copies of columns, which `WITH` and `*` can double again and again.
+    meter: crate::memory::Meter,
 }
 
 impl Session {
@@ -269,6 +271,7 @@ impl<'a> Typer<'a> {
             missed: BTreeSet::new(),
             warnings: Vec::new(),
             refusal: None,
+            meter: crate::memory::Meter::default(),
         }
     }
 

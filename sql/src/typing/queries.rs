@@ -317,7 +317,9 @@ impl Typer<'_> {
                 matches!(&self.tokens[self.at..], [_, dot, all, ..] if dot.is(".") && all.is("*"));
             let only = if is_qualified { self.name().filter(|_| self.take(".")) } else { None };
             if self.take("*") {
+                let before = result.columns.len();
                 self.scopes.last()?.expand(only.as_deref(), &mut result);
+                self.charge(&result.columns[before..])?;
             } else {
                 let value = self.expression()?;
                 let own = if let Form::Column { name, .. } = value.form {
@@ -379,7 +381,9 @@ impl Typer<'_> {
             self.expect(")")?;
             let Some(alias) = self.alias() else { return Some(()) };
             let joined = self.scopes.last()?.tables[first..].iter().flat_map(|it| it.1.all());
-            (alias, Relation { columns: joined.collect(), ..Relation::unknown() })
+            let columns = Vec::from_iter(joined);
+            self.charge(&columns)?;
+            (alias, Relation { columns, ..Relation::unknown() })
         };
         let alias = self.alias().unwrap_or(name);
         if !self.take("NOT INDEXED") && self.take("INDEXED BY") {
@@ -397,11 +401,24 @@ impl Typer<'_> {
             self.named.iter().rfind(|it| schema.is_none() && it.0.eq_ignore_ascii_case(&name));
         let named = named.map(|it| it.1.clone());
         let mut relation = named.unwrap_or_else(|| self.stored_table(schema.as_deref(), &name));
+        self.charge(&relation.columns)?;
         if let [Expression { form: Form::Literal(at) | Form::Parameter(at), .. }] = arguments[..] {
             let items = relation.columns.iter_mut().filter(|it| it.0 == "value" || it.0 == "atom");
             items.for_each(|it| it.1 = Ty::Given(Origin::List(at)));
         }
         Some((name, relation))
+    }
+
+    /// Counts a copy of these columns. `None` if the statement has to end.
+    fn charge(&mut self, columns: &[(String, Ty)]) -> Option<()> {
+        let bytes = columns.iter().map(|(name, _)| size_of::<(String, Ty)>() + name.len());
+        // Each reference to a temporary view reads its text again, which can take very long.
+        let is_interrupted = self.session.has_temporary && self.session.context.interrupt.is_due();
+        let charged = match is_interrupted {
+            true => Err(crate::Error::interrupted()),
+            false => self.meter.add(bytes.sum::<usize>() as u64),
+        };
+        charged.map_err(|error| self.refusal = Some(error)).ok()
     }
 
     fn table_name(&mut self) -> Option<(Option<String>, String)> {
