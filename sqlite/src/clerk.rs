@@ -192,11 +192,13 @@ impl<'t> Clerk<'t> {
     /// Tells the waiters why the lock cannot be had, unless an election ends that.
     fn report(&self, error: LockError) {
         let reason = match error {
-            LockError::NoLeader => match self.connection.fresh(Freshness::Linearizable, None) {
-                Ok(_) => return,
-                Err(FreshError::NoQuorum { reason }) => reason.to_string(),
-                Err(_) => error.to_string(),
-            },
+            LockError::NoLeader => {
+                match self.connection.fresh(Freshness::Linearizable, Some(CATCH_UP)) {
+                    Ok(_) => return,
+                    Err(FreshError::NoQuorum { reason }) => reason.to_string(),
+                    Err(_) => error.to_string(),
+                }
+            }
             other => other.to_string(),
         };
         self.refuse_waiters(CommitError::NoQuorum { reason }.into());

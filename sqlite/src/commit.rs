@@ -186,7 +186,9 @@ fn transact(
     let is_new = files.iter().any(|file| file.base.bytes == 0);
     let isolation =
         if is_new || !read.is_empty() { Isolation::Serializable } else { Isolation::Snapshot };
-    let (mut connection, mut since) = (files[0].database.connect_internal()?, None);
+    let mut connection = files[0].database.connect_internal()?;
+    // A guest's or worker's first try has waited for the next node already.
+    let mut since = files[0].database.is_guest().then(Instant::now);
     loop {
         let mut refusal = None;
         let done = connection.transact(isolation, |tx| {

@@ -81,8 +81,9 @@ impl Drop for CommitHandle {
 pub(crate) struct Underway {
     /// A guest or worker must wait for the id, so there it is only asked for on demand.
     id: Arc<OnceLock<Option<TransactionId>>>,
+    id_later: Arc<dyn Fn() -> Option<TransactionId> + Send + Sync>,
     /// Locked only while detached from Python.
-    handle: Arc<Mutex<quorate::CommitHandle>>,
+    handle: Mutex<quorate::CommitHandle>,
     waiters: Bells,
 }
 
@@ -91,7 +92,12 @@ type Outcome = Result<quorate::Committed, quorate::CommitError>;
 impl Underway {
     pub(crate) fn new(handle: quorate::CommitHandle, database: &Database) -> Self {
         let id = if database.is_guest { OnceLock::new() } else { OnceLock::from(handle.id()) };
-        Self { id: Arc::new(id), handle: Arc::new(Mutex::new(handle)), waiters: Bells::default() }
+        Self {
+            id: Arc::new(id),
+            id_later: handle.id_later(),
+            handle: Mutex::new(handle),
+            waiters: Bells::default(),
+        }
     }
 
     /// Waits for the outcome on behalf of a caller that has no other way to learn the id.
@@ -113,13 +119,9 @@ impl Underway {
 
     /// Work that blocks until the id is known.
     fn id_request(&self) -> impl FnOnce() + Send + use<> {
-        let (known, handle) = (Arc::clone(&self.id), Arc::clone(&self.handle));
+        let (known, id_later) = (Arc::clone(&self.id), Arc::clone(&self.id_later));
         move || {
-            let mut handle = handle.lock();
-            let id = handle.id().or_else(|| match handle.try_wait()? {
-                Err(quorate::CommitError::InDoubt(id)) => Some(id),
-                _ => None,
-            });
+            let id = id_later();
             known.get_or_init(|| id);
         }
     }

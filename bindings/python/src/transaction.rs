@@ -147,12 +147,12 @@ impl Transaction {
         Ok(tree)
     }
 
-    /// See [`quorate::Transaction::will_retry`].
+    /// Internal: the caller runs it again after a conflict, so it may wait in line.
     fn _will_retry(&self, py: Python<'_>, series: u64, losses: u32) -> PyResult<u64> {
         self.inside(py, |tx| tx.will_retry(series, losses))
     }
 
-    /// See [`quorate::Transaction::ask_for_turn`].
+    /// Internal: its commit only waits in line, and ends with a conflict when its turn begins.
     fn _ask_for_turn(&self, py: Python<'_>) -> PyResult<u64> {
         self.inside(py, |tx| tx.ask_for_turn())
     }

@@ -197,7 +197,6 @@ impl<R> Lock<R> {
     }
 
     fn take_back(&mut self, context: &mut Context<R>, client: ClientId, returned: &Grant) {
-        self.may_be_claimed = false;
         let number = self.holding.as_ref().map(|holding| holding.grant.number);
         if number == Some(returned.number) && self.position(client) == Some(0) {
             self.remove(context, 0);

@@ -98,6 +98,7 @@ impl Runtime {
 
     pub(super) fn end_locks(&mut self, client: ClientId) {
         match self.lock_keeper().filter(|leader| *leader != self.own) {
+            Some(leader) if self.transport().reads(leader) & READS_LOCKS == 0 => {}
             // If the letter is lost, the client's silence ends its locks.
             Some(leader) => drop(self.transport().send_letter(leader, &Letter::Ended(client))),
             None => self.hear_letter(self.own, Letter::Ended(client)),

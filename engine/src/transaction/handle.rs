@@ -122,6 +122,18 @@ impl CommitHandle {
             Progress::Underway(underway) => underway.ticket.id(underway.id),
         }
     }
+
+    /// As [`CommitHandle::id`], for later and without the handle. It knows the id after a failure
+    /// too.
+    #[doc(hidden)]
+    pub fn id_later(&self) -> Arc<dyn Fn() -> Option<TransactionId> + Send + Sync> {
+        let Progress::Underway(underway) = &self.progress else {
+            let id = self.id();
+            return Arc::new(move || id);
+        };
+        let (ticket, submitted) = (Arc::clone(&underway.ticket), underway.id);
+        Arc::new(move || ticket.id(submitted))
+    }
 }
 
 impl Future for CommitHandle {

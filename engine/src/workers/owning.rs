@@ -113,8 +113,8 @@ impl Workers {
         encode_given(committed.given.as_deref().unwrap_or_default())
     }
 
-    /// Checks the parcel of a process, and commits it if it needs no log. It takes the writer's
-    /// lock, so it may block.
+    /// Checks the parcel of the worker with this number, and commits it if it needs no log. It
+    /// takes the writer's lock, so it may block.
     ///
     /// # Errors
     ///
@@ -122,7 +122,7 @@ impl Workers {
     pub fn check(
         &self,
         parcel: &[u8],
-        process: u32,
+        worker: u32,
         options: CommitOptions,
     ) -> Result<Checked, CommitError> {
         let shared = &self.database.shared;
@@ -143,7 +143,7 @@ impl Workers {
         let result = opened.and_then(|opened| match &shared.commit_path {
             _ if opened.parcel.kind == Kind::Local => self.commit_local(&opened).map(Checked::Done),
             None => self.commit_alone(opened, options).map(Checked::Done),
-            Some(path) => self.name(&**path, &opened, process).map(Checked::Named),
+            Some(path) => self.name(&**path, &opened, worker).map(Checked::Named),
         });
         if !matches!(result, Ok(Checked::Named(_))) {
             shared.counters.count(&result);
@@ -238,7 +238,7 @@ impl Workers {
         &self,
         path: &dyn CommitPath,
         opened: &Opened<'_>,
-        process: u32,
+        worker: u32,
     ) -> Result<NamedCommit, CommitError> {
         let (shared, Opened { parcel, dictionary, write_set }) = (&self.database.shared, opened);
         if !write_set.counters.is_empty() && !path.may_send_autoids() {
@@ -262,7 +262,7 @@ impl Workers {
             write_set: bytes,
             reads: ReadSet::clone(&parcel.reads),
             attempts: parcel.retries.attempts,
-            series: if series == 0 { 0 } else { 1 << 62 | u64::from(process) << 32 | series },
+            series: if series == 0 { 0 } else { 1 << 62 | u64::from(worker) << 32 | series },
         };
         Ok(NamedCommit { shared: Arc::clone(shared), id, submission: Some(submission) })
     }

@@ -181,12 +181,22 @@ class Database:
         ...     db.run(lambda tx: tx.Note.insert(text="hello"))
         Note(text='hello')
         """
-        series = 0
+        return self._run(body, serializable, attempts)
+
+    def _run(
+        self,
+        body: Callable[[Transaction], T],
+        serializable: bool,
+        attempts: int,
+        series: int = 0,
+        losses: int = 0,
+    ) -> T:
+        """``series`` and ``losses`` are of earlier runs, whose place in a line is kept."""
         for attempt in range(attempts):
             try:
                 with self.transaction(serializable=serializable) as tx:
-                    if attempts > 1:
-                        series = tx._will_retry(series, attempt)
+                    if attempts > 1 or series:
+                        series = tx._will_retry(series, losses + attempt)
                     result = body(tx)
                     if isinstance(result, GeneratorType):
                         plain(body, "the body")

@@ -325,8 +325,11 @@ class Transaction:
     @property
     def tree(self) -> Tree:
         """The znodes, in a database that was opened with `coordination=True`."""
-    def _will_retry(self, series: int, losses: int) -> int: ...
-    def _ask_for_turn(self) -> int: ...
+    def _will_retry(self, series: int, losses: int) -> int:
+        """Internal: the caller runs it again after a conflict, so it may wait in line."""
+    def _ask_for_turn(self) -> int:
+        """Internal: its commit only waits in line, and ends with a conflict when its turn
+        begins."""
     def table(self, name: str) -> Table:
         """The records of a class. Use this if the class has the name of a method."""
     def __getattr__(self, name: str) -> Table: ...

@@ -226,7 +226,12 @@ impl Commit {
 
     pub(super) fn finish(self, result: CommitResult) {
         drop((self.body, self.place)); // first, so that the woken thread finds them gone
-        self.ticket.name.lock().has_ended = true;
+        let mut name = self.ticket.name.lock();
+        name.has_ended = true;
+        if let Err(CommitError::InDoubt(id)) = result {
+            name.id = Some(id);
+        }
+        drop(name);
         self.ticket.named.notify_all();
         self.ticket.slot.fill(result);
     }

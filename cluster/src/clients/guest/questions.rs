@@ -24,8 +24,8 @@ use crate::transport::Line;
 use crate::wire::guest::worker::COMMITS_MAX;
 use crate::wire::guest::{Answer, FromGuest, Request};
 
-/// The most commits of a guest that are under way. With the other lanes it stays below the 1024
-/// requests that older nodes take.
+/// The most commits of a guest that are under way. With its calls it stays below the 1024
+/// requests that older nodes take; their services answer at once.
 const GUEST_COMMITS_MAX: usize = 256;
 
 /// The pause before a request follows one that got nowhere.
@@ -143,6 +143,10 @@ impl Questions {
                 continue;
             }
             let lane = question.lane();
+            // Heartbeats must not wait behind a bulk load.
+            if lane == Lane::Commits && line.unsent_bytes() > PIECE_BYTES {
+                continue;
+            }
             if let Some(answer) = refusal(question, self.node_takes_changes, self.node_takes_calls)
             {
                 question.progress = Progress::Answered(Index(0), answer);
@@ -182,7 +186,7 @@ impl Questions {
                     // The owner has been told the deadline of a commit that it has not named yet.
                     let has_fixed_end =
                         matches!(commit.stage, Stage::InDoubt(_) | Stage::Handed { .. });
-                    is_sent && commit.until.is_none() && !has_fixed_end
+                    (is_sent || commit.id().is_some()) && commit.until.is_none() && !has_fixed_end
                 }
                 _ => false,
             };
@@ -348,7 +352,7 @@ fn room_in(lane: Lane) -> usize {
     match lane {
         Lane::Commits | Lane::Waits => usize::MAX, // commits are limited when they are opened
         Lane::Calls => 256,
-        Lane::Services => 272, // 256 that wait long leave room for heartbeats
+        Lane::Services => 1024, // each lock of a SQLite file keeps one waiting
         Lane::Others => 64,
     }
 }

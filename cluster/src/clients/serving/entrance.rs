@@ -27,6 +27,9 @@ use crate::wire::guest::worker::{ATTACH, GREETING, Offer, Report, Welcome, decod
 /// The most workers of one owner.
 const WORKERS_MAX: usize = 4096;
 
+/// A worker's number has 30 bits in the series of its transactions.
+const NUMBERS: u32 = 1 << 30;
+
 /// The most backups that workers may take at a time; each has a thread.
 const BACKUPS_MAX: usize = 16;
 
@@ -67,6 +70,8 @@ struct Running {
     backups: Vec<(thread::JoinHandle<()>, Channel)>,
     /// The count of workers at the last tick, with those admitted since.
     present: usize,
+    /// The number of the newest worker.
+    newest: u32,
     /// The last warning, which is not repeated.
     warned: String,
 }
@@ -90,6 +95,7 @@ impl Entrance {
             newcomers: Vec::new(),
             backups: Vec::new(),
             present: 0,
+            newest: 0,
             warned: String::new(),
         };
         let outer = Channel::new(outer);
@@ -189,7 +195,9 @@ impl Running {
         let (files, life) = workers.admit(process, files)?;
         send_descriptors(channel.socket(), 0, &files)?;
         let line = channel.into_line()?;
-        self.entrance.server.add_worker(Admitted { line, workers, process, life, start });
+        self.newest = (self.newest + 1) % NUMBERS;
+        let number = self.newest;
+        self.entrance.server.add_worker(Admitted { line, workers, process, number, life, start });
         self.present += 1;
         Ok(())
     }

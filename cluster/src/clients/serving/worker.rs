@@ -57,6 +57,8 @@ pub(super) struct Admitted {
     pub(super) line: Line,
     pub(super) workers: Workers,
     pub(super) process: u32,
+    /// Distinguishes it from the other workers. Those of other namespaces are all process 0.
+    pub(super) number: u32,
     pub(super) life: Life,
     /// The zero of the clock by which the worker gives times.
     pub(super) start: Instant,
@@ -257,13 +259,13 @@ impl Attached {
         }
         let bytes = long.len().max(last_piece.len());
         let workers = self.worker.workers.clone();
-        let process = self.worker.process;
+        let number = self.worker.number;
         let results = Arc::clone(&self.checked);
         self.common.checker.add(&self.requests.backlog, bytes, move || {
             let parcel = if long.is_empty() { &*last_piece } else { &long };
             let is_late = Instant::now() >= asked.until;
             let result =
-                if is_late { Err(late()) } else { workers.check(parcel, process, asked.options) };
+                if is_late { Err(late()) } else { workers.check(parcel, number, asked.options) };
             results.lock().push((asked, result));
         });
         Ok(())

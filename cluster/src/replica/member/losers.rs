@@ -30,6 +30,9 @@ use super::super::pending::{Ended, RequestKind};
 use super::super::sample::sample;
 use super::Member;
 
+/// The longest wait in line: less than a guest waits after its node has reported progress.
+const IN_LINE_MS_MAX: u64 = 2_500;
+
 /// The longest wait for a transaction that has a reservation, ms: it may never come.
 const RESERVED_MS: Ticks = 10;
 
@@ -130,7 +133,7 @@ impl Member {
                 let mut deadline = wait.deadline.min(latest);
                 if reason == RefusalReason::Queued && kind == RequestKind::Transaction {
                     // A guest or worker must hear in time that its commit is not in doubt.
-                    deadline = node.now.midpoint(deadline);
+                    deadline = node.now.midpoint(deadline).min(node.now + IN_LINE_MS_MAX);
                     node.queued(sequence);
                 }
                 let loser = Loser { kind, error, term, deadline };

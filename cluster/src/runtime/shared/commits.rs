@@ -44,6 +44,7 @@ impl Shared {
     pub(in super::super) fn queued(&self) {
         let mut inbox = self.inbox.lock();
         inbox.in_flight -= 1;
+        self.dequeued.fetch_add(1, Ordering::Relaxed); // so that its guest is told to wait
         self.dequeue(&mut inbox);
     }
 

@@ -126,7 +126,7 @@ pub(crate) struct Shared {
     pub(super) excused_ms: AtomicU64,
     /// The queue may hold commits.
     has_queue: AtomicBool,
-    /// Counts the commits that got room after waiting for it.
+    /// Counts the commits that got room after waiting for it, or a place in a line.
     dequeued: AtomicU64,
 }
 

@@ -90,8 +90,10 @@ fn the_visited_node_answers_a_service_without_the_log() {
     let cluster = cluster(&[1, 1]);
     for node in 0..2 {
         // Without the panic hook, whose backtrace can take longer than a guest waits for its node.
-        let fail = || std::panic::resume_unwind(Box::new("no byte"));
-        let who = move |asked: &[u8]| vec![*asked.first().unwrap_or_else(fail), node as u8];
+        let who = move |asked: &[u8]| match asked {
+            [first, ..] => vec![*first, node as u8],
+            [] => std::panic::resume_unwind(Box::new("no byte")),
+        };
         cluster.db(node).offer_service("who", who);
         let guest = visit(&cluster, node as usize);
         let ask = |name, bytes: &[u8]| guest.ask_service(name, bytes, PATIENCE).wait();

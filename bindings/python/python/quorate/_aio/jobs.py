@@ -118,7 +118,7 @@ class Run(Job[T]):
     def _run_body(self) -> Ticket[Committed] | None:
         tx = self._database.transaction(serializable=self._serializable)
         try:
-            if self._attempts_left > 0:
+            if self._attempts_left > 0 or self._series:
                 self._series = tx._will_retry(self._series, self._losses)
             result = self._body(tx)
             if isinstance(result, GeneratorType):
@@ -140,8 +140,9 @@ class Run(Job[T]):
         self.is_due = True
 
     def block(self) -> T:
-        serializable, attempts = self._serializable, self._attempts_left
-        return self._database.run(self._body, serializable=serializable, attempts=attempts)
+        return self._database._run(
+            self._body, self._serializable, self._attempts_left, self._series, self._losses
+        )
 
 
 class Sql(Job[Result]):
