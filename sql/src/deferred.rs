@@ -21,6 +21,7 @@ use crate::{Batch, Error, Params, Session, turns};
 
 /// The state in which [`Session::write_deferred`] leaves a statement.
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "it is matched at once, and never stored")]
 pub enum Deferred {
     /// Its commit is under way. Pass the outcome to [`Session::complete`].
     Submitted(CommitHandle, Incomplete),

@@ -145,7 +145,7 @@ def test_objects_show_nothing_of_an_earlier_owner() -> None:
         until(lambda: owner.index == 1)
         return owner
 
-    with settled() as first, quorate.attach("shop") as db:
+    with settled() as first, quorate.attach("shop", timeout=2) as db:
         first.share("tally", Tally, 1)
         tally, index = db.shared("tally"), db.index
         first.close()

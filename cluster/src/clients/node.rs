@@ -10,7 +10,6 @@ use quorate_engine::{
 use crate::error::{ClusterError, OutcomeError};
 use crate::procedure::{CallError, CallHandle, CallRequest, Permit};
 use crate::slot::{CommitSlot, FreshSlot, Slot};
-use crate::status::ClusterStatus;
 use crate::wire::guest::{Change, Standing};
 
 /// A node of a cluster, or a standalone database that has workers.
@@ -57,9 +56,6 @@ pub(crate) trait Node: Send + Sync {
         database: &Database,
         change: &Change,
     ) -> Result<Index, SchemaChangeError>;
-
-    /// Blocks until the event loop has answered. `None` without a cluster.
-    fn status(&self) -> Option<ClusterStatus>;
 
     /// Blocks until the node has stopped, as a worker has asked.
     fn stop(&self) -> Result<(), ClusterError>;

@@ -2,8 +2,6 @@
 //! tested beside the transport, and each time limit with the feature that it limits.
 
 use std::net::TcpListener;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread;
 use std::time::Duration;
 
 use crate::support::mini::Mini;
@@ -70,30 +68,23 @@ fn conn_pool_factor_is_how_many_commits_are_under_way_before_others_wait() {
     add(&mut nodes[0].db.connect().unwrap(), "works", 1).unwrap();
     // From now on no commit comes to its end.
     wire.freeze();
-    let submitted = AtomicUsize::new(0);
-    thread::scope(|scope| {
-        let client = scope.spawn(|| {
-            let submit = |number| {
-                let handle = submit(&nodes[0].db, number);
-                submitted.fetch_add(1, Ordering::SeqCst);
-                handle
-            };
-            (0..20).map(submit).collect::<Vec<_>>()
-        });
-        eventually("as many as may are under way", || submitted.load(Ordering::SeqCst) >= 5);
-        // A client that did not have to wait would have finished long ago.
-        thread::sleep(Duration::from_millis(300));
-        assert_eq!(submitted.load(Ordering::SeqCst), 5);
-        wire.heal();
-        for (number, handle) in client.join().unwrap().into_iter().enumerate() {
-            match handle.and_then(CommitHandle::wait) {
-                Ok(_) => {}
-                // The link may have been taken for dead meanwhile.
-                Err(CommitError::NoQuorum { .. }) if number >= 5 => {}
-                other => panic!("{other:?} for {number}"),
-            }
+    let handles = Vec::from_iter((0..20).map(|number| submit(&nodes[0].db, number).unwrap()));
+    let mut con = nodes[0].db.connect().unwrap();
+    let tx = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+    tx.insert_values("Counter", &[]).unwrap();
+    let hasty = CommitOptions::default().limit(Duration::from_millis(20));
+    let error = tx.commit_with(hasty).unwrap_err();
+    assert!(error.is_overloaded() && error.to_string().contains(": 5 commits"), "{error}");
+    drop(con);
+    wire.heal();
+    for (number, handle) in handles.into_iter().enumerate() {
+        match handle.wait() {
+            Ok(_) => {}
+            // The link may have been taken for dead meanwhile.
+            Err(CommitError::NoQuorum { .. }) if number >= 5 => {}
+            other => panic!("{other:?} for {number}"),
         }
-    });
+    }
     assert_eq!(amount(&nodes[1].db, "works"), Some(1));
     stop(nodes);
 }

@@ -40,8 +40,8 @@ pub(super) struct Commit {
     pub(super) until: Option<Instant>,
     ticket: Arc<Ticket>,
     place: Place,
-    /// Why the last try wrote nothing.
-    pub(super) setback: Option<&'static str>,
+    /// Why the last try on this connection wrote nothing.
+    setback: Option<CommitError>,
 }
 
 pub(super) enum Body {
@@ -163,9 +163,12 @@ impl Commit {
                 Heard::Continues
             }
             // The client, unlike its node, may go on elsewhere.
-            (Answer::Commit(Err(CommitError::Stopped)), _) => self.again("the node is stopped"),
+            (Answer::Commit(Err(CommitError::Stopped)), _) => {
+                self.again(no_quorum("the node is stopped"))
+            }
+            (Answer::Commit(Err(error @ CommitError::NotListening)), _) => self.again(error),
             (Answer::Outcome(Ok(Outcome::NotCommitted)), _) => {
-                self.again("the node did not get it through")
+                self.again(no_quorum("the node did not get it through"))
             }
             (Answer::Outcome(Ok(Outcome::Committed(index))), _) if self.everywhere => {
                 Heard::Ended(Err(CommitError::NotEverywhere { index, missing: Vec::new() }))
@@ -185,13 +188,13 @@ impl Commit {
     }
 
     /// Nothing was written, for this reason.
-    fn again(&mut self, reason: &'static str) -> Heard {
-        self.setback = Some(reason);
+    fn again(&mut self, reason: CommitError) -> Heard {
         self.stage = Stage::Unwritten;
         let mut name = self.ticket.name.lock();
         if name.is_told {
-            return Heard::Ended(Err(CommitError::NoQuorum { reason: reason.to_owned() }));
+            return Heard::Ended(Err(reason));
         }
+        self.setback = Some(reason);
         name.id = None;
         Heard::Pauses
     }
@@ -204,6 +207,7 @@ impl Commit {
         is_delivered: bool,
         is_read_out: bool,
     ) -> Option<CommitError> {
+        self.setback = None;
         self.stage = match self.stage {
             Stage::Handed { is_named } if is_delivered && !(is_named && is_read_out) => {
                 return Some(unnamed_doubt());
@@ -220,7 +224,7 @@ impl Commit {
         match self.stage {
             Stage::Submitted(id) | Stage::InDoubt(id) => CommitError::InDoubt(id),
             Stage::Handed { is_named: false } => unnamed_doubt(),
-            _ => CommitError::NoQuorum { reason },
+            _ => self.setback.clone().unwrap_or(CommitError::NoQuorum { reason }),
         }
     }
 
@@ -235,6 +239,10 @@ impl Commit {
         self.ticket.named.notify_all();
         self.ticket.slot.fill(result);
     }
+}
+
+fn no_quorum(reason: &str) -> CommitError {
+    CommitError::NoQuorum { reason: reason.to_owned() }
 }
 
 fn unnamed_doubt() -> CommitError {

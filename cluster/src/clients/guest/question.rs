@@ -92,10 +92,7 @@ impl Question {
                     Progress::Answered(_, Answer::Commit(Ok(done))) => {
                         CommitError::NotEverywhere { index: done.index, missing: vec![] }
                     }
-                    _ => {
-                        let setback = commit.setback.filter(|_| trouble.is_none());
-                        commit.unanswered(setback.map_or(reason, str::to_owned))
-                    }
+                    _ => commit.unanswered(reason),
                 };
                 commit.finish(Err(error));
             }

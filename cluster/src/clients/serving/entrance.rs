@@ -21,6 +21,7 @@ use tracing::{debug, info, warn};
 use super::worker::Admitted;
 use super::{Server, expect_spare_descriptors};
 use crate::clients::place::Place;
+use crate::status::ClusterStatus;
 use crate::transport::{Channel, own_process};
 use crate::wire::guest::worker::{ATTACH, GREETING, Offer, Report, Welcome, decoded, encoded};
 
@@ -49,6 +50,9 @@ const BACKUP_PATIENCE: Duration = Duration::from_secs(600);
 pub(crate) type BackupWriter =
     dyn Fn(Option<Index>, &mut dyn Write) -> Result<BackupInfo, BackupError> + Send + Sync;
 
+/// Blocks until the event loop has answered. `None` without a cluster.
+pub(crate) type StatusReader = dyn Fn() -> Option<ClusterStatus> + Send + Sync;
+
 /// The state of the thread.
 pub(crate) struct Entrance {
     pub(crate) server: Server,
@@ -56,6 +60,7 @@ pub(crate) struct Entrance {
     /// `None` once sharing has ended.
     pub(crate) place: Arc<Mutex<Option<Place>>>,
     pub(crate) backup: Arc<BackupWriter>,
+    pub(crate) status: Arc<StatusReader>,
     /// Its commits go to a disk or a cluster, and so have ids.
     pub(crate) names_commits: bool,
 }
@@ -173,7 +178,7 @@ impl Running {
         let common = &self.entrance.server.common;
         let database = common.applier.database();
         let is_node = common.node.reservations().is_some();
-        let status = is_node.then(|| common.node.status().ok_or(io::ErrorKind::NotConnected));
+        let status = is_node.then(|| (self.entrance.status)().ok_or(io::ErrorKind::NotConnected));
         let status = status.transpose()?;
         Ok(Offer {
             name: database.name().to_owned(),
@@ -197,7 +202,16 @@ impl Running {
         let line = channel.into_line()?;
         self.newest = (self.newest + 1) % NUMBERS;
         let number = self.newest;
-        self.entrance.server.add_worker(Admitted { line, workers, process, number, life, start });
+        let status = Arc::clone(&self.entrance.status);
+        self.entrance.server.add_worker(Admitted {
+            line,
+            workers,
+            process,
+            number,
+            life,
+            status,
+            start,
+        });
         self.present += 1;
         Ok(())
     }

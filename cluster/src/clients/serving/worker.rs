@@ -27,6 +27,7 @@ use quorate_forks::locks::Mutex;
 use quorate_schema::bytes::Writer;
 use tracing::debug;
 
+use super::entrance::StatusReader;
 use super::pool::{Context, Next, Task};
 use super::requests::{Requests, TICK, commit_options};
 use super::{Common, Server, UNSENT_BYTES_MAX};
@@ -60,6 +61,7 @@ pub(super) struct Admitted {
     /// Distinguishes it from the other workers. Those of other namespaces are all process 0.
     pub(super) number: u32,
     pub(super) life: Life,
+    pub(super) status: Arc<StatusReader>,
     /// The zero of the clock by which the worker gives times.
     pub(super) start: Instant,
 }
@@ -87,8 +89,7 @@ struct Attached {
     pieces: Vec<u8>,
     /// The commits that were read and not answered.
     commits: usize,
-    /// The checker's results.
-    checked: Arc<Mutex<Vec<(Asked, Result<Checked, CommitError>)>>>,
+    checked: Arc<Mutex<Vec<Verdict>>>,
     /// The commits whose ids are on their way, each with the end of its message in the stream.
     named: VecDeque<(Asked, NamedCommit, u64)>,
     submitted: Vec<(u64, CommitHandle)>,
@@ -97,6 +98,9 @@ struct Attached {
     /// The answers that wait behind events.
     answers: Vec<FromNode>,
 }
+
+/// The checker's result for a commit.
+type Verdict = (Asked, Result<Checked, CommitError>);
 
 /// A commit's request, without its parcel.
 #[derive(Clone, Copy)]
@@ -138,9 +142,12 @@ impl Task for Stage {
         match self {
             Self::Attached(attached) => match attached.turn(context) {
                 Ok(next) => next,
-                Err(_) if attached.requests.departure == Departure::Ended => Next::Never,
                 Err(why) => {
-                    debug!(process = attached.worker.process, %why, "a worker's connection broke");
+                    let process = attached.worker.process;
+                    debug!(process, %why, "a worker's connection has ended");
+                    if attached.requests.departure == Departure::Ended {
+                        return Next::Never;
+                    }
                     *self = attached.detached();
                     Next::Again
                 }
@@ -361,12 +368,14 @@ impl Attached {
     fn report(&mut self, token: u64, topic: Topic) -> io::Result<()> {
         let node = Arc::clone(&self.common.node);
         let workers = self.worker.workers.clone();
+        // It keeps the database open, which a wait for the other nodes must not.
+        let status = (topic == Topic::Status).then(|| Arc::clone(&self.worker.status));
         let work = move || {
             Answer::Report(match topic {
                 Topic::Figures => Report::Figures(workers.figures()),
                 Topic::Status => {
                     let mut to = Writer::new();
-                    if let Some(status) = node.status() {
+                    if let Some(status) = status.and_then(|read| read()) {
                         encode_admin_answer(&AdminAnswer::Status(Box::new(status)), &mut to);
                     }
                     Report::Bytes(to.finish().into())

@@ -179,11 +179,13 @@ impl Sharing {
         };
         let procedures = Arc::clone(&database.procedures);
         let source = Arc::clone(held);
+        let reporter = Arc::clone(held);
         let entrance = Entrance {
             server: Server::start(node, database.applier(), procedures, budget)?,
             workers: self.workers.clone(),
             place: Arc::clone(&self.place),
             backup: Arc::new(move |since, to| source.database.backup_for_worker(since, to)),
+            status: Arc::new(move || reporter.database.cluster_status()),
             names_commits: database.node.is_some() || database.keeper.is_some(),
         };
         *stage = Stage::Serving(entrance.open(listener)?);

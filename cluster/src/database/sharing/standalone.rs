@@ -14,7 +14,6 @@ use crate::clients::{Node, Reservations};
 use crate::error::{ClusterError, OutcomeError};
 use crate::procedure::{Alone, CallError, CallHandle, CallRequest, Permit, QueueId};
 use crate::slot::{FreshSlot, Slot};
-use crate::status::ClusterStatus;
 use crate::wire::guest::{Change, Standing};
 
 pub(super) struct Standalone {
@@ -101,10 +100,6 @@ impl Node for Standalone {
         change: &Change,
     ) -> Result<Index, SchemaChangeError> {
         self.held.database.change_schema_for_worker(change)
-    }
-
-    fn status(&self) -> Option<ClusterStatus> {
-        None
     }
 
     fn stop(&self) -> Result<(), ClusterError> {

@@ -16,7 +16,6 @@ use crate::error::{ClusterError, OutcomeError};
 use crate::fresh::Freshness;
 use crate::procedure::{CallError, CallHandle, CallRequest, Permit};
 use crate::slot::{CommitSlot, FreshSlot, Slot};
-use crate::status::ClusterStatus;
 use crate::wire::guest::{Change, Standing};
 
 impl Node for Shared {
@@ -68,10 +67,6 @@ impl Node for Shared {
         change: &Change,
     ) -> Result<Index, SchemaChangeError> {
         self.change_schema_for_guest(database, change)
-    }
-
-    fn status(&self) -> Option<ClusterStatus> {
-        Shared::status(self)
     }
 
     fn stop(&self) -> Result<(), ClusterError> {
