@@ -1,4 +1,4 @@
-"""The FastAPI application of ``web.py``. ``QUORATE_WEB_OWNER`` names its owner.
+"""The FastAPI application of ``website.py``. ``QUORATE_WEB_OWNER`` names its owner.
 
 A request reads some lists in one transaction, appends to some, and answers with its steps as
 ``tests/histories`` reads them. An error that no fault explains gives status 500.

@@ -48,7 +48,8 @@ pub(crate) const PIP_INSTALL: &[&str] = &["install", "--quiet", "--no-compile"];
 
 /// The programs of `benches/` that `bench NAME` runs.
 const BENCHES: &[&str] = &[
-    "clients", "commits", "compare", "frames", "objects", "oltp", "recipes", "sql", "tpch", "web",
+    "clients", "commits", "compare", "frames", "objects", "oltp", "recipes", "sql", "tpch",
+    "website",
 ];
 
 /// Runs the tests: with `shipped` on the package as users have it, with `newest` under other
@@ -103,11 +104,11 @@ fn bench(tools: &Environment, args: &[String]) -> Result<(), String> {
         let package = ["--package", "quorate-benches", "--bin", "bench"];
         process::run(process::cargo(&["build", "--profile", "shipped"]).args(package))?;
         args.insert(0, "../../target/shipped/bench");
-    } else if name == "web" {
+    } else if name == "website" {
         build_helpers()?;
         args.insert(0, "../../target/debug/examples/judge_history");
     }
-    if name == "clients" || name == "web" {
+    if name == "clients" || name == "website" {
         let package = ["--package", "quorate-cli"];
         process::run(process::cargo(&["build", "--profile", "shipped"]).args(package))?;
         args.extend(["--command", "../../target/shipped/quorate"]);

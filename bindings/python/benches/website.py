@@ -1,6 +1,6 @@
 """FastAPI under uvicorn on three served nodes, through restarts and kills, with a judged history.
 
-    python benches/web.py JUDGE [--seconds 600] [--connections 1000] [--command PROGRAM] [--quick]
+    python benches/website.py JUDGE [--seconds S] [--connections N] [--command PROGRAM] [--quick]
 
 Each node has a uvicorn with two workers of ``web_app.py``. Each connection sends one transaction
 after the other, and records it. The faults take turns: a node is restarted, a worker is killed, a
