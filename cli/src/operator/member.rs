@@ -14,7 +14,7 @@ const UNCHANGED: &str = "it is so already";
 /// Options of `quorate member`.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct MemberOptions {
-    /// Where a node of the cluster listens: host:port, [ipv6]:port or unix:/path. Several, with
+    /// Where a node listens: host:port, [ipv6]:port or unix:/path. Several, with
     /// commas between, are tried in order
     #[arg(long, value_name = "ADDR", env = "QUORATE_NODE", global = true)]
     pub(crate) node: Option<String>,

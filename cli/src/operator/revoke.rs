@@ -24,7 +24,7 @@ pub(crate) struct RevokeOptions {
     #[arg(long)]
     force: bool,
 
-    /// Where a node of the cluster listens: host:port, [ipv6]:port or unix:/path. Several, with
+    /// Where a node listens: host:port, [ipv6]:port or unix:/path. Several, with
     /// commas between, are tried in order
     #[arg(long, value_name = "ADDR", env = "QUORATE_NODE")]
     node: String,

@@ -19,7 +19,7 @@ import threading
 from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import partial
-from typing import Any, TypedDict, TypeVar, Unpack
+from typing import Any, TypedDict, TypeVar, Unpack, cast
 
 from . import _database, zookeeper
 from ._aio.changes import Changes
@@ -83,6 +83,22 @@ _patient = Threads()
 
 
 # The keywords of the blocking calls, which keep the defaults.
+class _Begin(TypedDict, total=False):
+    write: bool
+    serializable: bool
+    freshness: str | int | None
+
+
+class _Run(TypedDict, total=False):
+    serializable: bool
+    attempts: int
+
+
+class _Limits(TypedDict, total=False):
+    limit: float | None
+    run_limit: float | None
+
+
 class _ServeStatus(TypedDict, total=False):
     insecure: bool
     host_names: str | Iterable[str]
@@ -109,11 +125,7 @@ class Database:
         self._requests = Requests(blocking)
 
     def transaction(
-        self,
-        *,
-        write: bool = True,
-        serializable: bool = False,
-        freshness: str | int | None = None,
+        self, **options: Unpack[_Begin]
     ) -> AbstractAsyncContextManager[Transaction, None]:
         """As ``quorate.Database.transaction``, for ``async with`` only. If it is cancelled while it
         commits, the commit goes on: ``tx.committed`` shows the outcome later.
@@ -123,18 +135,19 @@ class Database:
         """
         block = Block()
         block.requests = self._requests
-        block.write = write
-        block.serializable = serializable
-        block.freshness = freshness
+        unknown = cast("dict[str, Any]", options)
+        block.write = unknown.pop("write", True)
+        block.serializable = unknown.pop("serializable", False)
+        block.freshness = unknown.pop("freshness", None)
+        if unknown:
+            raise TypeError(f"transaction() got an unexpected keyword argument {min(unknown)!r}")
         block.tx = None
         return block
 
-    async def run(
-        self, body: Callable[[Transaction], T], *, serializable: bool = False, attempts: int = 100
-    ) -> T:
+    async def run(self, body: Callable[[Transaction], T], **options: Unpack[_Run]) -> T:
         """As ``quorate.Database.run``. ``body`` runs in another thread, so it may block. Short
         bodies share one thread, and their commits are awaited on the loop."""
-        job = Run(self.blocking, body, serializable, attempts)
+        job = Run(self.blocking, body, **options)
         return await self._requests.finish(job, self._requests.waits)
 
     async def sql(self, statement: str, parameters: Parameters | None = None) -> Result:
@@ -143,18 +156,12 @@ class Database:
         job = Sql(await self._requests.native(), statement, parameters)
         return await self._requests.finish(job, self._requests.waits)
 
-    async def call(
-        self,
-        procedure: str,
-        *arguments: Any,
-        limit: float | None = None,
-        run_limit: float | None = None,
-    ) -> Any:
+    async def call(self, procedure: str, *arguments: Any, **limits: Unpack[_Limits]) -> Any:
         """As ``quorate.Database.call``."""
         requests = self._requests
         native = await requests.native()
         threads = requests.procedures if native.runs_procedures_in_place else requests.waits
-        return await requests.finish(Call(native, procedure, arguments, limit, run_limit), threads)
+        return await requests.finish(Call(native, procedure, arguments, **limits), threads)
 
     def changes(
         self,

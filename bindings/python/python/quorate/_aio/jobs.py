@@ -95,8 +95,8 @@ class Run(Job[T]):
         self,
         database: Database,
         body: Callable[[Transaction], T],
-        serializable: bool,
-        attempts: int,
+        serializable: bool = False,
+        attempts: int = 100,
     ) -> None:
         super().__init__()
         self.starts_left = min(_STARTS, attempts)
@@ -195,8 +195,8 @@ class Call(Job[Any]):
         native: _native.Database,
         procedure: str,
         arguments: tuple[Any, ...],
-        limit: float | None,
-        run_limit: float | None,
+        limit: float | None = None,
+        run_limit: float | None = None,
     ) -> None:
         super().__init__()
         self._native = native
