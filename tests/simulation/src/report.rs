@@ -318,6 +318,8 @@ impl Report {
             "joint_leader_losses" if has_disks => 2,
             "nodes_removed" | "joint_leader_losses" => 5,
             "majorities_lost" | "recoveries" | "lost_with_majority" => 4,
+            // With expiry it happens in about one seed of a hundred, too rarely for a minimum.
+            "reborn" if self.expired > 0 => 0,
             "recovered_apart" | "reborn" | "kept_by_survivor" => 1,
             "in_doubt_committed" | "batches_lost" => 1,
             _ => 0,
