@@ -1,10 +1,14 @@
 //! The engine's only uses of a clock: the age of a transaction, the deadline of a wait for an
-//! event or a sweep, the demand for autoids, and the pauses in the preparation of a schema change.
+//! event or a sweep, the demand for autoids, the pauses in the preparation of a schema change, and
+//! the end of a read lease.
 //!
-//! Time only decides whether a node submits its own transaction, how many autoids it reserves, and
-//! how soon a preparation is finished. Certification and apply never depend on a clock.
+//! Time only decides whether a node submits its own transaction, how many autoids it reserves, how
+//! soon a preparation is finished, and whether a reader asks the cluster. Certification and apply
+//! never depend on a clock.
 
 use std::time::{Duration, Instant};
+
+use nix::time::ClockId;
 
 use crate::CommitError;
 
@@ -16,6 +20,18 @@ pub(crate) fn now() -> Instant {
 /// The instant at which `timeout` ends; None if it cannot be represented.
 pub(crate) fn deadline(timeout: Duration) -> Option<Instant> {
     Instant::now().checked_add(timeout)
+}
+
+/// The clock of read leases, ns. It never goes back, is the same for the processes of a machine,
+/// and unlike [`Instant`] it goes on while the machine is suspended.
+#[inline]
+pub fn lease_clock_ns() -> u64 {
+    #[cfg(target_os = "linux")]
+    const CLOCK: ClockId = ClockId::CLOCK_BOOTTIME;
+    #[cfg(not(target_os = "linux"))]
+    const CLOCK: ClockId = ClockId::CLOCK_MONOTONIC;
+    let now = CLOCK.now().expect("every supported system has this clock");
+    now.tv_sec() as u64 * 1_000_000_000 + now.tv_nsec() as u64
 }
 
 /// How far the coarse clock may be behind: many ticks of the slowest kernel.
@@ -61,7 +77,7 @@ impl Age {
 #[cfg(target_os = "linux")]
 #[inline]
 fn coarse_ns() -> Option<u64> {
-    let now = nix::time::ClockId::CLOCK_MONOTONIC_COARSE.now().ok()?;
+    let now = ClockId::CLOCK_MONOTONIC_COARSE.now().ok()?;
     Some(now.tv_sec() as u64 * 1_000_000_000 + now.tv_nsec() as u64)
 }
 

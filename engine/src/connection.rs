@@ -5,6 +5,7 @@ use std::marker::PhantomData;
 
 use quorate_store::Reading;
 
+use crate::lease::LastLook;
 use crate::store::Root;
 use crate::transact;
 use crate::transaction::Pinned;
@@ -19,6 +20,7 @@ pub struct Connection {
     /// The slot in which it pins the version that it reads.
     reading: Reading<Root>,
     user: User,
+    last_look: LastLook,
     /// Not shared between threads: it reads one version at a time.
     not_sync: PhantomData<Cell<()>>,
 }
@@ -38,7 +40,13 @@ pub(crate) enum User {
 impl Connection {
     pub(crate) fn new(database: Database, user: User) -> Connection {
         let reading = database.shared.session();
-        Connection { database, reading, user, not_sync: PhantomData }
+        Connection {
+            database,
+            reading,
+            user,
+            last_look: LastLook::default(),
+            not_sync: PhantomData,
+        }
     }
 
     /// The database it belongs to.
@@ -62,6 +70,32 @@ impl Connection {
     #[doc(hidden)]
     #[inline(always)]
     pub fn begin_into<'c, R>(
+        &'c mut self,
+        access: Access,
+        isolation: Isolation,
+        place: impl FnOnce(Transaction<'c>) -> R,
+    ) -> Result<R, BeginError> {
+        if let Some(gate) = self.database.shared.gate.get()
+            && self.user != User::Library
+            && !self.database.shared.is_inherited()
+        {
+            gate.admit(self)?;
+        }
+        self.begin_confirmed_into(access, isolation, place)
+    }
+
+    /// True if a read lease shows now that the data here has every acknowledged commit. Either way
+    /// the call counts as a wish for a lease.
+    #[doc(hidden)]
+    #[inline]
+    pub fn has_lease(&self) -> bool {
+        !self.database.shared.is_inherited() && self.database.shared.lease.holds(&self.last_look)
+    }
+
+    /// As `begin_into`, for a caller that has made sure that the data is fresh enough.
+    #[doc(hidden)]
+    #[inline(always)]
+    pub fn begin_confirmed_into<'c, R>(
         &'c mut self,
         access: Access,
         isolation: Isolation,

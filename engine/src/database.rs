@@ -1,7 +1,7 @@
 //! The database: the state that all connections share, opening and closing.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use quorate_forks::locks::Mutex;
@@ -16,6 +16,7 @@ use crate::digest::KeyPoints;
 use crate::events::Delivery;
 use crate::expiry::Expiry;
 use crate::guest::Chosen;
+use crate::lease::{BeginGate, Lease};
 use crate::open_writers::{OpenWriter, OpenWriters};
 use crate::pending::Pending;
 use crate::room::Room;
@@ -60,6 +61,9 @@ pub(crate) struct Shared {
     pub(crate) writer: Mutex<Writer>,
     /// Changed under the writer's lock.
     is_crowded: Crowded,
+    pub(crate) lease: Lease,
+    /// Set if the program's transactions need more than the data that is here.
+    pub(crate) gate: OnceLock<Arc<dyn BeginGate>>,
     /// The large records that are missing from the digest in the newest version's root. Locked
     /// after the writer, and held while a version that changes the list is published.
     unhashed: Mutex<Vec<RecordId>>,
@@ -326,6 +330,8 @@ impl Shared {
             versions: Arc::clone(writer.versions()),
             delivery: Arc::clone(writer.feed.delivery()),
             visible: AtomicU64::new(0),
+            lease: Lease::new(writer.board()),
+            gate: OnceLock::new(),
             writer: Mutex::new(writer),
             is_crowded: Crowded::default(),
             unhashed: Mutex::default(),

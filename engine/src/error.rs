@@ -92,6 +92,42 @@ pub enum BeginError {
     /// A forked child used its parent's shared or attached database.
     #[error("the database belongs to the parent process; nothing was begun, attach to it here")]
     Forked,
+    /// The database's default freshness could not be had.
+    #[error(
+        "nothing was begun, as the data may lack commits: {reason}; try again, or ask for local \
+         freshness"
+    )]
+    #[non_exhaustive]
+    NotFresh {
+        /// Why it was not confirmed.
+        reason: String,
+    },
+    /// The data may be older than `max_age` allows.
+    #[error(
+        "nothing was begun, as the data may be older than max_age ({max_age_ms} ms): {reason}; try \
+         again when its node is back in a quorum"
+    )]
+    #[non_exhaustive]
+    TooOld {
+        /// The limit.
+        max_age_ms: u64,
+        /// Why it was not confirmed.
+        reason: String,
+    },
+}
+
+impl BeginError {
+    /// For the cluster, which decides this.
+    #[doc(hidden)]
+    pub fn not_fresh(reason: String) -> Self {
+        Self::NotFresh { reason }
+    }
+
+    /// For the cluster, which decides this.
+    #[doc(hidden)]
+    pub fn too_old(max_age_ms: u64, reason: String) -> Self {
+        Self::TooOld { max_age_ms, reason }
+    }
 }
 
 /// Why a transaction did not commit.

@@ -15,7 +15,7 @@
 //!
 //! Invariant: the replicated state after log index n is a function of the write sets and schema
 //! changes at 1..=n. Nothing here uses a network or a file; a clock only limits how long a
-//! transaction is open and how long a caller waits for events.
+//! transaction is open, how long a caller waits for events, and how long a read lease lasts.
 
 mod accessor;
 mod alone;
@@ -38,6 +38,7 @@ mod hashing;
 mod ids;
 mod image;
 mod keys;
+mod lease;
 mod lookup;
 mod names;
 mod open_writers;
@@ -64,6 +65,8 @@ pub use accessor::{Accessor, Viewer};
 pub use applier::{Applier, Certified, DecodedWriteSet, InTurn, Unwritten};
 pub use budget::MemoryBudget;
 pub use certify::{Footprint, ReadSet, Refusal, Reservations, Tail, Turns};
+#[doc(hidden)]
+pub use clock::lease_clock_ns;
 pub use commit_path::{Acknowledge, Acknowledged, CommitOptions, CommitPath, CommitTicket};
 pub use connection::Connection;
 pub use database::Database;
@@ -82,6 +85,8 @@ pub use guest::{Tap, TapEnd, Tapped};
 pub use hashing::MultiplyHasher;
 pub use ids::{Access, Handle, Index, Isolation, TransactionId};
 pub use image::{Image, ImageBuilder, ImageStream};
+#[doc(hidden)]
+pub use lease::BeginGate;
 pub use lookup::Lookup;
 pub use outcome::{Outcome, Settled};
 pub use params::DatabaseParams;

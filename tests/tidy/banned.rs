@@ -91,6 +91,7 @@ const UNSAFE: &[&str] = &[
     "sqlite/src/library.rs",
     "sqlite/src/methods.rs",
     "sqlite/src/vfs.rs",
+    "engine/store/src/cycles.rs",
     "engine/store/src/mapping.rs",
     "engine/store/src/pages.rs",
     "engine/store/src/pins.rs",

@@ -189,6 +189,13 @@ impl Attachment {
         Ok(())
     }
 
+    /// Shares the present owner's read lease, or ends that. It must have ended before the worker
+    /// looks for another owner, since a lease holds only for the memory of its own.
+    pub fn share_lease(&self, is_shared: bool) {
+        let board = self.attached().mirror.board().filter(|_| is_shared);
+        self.database.shared.lease.follow(board);
+    }
+
     /// Lets go of the memory that the owner has replaced and no transaction reads. Call it now and
     /// then.
     pub fn tidy(&self) {

@@ -3,7 +3,7 @@
 use std::io;
 
 use quorate_forks::Descriptor;
-use quorate_store::Life;
+use quorate_store::{Board, Life};
 
 use super::Writer;
 use crate::WorkerInfo;
@@ -15,6 +15,10 @@ impl Writer {
         files: Vec<Descriptor>,
     ) -> io::Result<(Vec<Descriptor>, Life)> {
         self.store.admit(process, files)
+    }
+
+    pub(crate) fn board(&self) -> Option<Board> {
+        self.store.board()
     }
 
     pub(crate) fn set_data_id(&mut self, lasting: Option<u32>) {

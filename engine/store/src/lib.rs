@@ -14,6 +14,7 @@
 //! which transaction may change it. The store must never know a dictionary, a transaction or a
 //! node.
 
+mod cycles;
 mod entries;
 mod machine;
 mod mapping;
@@ -34,6 +35,7 @@ mod tree;
 mod trie;
 mod version;
 
+pub use cycles::Moment;
 pub use entries::Entries;
 pub use machine::{memory_bytes, resident_bytes};
 pub use pages::{address_limit_bytes, has_addresses};
@@ -45,7 +47,7 @@ pub use region::{Assembly, Drafts, IndexShape, Origin, Region};
 pub use rows::{ByPlace, Stored};
 pub use segment::opened_bytes;
 pub use space::Memory;
-pub use version::sharing::{Life, MetaWords, Mirror, SESSIONS_MAX, WorkerPins, layout};
+pub use version::sharing::{Board, Life, MetaWords, Mirror, SESSIONS_MAX, WorkerPins, layout};
 pub use version::{
     HeldSnapshot, OldVersions, PausedSnapshot, REGIONS, Reading, Snapshot, Version, Versions,
     Writer,

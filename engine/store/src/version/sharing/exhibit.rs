@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use quorate_forks::{Descriptor, send_descriptors};
 
 use super::super::{Frozen, REGIONS, VERSIONS_MAX, Version, Writer};
-use super::layout::{Block, MetaWords, Note, ROOTS_BYTES, Slots, era_of, word};
+use super::layout::{Block, Board, MetaWords, Note, ROOTS_BYTES, Slots, era_of, word};
 use crate::mapping::{Others, is_mapped_for_writing};
 use crate::pins::Slot;
 use crate::space::Space;
@@ -21,7 +21,7 @@ const NO_BUFFER: &str = "the system has a buffer for one short message";
 
 /// See the module.
 pub(crate) struct Exhibit<M> {
-    board: Slots,
+    board: Arc<Slots>,
     roots: Space,
     era: u32,
     chutes: [Chute; 2],
@@ -179,7 +179,7 @@ impl<M> Writer<M> {
         assert!(self.exhibit.is_none(), "the writer is shared already");
         let mut roots = Space::new(ROOTS_BYTES, true)?;
         let mut exhibit = Exhibit {
-            board: Slots::create(1, Others::Read)?,
+            board: Arc::new(Slots::create(1, Others::Read)?),
             note: Note::new(&mut roots, note),
             roots,
             era: random,
@@ -199,6 +199,11 @@ impl<M> Writer<M> {
         exhibit.has_new_segment = self.replaced.last().is_some_and(|it| it.death > self.published);
         self.exhibit = Some(Box::new(exhibit));
         Ok(())
+    }
+
+    /// `None` unless the writer is shared.
+    pub fn board(&self) -> Option<Board> {
+        self.exhibit.as_ref().map(|exhibit| Board(Arc::clone(&exhibit.board)))
     }
 
     fn version(&self, number: u64) -> &Version<M> {

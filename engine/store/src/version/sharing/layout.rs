@@ -3,7 +3,8 @@
 
 use std::borrow::Cow;
 use std::io;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use quorate_forks::Descriptor;
 use zerocopy::{FromBytes, FromZeros, Immutable, IntoBytes};
@@ -17,7 +18,7 @@ use crate::space::Space;
 
 /// Count this up with any change of an object in a segment, of a root, of this module, or of the
 /// messages between a worker and its owner.
-const REVISION: u32 = 2;
+const REVISION: u32 = 3;
 
 /// The most sessions that one worker can have at a time.
 pub const SESSIONS_MAX: usize = (1 << 16) - 1;
@@ -57,6 +58,26 @@ pub(super) struct Counters {
     pub(super) writers: AtomicUsize,
     /// The commits on their way to the owner whose transactions have ended.
     pub(super) in_transit: AtomicUsize,
+    /// See [`Board::notice`].
+    notice: AtomicU64,
+}
+
+/// The memory in which an owner shows its newest version. Workers can only read it.
+#[derive(Clone)]
+pub struct Board(pub(super) Arc<Slots>);
+
+impl Board {
+    /// A number that the owner shows its workers, at first 0. A worker must not store to it.
+    #[inline]
+    pub fn notice(&self) -> &AtomicU64 {
+        &self.0.counters().notice
+    }
+}
+
+impl std::fmt::Debug for Board {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Board").finish_non_exhaustive()
+    }
 }
 
 impl Slots {

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use quorate_forks::{Descriptor, receive_descriptors};
 
 use super::super::{Frozen, REGIONS, Reading, Version};
-use super::layout::{MetaWords, PinnedBlock, SESSIONS_MAX, Slots, era_of};
+use super::layout::{Board, MetaWords, PinnedBlock, SESSIONS_MAX, Slots, era_of};
 use crate::mapping::{Mapping, Others};
 use crate::pins::{Remote, Session, Slot};
 use crate::segment::Segment;
@@ -136,6 +136,11 @@ impl<M: Send + Sync + 'static> Mirror<M> {
         state.owner = Some(owner);
         self.owners.store(number, Ordering::Release);
         Ok(())
+    }
+
+    /// The board of the owner that it follows.
+    pub fn board(&self) -> Option<Board> {
+        self.state().owner.as_ref().map(|owner| Board(Arc::clone(&owner.board)))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   written by the owner                              written by each worker
-//!   board     the word of the newest version          slots   the words that its readers pin
+//!   board     the newest version's word, a notice     slots   the words that its readers pin
 //!   roots     a block for each version, and notes     life    nothing: it is only mapped
 //!   regions   records and indexes
 //! ```
@@ -28,5 +28,5 @@ mod mirror;
 
 pub(super) use exhibit::Exhibit;
 pub use exhibit::{Life, WorkerPins};
-pub use layout::{MetaWords, SESSIONS_MAX, layout};
+pub use layout::{Board, MetaWords, SESSIONS_MAX, layout};
 pub use mirror::Mirror;
