@@ -170,7 +170,7 @@ pub use quorate_engine::{
 
 #[doc(hidden)]
 pub use quorate_cluster::{
-    Client, ClientId, Departure, PARTS, RESCUED, ServiceRequest, check_key, settings,
+    Client, ClientId, Confirmation, Departure, PARTS, RESCUED, ServiceRequest, check_key, settings,
 };
 
 pub use quorate_cluster::{

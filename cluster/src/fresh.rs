@@ -18,6 +18,35 @@ pub enum Freshness {
     AtLeast(Index),
     /// Everything that any node had acknowledged before the call. One round of messages.
     Linearizable,
+    /// Everything that any node had acknowledged before the call, without a message: the node keeps
+    /// a read lease, which its workers share. Without a lease, as in a guest, it takes one round of
+    /// messages.
+    ///
+    /// A lease assumes that no node's clock runs more than 25 % faster than another's. A commit
+    /// that is not acknowledged yet may be seen on one node, and missed by a later read on another.
+    Current,
+}
+
+impl Freshness {
+    /// One number, for atomics and messages. No log index comes near the greatest.
+    pub(crate) fn to_number(self) -> u64 {
+        match self {
+            Self::Local => 0,
+            Self::AtLeast(index) => index.0.min(u64::MAX - 2),
+            Self::Linearizable => u64::MAX - 1,
+            Self::Current => u64::MAX,
+        }
+    }
+
+    #[inline]
+    pub(crate) fn of_number(number: u64) -> Self {
+        match number {
+            0 => Self::Local,
+            u64::MAX => Self::Current,
+            _ if number == u64::MAX - 1 => Self::Linearizable,
+            index => Self::AtLeast(Index(index)),
+        }
+    }
 }
 
 /// Why a read cannot be as fresh as asked. Nothing was changed; a plain `begin` still sees this
@@ -62,4 +91,28 @@ pub enum FreshError {
     /// No transaction can be begun.
     #[error(transparent)]
     Begin(#[from] BeginError),
+}
+
+impl FreshError {
+    /// Why the data was not confirmed, without advice.
+    #[doc(hidden)]
+    pub fn cause(&self) -> String {
+        match self {
+            Self::NoQuorum { reason } => reason.to_string(),
+            Self::TimedOut { limit_ms, .. } => format!("it was not confirmed within {limit_ms} ms"),
+            Self::NotListening => "no listener is running".to_owned(),
+            Self::Stopped => "the node is stopped".to_owned(),
+            other => other.to_string(),
+        }
+    }
+
+    /// The error of a `begin` that has not named its freshness.
+    #[doc(hidden)]
+    pub fn into_begin_error(self) -> BeginError {
+        match self {
+            Self::Begin(error) => error,
+            Self::NotListening => BeginError::NotListening,
+            other => BeginError::not_fresh(other.cause()),
+        }
+    }
 }

@@ -48,6 +48,7 @@ mod problems;
 mod procedure;
 mod progress;
 mod reason;
+mod recency;
 pub mod replica;
 mod rights;
 mod runtime;
@@ -112,6 +113,8 @@ pub use quorate_durable::{
 pub use quorate_forks as forks;
 pub use quorate_log::{Key, KeyError, LogError, NewFile};
 pub use reason::QuorumReason;
+#[doc(hidden)]
+pub use recency::Confirmation;
 pub use rights::{Denied, REVOKED_CLASS, Revoked, UnknownRole, UserRole};
 pub use secret::user_secret;
 pub use shortfall::Shortfall;

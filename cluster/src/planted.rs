@@ -45,6 +45,28 @@ pub enum ReplicaBug {
     StaleClockCounted,
     /// The leader checks a change of members as if no node were down.
     DownNodeCounted,
+    /// A commit is acknowledged although a holder of a read lease lacks it.
+    AnswerBeforeHolders,
+    /// A held answer is given before the leases have run out.
+    AnswerWaitsTooShort,
+    /// `outcome` reports a commit that a holder of a read lease lacks.
+    OutcomeNotHeld,
+    /// A lease counts from the leader's answer, not from the holder's question.
+    LeaseFromAnswer,
+    /// A lease is renewed before its holder has applied the read index.
+    LeaseBeforeApplied,
+    /// A holder goes on reading under a lease that it has released.
+    ReleasedLeaseUsed,
+    /// The leader ends a lease that it has just renewed.
+    RenewalNotNoted,
+    /// A new leader ends the leases of earlier leaders without waiting them out.
+    NewLeaderIgnoresLeases,
+    /// The reports of a restarted node count for the lease of its earlier process.
+    RestartedHolderCounts,
+    /// A node that installs an image forgets who holds read leases.
+    HoldersLostInImage,
+    /// A new epoch does not wait out the leases of the one before.
+    RecoveryIgnoresLeases,
 }
 
 /// Faults that a test can plant in a node's storage.

@@ -19,15 +19,15 @@ use crate::params::ClusterParams;
 use crate::params::setting::{Interface, Setting, Target, Way};
 use crate::params::table::{
     ADDRESSES, CHECKPOINT_BYTES, CLASSES, COORDINATION, DURABILITY, FIELDS_BY_NAME, FOLDER,
-    FORMER_KEY, JOURNAL_BYTES, KEY, MAX_SESSIONS, MONITOR_SECRET, NODE_ID, NODES, OPERATOR_SECRET,
-    READ_ONLY, READER_SECRET, SECRET, SETTINGS, SHARE, STATUS, STATUS_INSECURE, SWEEPING,
-    TIMEOUT_MS, TLS, USER_SECRET, WAIT_MS, WRITER_SECRET, find,
+    FORMER_KEY, FRESHNESS, JOURNAL_BYTES, KEY, MAX_AGE_MS, MAX_SESSIONS, MONITOR_SECRET, NODE_ID,
+    NODES, OPERATOR_SECRET, READ_ONLY, READER_SECRET, SECRET, SETTINGS, SHARE, STATUS,
+    STATUS_INSECURE, SWEEPING, TIMEOUT_MS, TLS, USER_SECRET, WAIT_MS, WRITER_SECRET, find,
 };
 use crate::params::value::{Kind, Value};
 use crate::secret::{self, user_secret};
 use crate::text::printable;
 use crate::tls::TlsParams;
-use crate::{AttachOptions, GuestOptions};
+use crate::{AttachOptions, Freshness, GuestOptions};
 
 /// A role may have two secrets, so a second value adds to the first.
 const ADDITIVE: [&Setting; 4] = [MONITOR_SECRET, READER_SECRET, WRITER_SECRET, OPERATOR_SECRET];
@@ -206,6 +206,7 @@ impl Given {
         if let Some(switch) = self.value(SWEEPING) {
             options = options.sweeping(switch.is_on());
         }
+        options = self.freshness().into_iter().fold(options, Options::freshness);
         Ok(self.text(SHARE).into_iter().fold(options, Options::shared_later))
     }
 
@@ -233,6 +234,8 @@ impl Given {
         if let Some(addresses) = self.value(ADDRESSES) {
             options = options.with_addresses(addresses.list());
         }
+        options = self.freshness().into_iter().fold(options, GuestOptions::with_freshness);
+        options = self.time(MAX_AGE_MS).into_iter().fold(options, GuestOptions::with_max_age);
         Ok(self.time(TIMEOUT_MS).into_iter().fold(options, GuestOptions::with_timeout))
     }
 
@@ -246,7 +249,17 @@ impl Given {
             .with_transact_attempts(database.transact_attempts)
             .with_read_only(self.is_on(READ_ONLY))
             .with_wait(self.time(WAIT_MS).unwrap_or_default());
+        let options = self.freshness().into_iter().fold(options, AttachOptions::with_freshness);
+        let options = self.time(MAX_AGE_MS).into_iter().fold(options, AttachOptions::with_max_age);
         Ok(self.time(TIMEOUT_MS).into_iter().fold(options, AttachOptions::with_timeout))
+    }
+
+    fn freshness(&self) -> Option<Freshness> {
+        Some(match self.value(FRESHNESS)?.text() {
+            "current" => Freshness::Current,
+            "linearizable" => Freshness::Linearizable,
+            _ => Freshness::Local,
+        })
     }
 
     /// Changes the engine's parameters, and passes over the other settings.

@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use quorate_durable::Keeper;
@@ -11,10 +12,10 @@ use quorate_engine::{Access, BeginError, Committed, Error, Index, Isolation, Tra
 use super::node::Node;
 use super::route::Route;
 use super::sharing::Sharing;
-use crate::clients::guest::Guest;
 use crate::error::ClusterError;
 use crate::fresh::{FreshError, Freshness};
 use crate::procedure::{CallError, CallHandle, CallOptions, CallResult};
+use crate::recency::{Confirmation, failed};
 use crate::slot::FreshSlot;
 use crate::sweeper::Sweeper;
 
@@ -31,12 +32,6 @@ pub struct Connection {
     /// Keeps the disk writer alive as long as this connection can commit.
     _keeper: Option<Arc<Keeper>>,
     route: Route,
-}
-
-/// A request for freshness that was made.
-enum Fresh {
-    Visible(Index),
-    Awaited(Arc<FreshSlot>),
 }
 
 impl Connection {
@@ -98,7 +93,8 @@ impl Connection {
     }
 
     /// Begins a transaction on the newest visible state. Never blocks, except briefly before
-    /// [`BeginError::OldSnapshots`]. Dropping the transaction rolls it back.
+    /// [`BeginError::OldSnapshots`], and for the database's default
+    /// [freshness](crate::Options::freshness) or `max_age`. Dropping the transaction rolls it back.
     ///
     /// ```
     /// use quorate::{Access, Database, Dictionary, Isolation, Options};
@@ -222,6 +218,8 @@ impl Connection {
     ///   log entry, and one round of messages, which all concurrent readers of all nodes share. It
     ///   trusts no clock: a leader that was cut off, paused or replaced cannot answer, because each
     ///   answer needs a quorum that still follows it.
+    /// * [`Freshness::Current`] covers the same commits, and returns at once while this node holds
+    ///   a read lease. The first such call asks for one, and it lapses three seconds after the last.
     ///
     /// # Errors
     ///
@@ -231,9 +229,9 @@ impl Connection {
         freshness: Freshness,
         limit: Option<Duration>,
     ) -> Result<Index, FreshError> {
-        match self.start_fresh(freshness, limit)? {
-            Fresh::Visible(index) => Ok(index),
-            Fresh::Awaited(slot) => slot.wait(),
+        match self.start_fresh(freshness, limit) {
+            None => Ok(self.engine.database().visible_index()),
+            Some(slot) => slot.wait(),
         }
     }
 
@@ -245,49 +243,86 @@ impl Connection {
         freshness: Freshness,
     ) -> impl Future<Output = Result<Index, FreshError>> + Send + use<> {
         let started = self.start_fresh(freshness, None);
-        async move {
-            match started? {
-                Fresh::Visible(index) => Ok(index),
-                Fresh::Awaited(slot) => poll_fn(|context| slot.poll(context)).await,
-            }
-        }
-    }
-
-    fn start_fresh(
-        &self,
-        freshness: Freshness,
-        limit: Option<Duration>,
-    ) -> Result<Fresh, FreshError> {
         let visible = self.engine.database().visible_index();
-        match (freshness, &self.node) {
-            (Freshness::Local, _) => Ok(Fresh::Visible(visible)),
-            (Freshness::AtLeast(wanted), _) if wanted <= visible => Ok(Fresh::Visible(visible)),
-            (_, Some(node)) => node.shared.start_fresh(freshness, limit).map(Fresh::Awaited),
-            (_, None) => match (freshness, self.route.guest()) {
-                (Freshness::AtLeast(wanted), Some(Guest { owner: Some(owner), .. })) => {
-                    owner.at_least((wanted, visible), limit).map(Fresh::Awaited)
-                }
-                (_, Some(guest)) => Ok(Fresh::Awaited(guest.desk.fresh(freshness, limit))),
-                // A database alone returns a log index only once it is visible.
-                (Freshness::AtLeast(wanted), _) => Err(FreshError::NotGivenOut { wanted, visible }),
-                _ => Ok(Fresh::Visible(visible)),
-            },
+        poll_fn(move |context| match &started {
+            None => Poll::Ready(Ok(visible)),
+            Some(slot) => slot.poll(context),
+        })
+    }
+
+    /// `None` if the data is fresh enough.
+    fn start_fresh(&self, freshness: Freshness, limit: Option<Duration>) -> Option<Arc<FreshSlot>> {
+        match self.route.recency() {
+            Some(recency) => recency.start(&self.engine, freshness, limit),
+            None => self.standalone_error(freshness).map(failed),
         }
     }
 
-    /// Calls [`Connection::fresh`], then begins a transaction.
+    /// A standalone database returns a log index only once it is visible.
+    #[inline]
+    fn standalone_error(&self, freshness: Freshness) -> Option<FreshError> {
+        let Freshness::AtLeast(wanted) = freshness else { return None };
+        let visible = self.engine.database().visible_index();
+        (wanted > visible).then_some(FreshError::NotGivenOut { wanted, visible })
+    }
+
+    /// Begins a transaction with this freshness, in place of the database's default. See
+    /// [`Connection::fresh`].
+    ///
+    /// ```
+    /// use quorate::{Access, Database, Dictionary, Freshness, Isolation, Options};
+    ///
+    /// let ddl = "declare database demo; class Login { string name; };";
+    /// let db = Database::open("demo", Dictionary::parse(ddl)?, Options::default())?;
+    /// let mut con = db.connect()?;
+    /// let tx = con.begin_fresh(Access::ReadOnly, Isolation::Snapshot, Freshness::Current)?;
+    /// assert_eq!(tx.scan("Login")?.count(), 0);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///
     /// [`FreshError`]; nothing was begun.
+    #[inline]
     pub fn begin_fresh(
         &mut self,
         access: Access,
         isolation: Isolation,
         freshness: Freshness,
     ) -> Result<Transaction<'_>, FreshError> {
-        self.fresh(freshness, None)?;
-        Ok(self.engine.begin(access, isolation)?)
+        if let Some(confirmation) = self.confirm(Some(freshness)) {
+            confirmation.wait()?;
+        }
+        Ok(self.engine.begin_confirmed_into(access, isolation, |transaction| transaction)?)
+    }
+
+    /// What a transaction has to wait for, by its freshness or else the database's default, and by
+    /// `max_age`. `None` if it may begin at once. Either way it then begins with
+    /// `begin_confirmed_into`. Blocks only while a node's listener has not started.
+    #[doc(hidden)]
+    #[inline]
+    pub fn confirm(&self, freshness: Option<Freshness>) -> Option<Confirmation> {
+        let Some(recency) = self.route.recency() else {
+            return self.standalone_error(freshness?).map(Confirmation::failed);
+        };
+        recency.confirm(&self.engine, freshness.unwrap_or_else(|| recency.default_freshness()))
+    }
+
+    /// For a reader that prefers old data to an error. With `wants_current` it tries for
+    /// [`Freshness::Current`]. It waits for a second at most, and after a failure not at all until
+    /// the data was confirmed again. Returns why the data may be old, if that was not had.
+    ///
+    /// # Errors
+    ///
+    /// [`BeginError::TooOld`] by `max_age`, or by the database's.
+    #[doc(hidden)]
+    pub fn fresh_if_possible(
+        &self,
+        wants_current: bool,
+        max_age: Option<Duration>,
+    ) -> Result<Option<FreshError>, BeginError> {
+        let Some(recency) = self.route.recency() else { return Ok(None) };
+        recency.confirm_if_possible(&self.engine, wants_current, max_age)
     }
 
     fn node(&self) -> Result<&Arc<Node>, ClusterError> {

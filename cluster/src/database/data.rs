@@ -271,6 +271,9 @@ impl Database {
     /// The outcome of a transaction according to the visible state. Contacts no other node, but may
     /// wait for a commit that is being applied: use it for transactions in doubt, not for every
     /// commit. [`Database::outcome`] asks the cluster, and its answer is final.
+    ///
+    /// Like a read, it may show a commit that is not acknowledged yet, and which a
+    /// [current](crate::Freshness::Current) read on another node still misses.
     #[inline]
     pub fn known_outcome(&self, id: TransactionId) -> Outcome {
         self.engine.known_outcome(id)

@@ -35,6 +35,7 @@ use quorate_forks::Thread;
 use crate::clients::guest::{Guest, UNNAMED};
 use crate::error::{ClusterError, OutcomeError};
 use crate::event::NodeInfo;
+use crate::fresh::Freshness;
 use crate::health::{NodeHealth, StorageState};
 use crate::inspector::Inspector;
 use crate::phase::Phase;
@@ -114,7 +115,8 @@ impl Database {
 
     /// A connection for the threads of a library; it does not count towards `max_connections`. It
     /// keeps the node alive as any connection does, but does not prevent `close`, after which it
-    /// begins no transaction. Never blocks.
+    /// begins no transaction. Its transactions ignore the default freshness and `max_age`. Never
+    /// blocks.
     ///
     /// # Errors
     ///
@@ -231,7 +233,10 @@ impl Database {
         }
         if let Some(guest) = self.guest() {
             return match self.engine.known_outcome(id) {
-                known @ Outcome::Committed(_) => Ok(known),
+                known @ Outcome::Committed(_) => {
+                    guest.desk.await_leases(id);
+                    Ok(known)
+                }
                 _ => guest.desk.outcome(id),
             };
         }
@@ -289,6 +294,12 @@ impl Database {
             (health.phase, health.role, health.ready) = (Phase::Ended, Role::Follower, false);
         }
         health
+    }
+
+    /// The freshness of a transaction that names none.
+    #[doc(hidden)]
+    pub fn default_freshness(&self) -> Freshness {
+        self.route.recency().map_or(Freshness::Local, |recency| recency.default_freshness())
     }
 
     /// The key of its data directory.

@@ -20,6 +20,7 @@ use crate::cancel::Canceller;
 use crate::clients::place::ShareError;
 use crate::disk;
 use crate::error::{ClusterError, MpiError, ParamsError, RejectReason};
+use crate::fresh::Freshness;
 use crate::inspector::Inspector;
 use crate::params::{Checked, ClusterParams};
 use crate::procedure::{Alone, Procedures};
@@ -43,6 +44,7 @@ pub struct Options {
     /// The name for workers, and whether they must wait to be admitted.
     pub(super) shared: Option<(String, bool)>,
     pub(super) sweeping: Sweeping,
+    pub(super) freshness: Freshness,
 }
 
 impl Options {
@@ -73,6 +75,20 @@ impl Options {
     /// ```
     pub fn durable(mut self, durability: Durability) -> Self {
         self.durability = Some(durability);
+        self
+    }
+
+    /// The freshness of the transactions that name none, here and in workers; default
+    /// [`Freshness::Local`]. Where it cannot be had, they fail with
+    /// [`BeginError::NotFresh`](quorate_engine::BeginError::NotFresh).
+    ///
+    /// ```
+    /// use quorate::{Freshness, Options};
+    ///
+    /// let options = Options::default().freshness(Freshness::Current);
+    /// ```
+    pub fn freshness(mut self, freshness: Freshness) -> Self {
+        self.freshness = freshness;
         self
     }
 

@@ -9,6 +9,7 @@ use crate::params::ClusterParams;
 use crate::procedure::{
     Alone, Budget, CallHandle, CallOptions, CallRequest, Called, Procedures, count_call,
 };
+use crate::recency::{Recency, Source};
 use crate::runtime::Shared;
 
 /// See the module.
@@ -21,6 +22,7 @@ pub(super) enum Route {
         shared: Arc<Shared>,
         procedures: Arc<Procedures>,
         budget: Arc<Budget>,
+        recency: Arc<Recency>,
     },
     /// A guest, whose calls travel through its node.
     Guest(Arc<Guest>),
@@ -36,7 +38,18 @@ impl Route {
         params: &ClusterParams,
     ) -> Self {
         let bytes = usize::try_from(params.send_burst_bytes() / 2).unwrap_or(usize::MAX);
-        Self::Cluster { engine, shared, procedures, budget: Budget::new(bytes) }
+        let recency = Recency::new(Source::Node(Arc::clone(&shared)), None);
+        Self::Cluster { engine, shared, procedures, budget: Budget::new(bytes), recency }
+    }
+
+    /// `None` for a standalone database.
+    #[inline]
+    pub(super) fn recency(&self) -> Option<&Arc<Recency>> {
+        match self {
+            Self::Alone(_) => None,
+            Self::Cluster { recency, .. } => Some(recency),
+            Self::Guest(guest) => Some(&guest.recency),
+        }
     }
 
     pub(super) fn guest(&self) -> Option<&Guest> {
@@ -68,7 +81,7 @@ impl Route {
     pub(super) fn call_async(&self, name: &str, args: &[u8], options: CallOptions) -> CallHandle {
         let started = CallRequest::new(name, args, options).and_then(|request| match self {
             Self::Alone(alone) => alone.call_async(request),
-            Self::Cluster { engine, shared, procedures, budget } => {
+            Self::Cluster { engine, shared, procedures, budget, .. } => {
                 let permit = budget.take(procedures.queue_of(&request), args.len())?;
                 let started = shared.call(request, options.limit, Some(permit));
                 started.inspect_err(|error| count_call(engine, Some(error)))

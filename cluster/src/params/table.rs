@@ -35,6 +35,7 @@ const COUNT_MAX: u64 = u32::MAX as u64;
 
 const ALL: &[Way] = &[Way::Alone, Way::Node, Way::File, Way::BesideFile, Way::Guest, Way::Worker];
 const ALL_BUT_WORKERS: &[Way] = &[Way::Alone, Way::Node, Way::File, Way::BesideFile, Way::Guest];
+const ALL_BUT_BESIDE_FILE: &[Way] = &[Way::Alone, Way::Node, Way::File, Way::Guest, Way::Worker];
 const ALL_BUT_CLIENTS: &[Way] = &[Way::Alone, Way::Node, Way::File, Way::BesideFile];
 const OWNER: &[Way] = &[Way::Alone, Way::Node, Way::File];
 const OWNER_IN_CODE: &[Way] = &[Way::Alone, Way::Node];
@@ -104,6 +105,11 @@ table! {
             .sets(Database(|params, count| params.with_transact_attempts(count as u32)))
             .help("How often this process runs a statement or a function that meets conflicts")
             .advice("Python's `Database.run` has its own `attempts`.");
+        FRESHNESS = row("freshness", Word(&["local", "current", "linearizable"]), ALL_BUT_BESIDE_FILE)
+            .by_default("local; in a worker its owner's")
+            .help("What transactions see unless they say otherwise: with current, every \
+                   acknowledged commit")
+            .advice("See [current reads](../guides/current-reads.md).");
         SWEEPING = row("sweeping", Switch, OWNER)
             .default("true")
             .help("Delete expired records")
@@ -245,6 +251,11 @@ table! {
             .default("10s")
             .in_python("timeout, in seconds")
             .help("The limit of each wait for the node or owner");
+        MAX_AGE_MS = row("max_age_ms", Time(0, u64::MAX), CLIENT)
+            .by_default("no limit")
+            .in_python("max_age, in seconds")
+            .help("Transactions fail once the data may be older than this")
+            .advice("See [old data](../guides/current-reads.md#a-limit-on-the-age).");
         WAIT_MS = row("wait_ms", Time(0, u64::MAX), &[Way::Worker])
             .default("0")
             .in_python("wait, in seconds")

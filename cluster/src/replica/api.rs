@@ -187,6 +187,14 @@ pub enum Input {
         /// How long the reader waits.
         limit_ms: u64,
     },
+    /// A local thread is about to report a commit that is visible here. Answered like a reader,
+    /// once all read leases show it. After an error the thread has to wait them out itself.
+    Acknowledge {
+        /// As for a reader.
+        token: u64,
+        /// The commit.
+        index: Index,
+    },
     /// No more input is ready, so batched work is sent: the open window, the readers' query and the
     /// next batch of calls. The driver gives this after other inputs, before it sleeps.
     Flush,
@@ -299,6 +307,12 @@ pub enum Output {
         token: u64,
         /// The visible log index, or the reason why the node cannot confirm freshness.
         result: Result<Index, FreshError>,
+    },
+    /// Until this time the visible state has every acknowledged commit. Readers must see that
+    /// before any later message leaves.
+    Lease {
+        /// The end of the read lease; 0 ends it at once.
+        until: Ticks,
     },
     /// A transaction that was answered with `InDoubt` now has an outcome and may be forgotten.
     Settled {

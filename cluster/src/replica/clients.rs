@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use quorate_engine::{CommitError, CommitOptions, TransactionId};
+use quorate_engine::{CommitError, CommitOptions, Index, TransactionId};
 
 use super::api::{Input, Output, Submitted};
 use super::pending::RequestKind;
@@ -48,6 +48,13 @@ impl Replica {
         self.node.fresh(token, Err(FreshError::NoQuorum { reason }));
     }
 
+    pub(super) fn acknowledge(&mut self, token: u64, index: Index) {
+        if let Stage::Member(member) = &mut self.stage {
+            return member.await_leases(&self.node, token, index);
+        }
+        self.node.fresh(token, Err(FreshError::NoQuorum { reason: QuorumReason::NoState }));
+    }
+
     /// `id` holds the request's sequence and this node's low-water mark.
     pub(super) fn admin(&mut self, token: u64, id: (u64, u64), request: AdminRequest, random: u64) {
         let error = match &mut self.stage {
@@ -73,7 +80,9 @@ impl Replica {
             Input::Submit(submission, _) => (submission.id, RequestKind::Transaction),
             Input::Call { id, .. } => (id, RequestKind::Call(None)),
             Input::Outcome { id, wanted, .. } => (id, RequestKind::Outcome(wanted)),
-            Input::Fresh { token, .. } => return self.node.fresh(token, Err(FreshError::Stopped)),
+            Input::Fresh { token, .. } | Input::Acknowledge { token, .. } => {
+                return self.node.fresh(token, Err(FreshError::Stopped));
+            }
             Input::Admin { token, request, id, low_water, random } => {
                 return self.admin(token, (id.sequence, low_water), request, random);
             }

@@ -17,6 +17,7 @@ use quorate_consensus::{
 use quorate_engine::{CommitError, Index};
 
 use super::api::Output;
+use super::holders::Holders;
 use super::member::{Beginning, Member};
 use super::message::Genesis;
 use super::node::Ending;
@@ -180,6 +181,7 @@ impl Replica {
             config: Config { current: vec![ConfigMember { identity, rank }], next: None },
             stopped: Vec::new(),
             roster: self.node.roster.clone(),
+            holders: Holders::default(), // a new epoch waits out all leases instead
             is_origin: true,
             stored: None,
         };
@@ -192,6 +194,7 @@ impl Replica {
         if let Stage::Member(member) = &mut self.stage {
             let reason = QuorumReason::NoState;
             member.end_reads(&mut self.node, &FreshError::NoQuorum { reason });
+            member.end_leases(&mut self.node);
             member.end_everywhere(&mut self.node);
             member.end_losers(&mut self.node);
             let limit_ms = self.node.settings.stop_limit_ms;

@@ -9,6 +9,7 @@
 
 use quorate_consensus::{EntryIndex, Identity, Ticks};
 use quorate_engine::{EvolveError, Index};
+use quorate_planted::plant;
 
 use super::api::Output;
 use super::lineage::Verdict;
@@ -145,14 +146,34 @@ impl Replica {
 
     fn become_member(&mut self, from: Identity, last: EntryIndex, head: ImageHead) {
         debug_assert_eq!(head.epoch, self.node.epoch, "an image of another epoch was installed");
-        let ImageHead { last_term, config, genesis, stopped, roster, time_ms, lineage, .. } = head;
+        let ImageHead {
+            last_term,
+            config,
+            genesis,
+            stopped,
+            roster,
+            time_ms,
+            lineage,
+            holders,
+            ..
+        } = head;
         self.node.logged_time_ms = time_ms;
         self.node.lineage = lineage;
         self.node.counters.images_installed += 1;
+        plant!(self.node.settings, HoldersLostInImage, holders = Default::default());
         let stored = None;
         let is_origin = false;
-        let beginning =
-            Beginning { genesis, last, last_term, config, stopped, roster, is_origin, stored };
+        let beginning = Beginning {
+            genesis,
+            last,
+            last_term,
+            config,
+            stopped,
+            roster,
+            holders,
+            is_origin,
+            stored,
+        };
         let mut member = Member::new(&mut self.node, beginning);
         member.promise(&mut self.node, from, PeerMessage::Installed { last });
         self.stage = Stage::Member(Box::new(member));

@@ -8,6 +8,7 @@ use quorate_consensus::{
 };
 use quorate_engine::{Index, TransactionId};
 
+use super::holders::Holders;
 use super::lineage::Lineage;
 use super::roster::{Roster, RosterChange, RosterError};
 use super::witness::Testimony;
@@ -183,6 +184,57 @@ pub enum PeerMessage {
         index: EntryIndex,
         /// ... up to any entry of a later term than this one.
         term: Term,
+    },
+    /// About read leases. Sent only to peers that understand it.
+    Lease(LeaseMessage),
+}
+
+/// A message about read leases.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaseMessage {
+    /// A [`PeerMessage::AskRead`] that also asks for a lease, or renews it.
+    Ask {
+        /// Identifies the query.
+        token: u64,
+        /// The sender's process; see [`Holder`](super::Holder).
+        run: u32,
+    },
+    /// A [`PeerMessage::ReadIndex`] that also renews the lease.
+    Renewed {
+        /// The token of the query.
+        token: u64,
+        /// The reader must apply up to this entry, or ...
+        index: EntryIndex,
+        /// ... up to any entry of a later term than this one.
+        term: Term,
+        /// The log index of the grant.
+        grant: Index,
+    },
+    /// To the leader, from a holder or from a node that holds back answers.
+    Report {
+        /// The sender's process.
+        run: u32,
+        /// It has applied and published everything up to here.
+        applied: Index,
+        /// It wants to hear when that is covered.
+        is_waiting: bool,
+    },
+    /// Every lease shows the commits up to here, so they may be acknowledged.
+    Covered {
+        /// The log index.
+        index: Index,
+    },
+    /// The sender no longer reads under this grant, and never will again.
+    Released {
+        /// The log index of the grant.
+        grant: Index,
+    },
+    /// To a new leader: how long ago the sender last followed an earlier one.
+    Followed {
+        /// The new leader's term.
+        term: Term,
+        /// The time since, ms.
+        ago_ms: u64,
     },
 }
 
@@ -412,6 +464,8 @@ pub struct ImageHead {
     pub time_ms: u64,
     /// The schema of the data as of that entry.
     pub lineage: Lineage,
+    /// The read leases in force as of that entry.
+    pub holders: Holders,
 }
 
 /// The connections between two nodes. Bulk traffic never delays control messages, and state
@@ -436,8 +490,11 @@ impl PeerMessage {
     /// acknowledgement implies all older ones, so they may overtake each other and may also travel
     /// on [`Channel::Bulk`].
     pub const fn is_acknowledgement(&self) -> bool {
-        let Self::Core(Message { body, .. }) = self else { return false };
-        matches!(body, MessageBody::AppendAnswer { accepted: true, .. })
+        matches!(
+            self,
+            Self::Core(Message { body: MessageBody::AppendAnswer { accepted: true, .. }, .. })
+                | Self::Lease(LeaseMessage::Report { .. })
+        )
     }
 
     /// Whether this message asks if the entries sent before it have arrived.

@@ -26,6 +26,7 @@ mod engine;
 mod epochs;
 mod fitness;
 mod founder;
+mod holders;
 mod job;
 mod joining;
 mod lineage;
@@ -79,13 +80,14 @@ pub use api::{
 };
 pub use clocks::{CLOCK_FRESH_MS, ClusterTime};
 pub(crate) use founder::HeldBackup;
+pub use holders::{Holder, Holders, LEASE_MS, LEASE_WAIT_MS};
 pub use job::{Job, Worked};
 pub use lineage::Lineage;
 pub use member::DIGEST_INTERVAL;
 pub(crate) use member::{ChangeRequest, Progress};
 pub use message::{
-    Channel, Claim, DeclineReason, Fitness, Genesis, ImageHead, ImageId, ImagePiece, PeerMessage,
-    RefusalReason, Request, Standing,
+    Channel, Claim, DeclineReason, Fitness, Genesis, ImageHead, ImageId, ImagePiece, LeaseMessage,
+    PeerMessage, RefusalReason, Request, Standing,
 };
 pub use preparation::{Preparation, Prepared};
 pub use roster::{Roster, RosterChange, RosterError, RosterNode};
@@ -172,6 +174,31 @@ impl Replica {
         self.node.without_turns.extend((!reads_them).then_some(peer));
     }
 
+    /// Notes, before an [`Input::PeerUp`], whether the peer's release knows read leases.
+    pub fn note_leases(&mut self, peer: NodeId, knows_them: bool) {
+        self.node.knows_leases.insert(peer, knows_them);
+    }
+
+    /// This node or a worker has had a current reader, so the node keeps a read lease for a while.
+    /// It acts on that with the next [`Input::Flush`].
+    pub fn want_lease(&mut self, now: Ticks) {
+        self.node.want_lease(now);
+    }
+
+    /// Releases the read lease of a node that is about to end without notice.
+    pub fn release_lease(&mut self) {
+        self.node.lease_wanted_until = 0;
+        if let Stage::Member(member) = &mut self.stage {
+            member.release_lease(&mut self.node);
+        }
+    }
+
+    /// The log index up to which commits may be reported without an [`Input::Acknowledge`].
+    pub fn acknowledged(&self) -> Index {
+        let Stage::Member(member) = &self.stage else { return Index(0) };
+        member.acknowledged(&self.node)
+    }
+
     /// Notes, before an [`Input::PeerUp`], whether the peer's release reads qualified votes.
     pub(crate) fn note_votes_read(&mut self, peer: NodeId, reads: bool) {
         self.node.witness.note_release(peer, !reads);
@@ -252,16 +279,34 @@ impl Replica {
         let Stored { last, head, log, run, memory } = stored;
         let end = log.entries.last().map_or(last, |entry| entry.index);
         replica.node.witness = Witness::restored(&replica.node.settings, run, end, memory);
-        let ImageHead { last_term, config, genesis, epoch, stopped, roster, time_ms, lineage } =
-            head;
+        let ImageHead {
+            last_term,
+            config,
+            genesis,
+            epoch,
+            stopped,
+            roster,
+            time_ms,
+            lineage,
+            holders,
+        } = head;
         replica.node.lineage = lineage;
         replica.node.epoch = epoch;
         replica.node.logged_time_ms = time_ms;
         replica.node.output(Output::Stamp { cluster_id: genesis.cluster_id, epoch });
         let stored = Some(log);
         let is_origin = false;
-        let beginning =
-            Beginning { genesis, last, last_term, config, stopped, roster, is_origin, stored };
+        let beginning = Beginning {
+            genesis,
+            last,
+            last_term,
+            config,
+            stopped,
+            roster,
+            holders,
+            is_origin,
+            stored,
+        };
         replica.stage = Stage::Member(Box::new(Member::new(&mut replica.node, beginning)));
         replica.resume_founding();
         replica.come_back();
@@ -409,6 +454,7 @@ impl Replica {
             Input::Prepared(done) => self.node.preparations.take_result(self.node.now, done),
             Input::Outcome { id, wanted, limit_ms } => self.outcome(id, wanted, limit_ms),
             Input::Fresh { token, freshness, limit_ms } => self.fresh(token, freshness, limit_ms),
+            Input::Acknowledge { token, index } => self.acknowledge(token, index),
             Input::Flush => {}
             Input::Stop => self.begin_end(true),
             Input::Detach => self.begin_end(false),
@@ -459,6 +505,7 @@ impl Replica {
             in_step_since: self.node.now,
         };
         self.node.fitness.remove(&peer.node);
+        self.node.knows_leases.entry(peer.node).or_insert(true);
         self.node.links.insert(peer.node, link);
         self.node.event(ClusterEvent::Connected(peer.node));
         self.node.send(peer, PeerMessage::Standing(self.standing()));
@@ -562,8 +609,18 @@ impl Replica {
         let roster = Roster::new(addresses.zip(genesis.members.iter().map(|member| member.rank)));
         let (stopped, stored) = (Vec::new(), None);
         let is_origin = true;
-        let beginning =
-            Beginning { genesis, last, last_term, config, stopped, roster, is_origin, stored };
+        let holders = Holders::default();
+        let beginning = Beginning {
+            genesis,
+            last,
+            last_term,
+            config,
+            stopped,
+            roster,
+            holders,
+            is_origin,
+            stored,
+        };
         self.stage = Stage::Member(Box::new(Member::new(&mut self.node, beginning)));
     }
 
@@ -638,6 +695,7 @@ impl Replica {
         debug_assert!(!matches!(self.stage, Stage::Ended), "ended a second time, with {result:?}");
         if let Stage::Member(member) = &mut self.stage {
             member.end_reads(&mut self.node, &FreshError::Stopped);
+            member.end_leases(&mut self.node);
             member.end_everywhere(&mut self.node);
             member.end_losers(&mut self.node);
             member.end_operator_requests(&mut self.node, &AdminError::Stopped);

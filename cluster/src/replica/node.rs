@@ -38,6 +38,9 @@ const LOG_KEEP_LEAST_BYTES: usize = 4 << 20;
 /// faster than the log does, and the log takes memory.
 const STATE_BYTES_PER_LOG_BYTE: usize = 4;
 
+/// How long a node keeps its read lease after its last current reader, ms.
+const LEASE_IDLE_MS: Ticks = 3_000;
+
 /// A peer whose link is up.
 #[derive(Debug)]
 pub(super) struct Link {
@@ -89,6 +92,10 @@ pub(super) struct Node {
     pub(super) without_words: BTreeSet<NodeId>,
     /// The nodes whose last handshake was that of a release whose transactions wait in no line.
     pub(super) without_turns: BTreeSet<NodeId>,
+    /// Whether the last handshake of each node was that of a release with read leases.
+    pub(super) knows_leases: BTreeMap<NodeId, bool>,
+    /// Until when the node keeps a read lease, unless more current readers come.
+    pub(super) lease_wanted_until: Ticks,
     /// The fitness that each node reported over its last link.
     pub(super) fitness: BTreeMap<NodeId, Fitness>,
     pub(super) backup: Option<HeldBackup>,
@@ -159,6 +166,8 @@ impl Node {
             released: BTreeSet::new(),
             without_words: BTreeSet::new(),
             without_turns: BTreeSet::new(),
+            knows_leases: BTreeMap::new(),
+            lease_wanted_until: 0,
             fitness: BTreeMap::new(),
             backup: None,
             awaited_voters: Vec::new(),
@@ -188,6 +197,10 @@ impl Node {
 
     pub(super) fn identity(&self) -> Identity {
         self.settings.identity
+    }
+
+    pub(super) fn want_lease(&mut self, now: Ticks) {
+        self.lease_wanted_until = now + LEASE_IDLE_MS;
     }
 
     /// A node without a program has no say in the name of the database, which is part of every
@@ -286,19 +299,38 @@ impl Node {
         kind: RequestKind,
         result: Result<Index, CommitError>,
     ) {
-        match kind {
+        let answer = self.answer_to(sequence, kind, result);
+        self.outbox.extend(answer);
+    }
+
+    /// The output that answers a request, for a caller that gives it later. An operator's request
+    /// is dealt with here, and has none.
+    #[inline]
+    pub(super) fn answer_to(
+        &mut self,
+        sequence: u64,
+        kind: RequestKind,
+        result: Result<Index, CommitError>,
+    ) -> Option<Output> {
+        debug_assert!(
+            !self.pending.contains(sequence) || result.is_err(),
+            "acknowledged request {sequence} is still pending"
+        );
+        let id = self.transaction_id(sequence);
+        Some(match kind {
             RequestKind::Transaction => {
-                self.complete_with(sequence, result.map(Acknowledged::from))
+                Output::Complete { id, result: result.map(Acknowledged::from) }
             }
-            RequestKind::Call(answer) => self.complete_call(answer, sequence, result),
-            RequestKind::Operator(request) => self.complete_operator(&request, sequence, result),
+            RequestKind::Call(answer) => Output::Called { id, result: called(answer, result) },
             RequestKind::Outcome(wanted) => {
-                let id = self.transaction_id(sequence);
                 let result = result.map(|_| self.settled_outcome(wanted));
-                self.outbox
-                    .push(Output::Outcome { id, result: result.map_err(OutcomeError::from) });
+                Output::Outcome { id, result: result.map_err(OutcomeError::from) }
             }
-        }
+            RequestKind::Operator(request) => {
+                self.complete_operator(&request, sequence, result);
+                return None;
+            }
+        })
     }
 
     /// Answers a transaction of this node.
@@ -313,23 +345,6 @@ impl Node {
         );
         let id = self.transaction_id(sequence);
         self.outbox.push(Output::Complete { id, result });
-    }
-
-    /// Answers the caller of a procedure.
-    fn complete_call(
-        &mut self,
-        answer: Option<CallAnswer>,
-        sequence: u64,
-        result: Result<Index, CommitError>,
-    ) {
-        let id = self.transaction_id(sequence);
-        let result = match (answer, result) {
-            (Some(CallAnswer::Failed(error)), _) => Err(error.for_caller()),
-            (Some(CallAnswer::Done(bytes)), Ok(index)) => Ok(CallResult { bytes, index }),
-            (None, Ok(index)) => Err(CallError::ResultLost { index }),
-            (_, Err(error)) => Err(error.into()),
-        };
-        self.outbox.push(Output::Called { id, result });
     }
 
     /// Answers an operator if the request failed. A logged change is answered when it takes effect.
@@ -424,5 +439,18 @@ impl Node {
             debug_assert!(!self.witness.is_aside(id), "node {id} is both linked and set aside");
             debug_assert!(!self.witness.is_in_question(), "a node in question is linked to {id}");
         }
+    }
+}
+
+/// The answer for the caller of a procedure.
+fn called(
+    answer: Option<CallAnswer>,
+    result: Result<Index, CommitError>,
+) -> Result<CallResult, CallError> {
+    match (answer, result) {
+        (Some(CallAnswer::Failed(error)), _) => Err(error.for_caller()),
+        (Some(CallAnswer::Done(bytes)), Ok(index)) => Ok(CallResult { bytes, index }),
+        (None, Ok(index)) => Err(CallError::ResultLost { index }),
+        (_, Err(error)) => Err(error.into()),
     }
 }

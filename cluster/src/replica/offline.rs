@@ -19,6 +19,7 @@ impl Stored {
     pub(crate) fn has_image_only(&self) -> bool {
         let is_news = |item: &Item<'_>| {
             matches!(item, Item::Stopped(_) | Item::Departed(_) | Item::Returned(_))
+                || matches!(item, Item::LeaseGranted(_) | Item::LeaseEnded(_))
         };
         self.log.entries.iter().all(|entry| match &entry.body {
             Body::Window { payload, .. } => items(payload).is_ok_and(|all| all.iter().all(is_news)),
@@ -86,6 +87,14 @@ fn apply_item(
         Item::Returned(identity) => {
             applier.skip(index);
             head.stopped.retain(|other| *other != identity);
+        }
+        Item::LeaseGranted(holder) => {
+            applier.skip(index);
+            head.holders.grant(index, holder);
+        }
+        Item::LeaseEnded(grant) => {
+            applier.skip(index);
+            head.holders.end(grant);
         }
         Item::Change { id, low_water, change } => {
             applier.note(index, id, low_water);

@@ -11,10 +11,11 @@
 //! position and images carry it. Transactions therefore need not have adjacent log indexes.
 
 use quorate_consensus::{Identity, Payload};
-use quorate_engine::TransactionId;
+use quorate_engine::{Index, TransactionId};
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use super::calls::{Line, read_lines, write_lines};
+use super::holders::Holder;
 use super::roster::RosterChange;
 use crate::codec::Wire;
 
@@ -26,6 +27,8 @@ const KIND_FENCE: u8 = 4;
 const KIND_CALLS: u8 = 5;
 const KIND_RETURNED: u8 = 6;
 const KIND_DICTIONARY: u8 = 7;
+const KIND_LEASE_GRANTED: u8 = 16;
+const KIND_LEASE_ENDED: u8 = 17;
 
 /// The smallest item: a kind without a body, and its length.
 const ITEM_BYTES_MIN: usize = 5;
@@ -71,6 +74,10 @@ pub(super) enum Item<'a> {
     },
     /// A schema change to this dictionary, in DDL. It takes effect only if the dictionary is newer.
     Dictionary(&'a str),
+    /// From here on commits are acknowledged only once this process shows them.
+    LeaseGranted(Holder),
+    /// The lease that was granted at this log index has run out, or was released.
+    LeaseEnded(Index),
 }
 
 impl<'a> Item<'a> {
@@ -110,9 +117,11 @@ impl OpenWindow {
         self.count += 1;
         match item {
             Item::Transaction(bytes) => self.write(KIND_TRANSACTION, bytes),
-            Item::Stopped(identity) => self.write_mark(KIND_STOPPED, *identity),
-            Item::Departed(identity) => self.write_mark(KIND_DEPARTED, *identity),
-            Item::Returned(identity) => self.write_mark(KIND_RETURNED, *identity),
+            Item::Stopped(identity) => self.write_mark(KIND_STOPPED, identity),
+            Item::Departed(identity) => self.write_mark(KIND_DEPARTED, identity),
+            Item::Returned(identity) => self.write_mark(KIND_RETURNED, identity),
+            Item::LeaseGranted(holder) => self.write_mark(KIND_LEASE_GRANTED, holder),
+            Item::LeaseEnded(grant) => self.write_mark(KIND_LEASE_ENDED, grant),
             Item::Change { id, low_water, change } => {
                 let mut body = Writer::new();
                 id.encode(&mut body);
@@ -143,9 +152,9 @@ impl OpenWindow {
         }
     }
 
-    fn write_mark(&mut self, kind: u8, identity: Identity) {
+    fn write_mark(&mut self, kind: u8, subject: &impl Wire) {
         let mut body = Writer::new();
-        identity.encode(&mut body);
+        subject.encode(&mut body);
         self.write(kind, body.as_slice());
     }
 
@@ -239,6 +248,8 @@ fn item(bytes: &[u8]) -> Result<Item<'_>, Malformed> {
             let write_set = Some(reader.bytes()?).filter(|bytes| !bytes.is_empty());
             Item::Calls { time_ms, lines, write_set }
         }
+        KIND_LEASE_GRANTED => Item::LeaseGranted(Holder::decode(&mut reader)?),
+        KIND_LEASE_ENDED => Item::LeaseEnded(Index::decode(&mut reader)?),
         KIND_DICTIONARY => Item::Dictionary(reader.str()?),
         _ => return Err(Malformed { what: "window item kind", offset: 0 }),
     };
@@ -265,11 +276,13 @@ mod tests {
             Item::Change { id, low_water: 3, change },
             Item::Fence { id, fenced: TransactionId { origin: 5, sequence: 1 } },
             Item::Dictionary("declare database d;"),
+            Item::LeaseGranted(Holder { identity, run: 5 }),
+            Item::LeaseEnded(Index(8)),
         ];
         let mut window = OpenWindow::default();
         sent.iter().for_each(|item| window.push(item));
         let (payload, count) = window.close();
-        assert_eq!(count, 7);
+        assert_eq!(count, 9);
         assert_eq!(items(&payload).expect("well-formed"), sent);
     }
 

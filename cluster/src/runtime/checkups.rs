@@ -291,7 +291,7 @@ impl Runtime {
     }
 
     fn now_us(&self) -> u64 {
-        u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX)
+        (quorate_engine::lease_clock_ns() - self.start_ns) / 1_000
     }
 }
 

@@ -2,7 +2,7 @@
 //! status.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::Instant;
 
 use quorate_consensus::Role;
 use quorate_engine::Database;
@@ -47,9 +47,10 @@ impl Runtime {
     #[inline(never)]
     pub(super) fn compare_clocks(&mut self) {
         let Some(post) = self.shared.post.get() else { return };
+        let read_at = Instant::now();
         let (now, unix_ns) = (self.now(), post.options.clock.unix_ns());
         let time = self.replica.compare_clocks(now, unix_ns, &mut self.outputs);
-        post.show(time, self.start + Duration::from_millis(now));
+        post.show(time, read_at);
         self.timing.own_ms = u64::try_from(unix_ns / 1_000_000).unwrap_or(0);
         self.timing.cluster_ms = time.about_ns.and(time.now_ms());
         let spread_ns = time.about_ns.zip(time.stamp_ns).map_or(0, |(a, b)| a.abs_diff(b));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_engine::{CommitOptions, TransactionId};
+use quorate_engine::{CommitOptions, Index, TransactionId};
 
 use super::admin::AdminReply;
 use crate::admin::{AdminAnswer, AdminRequest};
@@ -45,6 +45,8 @@ pub(super) enum Command {
     Verdict { round: u64, allowed: bool },
     /// A reader wants to see a state at least as fresh as this.
     Fresh { freshness: Freshness, limit_ms: u64, slot: Arc<FreshSlot> },
+    /// A thread wants to report this commit, once all read leases show it.
+    Acknowledge(Index, Arc<FreshSlot>),
     /// A client or an operator asks for the status of the cluster.
     Status(Arc<Slot<Option<ClusterStatus>>>),
     /// The thread of a guest asks for this node's standing.

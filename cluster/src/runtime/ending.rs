@@ -54,6 +54,7 @@ impl Runtime {
         if self.transport.take().is_none() {
             return; // ended before
         }
+        self.show_lease(0);
         self.worker.end();
         if let Some(keeper) = &mut self.keeper {
             keeper.end(Self::ending(&result));

@@ -16,7 +16,9 @@ use crate::event::ClusterEvent;
 use crate::replica::Input;
 use crate::slot::FreshSlot;
 use crate::transport::LinkEvent;
-use crate::wire::{READS_CLAIMS, READS_NEW_WORDS, READS_QUALIFIED_VOTES, READS_TURNS};
+use crate::wire::{
+    READS_CLAIMS, READS_LEASES, READS_NEW_WORDS, READS_QUALIFIED_VOTES, READS_TURNS,
+};
 
 impl Runtime {
     /// Handles all events of the links.
@@ -40,6 +42,7 @@ impl Runtime {
                     let has_ended = !self.transport().is_up(peer.node);
                     self.replica.note_words(peer.node, has_ended || reads & READS_NEW_WORDS != 0);
                     self.replica.note_turns(peer.node, reads & READS_TURNS != 0);
+                    self.replica.note_leases(peer.node, reads & READS_LEASES != 0);
                     let provenance = self.transport().provenance(peer.node);
                     self.status_log.peers.link_up(self.own, peer, provenance);
                     Input::PeerUp { peer, provenance }
@@ -145,6 +148,9 @@ impl Runtime {
             Command::Fresh { freshness, limit_ms, slot } => {
                 Input::Fresh { token: self.add_reader(slot), freshness, limit_ms }
             }
+            Command::Acknowledge(index, slot) => {
+                Input::Acknowledge { token: self.add_reader(slot), index }
+            }
             Command::End { orderly, slot } => {
                 self.ends.push((orderly, slot));
                 self.checkpoint_before_end(now);
@@ -167,6 +173,7 @@ impl Runtime {
             }
             Command::Standing(slot) => return slot.fill(self.standing()),
             Command::Abandon => {
+                self.replica.release_lease();
                 self.checkpoint_before_end(now);
                 self.finished = Some(Err(ClusterError::Ended));
                 return;

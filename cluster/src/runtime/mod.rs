@@ -31,6 +31,7 @@ mod headway;
 mod inputs;
 mod keeper;
 mod leader_locks;
+mod leases;
 mod memory;
 mod outputs;
 #[cfg(test)]
@@ -56,7 +57,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_consensus::{NodeId, Role, Ticks};
-use quorate_engine::Applier;
+use quorate_engine::{Applier, lease_clock_ns};
 use tracing::{info, warn};
 
 use crate::address::NetworkType;
@@ -146,7 +147,8 @@ pub(crate) struct Runtime {
     /// The nodes that could not read early autoids when they were last connected.
     older_nodes: BTreeSet<NodeId>,
     question: Question,
-    start: Instant,
+    /// When the ticks were 0, by the clock of leases.
+    start_ns: u64,
     random: u64,
     admin_requests: AdminRequests,
     guests: Guests,
@@ -221,7 +223,7 @@ impl Runtime {
     }
 
     fn now(&self) -> Ticks {
-        Ticks::try_from(self.start.elapsed().as_millis()).unwrap_or(Ticks::MAX)
+        (lease_clock_ns() - self.start_ns) / 1_000_000
     }
 
     fn transport(&mut self) -> &mut Transport {
@@ -246,12 +248,11 @@ impl Runtime {
     /// The work of a turn, once the wait for sockets is over.
     fn work(&mut self) {
         self.shared.take_commands(&mut self.commands);
-        let now = self.now();
-        self.transport().receive(now);
-        self.link_events(now);
-        self.wait_for_batch(now);
+        let now = self.receive();
+        let now = self.wait_for_batch().unwrap_or(now);
         self.obey_commands(now);
         self.tick(now);
+        self.note_current_readers(now);
         self.decide_on_window();
         self.replica.step(now, Input::Flush, &mut self.outputs);
         let answers = self.carry_out();
@@ -264,6 +265,16 @@ impl Runtime {
         self.transport().tick(now);
         self.transport().flush();
         self.answer(answers);
+    }
+
+    /// Reads the sockets and handles their events. Returns the time, which it takes after reading:
+    /// this thread may pause at any moment, and a wait for leases must not begin before its cause.
+    fn receive(&mut self) -> Ticks {
+        let before = self.now();
+        self.transport().receive(before);
+        let now = self.now();
+        self.link_events(now);
+        now
     }
 
     /// Returns when the loop has work even without events; 0 for at once. Unless it is 0, the

@@ -51,6 +51,7 @@ impl Runtime {
                 Output::Work(job) => self.start_job(job),
                 Output::Prepare(preparation) => self.prepare(Some(preparation)),
                 Output::EndPreparation => self.prepare(None),
+                Output::Lease { until } => self.show_lease(until),
                 Output::Through { id } => self.through(id),
                 Output::Queued { id } => self.queued(id),
                 Output::Settled { id, committed } => {
@@ -79,6 +80,7 @@ impl Runtime {
                 Output::Finished(result) => self.finished = Some(result),
             }
         }
+        self.show_acknowledged();
         self.enforce_revocations();
         self.follow_lock_keeper();
         if self.outputs.is_empty() {

@@ -67,7 +67,10 @@ impl Shared {
             return self.change_schema(from, wanted, condition);
         }
         match self.change(&Arc::new(ChangeRequest::new(change.from, wanted, condition)), false) {
-            Some(Progress::Done(index)) => Ok(index),
+            Some(Progress::Done(index)) => {
+                self.await_leases(index);
+                Ok(index)
+            }
             Some(_) => Err(SchemaChangeError::Stale),
             None => Err(unavailable("the node has stopped".into())),
         }
@@ -111,7 +114,9 @@ fn in_cluster(shared: &Shared, request: &Arc<ChangeRequest>) -> Result<Index, Sc
         match shared.change(request, asks) {
             Some(Progress::Done(index)) => {
                 let visible = shared.fresh(Freshness::AtLeast(index), None);
-                return visible.map(|_| index).map_err(|error| in_doubt(&error.to_string()));
+                visible.map_err(|error| in_doubt(&error.to_string()))?;
+                shared.await_leases(index);
+                return Ok(index);
             }
             Some(Progress::Refused(error)) => return Err(error),
             Some(Progress::Open(applied)) => {

@@ -3,10 +3,9 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::time::Instant;
 
 use quorate_consensus::{Identity, Incarnation, NodeId, Ticks};
-use quorate_engine::Applier;
+use quorate_engine::{Applier, lease_clock_ns};
 use quorate_schema::Dictionary;
 
 use super::Runtime;
@@ -180,7 +179,7 @@ impl Runtime {
             connected: BTreeSet::new(),
             older_nodes: BTreeSet::new(),
             question: Question::new(params.quorum_callback_limit_ms),
-            start: Instant::now(),
+            start_ns: lease_clock_ns(),
             random: birth.random | 1,
             admin_requests: AdminRequests::new(params.stop_limit_ms),
             guests: Guests::new(params),

@@ -65,6 +65,7 @@ fn name(message: &PeerMessage) -> &'static str {
         PeerMessage::Disk(_) => "Disk",
         PeerMessage::Holds { .. } => "Holds",
         PeerMessage::Diskless => "Diskless",
+        PeerMessage::Lease(_) => "Lease",
         PeerMessage::Working => "Working",
         PeerMessage::DiskTrouble(_) => "DiskTrouble",
     }

@@ -15,11 +15,11 @@ use super::state::State;
 use super::{Transport, protocol};
 use crate::codec::Wire;
 use crate::leader_locks::Letter;
-use crate::replica::{Channel, PeerMessage};
+use crate::replica::{Channel, LeaseMessage, PeerMessage};
 use crate::wire::{
     Card, Checkup, FrameWriter, Kind, LONG_PAYLOAD_BYTES, PAYLOAD_BYTES_MAX, READS_CLAIMS,
-    READS_COMPRESSED, READS_DISKS, READS_HEALTH, READS_NEW_WORDS, READS_QUALIFIED_VOTES,
-    READS_WORKING, Stamp, encode_for,
+    READS_COMPRESSED, READS_DISKS, READS_HEALTH, READS_LEASES, READS_NEW_WORDS,
+    READS_QUALIFIED_VOTES, READS_WORKING, Stamp, encode_for,
 };
 
 impl Transport {
@@ -56,6 +56,11 @@ impl Transport {
             return;
         }
         if *message == PeerMessage::Diskless && connection.reads & READS_QUALIFIED_VOTES == 0 {
+            return;
+        }
+        let is_question_too = matches!(message, PeerMessage::Lease(LeaseMessage::Ask { .. }));
+        let is_of_leases = matches!(message, PeerMessage::Lease(_)) && !is_question_too;
+        if is_of_leases && connection.reads & READS_LEASES == 0 {
             return;
         }
         // While entries still wait here, there is no need to ask whether they have arrived.

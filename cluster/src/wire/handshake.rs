@@ -109,6 +109,9 @@ pub(crate) const READS_TURNS: u64 = 1 << 40;
 /// new image.
 pub(crate) const READS_GUEST_RENEWALS: u64 = 1 << 41;
 
+/// Capability: the program knows read leases. None is granted while a listed node lacks it.
+pub(crate) const READS_LEASES: u64 = 1 << 48;
+
 /// In place of a protocol version: the sender needs [`READS_NEW_WORDS`], and speaks version 1.
 /// Older nodes know no refusal for that, but an unknown version makes them ask for an update.
 pub(crate) const VERSION_NEW_WORDS: u16 = 200;
@@ -123,6 +126,7 @@ pub const READS: u64 = READS_COMPRESSED
     | READS_CLAIMS
     | READS_CLOCKS
     | READS_HEALTH
+    | READS_LEASES
     | READS_LOCKS
     | READS_PATCHES
     | READS_QUORUM_CHECKS

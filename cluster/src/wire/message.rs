@@ -14,13 +14,15 @@ use quorate_schema::bytes::{Malformed, Reader, Writer};
 use super::core::decode_members;
 use super::frame::FrameWriter;
 use super::handshake::{
-    READS_CALL_LIMITS, READS_CLAIMS, READS_LOSSES, READS_QUALIFIED_VOTES, READS_QUORUM_CHECKS,
+    READS_CALL_LIMITS, READS_CLAIMS, READS_LEASES, READS_LOSSES, READS_QUALIFIED_VOTES,
+    READS_QUORUM_CHECKS,
 };
 use crate::codec::{Sink, Wire, wire_cases, wire_enum, wire_struct};
 use crate::procedure::CallRequest;
 use crate::replica::{
-    Claim, DeclineReason, Fitness, Genesis, ImageHead, ImageId, ImagePiece, Lineage, PeerMessage,
-    RefusalReason, Request, Roster, RosterChange, RosterError, Standing, Testimony,
+    Claim, DeclineReason, Fitness, Genesis, Holders, ImageHead, ImageId, ImagePiece, LeaseMessage,
+    Lineage, PeerMessage, RefusalReason, Request, Roster, RosterChange, RosterError, Standing,
+    Testimony,
 };
 use crate::shortfall::Shortfall;
 
@@ -73,6 +75,9 @@ pub fn encode_for(reads: u64, message: &PeerMessage, frame: &mut FrameWriter) {
             };
             PeerMessage::Core(Message { term, body }).encode(frame);
         }
+        PeerMessage::Lease(LeaseMessage::Ask { token, .. }) if reads & READS_LEASES == 0 => {
+            PeerMessage::AskRead { token }.encode(frame);
+        }
         _ => message.encode(frame),
     }
 }
@@ -123,6 +128,16 @@ wire_enum!(PeerMessage, "no such message", {
     52 => Holds { entry },
     55 => Diskless,
     70 => Working,
+    80 => Lease(said),
+});
+
+wire_enum!(LeaseMessage, "no such message about leases", {
+    1 => Ask { token, run },
+    2 => Renewed { token, index, term, grant },
+    3 => Report { run, applied, is_waiting },
+    4 => Covered { index },
+    5 => Released { grant },
+    6 => Followed { term, ago_ms },
 });
 
 wire_enum!(Standing, "no such standing", {
@@ -184,16 +199,44 @@ wire_cases!(Testimony, "no such testimony", {
 
 wire_struct!(ImageId { term: counted_term, number, last: counted_entry });
 
-wire_struct!(ImageHead {
-    last_term,
-    config,
-    genesis,
-    epoch,
-    stopped,
-    roster: (Roster::encode, Roster::decode),
-    time_ms,
-    lineage: (Lineage::encode, Lineage::decode),
-});
+/// Stands before the read leases of an image, where a head without any has its term. So earlier
+/// releases read the latter, and refuse the former.
+const WITH_LEASES: u64 = u64::MAX - 1;
+
+impl Wire for ImageHead {
+    fn encode(&self, to: &mut impl Sink) {
+        if !self.holders.is_empty() {
+            WITH_LEASES.encode(to);
+            self.holders.encode(to);
+        }
+        self.last_term.encode(to);
+        self.config.encode(to);
+        self.genesis.encode(to);
+        self.epoch.encode(to);
+        self.stopped.encode(to);
+        self.roster.encode(to.writer());
+        self.time_ms.encode(to);
+        self.lineage.encode(to.writer());
+    }
+
+    fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let (holders, last_term) = match reader.u64()? {
+            WITH_LEASES => (Holders::decode(reader)?, Term::decode(reader)?),
+            term => (Holders::default(), Term(term)),
+        };
+        Ok(Self {
+            holders,
+            last_term,
+            config: Wire::decode(reader)?,
+            genesis: Wire::decode(reader)?,
+            epoch: Wire::decode(reader)?,
+            stopped: Wire::decode(reader)?,
+            roster: Roster::decode(reader)?,
+            time_ms: reader.u64()?,
+            lineage: Lineage::decode(reader)?,
+        })
+    }
+}
 
 /// Appends the head of an image: the cluster's state besides the data.
 pub(crate) fn encode_head(head: &ImageHead, writer: &mut Writer) {

@@ -56,7 +56,7 @@ impl World {
                 Ok(())
             }
             Output::AdminAnswer { token, answer } => self.admin_answered(slot, token, &answer),
-            Output::Through { .. } | Output::Queued { .. } => Ok(()),
+            Output::Through { .. } | Output::Queued { .. } | Output::Lease { .. } => Ok(()),
             Output::Run(batch) => self.run_batch(slot, &batch),
             Output::Work(job) => {
                 self.start_job(slot, job);

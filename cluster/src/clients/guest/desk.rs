@@ -24,6 +24,7 @@ use crate::error::{OutcomeError, RejectReason};
 use crate::fresh::Freshness;
 use crate::limits::{LIMIT_MAX, WRITE_SET_BYTES_MAX};
 use crate::procedure::{Budget, CallError, CallHandle, CallRequest, ClientId, QueueId};
+use crate::replica::LEASE_WAIT_MS;
 use crate::slot::{FreshSlot, Slot};
 use crate::transport::Waker;
 use crate::wire::guest::{Change, Request};
@@ -187,7 +188,7 @@ impl Desk {
     }
 
     /// The slot is filled once a worker's owner has published `index`, and its events have come.
-    pub(super) fn reach(&self, index: Index, limit: Option<Duration>) -> Arc<FreshSlot> {
+    pub(crate) fn reach(&self, index: Index, limit: Option<Duration>) -> Arc<FreshSlot> {
         let limit = limit.unwrap_or(self.timeout).min(LIMIT_MAX);
         let (limit_ms, slot) = (millis(limit), Slot::new());
         let reply = Reply::Fresh { limit_ms, slot: Arc::clone(&slot) };
@@ -201,6 +202,19 @@ impl Desk {
         let reply = Reply::Outcome(Arc::clone(&slot));
         self.ask(Question::new(Request::Outcome(id), reply, self.timeout));
         slot.wait()
+    }
+
+    /// Blocks until every read lease shows a commit that is visible here. The node says so with its
+    /// outcome; without that, the leases are waited out.
+    pub(crate) fn await_leases(&self, id: TransactionId) {
+        let (wait, slot) = (Duration::from_millis(LEASE_WAIT_MS), Slot::new());
+        let end = Instant::now() + wait;
+        self.ask(Question::new(Request::Outcome(id), Reply::Outcome(Arc::clone(&slot)), wait));
+        while let Some(left) = end.checked_duration_since(Instant::now()) {
+            if matches!(slot.wait_for(left), Some(Ok(Outcome::Committed(_)))) {
+                return;
+            }
+        }
     }
 
     /// See [`Database::change_schema`](crate::Database::change_schema).

@@ -40,6 +40,7 @@ use std::sync::Arc;
 use quorate_forks::Thread;
 use quorate_schema::Dictionary;
 
+use crate::recency::{Recency, Source};
 use crate::transport::Watch;
 use crate::wire::guest::Visit;
 use follower::Follower;
@@ -58,6 +59,7 @@ pub(crate) struct Guest {
     pub(crate) desk: Arc<Desk>,
     /// Only a worker has one.
     pub(crate) owner: Option<Arc<OwnerLink>>,
+    pub(crate) recency: Arc<Recency>,
     /// A forked child has no follower to wait for.
     process: u32,
 }
@@ -83,11 +85,14 @@ impl Guest {
             engine.applier().choose(chosen);
         }
         let (reached, canceller) = (found.address.clone(), options.canceller.clone());
+        let recency = Recency::new(Source::Guest(Arc::clone(&desk)), options.max_age);
+        let freshness = options.freshness.unwrap_or_default();
         let follower = Follower::new(engine.applier(), Arc::clone(&desk), watch, address, options);
         let follow = move || follower.run(found);
         Thread::named("quorate-guest").spawn(follow).map_err(GuestError::Io)?;
-        let guest = Arc::new(Self { desk, owner: None, process: std::process::id() });
+        let guest = Arc::new(Self { desk, owner: None, recency, process: std::process::id() });
         guest.desk.await_first_image(reached, canceller.as_ref())?;
+        guest.recency.govern(&engine, freshness);
         Ok((engine, guest))
     }
 }

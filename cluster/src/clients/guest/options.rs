@@ -6,6 +6,7 @@ use quorate_engine::DatabaseParams;
 
 use crate::cancel::Canceller;
 use crate::credentials::Credentials;
+use crate::fresh::Freshness;
 use crate::limits::LIMIT_MAX;
 
 /// The options of [`Database::visit`](crate::Database::visit). The default is a guest without
@@ -17,6 +18,8 @@ pub struct GuestOptions {
     pub(super) coming_class: Option<String>,
     pub(super) timeout: Duration,
     pub(super) read_only: bool,
+    pub(super) freshness: Option<Freshness>,
+    pub(super) max_age: Option<Duration>,
     pub(super) addresses: Option<Vec<String>>,
     pub(super) database: DatabaseParams,
     pub(super) canceller: Option<Canceller>,
@@ -30,6 +33,8 @@ impl Default for GuestOptions {
             coming_class: None,
             timeout: Duration::from_secs(10),
             read_only: false,
+            freshness: None,
+            max_age: None,
             addresses: None,
             database: DatabaseParams::default().with_half_of_memory(),
             canceller: None,
@@ -76,6 +81,22 @@ impl GuestOptions {
     #[must_use]
     pub fn with_read_only(mut self, read_only: bool) -> Self {
         self.read_only = read_only;
+        self
+    }
+
+    /// The freshness of the transactions that name none; default [`Freshness::Local`]. A guest has
+    /// no read lease, so with [`Freshness::Current`] each transaction asks its node.
+    #[must_use]
+    pub fn with_freshness(mut self, freshness: Freshness) -> Self {
+        self.freshness = Some(freshness);
+        self
+    }
+
+    /// Once the copy may lack a commit that is older than this, transactions fail with
+    /// [`BeginError::TooOld`](quorate_engine::BeginError::TooOld). By default any age will do.
+    #[must_use]
+    pub fn with_max_age(mut self, max_age: Duration) -> Self {
+        self.max_age = Some(max_age);
         self
     }
 

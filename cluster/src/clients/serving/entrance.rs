@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, poll};
 use quorate_durable::{BackupError, BackupInfo};
-use quorate_engine::{Index, Workers, memory_layout};
+use quorate_engine::{Index, Workers, lease_clock_ns, memory_layout};
 use quorate_forks::locks::Mutex;
 use quorate_forks::{Thread, Unshared, receive_descriptors, send_descriptors};
 use tracing::{debug, info, warn};
@@ -21,6 +21,7 @@ use tracing::{debug, info, warn};
 use super::worker::Admitted;
 use super::{Server, expect_spare_descriptors};
 use crate::clients::place::Place;
+use crate::fresh::Freshness;
 use crate::status::ClusterStatus;
 use crate::transport::{Channel, own_process};
 use crate::wire::guest::worker::{ATTACH, GREETING, Offer, Report, Welcome, decoded, encoded};
@@ -63,6 +64,8 @@ pub(crate) struct Entrance {
     pub(crate) status: Arc<StatusReader>,
     /// Its commits go to a disk or a cluster, and so have ids.
     pub(crate) names_commits: bool,
+    /// The default of workers that have none of their own.
+    pub(crate) freshness: Freshness,
 }
 
 struct Running {
@@ -188,6 +191,8 @@ impl Running {
             epoch: status.as_ref().map(|status| status.epoch).unwrap_or_default(),
             is_current: status.is_none_or(|status| status.ready && status.quorum),
             names_commits: self.entrance.names_commits,
+            freshness: self.entrance.freshness.to_number(),
+            clock_ns: lease_clock_ns(),
         })
     }
 

@@ -114,7 +114,9 @@ impl Requests {
     pub(super) fn hear(&mut self, message: FromGuest) -> io::Result<()> {
         match message {
             FromGuest::Visit(_) => return Err(io::Error::other("it began a second visit")),
-            FromGuest::Wish(_) | FromGuest::Piece(_) => return Err(io::Error::other(NO_WORKER)),
+            FromGuest::Wish(_) | FromGuest::Piece(_) | FromGuest::WantsLease => {
+                return Err(io::Error::other(NO_WORKER));
+            }
             FromGuest::Ping(at_ms) if self.ping.is_none() => {
                 let slot = self.slot();
                 self.common.node.standing(Arc::clone(&slot));

@@ -228,6 +228,7 @@ impl Attached {
     fn hear(&mut self, message: FromGuest) -> io::Result<()> {
         match message {
             FromGuest::Wish(wish) => self.wishes.push(wish),
+            FromGuest::WantsLease => self.common.applier.database().want_lease(),
             FromGuest::Piece(piece) if self.pieces.len() < PARCEL_BYTES_MAX => {
                 self.pieces.extend_from_slice(&piece);
             }

@@ -19,6 +19,7 @@ use crate::clients::Node;
 use crate::clients::guest::{AttachOptions, Guest, OwnerLink};
 use crate::clients::place::{AttachError, Place, ShareError};
 use crate::clients::serving::{Entrance, Server, is_serving_thread};
+use crate::fresh::Freshness;
 use crate::procedure::Budget;
 use crate::transport::Channel;
 use crate::wall_clock::unix_ms;
@@ -36,6 +37,8 @@ pub(super) struct Sharing {
     /// Ends when the last thread has let go of the database.
     released: Mutex<mpsc::Receiver<()>>,
     fork_depth: u32,
+    /// The default of workers that have none of their own.
+    freshness: Freshness,
 }
 
 enum Stage {
@@ -136,10 +139,14 @@ impl Database {
         open: impl FnOnce(Options) -> Result<Self, OpenError>,
     ) -> Result<Self, OpenError> {
         options.database = options.database.with_shared_memory(options.shared.is_some());
-        let Some((name, is_later)) = options.shared.take() else { return open(options) };
-        let place = Place::take(&name)?;
+        let (shared, freshness) = (options.shared.take(), options.freshness);
+        let place = shared.as_ref().map(|(name, _)| Place::take(name)).transpose()?;
         let mut database = open(options)?;
-        let sharing = Sharing::new(place, database.clone());
+        if let Some(recency) = database.route.recency() {
+            recency.govern(&database.engine, freshness);
+        }
+        let Some((place, (_, is_later))) = place.zip(shared) else { return Ok(database) };
+        let sharing = Sharing::new(place, database.clone(), freshness);
         database.sharing = Some(Arc::new(sharing));
         if !is_later {
             database.admit_workers()?;
@@ -149,7 +156,7 @@ impl Database {
 }
 
 impl Sharing {
-    fn new(place: Place, database: Database) -> Self {
+    fn new(place: Place, database: Database, freshness: Freshness) -> Self {
         let workers = Workers::of(&database).expect("it was opened with shared memory");
         let of_cluster = database.cluster_status().map(|status| status.cluster_id as u32);
         workers.set_data_id(of_cluster.or(database.keeper().map(|_| 0)));
@@ -160,6 +167,7 @@ impl Sharing {
             stage: Mutex::new(Stage::Prepared(Arc::new(Held { database, _released }))),
             released: Mutex::new(released),
             fork_depth: quorate_forks::depth(),
+            freshness,
         }
     }
 
@@ -187,6 +195,7 @@ impl Sharing {
             backup: Arc::new(move |since, to| source.database.backup_for_worker(since, to)),
             status: Arc::new(move || reporter.database.cluster_status()),
             names_commits: database.node.is_some() || database.keeper.is_some(),
+            freshness: self.freshness,
         };
         *stage = Stage::Serving(entrance.open(listener)?);
         Ok(())

@@ -34,6 +34,9 @@ impl Member {
         if !self.is_leading() || !self.core.has_committed_in_term() || disputed {
             return;
         }
+        if self.leases.may_have_unknown(node.now) {
+            return;
+        }
         let joiners: Vec<Identity> = self.joiners.keys().copied().collect();
         for joiner in joiners {
             if !node.is_linked(joiner) {

@@ -124,6 +124,9 @@ impl Leading {
                         leading.mark(identity, true);
                     }
                     Item::Returned(identity) => leading.mark(identity, false),
+                    Item::LeaseGranted(_) | Item::LeaseEnded(_) => {
+                        leading.tail.skip(leading.tail.next());
+                    }
                     Item::Change { id, low_water, change } => {
                         leading.change(id, low_water, &change);
                     }
@@ -228,6 +231,13 @@ impl Leading {
         self.opened(now);
         self.open.push(item);
         self.open_requests.push(asked_by);
+    }
+
+    /// Logs an item that changes no record, and for which no request waits.
+    pub(super) fn log_own(&mut self, now: Ticks, item: &Item<'_>) {
+        self.opened(now);
+        self.tail.skip(self.tail.next());
+        self.open.push(item);
     }
 
     pub(super) fn opened(&mut self, now: Ticks) {

@@ -95,6 +95,7 @@ impl Member {
     }
 
     pub(super) fn role_changed(&mut self, node: &mut Node) {
+        self.change_granting(node);
         if self.core.role() != Role::Leader {
             self.transfers.stop_sending();
             self.reads.stop_leading();
@@ -320,6 +321,14 @@ impl Member {
             Item::Returned(identity) => {
                 node.applier.skip(index);
                 self.farewell.returned(identity);
+            }
+            Item::LeaseGranted(holder) => {
+                node.applier.skip(index);
+                self.lease_granted(node, index, holder);
+            }
+            Item::LeaseEnded(grant) => {
+                node.applier.skip(index);
+                self.lease_ended(grant);
             }
             Item::Change { id, low_water, change } => {
                 node.applier.note(index, id, low_water);

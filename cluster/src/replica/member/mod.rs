@@ -4,7 +4,8 @@
 //! The state is split among modules: `log` (core, applied position), `leading` (the tail and the
 //! open window of the term that this node leads), `calls` (procedures that it runs as leader),
 //! `requests` (local requests in flight), `reads` (fresh reads, on both the reader's and the
-//! leader's side), `losers` (local transactions that wait for the winner of their conflict),
+//! leader's side), `leases` (current reads, and the answers that wait for them),
+//! `losers` (local transactions that wait for the winner of their conflict),
 //! `turns` (the leader's lines at hot records), `arrival` (whether a restarted node has caught up),
 //! `renewal` (schema changes), `admission` (new incarnations), `transfer` (images), `digests`
 //! (comparing states), `work` (long work in another thread), `deferred` (requests that wait for
@@ -30,6 +31,7 @@ mod everywhere;
 mod farewell;
 mod guard;
 mod leading;
+mod leases;
 mod log;
 mod losers;
 mod loss;
@@ -60,6 +62,7 @@ use quorate_engine::{DecodedWriteSet, Submission, TransactionId};
 use quorate_planted::plant;
 
 use super::api::NEVER;
+use super::holders::Holders;
 use super::message::{Genesis, PeerMessage, Request, Standing};
 use super::node::Node;
 use super::roster::Roster;
@@ -77,6 +80,7 @@ use digests::Digests;
 use everywhere::Everywhere;
 use farewell::Farewell;
 use leading::Leading;
+use leases::Leases;
 use log::Kept;
 use losers::Losers;
 use operators::Operators;
@@ -115,6 +119,7 @@ pub(super) struct Member {
     bridge: Bridge,
     succession: Succession,
     reads: Reads,
+    leases: Leases,
     everywhere: Everywhere,
     losers: Losers,
     digests: Digests,
@@ -157,6 +162,7 @@ pub(super) struct Beginning {
     pub(super) config: Config,
     pub(super) stopped: Vec<Identity>,
     pub(super) roster: Roster,
+    pub(super) holders: Holders,
     /// The cluster or an epoch begins here: other nodes learn of it from this node.
     pub(super) is_origin: bool,
     /// The node's stored log after `last`; `None` if this beginning is not on its disk yet.
@@ -168,8 +174,17 @@ const ROUND_MS: Ticks = 20;
 
 impl Member {
     pub(super) fn new(node: &mut Node, beginning: Beginning) -> Self {
-        let Beginning { genesis, last, last_term, config, stopped, roster, is_origin, stored } =
-            beginning;
+        let Beginning {
+            genesis,
+            last,
+            last_term,
+            config,
+            stopped,
+            roster,
+            holders,
+            is_origin,
+            stored,
+        } = beginning;
         let is_new = stored.is_none();
         let new =
             || StoredLog { hard: HardState { term: last_term, vote: None }, ..Default::default() };
@@ -185,6 +200,7 @@ impl Member {
         let mut member = Self {
             core,
             genesis,
+            leases: Leases::new(node, holders, &config),
             applied_entry: last,
             applied_term: last_term,
             applied_config: config,
@@ -309,6 +325,7 @@ impl Member {
         self.give_waiting(node);
         self.repeat_old_question(node);
         self.everywhere.forget_asked();
+        self.repeat_report();
         self.note_effects(node);
         self.note_handover(node);
     }
@@ -391,10 +408,11 @@ impl Member {
             PeerMessage::Digest { epoch, entry, digest } => {
                 self.digest_told(node, from, epoch, (entry, digest));
             }
-            PeerMessage::AskRead { token } => self.read_asked(from, token),
+            PeerMessage::AskRead { token } => self.read_asked(from, token, None),
             PeerMessage::ReadIndex { token, index, term } => {
-                self.read_answered(node, token, index, term);
+                self.read_answered(node, token, (index, term), None);
             }
+            PeerMessage::Lease(said) => self.hear_of_leases(node, from, said),
             PeerMessage::AskClock { .. } | PeerMessage::Clock { .. } => {
                 node.hear_clock(from, &message)
             }
@@ -416,6 +434,9 @@ impl Member {
         }
         let is_append = matches!(message.body, MessageBody::Append { .. });
         self.arrival.heard(from, &message);
+        if is_append {
+            self.leases.follow(message.term, node.now);
+        }
         self.drive(node, CoreInput::Receive { from, message });
         if is_append {
             self.note_append(from);
@@ -474,11 +495,14 @@ impl Member {
             // Batch all requests of this turn. A single-node quorum commits them at once, so the
             // checks below must come afterwards.
             self.look_for_bridge(node);
+            self.prepare_leases(node);
             self.settle_reads(node);
+            self.log_leases(node);
             self.close_window_if_due(node);
             self.take_deferred(node);
             self.run_calls(node);
             self.look_at_succession(node);
+            self.settle_leases(node);
         }
         self.call_turns(node);
         self.settle_losers(node);
@@ -514,7 +538,7 @@ impl Member {
         let waits = reads.min(everywhere).min(deadline).min(calls.unwrap_or(NEVER));
         let waits = waits.min(self.losers.next_deadline()).min(self.work_deadline(node));
         let turn = self.leading.as_ref().and_then(|leading| leading.turns.next_deadline());
-        let waits = waits.min(turn.unwrap_or(NEVER));
+        let waits = waits.min(turn.unwrap_or(NEVER)).min(self.lease_deadline(node));
         self.core.next_wakeup().min(window).min(round).min(waits).min(piece)
     }
 
@@ -527,6 +551,7 @@ impl Member {
                 // It may be the same leader again, after a broken link that lost requests.
                 self.repeat_requests(node, leader);
                 self.repeat_question(node, leader);
+                self.tell_leader_of_leases(node, leader);
             }
         }
         let quorum = self.may_commit(node);
@@ -604,6 +629,7 @@ impl Member {
         }
         self.assert_log_invariants(node);
         self.reads.assert_invariants(self.is_leading());
+        self.assert_lease_invariants();
         self.transfers.assert_invariants(node, self.applied_entry, self.is_leading());
         self.digests.assert_invariants(self.applied_entry);
         self.farewell.assert_invariants(node, &self.applied_config);

@@ -29,8 +29,10 @@ impl Member {
     ) {
         let sequence = id.sequence;
         let kind = RequestKind::Outcome(wanted);
+        let deadline: Ticks = node.now.saturating_add(limit_ms);
+        let wait = CommitWait { deadline, everywhere: false };
         if !node.applier.is_lent() && node.applier.outcome(wanted) != Outcome::Unknown {
-            return node.complete(sequence, kind, Ok(node.applier.applied()));
+            return self.acknowledge(node, sequence, kind, node.applier.applied(), wait);
         }
         if node.ending != Ending::No {
             return node.complete(sequence, kind, Err(CommitError::Stopped));
@@ -39,8 +41,6 @@ impl Member {
             let error = self.no_quorum(node);
             return node.complete(sequence, kind, Err(error));
         }
-        let deadline: Ticks = node.now.saturating_add(limit_ms);
-        let wait = CommitWait { deadline, everywhere: false };
         node.pending.insert(sequence, Request::Fence(wanted), kind, wait);
         self.give_waiting(node);
     }

@@ -24,6 +24,8 @@
 //! A node with a disputed state (`digests`) refuses these readers, and a disputed leader answers no
 //! question: the read index would be right, but the state at that index might not be.
 //!
+//! A read lease is renewed by such a read, whose question says so (`leases`).
+//!
 //! Readers that come while a question is in flight share the next one. The leader gathers all
 //! questions that come during a round into the next round. A question may be repeated, to any
 //! leader: every answer to it reflects a moment after it was first sent.
@@ -40,11 +42,13 @@ use quorate_consensus::{EntryIndex, Identity, Input as CoreInput, Term, Ticks};
 use quorate_engine::Index;
 use quorate_planted::plant;
 
-use super::super::message::PeerMessage;
+use super::super::holders::Holder;
+use super::super::message::{LeaseMessage, PeerMessage};
 use super::super::node::Node;
 use super::super::sample::sample;
 use super::Member;
 use super::arrival::OWN_READER;
+use super::leases::LEASE_READER;
 use crate::fresh::{FreshError, Freshness};
 
 /// After how long without an answer a question is repeated, ms. Links do not lose messages while
@@ -76,13 +80,21 @@ struct Confirmed {
     readers: Vec<u64>,
 }
 
+/// A question as the leader has it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Asked {
+    number: u64,
+    /// The process that wants its read lease renewed.
+    run: Option<u32>,
+}
+
 /// The leader's round under way.
 #[derive(Debug)]
 struct Round {
     number: u64,
     /// The commit index when the round began.
     commit: EntryIndex,
-    askers: BTreeMap<Identity, u64>,
+    askers: BTreeMap<Identity, Asked>,
 }
 
 /// See the module. Bounded by the connections of this node and by the number of nodes.
@@ -97,7 +109,7 @@ pub(super) struct Reads {
     confirmed: Vec<Confirmed>,
     questions: u64,
     /// The questions that wait for the next round, by sender.
-    askers: BTreeMap<Identity, u64>,
+    askers: BTreeMap<Identity, Asked>,
     round: Option<Round>,
     rounds: u64,
 }
@@ -164,10 +176,10 @@ impl Reads {
 
     /// A peer, or this node, asks this leader. A repeated question that is already in the current
     /// round gets that round's answer.
-    fn ask(&mut self, from: Identity, number: u64) {
-        let in_round = |round: &Round| round.askers.get(&from) == Some(&number);
+    fn ask(&mut self, from: Identity, asked: Asked) {
+        let in_round = |round: &Round| round.askers.get(&from) == Some(&asked);
         if !self.round.as_ref().is_some_and(in_round) {
-            self.askers.insert(from, number);
+            self.askers.insert(from, asked);
         }
     }
 
@@ -180,6 +192,12 @@ impl Reads {
         let askers = std::mem::take(&mut self.askers);
         self.round = Some(Round { number: self.rounds, commit, askers });
         Some(self.rounds)
+    }
+
+    /// True if the question in flight has this number, and renews the read lease.
+    fn renews_lease(&self, number: u64) -> bool {
+        let question = self.question.as_ref().filter(|question| question.number == number);
+        question.is_some_and(|question| question.readers.contains(&LEASE_READER))
     }
 
     /// The question is answered; stale answers change nothing.
@@ -319,6 +337,11 @@ impl Member {
             }
             Freshness::AtLeast(index) => Some(index),
             Freshness::Linearizable => None,
+            // The reader has found no lease.
+            Freshness::Current => {
+                node.want_lease(node.now);
+                None
+            }
         };
         let deadline = node.now.saturating_add(limit_ms);
         self.reads.insert(token, Reader { deadline, limit_ms, index });
@@ -327,21 +350,27 @@ impl Member {
     /// A peer asks for a read index. Only the leader can answer; other nodes stay silent, and the
     /// peer asks again. A leader answers members only: the log reaches no other node, and a node on
     /// its way out must not mistake itself for a member.
-    pub(super) fn read_asked(&mut self, from: Identity, number: u64) {
+    pub(super) fn read_asked(&mut self, from: Identity, number: u64, run: Option<u32>) {
         let is_member = from == self.core.identity() || self.core.config().contains(from);
         if self.is_leading() && is_member {
-            self.reads.ask(from, number);
+            self.reads.ask(from, Asked { number, run });
+            if let Some(run) = run {
+                self.lease_asked(Holder { identity: from, run });
+            }
         }
     }
 
-    /// The leader's answer to this node's question.
+    /// The leader's answer to this node's question, with the grant that it has renewed.
     pub(super) fn read_answered(
         &mut self,
         node: &mut Node,
         number: u64,
-        entry: EntryIndex,
-        term: Term,
+        (entry, term): (EntryIndex, Term),
+        grant: Option<Index>,
     ) {
+        if self.reads.renews_lease(number) {
+            self.renewal_answered(node, grant);
+        }
         self.reads.confirm(number, entry, term);
         self.answer_reads(node);
     }
@@ -396,13 +425,14 @@ impl Member {
         }
     }
 
-    fn ask_leader(&mut self, node: &mut Node, leader: Identity, number: u64) {
+    fn ask_leader(&mut self, node: &mut Node, leader: Identity, token: u64) {
+        let run = self.reads.renews_lease(token).then_some(node.settings.run);
         if leader == node.identity() {
-            self.read_asked(leader, number);
-        } else {
-            node.counters.reads_asked += 1;
-            node.send(leader, PeerMessage::AskRead { token: number });
+            return self.read_asked(leader, token, run);
         }
+        node.counters.reads_asked += 1;
+        let lease = run.map(|run| PeerMessage::Lease(LeaseMessage::Ask { token, run }));
+        node.send(leader, lease.unwrap_or(PeerMessage::AskRead { token }));
     }
 
     fn start_read_round(&mut self, node: &mut Node) {
@@ -427,9 +457,13 @@ impl Member {
         assert!(index >= round.commit, "read index {index:?} is behind {:?}", round.commit);
         plant!(node.settings, ReadIndexIsCommit, index = round.commit);
         let term = self.core.term();
-        for (asker, token) in round.askers {
+        for (asker, Asked { number: token, run }) in round.askers {
+            let grant = run.and_then(|run| self.renew_lease(node, Holder { identity: asker, run }));
             if asker == node.identity() {
-                self.read_answered(node, token, index, term);
+                self.read_answered(node, token, (index, term), grant);
+            } else if let Some(grant) = grant {
+                let renewed = LeaseMessage::Renewed { token, index, term, grant };
+                node.send(asker, PeerMessage::Lease(renewed));
             } else {
                 node.send(asker, PeerMessage::ReadIndex { token, index, term });
             }
@@ -439,8 +473,8 @@ impl Member {
     /// The core refused this round: its askers wait for the next one.
     pub(super) fn read_refused(&mut self, number: u64) {
         let Some(round) = self.reads.round.take_if(|round| round.number == number) else { return };
-        for (asker, token) in round.askers {
-            self.reads.askers.entry(asker).or_insert(token);
+        for (asker, asked) in round.askers {
+            self.reads.askers.entry(asker).or_insert(asked);
         }
     }
 
@@ -468,6 +502,10 @@ impl Member {
         );
         if token == OWN_READER {
             self.arrival.is_over |= result.is_ok(); // else it asks again
+        } else if token == LEASE_READER {
+            if result.is_ok() {
+                self.renewal_applied(node);
+            }
         } else {
             node.fresh(token, result);
         }
@@ -498,6 +536,10 @@ mod tests {
     use super::*;
 
     const NOBODY: [u64; 0] = [];
+
+    fn asked(number: u64) -> Asked {
+        Asked { number, run: None }
+    }
 
     fn reads(tokens: std::ops::Range<u64>) -> Reads {
         let mut reads = Reads::default();
@@ -530,11 +572,11 @@ mod tests {
     fn a_restarted_peer_gets_no_answer_from_a_round_of_its_earlier_process() {
         let mut reads = Reads::default();
         let (restarted, other) = (Identity::new(1, 1), Identity::new(2, 2));
-        reads.ask(restarted, 1);
-        reads.ask(other, 1);
+        reads.ask(restarted, asked(1));
+        reads.ask(other, asked(1));
         reads.form_round(EntryIndex(1));
         reads.link_broke(restarted);
-        reads.ask(restarted, 1);
+        reads.ask(restarted, asked(1));
         assert!(reads.round.as_ref().is_some_and(|round| round.askers.keys().eq([&other])));
         reads.link_broke(other);
         assert_eq!(reads.form_round(EntryIndex(9)), Some(2));
@@ -544,15 +586,15 @@ mod tests {
     fn a_round_takes_all_askers_once_and_the_next_takes_the_later_ones() {
         let mut reads = Reads::default();
         let (first, second) = (Identity::new(1, 1), Identity::new(2, 2));
-        reads.ask(first, 5);
-        reads.ask(first, 6);
+        reads.ask(first, asked(5));
+        reads.ask(first, asked(6));
         assert_eq!(reads.form_round(EntryIndex(1)), Some(1));
-        reads.ask(first, 6);
+        reads.ask(first, asked(6));
         assert!(reads.askers.is_empty(), "its question is in the round under way");
-        reads.ask(second, 1);
+        reads.ask(second, asked(1));
         assert_eq!(reads.form_round(EntryIndex(1)), None, "one is under way");
         let round = reads.round.take().expect("under way");
-        assert_eq!(round.askers, BTreeMap::from([(first, 6)]));
+        assert_eq!(round.askers, BTreeMap::from([(first, asked(6))]));
         assert_eq!(reads.form_round(EntryIndex(1)), Some(2));
         reads.stop_leading();
         assert!(!reads.is_asking());

@@ -213,9 +213,7 @@ impl Member {
             self.await_effect(node, request.clone(), *index);
         }
         match result {
-            Ok(index) if wait.everywhere => {
-                self.await_everywhere(node, (index, sequence), wait.deadline)
-            }
+            Ok(index) => self.acknowledge(node, sequence, kind, index, wait),
             result => node.complete(sequence, kind, result),
         }
     }

@@ -38,6 +38,7 @@ impl Member {
             roster: node.roster.clone(),
             time_ms: node.logged_time_ms,
             lineage: node.lineage.clone(),
+            holders: self.leases.holders().clone(),
         }
     }
 

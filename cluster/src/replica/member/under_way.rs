@@ -85,6 +85,11 @@ impl UnderWay {
         Some(last_proposed + self.far_round_trip()?.div_ceil(windows))
     }
 
+    /// The longest time that one of the last windows took to commit.
+    pub(super) fn longest_commit(&self) -> Ticks {
+        self.durations.iter().max().copied().unwrap_or(0)
+    }
+
     fn far_round_trip(&self) -> Option<Ticks> {
         self.durations.iter().min().copied().filter(|round_trip| *round_trip >= FAR_MS)
     }

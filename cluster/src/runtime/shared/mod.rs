@@ -124,6 +124,8 @@ pub(crate) struct Shared {
     pub(super) is_leading: AtomicBool,
     /// Grows while long work keeps commits waiting.
     pub(super) excused_ms: AtomicU64,
+    /// Every read lease shows the commits up to this log index.
+    pub(super) acknowledged: AtomicU64,
     /// The queue may hold commits.
     has_queue: AtomicBool,
     /// Counts the commits that got room after waiting for it, or a place in a line.
@@ -197,6 +199,7 @@ impl Shared {
             has_older_node: AtomicBool::new(false),
             is_leading: AtomicBool::new(false),
             excused_ms: AtomicU64::new(0),
+            acknowledged: AtomicU64::new(0),
             has_queue: AtomicBool::new(false),
             dequeued: AtomicU64::new(0),
         })
@@ -323,7 +326,9 @@ impl Shared {
                     commits.push(slot);
                 }
                 Command::Outcome { slot, .. } => slot.fill(Err(OutcomeError::Stopped)),
-                Command::Fresh { slot, .. } => slot.fill(Err(FreshError::Stopped)),
+                Command::Fresh { slot, .. } | Command::Acknowledge(_, slot) => {
+                    slot.fill(Err(FreshError::Stopped));
+                }
                 Command::Call { id, reply, .. } => {
                     calls.push((id.sequence, reply, Err(CallError::Stopped)));
                 }

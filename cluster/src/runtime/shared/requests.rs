@@ -128,12 +128,15 @@ impl Shared {
         id: TransactionId,
         known: Outcome,
     ) -> Result<Outcome, OutcomeError> {
-        let told = match (self.own_outcome(id), known) {
-            (Some(outcome), _) => return Ok(outcome),
-            (None, Outcome::Unknown) => self.outcome(id)?,
-            (None, known) => known,
+        let outcome = match (self.own_outcome(id), known) {
+            (Some(outcome), _) => outcome,
+            (None, Outcome::Unknown) => self.remembered(id, self.outcome(id)?),
+            (None, known) => self.remembered(id, known),
         };
-        Ok(self.remembered(id, told))
+        if let Outcome::Committed(index) = outcome {
+            self.await_leases(index);
+        }
+        Ok(outcome)
     }
 
     /// Asks the cluster for the outcome of a transaction, and makes that outcome final. Waits as

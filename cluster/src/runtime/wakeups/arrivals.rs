@@ -57,20 +57,19 @@ impl ArrivalBatcher {
 
 impl Runtime {
     /// Waits briefly for the requests that are about to arrive, so that all are sent together.
-    pub(in crate::runtime) fn wait_for_batch(&mut self, now: Ticks) {
+    /// Returns the time after the wait, if there was one.
+    pub(in crate::runtime) fn wait_for_batch(&mut self) -> Option<Ticks> {
         let asked = self.commands.len();
         if self.linger.is_on || !self.is_idle() || !self.arrivals.expects_more_than(asked) {
-            return;
+            return None;
         }
         self.shared.await_commands(self.arrivals.answered - asked, WAIT);
         self.shared.take_commands(&mut self.commands);
         self.arrivals.waited(self.commands.len() == asked);
         // Clients of other nodes had the same time to return. If this wait fails, the next wait
         // fails too, and reports it.
-        if self.transport().wait(Some(Duration::ZERO)).is_ok() {
-            self.transport().receive(now);
-            self.link_events(now);
-        }
+        let may_read = self.transport().wait(Some(Duration::ZERO)).is_ok();
+        Some(if may_read { self.receive() } else { self.now() })
     }
 
     /// True if the only waiting clients are those of this turn. False without other nodes: then no

@@ -143,6 +143,7 @@ fn genesis() -> Genesis {
 fn piece(number: u64) -> PeerMessage {
     let dictionary = Dictionary::parse("declare database d; class A { string s; list; };").unwrap();
     let head = ImageHead {
+        holders: Default::default(),
         last_term: Term(13),
         config: config(),
         genesis: genesis(),

@@ -62,6 +62,8 @@ pub(crate) enum FromGuest {
     Identify(u128),
     /// The client ends for good; only for a node with `READS_CLIENT_IDS`.
     Goodbye,
+    /// A worker has had current readers, so its owner should keep a read lease.
+    WantsLease,
 }
 
 /// A guest's first message.
@@ -256,6 +258,7 @@ wire_cases!(FromGuest, "no message of a guest", {
     10 (token, request: (CallRequest::encode, call))
         => [Self::Ask(token, Request::Service(request))],
     11 (wish) => [Self::Wish(wish)],
+    60 () => [Self::WantsLease],
     13 (token, index, limit_ms) => [Self::Ask(token, Request::Reach { index, limit_ms })],
     14 (id) => [Self::Identify(id)],
     15 () => [Self::Goodbye],

@@ -54,6 +54,10 @@ pub(crate) struct Offer {
     pub(crate) is_current: bool,
     /// It submits no commit of replicated classes before it has sent its id.
     pub(crate) names_commits: bool,
+    /// Its default freshness, as a number.
+    pub(crate) freshness: u64,
+    /// Its clock of leases. A process in another time namespace reads another.
+    pub(crate) clock_ns: u64,
 }
 
 /// What a worker wants a report on.
@@ -92,7 +96,17 @@ pub(crate) enum Report {
     },
 }
 
-wire_struct!(Offer { name, ddl, index, node, epoch, is_current, names_commits });
+wire_struct!(Offer {
+    name,
+    ddl,
+    index,
+    node,
+    epoch,
+    is_current,
+    names_commits,
+    freshness,
+    clock_ns
+});
 
 wire_enum!(Welcome, "no welcome of a worker", {
     1 => Offer(offer),

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use quorate_cluster::replica::{
-    Claim, DeclineReason, Fitness, Genesis, ImageHead, ImageId, ImagePiece, PeerMessage,
-    Provenance, RefusalReason, Request, Roster, RosterChange, RosterError, Standing, Testimony,
-    Trust,
+    Claim, DeclineReason, Fitness, Genesis, Holder, Holders, ImageHead, ImageId, ImagePiece,
+    LeaseMessage, PeerMessage, Provenance, RefusalReason, Request, Roster, RosterChange,
+    RosterError, Standing, Testimony, Trust,
 };
 use quorate_cluster::wire::Card;
 use quorate_cluster::{CallRequest, Epoch, RejectReason};
@@ -178,7 +178,21 @@ fn image_head() -> impl Strategy<Value = ImageHead> {
         |((last_term, time_ms), config, (genesis, epoch), stopped, roster)| {
             let last_term = Term(last_term);
             let lineage = lineage();
-            ImageHead { last_term, config, genesis, epoch, stopped, roster, time_ms, lineage }
+            let mut holders = Holders::default();
+            for (grant, identity) in (1..).zip(stopped.iter().copied().skip(1)) {
+                holders.grant(Index(grant), Holder { identity, run: time_ms as u32 });
+            }
+            ImageHead {
+                last_term,
+                config,
+                genesis,
+                epoch,
+                stopped,
+                roster,
+                time_ms,
+                lineage,
+                holders,
+            }
         },
     )
 }
@@ -191,6 +205,20 @@ fn piece() -> impl Strategy<Value = ImagePiece> {
             ImagePiece { id, number, total_bytes, head, bytes }
         },
     )
+}
+
+fn of_leases() -> impl Strategy<Value = LeaseMessage> {
+    any::<(u64, u64, u32, bool)>().prop_flat_map(|(token, number, run, is_waiting)| {
+        let (index, term) = (Index(number), Term(token));
+        prop::sample::select(vec![
+            LeaseMessage::Ask { token, run },
+            LeaseMessage::Renewed { token, index: EntryIndex(number), term, grant: index },
+            LeaseMessage::Report { run, applied: index, is_waiting },
+            LeaseMessage::Covered { index },
+            LeaseMessage::Released { grant: index },
+            LeaseMessage::Followed { term, ago_ms: number },
+        ])
+    })
 }
 
 pub(crate) fn message() -> impl Strategy<Value = PeerMessage> {
@@ -243,6 +271,7 @@ pub(crate) fn message() -> impl Strategy<Value = PeerMessage> {
             .prop_map(|(image, pieces)| PeerMessage::Received { image, pieces }),
         1 => entry_index().prop_map(|last| PeerMessage::Installed { last }),
         1 => Just(PeerMessage::Goodbye),
+        2 => of_leases().prop_map(PeerMessage::Lease),
         1 => any::<u64>().prop_map(|token| PeerMessage::AskRead { token }),
         1 => any::<u64>().prop_map(|index| PeerMessage::AskApplied { index: Index(index) }),
         1 => any::<u64>().prop_map(|index| PeerMessage::Applied { index: Index(index) }),

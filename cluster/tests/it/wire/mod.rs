@@ -70,6 +70,7 @@ fn samples() -> Vec<PeerMessage> {
     };
     let id = TransactionId { origin: 77, sequence: 4 };
     let head = ImageHead {
+        holders: Default::default(),
         last_term: Term(2),
         config,
         genesis: genesis.clone(),

@@ -20,6 +20,8 @@ use quorate_forks::locks::Mutex;
 use super::desk::Desk;
 use super::{Guest, GuestOptions, copy};
 use crate::clients::place::AttachError;
+use crate::fresh::Freshness;
+use crate::recency::{Recency, Source};
 use crate::transport::Watch;
 use tether::{Met, PAUSE, Tether};
 
@@ -52,6 +54,19 @@ impl AttachOptions {
     #[must_use]
     pub fn with_read_only(self, read_only: bool) -> Self {
         Self { guest: self.guest.with_read_only(read_only), ..self }
+    }
+
+    /// The freshness of the transactions that name none; by default the owner's.
+    #[must_use]
+    pub fn with_freshness(self, freshness: Freshness) -> Self {
+        Self { guest: self.guest.with_freshness(freshness), ..self }
+    }
+
+    /// Once the owner's memory may lack a commit that is older than this, transactions fail with
+    /// [`BeginError::TooOld`](quorate_engine::BeginError::TooOld). By default any age will do.
+    #[must_use]
+    pub fn with_max_age(self, max_age: Duration) -> Self {
+        Self { guest: self.guest.with_max_age(max_age), ..self }
     }
 
     /// How many connections this worker may have open; default 10, at most 32 767.
@@ -103,11 +118,16 @@ impl Guest {
             other => other.into(),
         })?;
         let engine = attachment.database().clone();
-        let mut tether = Tether::new(attachment, Arc::clone(&link), watch.sockets());
+        let recency = Recency::new(Source::Worker(Arc::clone(&link)), options.max_age);
+        let reads = (Arc::clone(&recency), options.freshness);
+        let mut tether = Tether::new(attachment, Arc::clone(&link), watch.sockets(), reads);
         tether.adopt(met)?;
         let tether = Arc::new(Mutex::new(tether));
         link.tether.get_or_init(|| Arc::downgrade(&tether));
         Thread::named("quorate-tether").spawn(|| Tether::run(tether, watch))?;
-        Ok((engine, Arc::new(Self { desk, owner: Some(link), process: std::process::id() })))
+        Ok((
+            engine,
+            Arc::new(Self { desk, owner: Some(link), recency, process: std::process::id() }),
+        ))
     }
 }

@@ -1,12 +1,14 @@
 //! The owner, as the threads of a worker reach it.
 
 use std::io::{self, ErrorKind, Write};
+use std::os::fd::AsFd;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use nix::poll::{PollFd, PollFlags, poll};
 use quorate_durable::{BackupError, BackupInfo};
 use quorate_engine::{CommitError, CommitOptions, CommitTicket, Handover, Index, Owner};
-use quorate_forks::locks::Mutex;
+use quorate_forks::locks::{Mutex, RwLock};
 use quorate_forks::{Descriptor, send_descriptors};
 
 use super::super::commits::Body;
@@ -15,9 +17,8 @@ use super::super::question::{Question, Reply};
 use super::tether::{Met, Tether};
 use crate::admin::AdminAnswer;
 use crate::error::ClusterError;
-use crate::fresh::FreshError;
 use crate::limits::LIMIT_MAX;
-use crate::slot::{FreshSlot, Slot};
+use crate::slot::Slot;
 use crate::status::ClusterStatus;
 use crate::wire::decode_admin_answer;
 use crate::wire::guest::Request;
@@ -28,11 +29,13 @@ const BRIEFLY: Duration = Duration::from_secs(2);
 
 /// A worker's way to its owner, and to the owner's successors.
 pub(crate) struct OwnerLink {
-    pub(super) desk: Arc<Desk>,
+    pub(crate) desk: Arc<Desk>,
     /// The name under which the database is shared.
     pub(super) name: String,
     /// The owner is no node.
-    pub(super) is_alone: bool,
+    pub(crate) is_alone: bool,
+    /// The socket to the owner whose memory the worker reads, if that owner is no node.
+    pub(super) socket: RwLock<Option<Descriptor>>,
     pub(super) tether: OnceLock<Weak<Mutex<Tether>>>,
     /// The last ones that came.
     figures: Mutex<Vec<u64>>,
@@ -41,7 +44,14 @@ pub(crate) struct OwnerLink {
 impl OwnerLink {
     pub(super) fn new(desk: Arc<Desk>, name: &str, is_alone: bool) -> Self {
         let name = name.to_owned();
-        Self { desk, name, is_alone, tether: OnceLock::new(), figures: Mutex::default() }
+        Self {
+            desk,
+            name,
+            is_alone,
+            socket: RwLock::default(),
+            tether: OnceLock::new(),
+            figures: Mutex::default(),
+        }
     }
 
     /// The error says why no report came.
@@ -52,16 +62,13 @@ impl OwnerLink {
         slot.wait()
     }
 
-    /// See [`Freshness::AtLeast`](crate::Freshness::AtLeast).
-    pub(crate) fn at_least(
-        &self,
-        (wanted, visible): (Index, Index),
-        limit: Option<Duration>,
-    ) -> Result<Arc<FreshSlot>, FreshError> {
-        if self.is_alone {
-            return Err(FreshError::NotGivenOut { wanted, visible });
-        }
-        Ok(self.desk.reach(wanted, limit))
+    /// True if a standalone owner still has its end of the socket. It has no successor then, and so
+    /// its memory is current, even while it is frozen. That needs no lease and no clock.
+    pub(crate) fn is_alive(&self) -> bool {
+        self.socket.read().as_ref().is_some_and(|socket| {
+            // A hang-up is reported without being asked for.
+            poll(&mut [PollFd::new(socket.as_fd(), PollFlags::empty())], 0_u8) == Ok(0)
+        })
     }
 
     /// `None` if the owner is alone, or does not answer.

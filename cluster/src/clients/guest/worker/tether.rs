@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, poll};
-use quorate_engine::{Acknowledged, Attachment, Index, memory_layout};
+use quorate_engine::{Acknowledged, Attachment, Index, lease_clock_ns, memory_layout};
 use quorate_forks::locks::{Mutex, MutexGuard};
 use quorate_forks::{Descriptor, receive_descriptors, send_descriptors};
 use tracing::{info, warn};
@@ -25,6 +25,8 @@ use super::OwnerLink;
 use crate::backoff::Spin;
 use crate::clients::place::{self, AttachError};
 use crate::epoch::Epoch;
+use crate::fresh::Freshness;
+use crate::recency::Recency;
 use crate::slot::CommitSlot;
 use crate::text::printable;
 use crate::transport::{Channel, Line, Sockets, Watch};
@@ -47,11 +49,14 @@ pub(super) struct Met {
     pub(super) offer: Offer,
     asked_at: Instant,
     offered_at: Instant,
+    /// The owner's clock of leases is this process's.
+    has_same_clock: bool,
 }
 
 impl Met {
     pub(super) fn find(name: &str, limit: Duration) -> Result<Self, AttachError> {
         let asked_at = Instant::now();
+        let asked_ns = lease_clock_ns();
         let (mut channel, path) = place::find(name, limit)?;
         let greeting = channel.receive()?;
         let build = greeting.strip_prefix(GREETING).map(String::from_utf8_lossy);
@@ -60,7 +65,9 @@ impl Met {
         }
         match decoded(&channel.receive()?).map_err(io::Error::other)?.0 {
             Welcome::Offer(offer) => {
-                Ok(Self { channel, path, offer, asked_at, offered_at: Instant::now() })
+                let has_same_clock = (asked_ns..=lease_clock_ns()).contains(&offer.clock_ns);
+                let offered_at = Instant::now();
+                Ok(Self { channel, path, offer, asked_at, offered_at, has_same_clock })
             }
             Welcome::Refused(why) => {
                 Err(io::Error::other(format!("the owner takes no more workers: {why}")).into())
@@ -81,6 +88,11 @@ pub(super) struct Tether {
     attachment: Attachment,
     link: Arc<OwnerLink>,
     desk: Arc<Desk>,
+    recency: Arc<Recency>,
+    /// The worker's own default; without one it takes its owner's.
+    freshness: Option<Freshness>,
+    /// The owner is told of current readers no earlier than this.
+    lease_due_at: Instant,
     sockets: Sockets,
     questions: Questions,
     line: Option<Line>,
@@ -113,13 +125,21 @@ impl Direct {
 }
 
 impl Tether {
-    pub(super) fn new(attachment: Attachment, link: Arc<OwnerLink>, sockets: Sockets) -> Self {
+    pub(super) fn new(
+        attachment: Attachment,
+        link: Arc<OwnerLink>,
+        sockets: Sockets,
+        (recency, freshness): (Arc<Recency>, Option<Freshness>),
+    ) -> Self {
         let now = Instant::now();
         Self {
             questions: Questions::new(attachment.database().clone(), link.desk.timeout),
             attachment,
             desk: Arc::clone(&link.desk),
             link,
+            recency,
+            freshness,
+            lease_due_at: now,
             sockets,
             line: None,
             history: None,
@@ -132,7 +152,7 @@ impl Tether {
     }
 
     pub(super) fn adopt(&mut self, met: Met) -> Result<(), AttachError> {
-        let Met { channel, path, offer, asked_at, offered_at } = met;
+        let Met { channel, path, offer, asked_at, offered_at, has_same_clock } = met;
         let (cluster_id, node) = offer.node.unzip();
         if node.is_none() != self.link.is_alone {
             let why = "one owner was a node and the other is alone; start the worker again";
@@ -160,8 +180,17 @@ impl Tether {
         });
         let socket = Some(Descriptor::new(channel.socket().try_clone()?));
         self.direct = Some(Box::new(Direct { socket, spin: Spin::default() }));
+        let watched = self.link.is_alone.then(|| channel.socket().try_clone()).transpose()?;
         let mut line = channel.into_line()?;
         line.send(FromGuest::Identify(self.desk.client_id.0).encode())?;
+        *self.link.socket.write() = watched.map(Descriptor::new);
+        self.attachment.share_lease(has_same_clock);
+        if !has_same_clock && !self.link.is_alone {
+            warn!("current reads ask the owner each time, as it is in another time namespace");
+        }
+        let freshness = self.freshness.unwrap_or(Freshness::of_number(offer.freshness));
+        self.recency.govern(self.attachment.database(), freshness);
+        self.lease_due_at = asked_at;
         self.line = Some(line);
         self.due_at = asked_at;
         self.desk.announce(|state| {
@@ -292,6 +321,12 @@ impl Tether {
                 line.send(FromGuest::Ping(millis(now - self.start)).encode())?;
             }
         }
+        if now >= self.lease_due_at && self.attachment.database().take_wish_for_lease() {
+            self.lease_due_at = now + PING / 2;
+            if line.unsent_bytes() <= 1 << 10 {
+                line.send(FromGuest::WantsLease.encode())?;
+            }
+        }
         // Before the questions: a new subscriber asks one, to know that its wish has arrived.
         if let Some(wish) = self.attachment.wish() {
             line.send(FromGuest::Wish(wish.into()).encode())?;
@@ -355,6 +390,7 @@ impl Tether {
     }
 
     fn lose(&mut self, why: &io::Error, mut line: Line, is_read_out: bool) {
+        self.end_current_reads();
         // Closing is not enough, since the socket has a second descriptor.
         let _ = self.sockets.unwatch(&mut line);
         info!(name = self.link.name, %why, "the worker lost its owner, and waits for its return");
@@ -366,6 +402,11 @@ impl Tether {
         self.pieces.clear();
         self.due_at = Instant::now() + PAUSE;
         self.questions.lost(line.written_bytes(), is_read_out);
+    }
+
+    fn end_current_reads(&self) {
+        self.attachment.share_lease(false);
+        self.link.socket.write().take();
     }
 
     /// True if it has found one.
@@ -391,6 +432,7 @@ impl Tether {
 impl Drop for Tether {
     fn drop(&mut self) {
         const WHY: &str = "the worker is attached no longer";
+        self.end_current_reads();
         if let Some(mut line) = self.line.take() {
             if self.desk.state().is_leaving {
                 // If it is lost, the owner sees that this worker has unmapped its memory.

@@ -396,7 +396,7 @@ impl Member {
             return;
         }
         node.counters.images_installed += 1;
-        let ImageHead { last_term, config, stopped, roster, time_ms, lineage, .. } = head;
+        let ImageHead { last_term, config, stopped, roster, time_ms, lineage, holders, .. } = head;
         node.logged_time_ms = time_ms;
         node.lineage = lineage;
         self.applied_entry = last;
@@ -409,6 +409,7 @@ impl Member {
         // still waits asks again.
         self.joiners.clear();
         self.adopt_roster(node, roster);
+        self.adopt_holders(node, holders);
         self.note_end();
         self.drive(node, CoreInput::InstallImage { last, last_term, config });
         self.transfers.installed_with = node.persisting;

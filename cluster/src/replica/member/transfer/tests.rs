@@ -40,6 +40,7 @@ fn sending(applier: &Applier) -> Sending {
     let identity = Identity::new(0, 1);
     let members = vec![ConfigMember { identity, rank: 1 }];
     let head = ImageHead {
+        holders: Default::default(),
         last_term: Term(1),
         config: Config { current: members.clone(), next: None },
         genesis: Genesis { cluster_id: 1, members, addresses: vec!["a:1".into()], dictionary: 3 },

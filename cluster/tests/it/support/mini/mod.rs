@@ -400,6 +400,7 @@ impl Mini {
                 Output::Work(job) => assert!(this.job.replace(job).is_none(), "two jobs"),
                 Output::Prepare(preparation) => this.prepare(Some(preparation)),
                 Output::EndPreparation => this.prepare(None),
+                Output::Lease { until } => this.lease_until = until,
                 Output::Through { id } => this.through.push(id),
                 Output::Settled { id, committed } => {
                     let before = this.settled.insert(id, committed);

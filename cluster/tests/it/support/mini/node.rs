@@ -77,6 +77,8 @@ pub struct MiniNode {
     pub settled: BTreeMap<TransactionId, Option<Index>>,
     /// The results of fresh reads, by token.
     pub fresh: BTreeMap<u64, Result<Index, FreshError>>,
+    /// The end of its read lease, as readers were told.
+    pub lease_until: u64,
     pub events: Vec<ClusterEvent>,
     /// The node asked for all its links to be made anew, which the test has to do.
     pub wants_links: bool,
@@ -163,6 +165,7 @@ impl MiniNode {
             through: Vec::new(),
             settled: BTreeMap::new(),
             fresh: BTreeMap::new(),
+            lease_until: 0,
             events: Vec::new(),
             wants_links: false,
             provenance: Provenance::default(),

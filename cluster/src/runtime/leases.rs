@@ -1,0 +1,55 @@
+//! Read leases between the replica and the threads of its node: readers learn of the lease, the
+//! replica learns of the readers, and a thread that reports a commit waits for the other holders.
+
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use quorate_consensus::Ticks;
+use quorate_engine::Index;
+
+use super::command::Command;
+use super::{Runtime, Shared};
+use crate::replica::LEASE_WAIT_MS;
+use crate::slot::Slot;
+
+impl Runtime {
+    /// Passes on the wish of readers who have found a lease, and so have sent no command.
+    pub(super) fn note_current_readers(&mut self, now: Ticks) {
+        if self.applier.database().take_wish_for_lease() && self.finished.is_none() {
+            self.replica.want_lease(now);
+        }
+    }
+
+    pub(super) fn show_lease(&self, until: Ticks) {
+        let deadline_ns = if until == 0 { 0 } else { self.start_ns + until * 1_000_000 };
+        self.applier.database().show_lease(deadline_ns);
+    }
+
+    pub(super) fn show_acknowledged(&self) {
+        let index = self.replica.acknowledged().0;
+        if self.shared.acknowledged.load(Ordering::Relaxed) < index {
+            self.shared.acknowledged.fetch_max(index, Ordering::Release);
+        }
+    }
+}
+
+impl Shared {
+    /// Blocks until every read lease shows the commit at `index`, which is visible here. That takes
+    /// [`LEASE_WAIT_MS`] at most.
+    pub(crate) fn await_leases(&self, index: Index) {
+        if index.0 <= self.acknowledged.load(Ordering::Acquire) {
+            return;
+        }
+        let end = Instant::now() + Duration::from_millis(LEASE_WAIT_MS);
+        let slot = Slot::new();
+        self.tell_listener(Command::Acknowledge(index, slot.clone()));
+        let left = || end.saturating_duration_since(Instant::now());
+        while !left().is_zero() {
+            // Without the replica's word the leases are waited out; nothing fills the slot again.
+            if slot.wait_for(left()).is_some_and(|answer| answer.is_ok()) {
+                return;
+            }
+        }
+        self.acknowledged.fetch_max(index.0, Ordering::Release);
+    }
+}
