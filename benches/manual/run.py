@@ -37,6 +37,13 @@ STEPS = {
     "scale": "bench cluster scale --clients 64 --turn-ms 500",
     "leader": "bench leader",
     "fresh": "bench fresh",
+    "mixed": "bench cluster apart 1 --only quorate,quorate-current,etcd --workload mixed"
+    " --clients 64 --rounds 5 --turn-ms 500",
+    **{
+        step: f"bench cluster{apart} --only quorate,quorate-current --workload write"
+        " --clients 1,64 --rounds 7 --turn-ms 400"
+        for step, apart in (("leases", ""), ("leases-apart", " apart 1"))
+    },
     "calls": "bench calls",
     "contention": "bench contention",
     "python": "python bench",

@@ -13,6 +13,7 @@ NAMES = {
     "quorate": "Quorate",
     "quorate-one": "Quorate, tree only",
     "quorate-clustered": "Quorate, clustered",
+    "quorate-current": "Quorate, with leases",
     "quorate-async": "Quorate, pipelined",
     "quorate-tls": "Quorate, TLS",
     "lmdb": "LMDB",
@@ -159,7 +160,32 @@ def leader(result: Result) -> Tables:
 
 
 def fresh(result: Result) -> Tables:
-    yield _columns(result.rows(), workload="beginning a read", median="p50 µs", p99_us="p99 µs")
+    table = [["nanoseconds", "local", "current", "current ÷ local", "linearizable"]]
+    for place in _values(result, "workload"):
+        local, current, linearizable = result.rows(workload=place)
+        ratio = _ratio(current, local)
+        table.append([place, local["median"], current["median"], ratio, linearizable["median"]])
+    yield table
+
+
+def mixed(result: Result) -> Tables:
+    rows = _named(result.rows(at="spread"))
+    ours = rows["Quorate, with leases"]
+    lines = [[name, _spread(row), _ratio(ours, row)] for name, row in rows.items()]
+    yield [["system", "operations a second", "with leases ÷ it"], *lines]
+
+
+def leases(*results: Result) -> Tables:
+    table = [["commits a second", "clients", "without leases", "all nodes hold one", "ratio"]]
+    for result in results:
+        between = "1 ms apart" if "apart" in result.command else "on one machine"
+        for plain in result.rows(contender="quorate"):
+            clients, at = plain["threads"], plain["at"]
+            [held] = result.rows(contender="quorate-current", threads=clients, at=at)
+            place = {"leader": "at the leader", "follower": "at a follower"}.get(at, "on all nodes")
+            rates = [_spread(plain), _spread(held), _ratio(held, plain)]
+            table.append([between, f"{clients}, {place}", *rates])
+    yield table
 
 
 def calls(result: Result) -> Tables:

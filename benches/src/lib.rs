@@ -48,7 +48,7 @@ enum Command {
     Large,
     /// SQL beside SQLite on its own table.
     Sql(sql::Arguments),
-    /// Local and linearizable reads at three nodes.
+    /// Local, current and linearizable reads at three nodes and in a worker.
     Fresh(Length),
     /// Three clients that add to one record.
     Contention(Length),

@@ -244,7 +244,7 @@ impl Client for Connection {
                 let (found, revision) = self.read(records[0], false)?;
                 self.write_all(&records[..1], &successor(&found), Some(revision))
             }
-            Workload::ReadLinearizable => self.read(records[0], false).map(drop),
+            Workload::ReadLinearizable | Workload::Mixed => self.read(records[0], false).map(drop),
             Workload::ReadLocal => self.read(records[0], true).map(drop),
         }
     }

@@ -128,7 +128,7 @@ impl Cluster for Galera {
     fn drive(&mut self, job: &Job, meter: &mut dyn Meter) -> Result<Load, AnyError> {
         drive_nodes(job, meter, |node| {
             let mut client = Connection::open(self.servers.addresses[node])?;
-            if job.workload == Workload::ReadLinearizable {
+            if matches!(job.workload, Workload::ReadLinearizable | Workload::Mixed) {
                 client.run("SET SESSION wsrep_sync_wait=1")?;
             }
             Ok(Box::new(client))
@@ -235,7 +235,9 @@ impl Client for Connection {
                 self.write(records[0], &successor(&found))?;
                 self.run("COMMIT").map(drop)
             }
-            Workload::ReadLinearizable | Workload::ReadLocal => self.read(records[0], "").map(drop),
+            Workload::ReadLinearizable | Workload::ReadLocal | Workload::Mixed => {
+                self.read(records[0], "").map(drop)
+            }
         }
     }
 }

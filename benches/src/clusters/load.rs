@@ -116,7 +116,7 @@ pub(crate) fn drive<'w>(
             for (at, record) in (stamp * records.len() as u64..).zip(records.iter_mut()) {
                 *record = first + at * STRIDE % records_each;
             }
-            client.perform(workload, records, &value(now_ns + stamp))
+            client.perform(workload.operation(number + stamp), records, &value(now_ns + stamp))
         };
         let begun = connect(number).and_then(|mut client| {
             perform(&mut *client, 0)?;

@@ -37,12 +37,23 @@ pub(crate) enum Workload {
     ReadLinearizable,
     /// Reads a record from the local state of the client's node.
     ReadLocal,
+    /// Nineteen reads that see every acknowledged write, and then a write.
+    Mixed,
 }
 
 impl Workload {
     /// Its name, in files and on command lines.
     pub(crate) fn name(self) -> String {
         clap::ValueEnum::to_possible_value(&self).expect("none is hidden").get_name().to_owned()
+    }
+
+    /// The workload of a client's operation with this number.
+    pub(crate) fn operation(self, number: u64) -> Self {
+        match self {
+            Self::Mixed if number.is_multiple_of(20) => Self::Write,
+            Self::Mixed => Self::ReadLinearizable,
+            other => other,
+        }
     }
 
     /// How many records one operation touches.
@@ -85,6 +96,11 @@ pub(crate) trait Cluster {
     /// True if the cluster supports the workload.
     fn can(&self, _workload: Workload) -> bool {
         true
+    }
+
+    /// A line for the end of the output.
+    fn remark(&mut self) -> Result<Option<String>, AnyError> {
+        Ok(None)
     }
 
     /// Lets clients work. The meter runs while all of them do.

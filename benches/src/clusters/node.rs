@@ -4,7 +4,9 @@
 use std::collections::VecDeque;
 use std::hint::black_box;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 use quorate::{
@@ -25,6 +27,12 @@ pub(crate) const BLOCKING: &str = "blocking";
 /// The kind of clients that have many commits under way.
 pub(crate) const PIPELINED: &str = "pipelined";
 
+/// The kind of clients that wait for each commit, and read under leases.
+pub(crate) const CURRENT: &str = "current";
+
+/// The time between two reads of the thread that keeps a node's lease.
+const PROBE_PAUSE: Duration = Duration::from_millis(5);
+
 /// How long a cluster may take to form, ms.
 const FORM_MS: u64 = 60_000;
 
@@ -35,13 +43,15 @@ const UNDER_WAY: usize = 64;
 pub(crate) struct Blocking {
     connection: Connection,
     by_key: Lookup,
+    /// How it reads every acknowledged write.
+    freshness: Freshness,
 }
 
 impl Blocking {
     /// Connects to a database with the bench's records.
     pub(crate) fn connect(database: &Database) -> Result<Blocking, AnyError> {
         let by_key = database.lookup("Record", "by_key")?;
-        Ok(Blocking { connection: database.connect()?, by_key })
+        Ok(Blocking { connection: database.connect()?, by_key, freshness: Freshness::Linearizable })
     }
 
     fn read(&mut self, record: u64, freshness: Freshness) -> Result<(), AnyError> {
@@ -75,10 +85,10 @@ impl Client for Blocking {
         value: &[u8; VALUE_BYTES],
     ) -> Result<(), AnyError> {
         match workload {
-            Workload::ReadLinearizable => self.read(records[0], Freshness::Linearizable),
+            Workload::ReadLinearizable => self.read(records[0], self.freshness),
             Workload::ReadLocal => self.read(records[0], Freshness::Local),
             _ => {
-                let Blocking { connection, by_key } = self;
+                let Blocking { connection, by_key, .. } = self;
                 let write = |tx: &Transaction<'_>| write(tx, by_key, workload, records, value);
                 Ok(connection.transact(Isolation::Snapshot, write)?)
             }
@@ -116,7 +126,7 @@ impl Client for Pipelined {
             self.wait_for_oldest()?;
         }
         let begun = Instant::now();
-        let Blocking { connection, by_key } = &mut self.client;
+        let Blocking { connection, by_key, .. } = &mut self.client;
         let tx = connection.begin(Access::ReadWrite, Isolation::Snapshot)?;
         write(&tx, by_key, workload, records, value)?;
         self.under_way.push_back((begun, tx.commit_async(CommitOptions::default())?));
@@ -179,19 +189,45 @@ pub(crate) struct Arguments {
     /// The node's certificate, its key and the CA's certificate.
     #[arg(long, num_args = 3)]
     tls: Option<Vec<PathBuf>>,
+    /// Keep a read lease.
+    #[arg(long)]
+    current: bool,
+}
+
+/// The current reads of [`probe`] since its first lease, and those that had to ask the leader.
+static PROBES: AtomicU64 = AtomicU64::new(0);
+static MISSES: AtomicU64 = AtomicU64::new(0);
+
+/// Keeps the node's lease until the process ends.
+fn probe(connection: &Connection) {
+    loop {
+        let has_lease = connection.has_lease();
+        if has_lease || PROBES.load(Ordering::Relaxed) > 0 {
+            PROBES.fetch_add(1, Ordering::Relaxed);
+            MISSES.fetch_add(u64::from(!has_lease), Ordering::Relaxed);
+        }
+        thread::sleep(PROBE_PAUSE);
+    }
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), AnyError> {
     end_with_parent()?;
-    let Arguments { node, addresses, folder, checkpoint_bytes, tls } = arguments;
+    let Arguments { node, addresses, folder, checkpoint_bytes, tls, current } = arguments;
     let disk = folder.as_deref().zip(*checkpoint_bytes);
     let tls = tls.as_ref().map(|files| TlsParams::new(&files[0], &files[1], &files[2]));
     let database = open_with(disk, Some((*node, addresses)), tls)?;
     let listener = database.spawn_listener()?;
+    if *current {
+        let connection = database.connect()?;
+        thread::spawn(move || probe(&connection));
+    }
     obey(
         |order, meter| {
             let connect = |_| {
-                let client = Blocking::connect(&database)?;
+                let mut client = Blocking::connect(&database)?;
+                if order.kind == CURRENT {
+                    client.freshness = Freshness::Current;
+                }
                 if order.kind != PIPELINED {
                     return Ok(Box::new(client) as Box<dyn Client>);
                 }
@@ -205,6 +241,10 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), AnyError> {
                 let leader = database.cluster_status().and_then(|status| status.leader);
                 Ok(leader.map_or_else(String::new, |leader| leader.0.to_string()))
             }
+            ["probes"] => {
+                let [misses, all] = [&MISSES, &PROBES].map(|count| count.load(Ordering::Relaxed));
+                Ok(format!("{misses} of {all}"))
+            }
             ["load", records] => {
                 load(&database, records.parse()?)?;
                 Ok(String::new())
@@ -213,6 +253,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), AnyError> {
         },
     )?;
     drop(database);
-    listener.join()?;
+    if !*current {
+        listener.join()?; // else the probe keeps the node open
+    }
     Ok(())
 }

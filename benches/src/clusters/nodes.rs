@@ -7,7 +7,7 @@ use quorate_kit::certificates::Ca;
 use quorate_kit::process::Process;
 
 use super::load::{Load, Meter, RECORDS};
-use super::node::{BLOCKING, PIPELINED};
+use super::node::{BLOCKING, CURRENT, PIPELINED};
 use super::orders::{PATIENCE, drive_processes, internal};
 use super::place::node_addresses;
 use super::{Cluster, Job, Workload};
@@ -19,6 +19,8 @@ pub(crate) enum Setup<'f> {
     Memory,
     /// In memory, with clients that have many commits under way.
     Pipelined,
+    /// In memory, with read leases on all nodes.
+    Current,
     /// In memory, with TLS between the nodes.
     Tls,
     /// In this folder, with this many bytes of log between two checkpoints.
@@ -53,6 +55,7 @@ impl Nodes {
         let (name, kind) = match setup {
             Setup::Memory | Setup::Disk(..) => ("quorate", BLOCKING),
             Setup::Pipelined => ("quorate-async", PIPELINED),
+            Setup::Current => ("quorate-current", CURRENT),
             Setup::Tls => ("quorate-tls", BLOCKING),
         };
         let ca = (setup == Setup::Tls).then(Ca::new);
@@ -60,6 +63,7 @@ impl Nodes {
         let start = |node: usize| {
             let mut command = internal("internal-node")?;
             command.args([node.to_string(), addresses.join(",")]);
+            command.args((setup == Setup::Current).then_some("--current"));
             if let Some(tls) = ca.as_ref().map(|ca| ca.node(node as u32)) {
                 command.arg("--tls").args([tls.cert_file_pem, tls.pkey_file_pem, tls.ca_file_pem]);
             }
@@ -80,8 +84,17 @@ impl Cluster for Nodes {
     }
 
     fn can(&self, workload: Workload) -> bool {
-        let is_read = matches!(workload, Workload::ReadLinearizable | Workload::ReadLocal);
-        self.kind != PIPELINED || !is_read
+        self.kind != PIPELINED
+            || matches!(workload, Workload::Write | Workload::Txn10 | Workload::Rmw)
+    }
+
+    fn remark(&mut self) -> Result<Option<String>, AnyError> {
+        if self.kind != CURRENT {
+            return Ok(None);
+        }
+        let counts = self.nodes.iter_mut().map(|node| node.ask("probes", PATIENCE));
+        let counts = counts.collect::<Result<Vec<_>, _>>()?.join(", ");
+        Ok(Some(format!("current reads that found no lease, by node: {counts}")))
     }
 
     fn leader(&mut self) -> Result<usize, AnyError> {

@@ -258,7 +258,7 @@ impl Client for Connection {
                 let found = self.read(records[0], true)?;
                 self.replace(records[0], &found)
             }
-            Workload::ReadLinearizable | Workload::ReadLocal => {
+            Workload::ReadLinearizable | Workload::ReadLocal | Workload::Mixed => {
                 self.read(records[0], false).map(drop)
             }
         }

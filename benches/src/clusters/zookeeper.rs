@@ -182,7 +182,7 @@ impl Client for Connection {
                 let (found, version) = self.read(records[0], true)?;
                 self.change(&Request::set(&path(records[0]), &successor(&found), version)).map(drop)
             }
-            Workload::ReadLinearizable => self.read(records[0], false).map(drop),
+            Workload::ReadLinearizable | Workload::Mixed => self.read(records[0], false).map(drop),
             Workload::ReadLocal => self.read(records[0], true).map(drop),
         }
     }

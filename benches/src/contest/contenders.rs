@@ -13,8 +13,9 @@ use crate::clusters::zookeeper::ZooKeeper;
 use crate::clusters::{Cluster, NODES};
 
 /// All contenders, in the order of the tables.
-pub(crate) const NAMES: [&str; 8] = [
+pub(crate) const NAMES: [&str; 9] = [
     "quorate",
+    "quorate-current",
     "quorate-async",
     "quorate-tls",
     "bare-loop",
@@ -28,6 +29,7 @@ pub(crate) const NAMES: [&str; 8] = [
 pub(crate) fn start(name: &str, folder: &Path) -> Result<Option<Box<dyn Cluster>>, AnyError> {
     let started: Option<Box<dyn Cluster>> = match name {
         "quorate" => Some(Box::new(Nodes::start(NODES, Setup::Memory)?)),
+        "quorate-current" => Some(Box::new(Nodes::start(NODES, Setup::Current)?)),
         "quorate-async" => Some(Box::new(Nodes::start(NODES, Setup::Pipelined)?)),
         "quorate-tls" => Some(Box::new(Nodes::start(NODES, Setup::Tls)?)),
         "bare-loop" => Some(Box::new(Bare::start()?)),

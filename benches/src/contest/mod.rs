@@ -123,6 +123,11 @@ fn compare_contenders(plan: &Plan, names: &[String]) -> Result<Vec<Row>, AnyErro
             "{name}: {loaded:.0} MB a node with the data, {worked:.0} after the clients' work"
         );
     }
+    for cluster in &mut clusters {
+        if let Some(remark) = cluster.remark()? {
+            println!("{}: {remark}", cluster.name());
+        }
+    }
     Ok(rows)
 }
 

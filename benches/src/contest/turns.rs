@@ -86,7 +86,8 @@ fn cases(
         if !cluster.can(workload) {
             continue;
         }
-        let is_ours = cluster.name() == "quorate" && cluster.processes().len() > 1;
+        let is_ours = matches!(cluster.name(), "quorate" | "quorate-current")
+            && cluster.processes().len() > 1;
         let froms: &[From] = match (is_ours && plan.moves_clients, clients) {
             (true, 1) => &[From::Leader, From::Follower],
             (true, _) => &[From::Spread, From::Leader, From::Follower],
