@@ -33,6 +33,7 @@ mod impostors;
 mod keeping;
 mod keys;
 mod knobs;
+mod leases;
 mod local_classes;
 mod long_work;
 mod losers;

@@ -1,6 +1,7 @@
 //! Attached workers, with each kind of owner. Here both are in one process, and the worker maps the
 //! memory a second time; `deaths` has real processes.
 
+mod current;
 mod damaged;
 mod deaths;
 mod exdb;

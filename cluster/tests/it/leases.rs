@@ -1,0 +1,370 @@
+//! Read leases, attacked where a current read could be stale: replicas in one thread, with the test
+//! controlling the network. After every millisecond, each lease that lasts must show every commit
+//! that was reported.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::support::mini::{Machine, Mini, has_entries, others, ready, settings};
+use quorate_cluster::replica::{
+    Input, LEASE_MS, LEASE_WAIT_MS, LeaseMessage, PeerMessage, ReplicaSettings,
+};
+use quorate_cluster::{AdminAnswer, AdminRequest};
+use quorate_consensus::{Identity, NodeId};
+use quorate_engine::{Acknowledge, CommitError, CommitOptions, Index, Outcome, TransactionId};
+
+type Tweak = fn(&mut ReplicaSettings);
+
+/// Three nodes, of which some have current readers.
+struct Scene {
+    mini: Mini,
+    readers: Vec<usize>,
+    /// The lease and the visible log index of a dead process, which its workers still read.
+    dead: Option<(u64, Index)>,
+    is_stale: bool,
+}
+
+impl Scene {
+    /// Also returns the leader, and then its followers.
+    fn start(tweak: Tweak) -> (Self, [usize; 3]) {
+        Self::of(Mini::start_with(&[1, 1, 1], tweak))
+    }
+
+    fn of(mut mini: Mini) -> (Self, [usize; 3]) {
+        mini.run(1_000);
+        let leader = mini.leader().unwrap();
+        let [first, second] = others(leader);
+        (Self { mini, readers: Vec::new(), dead: None, is_stale: false }, [leader, first, second])
+    }
+
+    fn has_lease(&self, node: usize) -> bool {
+        self.mini.nodes[node].lease_until > self.mini.now()
+    }
+
+    fn read_at(&mut self, nodes: &[usize]) {
+        self.readers = nodes.to_vec();
+        self.pass_until(|scene| nodes.iter().all(|node| scene.has_lease(*node)));
+    }
+
+    fn pass(&mut self, ms: u64) {
+        for _ in 0..ms {
+            let now = self.mini.now();
+            self.readers.iter().for_each(|node| self.mini.nodes[*node].replica.want_lease(now));
+            self.mini.run(1);
+            let reported = self.reported();
+            let living = self.mini.nodes.iter();
+            let living = living.map(|node| (node.lease_until, node.database.visible_index()));
+            let is_stale = |(until, visible)| until > self.mini.now() && visible < reported;
+            self.is_stale |= living.chain(self.dead).any(is_stale);
+        }
+    }
+
+    /// Returns how long that took.
+    fn pass_until(&mut self, is_so: impl Fn(&Self) -> bool) -> u64 {
+        let start = self.mini.now();
+        while !is_so(self) {
+            assert!(self.mini.now() < start + 10_000, "in vain");
+            self.pass(1);
+        }
+        self.mini.now() - start
+    }
+
+    fn reported(&self) -> Index {
+        let mut all = Vec::new();
+        for node in &self.mini.nodes {
+            all.extend(node.completed.values().filter_map(|result| match result {
+                Ok(done) => Some(done.index),
+                Err(CommitError::NotEverywhere { index, .. }) => Some(*index),
+                Err(_) => None,
+            }));
+            all.extend(node.called.values().flatten().map(|result| result.index));
+            all.extend(node.outcomes.values().flatten().filter_map(|outcome| match outcome {
+                Outcome::Committed(index) => Some(*index),
+                _ => None,
+            }));
+        }
+        all.into_iter().max().unwrap_or_default()
+    }
+
+    fn submit(&mut self, node: usize, options: CommitOptions) -> TransactionId {
+        let name = format!("at {}", self.mini.now());
+        self.mini.submit_with(node, &name, options)
+    }
+
+    /// Returns how long the commit took.
+    fn commit(&mut self, node: usize) -> u64 {
+        let id = self.submit(node, CommitOptions::default());
+        let took = self.pass_until(|scene| scene.mini.nodes[node].completed.contains_key(&id));
+        assert!(self.mini.nodes[node].completed[&id].is_ok());
+        self.pass(1);
+        took
+    }
+
+    /// Its links look whole, and carry nothing.
+    fn silence(&mut self, node: usize) {
+        self.mini.hold(move |from, to, _| from == node || to == node);
+    }
+
+    fn cut_off(&mut self, node: usize) {
+        others(node).into_iter().for_each(|other| self.mini.cut(node, other));
+    }
+}
+
+fn is_renewal(message: &PeerMessage) -> bool {
+    matches!(message, PeerMessage::Lease(LeaseMessage::Renewed { .. }))
+}
+
+fn silent_holder(tweak: Tweak) -> Scene {
+    let (mut scene, [_, holder, other]) = Scene::start(tweak);
+    scene.read_at(&[holder]);
+    scene.silence(holder);
+    assert!(scene.commit(other) <= LEASE_WAIT_MS + 1);
+    scene
+}
+
+fn outcome_of_a_commit_that_ran_out_of_time(tweak: Tweak) -> Scene {
+    let (mut scene, [leader, holder, other]) = Scene::start(tweak);
+    scene.read_at(&[holder]);
+    scene.silence(holder);
+    let id = scene.submit(other, CommitOptions::default().limit(Duration::from_millis(50)));
+    scene.pass(51);
+    assert_eq!(scene.mini.nodes[other].completed[&id], Err(CommitError::InDoubt(id)));
+    let index = scene.mini.nodes[other].settled[&id].unwrap();
+    assert!(scene.mini.nodes[other].replica.acknowledged() < index);
+    let question = scene.mini.ask_outcome(leader, id, 5_000);
+    scene.pass(LEASE_WAIT_MS);
+    assert_eq!(scene.mini.nodes[leader].outcomes[&question], Ok(Outcome::Committed(index)));
+    scene
+}
+
+/// The holder gets no entries, and an answer to its renewal only after `late_ms`.
+fn late_renewal(tweak: Tweak, late_ms: u64) -> Scene {
+    let (mut scene, [leader, holder, _]) = Scene::start(tweak);
+    scene.read_at(&[holder]);
+    scene.mini.hold(move |_, to, it| to == holder && (is_renewal(it) || has_entries(it)));
+    scene.pass(LEASE_MS / 3);
+    scene.submit(leader, CommitOptions::default());
+    scene.pass(late_ms);
+    scene.mini.hold(move |_, to, message| to == holder && has_entries(message));
+    scene.pass(2 * LEASE_WAIT_MS);
+    assert!(!scene.has_lease(holder) && scene.reported() > Index(0));
+    scene
+}
+
+fn released_lease(tweak: Tweak) -> Scene {
+    let (mut scene, [leader, holder, other]) = Scene::start(tweak);
+    scene.read_at(&[leader, holder]);
+    scene.readers.clear();
+    for node in [leader, holder] {
+        scene.mini.nodes[node].replica.release_lease();
+    }
+    scene.pass(1);
+    scene.cut_off(leader);
+    assert!(scene.commit(other) < 100, "only the election is waited for");
+    scene
+}
+
+fn leader_with_a_lease_is_cut_off(tweak: Tweak) -> Scene {
+    let (mut scene, [leader, first, _]) = Scene::start(tweak);
+    scene.read_at(&[leader]);
+    scene.cut_off(leader);
+    assert!(scene.commit(first) <= LEASE_WAIT_MS + 20);
+    scene
+}
+
+fn holder_restarts_at_once(tweak: Tweak) -> Scene {
+    let disks: [Machine; 3] = Default::default();
+    let mut mini = Mini::open_with(&[1, 1, 1], &disks, true, tweak);
+    mini.link_all();
+    mini.commit_when_ready("before");
+    let (mut scene, [_, holder, _]) = Scene::of(mini);
+    scene.read_at(&[holder]);
+    let old = &mut scene.mini.nodes[holder];
+    scene.dead = Some((old.lease_until, old.database.visible_index()));
+    old.storage = None;
+    scene.mini.reboot(settings(holder as u32, &[1, 1, 1]), disks[holder].open(true, 1));
+    others(holder).into_iter().for_each(|other| scene.mini.link(holder, other));
+    scene.pass_until(|scene| ready(&scene.mini, holder));
+    assert!(scene.commit(holder) <= LEASE_WAIT_MS);
+    scene.read_at(&[holder]);
+    scene
+}
+
+fn newcomer_commits(tweak: Tweak) -> Scene {
+    let (mut scene, [_, holder, newcomer]) = Scene::start(tweak);
+    scene.read_at(&[holder]);
+    let mut anew = settings(newcomer as u32, &[1, 1, 1]);
+    anew.identity = Identity::new(newcomer as u32, 1 << 70);
+    tweak(&mut anew);
+    scene.mini.boot(anew);
+    others(newcomer).into_iter().for_each(|other| scene.mini.link(newcomer, other));
+    scene.pass_until(|scene| ready(&scene.mini, newcomer));
+    assert!(scene.has_lease(holder), "the lease outlasts a change of members");
+    scene.silence(holder);
+    scene.commit(newcomer);
+    scene
+}
+
+fn recovery_by_a_node_that_missed_the_grant(tweak: Tweak) -> Scene {
+    let (mut scene, [leader, holder, survivor]) = Scene::start(tweak);
+    scene.cut_off(survivor);
+    scene.read_at(&[holder]);
+    scene.mini.cut(leader, holder);
+    let answer = scene.mini.operate_now(survivor, AdminRequest::Recover);
+    assert!(matches!(answer, AdminAnswer::Recovered(_)));
+    assert!(scene.commit(survivor) <= LEASE_WAIT_MS + 20);
+    scene
+}
+
+#[test]
+fn no_lease_lasts_without_a_reported_commit() {
+    let sound: Tweak = |_| {};
+    assert!(!silent_holder(sound).is_stale);
+    assert!(!outcome_of_a_commit_that_ran_out_of_time(sound).is_stale);
+    assert!(!late_renewal(sound, 200).is_stale);
+    assert!(!late_renewal(sound, 600).is_stale);
+    assert!(!released_lease(sound).is_stale);
+    assert!(!leader_with_a_lease_is_cut_off(sound).is_stale);
+    assert!(!holder_restarts_at_once(sound).is_stale);
+    assert!(!newcomer_commits(sound).is_stale);
+    assert!(!recovery_by_a_node_that_missed_the_grant(sound).is_stale);
+}
+
+#[cfg(feature = "planted-bugs")]
+#[test]
+fn each_planted_bug_in_the_rules_gives_a_stale_read() {
+    use quorate_cluster::replica::ReplicaBug::*;
+
+    assert!(silent_holder(|it| it.bug = Some(AnswerBeforeHolders)).is_stale);
+    assert!(silent_holder(|it| it.bug = Some(AnswerWaitsTooShort)).is_stale);
+    assert!(silent_holder(|it| it.bug = Some(RenewalNotNoted)).is_stale);
+    assert!(outcome_of_a_commit_that_ran_out_of_time(|it| it.bug = Some(OutcomeNotHeld)).is_stale);
+    assert!(late_renewal(|it| it.bug = Some(LeaseBeforeApplied), 200).is_stale);
+    assert!(late_renewal(|it| it.bug = Some(LeaseFromAnswer), 600).is_stale);
+    assert!(released_lease(|it| it.bug = Some(ReleasedLeaseUsed)).is_stale);
+    assert!(leader_with_a_lease_is_cut_off(|it| it.bug = Some(NewLeaderIgnoresLeases)).is_stale);
+    assert!(holder_restarts_at_once(|it| it.bug = Some(RestartedHolderCounts)).is_stale);
+    assert!(newcomer_commits(|it| it.bug = Some(HoldersLostInImage)).is_stale);
+    let recovery = recovery_by_a_node_that_missed_the_grant;
+    assert!(recovery(|it| it.bug = Some(RecoveryIgnoresLeases)).is_stale);
+}
+
+#[test]
+fn leases_last_beside_commits_a_hand_over_and_a_broken_link_between_followers() {
+    let (mut scene, [leader, first, second]) = Scene::start(|_| {});
+    scene.read_at(&[0, 1, 2]);
+    let granted = scene.mini.nodes[leader].database.visible_index();
+    scene.mini.operate(leader, AdminRequest::TransferLeadership { to: NodeId(first as u32) });
+    scene.pass_until(|scene| scene.mini.leader() == Some(first));
+    scene.mini.cut(leader, second);
+    for round in 0..400 {
+        assert!(scene.commit(round % 3) <= 1);
+        assert!((0..3).all(|node| scene.has_lease(node)), "in round {round}");
+    }
+    assert!(!scene.is_stale);
+    assert_eq!(scene.reported().0, granted.0 + 400, "renewals take no log index");
+}
+
+#[test]
+fn a_cluster_without_current_readers_sends_nothing_about_leases() {
+    let (mut scene, [leader, holder, other]) = Scene::start(|_| {});
+    scene.read_at(&[holder]);
+    scene.readers.clear();
+    assert!(scene.pass_until(|scene| !scene.has_lease(holder)) <= 3_001);
+    scene.pass(1);
+    assert_eq!(scene.mini.nodes[leader].database.visible_index(), Index(2), "a grant and its end");
+    scene.mini.hold(|_, _, message| {
+        assert!(!matches!(message, PeerMessage::Lease(_)), "{message:?}");
+        false
+    });
+    scene.cut_off(leader);
+    assert!(scene.commit(other) < 100);
+    scene.pass(1_000);
+}
+
+#[test]
+fn commits_wait_for_a_silent_holder_once() {
+    let mut scene = silent_holder(|_| {});
+    let leader = scene.mini.leader().unwrap();
+    assert!(scene.commit(leader) + scene.commit(others(leader)[1]) <= 2);
+}
+
+#[test]
+fn the_election_after_a_frozen_leader_counts_towards_the_wait_for_its_lease() {
+    let (mut scene, [leader, first, _]) = Scene::start(|_| {});
+    scene.read_at(&[0, 1, 2]);
+    scene.commit(first);
+    scene.silence(leader);
+    assert!(scene.commit(first) <= LEASE_WAIT_MS + 20);
+    assert!(scene.commit(first) <= 1 && !scene.is_stale);
+}
+
+#[test]
+fn a_commit_is_answered_although_the_quorum_is_lost_while_it_waits() {
+    let (mut scene, [leader, holder, other]) = Scene::start(|_| {});
+    scene.read_at(&[holder]);
+    scene.cut_off(holder);
+    scene.mini.nodes[leader].procedures.register("nothing", Arc::new(|_, _, _| Ok(Vec::new())));
+    let call = scene.mini.call(other, "nothing", b"");
+    let everywhere = CommitOptions::default().acknowledge(Acknowledge::AllLive);
+    let commits = [scene.submit(other, CommitOptions::default()), {
+        scene.pass(1);
+        scene.submit(other, everywhere)
+    }];
+    scene.pass(5);
+    scene.mini.cut(leader, other);
+    assert!(
+        scene.mini.nodes[other].completed.is_empty() && scene.mini.nodes[other].called.is_empty()
+    );
+    scene.pass(LEASE_WAIT_MS);
+    assert!(scene.mini.nodes[other].completed[&commits[0]].is_ok());
+    assert!(scene.mini.nodes[other].called[&call].is_ok());
+    assert_eq!(scene.mini.nodes[other].through, [commits[1]], "it waits for the live nodes next");
+    assert!(!scene.is_stale);
+}
+
+#[test]
+fn a_node_that_ends_leaves_its_held_commits_in_doubt() {
+    let (mut scene, [leader, holder, other]) = Scene::start(|_| {});
+    scene.read_at(&[holder]);
+    scene.silence(holder);
+    let id = scene.submit(other, CommitOptions::default());
+    scene.pass(5);
+    scene.mini.step(other, Input::TurnedAway { node: NodeId(leader as u32) });
+    assert_eq!(scene.mini.nodes[other].completed[&id], Err(CommitError::InDoubt(id)));
+}
+
+#[test]
+fn a_holder_that_keeps_commits_waiting_loses_its_lease_for_ever_longer() {
+    let (mut scene, [leader, slow, _]) = Scene::start(|_| {});
+    scene.read_at(&[slow]);
+    let (start, mut waited_ms) = (scene.mini.now(), 0);
+    while scene.mini.now() < start + 10_000 {
+        scene.mini.hold(move |_, to, message| to == slow && has_entries(message));
+        let id = scene.submit(leader, CommitOptions::default());
+        scene.pass(60);
+        waited_ms += 60 * u64::from(!scene.mini.nodes[leader].completed.contains_key(&id));
+        scene.mini.release();
+        scene.pass(1);
+    }
+    assert!((240..4_000).contains(&waited_ms), "commits waited for {waited_ms} ms of 10 000");
+    assert!(!scene.is_stale);
+}
+
+#[test]
+fn no_lease_is_granted_or_renewed_beside_an_older_release() {
+    let (mut scene, [leader, holder, older]) = Scene::start(|_| {});
+    let set_release = |scene: &mut Scene, knows_leases| {
+        scene.mini.nodes[leader].replica.note_leases(NodeId(older as u32), knows_leases);
+    };
+    set_release(&mut scene, false);
+    scene.cut_off(older); // it may come back as it was
+    scene.readers = vec![leader, holder];
+    scene.pass(2_000);
+    assert_eq!(scene.mini.nodes[leader].database.visible_index(), Index(0), "nothing is logged");
+    set_release(&mut scene, true);
+    scene.read_at(&[leader, holder]);
+    set_release(&mut scene, false);
+    scene.pass(LEASE_WAIT_MS + 20);
+    assert_eq!(scene.mini.nodes[leader].database.visible_index(), Index(4), "both have ended");
+}
