@@ -13,7 +13,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::thread;
 use std::time::Duration;
 
@@ -41,7 +41,6 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 const UNLIMITED: u64 = u64::MAX;
 
 /// Who can confirm that the data is current.
-#[derive(Clone)]
 pub(crate) enum Source {
     Node(Arc<Shared>),
     Guest(Arc<Desk>),
@@ -61,6 +60,7 @@ pub(crate) struct Recency {
     /// `watch.failure` is set.
     is_failing: AtomicBool,
     watch: Mutex<Watch>,
+    fork_depth: u32,
     itself: Weak<Self>,
 }
 
@@ -90,18 +90,6 @@ enum Asked {
     Index,
 }
 
-impl Source {
-    /// Starts a linearizable read, or a wait for a log index that is not visible yet.
-    pub(crate) fn ask(&self, freshness: Freshness, limit: Option<Duration>) -> Arc<FreshSlot> {
-        match (self, freshness) {
-            (Self::Node(shared), _) => shared.start_fresh(freshness, limit).unwrap_or_else(failed),
-            (Self::Worker(owner), Freshness::AtLeast(index)) => owner.desk.reach(index, limit),
-            (Self::Worker(owner), _) => owner.desk.fresh(freshness, limit),
-            (Self::Guest(desk), _) => desk.fresh(freshness, limit),
-        }
-    }
-}
-
 impl Recency {
     pub(crate) fn new(source: Source, max_age: Option<Duration>) -> Arc<Self> {
         Arc::new_cyclic(|itself| Self {
@@ -112,6 +100,7 @@ impl Recency {
             least_age_ns: AtomicU64::new(UNLIMITED),
             is_failing: AtomicBool::new(false),
             watch: Mutex::default(),
+            fork_depth: quorate_forks::depth(),
             itself: Weak::clone(itself),
         })
     }
@@ -138,7 +127,7 @@ impl Recency {
     #[inline]
     pub(crate) fn is_current(&self, connection: &Connection) -> bool {
         match &self.source {
-            Source::Worker(owner) if owner.is_alone => owner.is_alive(),
+            Source::Worker(owner) if owner.is_alone => connection.has_lease() && owner.is_alive(),
             Source::Node(_) | Source::Worker(_) => connection.has_lease(),
             Source::Guest(_) => false,
         }
@@ -156,7 +145,7 @@ impl Recency {
             Freshness::Local => None,
             Freshness::Current if self.is_current(connection) => None,
             Freshness::AtLeast(wanted) => self.reach(connection, wanted, limit),
-            _ => Some(self.source.ask(freshness, limit)),
+            _ => Some(self.ask(freshness, limit)),
         }
     }
 
@@ -171,7 +160,7 @@ impl Recency {
             Source::Worker(owner) if owner.is_alone => {
                 failed(FreshError::NotGivenOut { wanted, visible })
             }
-            source => source.ask(Freshness::AtLeast(wanted), limit),
+            _ => self.ask(Freshness::AtLeast(wanted), limit),
         })
     }
 
@@ -195,39 +184,64 @@ impl Recency {
         connection: &Connection,
         freshness: Freshness,
     ) -> Option<Confirmation> {
-        let now = lease_clock_ns();
-        let (slot, asked) = match freshness {
-            Freshness::Local => match self.failure() {
-                Some(why) => return Some(Confirmation::failed(too_old(self.max_age, &why).into())),
-                None => {
-                    (self.source.ask(Freshness::Linearizable, Some(CONFIRM_LIMIT)), Asked::Age(now))
-                }
-            },
+        match freshness {
+            Freshness::Local => self.confirm_age(),
             Freshness::AtLeast(wanted) => match self.reach(connection, wanted, None) {
-                Some(slot) => (slot, Asked::Index),
-                None => return self.confirm(connection, Freshness::Local),
+                Some(slot) => Some(self.awaiting(slot, Asked::Index)),
+                None => self.confirm_age(),
             },
-            _ => (self.source.ask(freshness, None), Asked::Current(now)),
-        };
-        Some(Confirmation { slot, asked: self.itself.upgrade().map(|own| (own, asked)) })
+            _ => {
+                let asked = Asked::Current(lease_clock_ns());
+                Some(self.awaiting(self.ask(freshness, None), asked))
+            }
+        }
     }
 
-    fn conclude(&self, asked: Asked, answer: Result<Index, FreshError>) -> Result<(), FreshError> {
+    fn confirm_age(&self) -> Option<Confirmation> {
+        if self.is_within(self.max_age) {
+            return None;
+        }
+        if let Some(why) = self.failure() {
+            return Some(Confirmation::failed(too_old(self.max_age, &why).into()));
+        }
+        let asked = Asked::Age(lease_clock_ns());
+        Some(self.awaiting(self.ask(Freshness::Linearizable, Some(CONFIRM_LIMIT)), asked))
+    }
+
+    fn awaiting(&self, slot: Arc<FreshSlot>, asked: Asked) -> Confirmation {
+        Confirmation { slot, asked: self.itself.upgrade().map(|own| (own, asked)) }
+    }
+
+    /// Returns the next wait, if there is one.
+    fn conclude(
+        &self,
+        asked: Asked,
+        answer: Result<Index, FreshError>,
+    ) -> Result<Option<Confirmation>, FreshError> {
         match (asked, answer) {
             (Asked::Current(at) | Asked::Age(at), Ok(_)) => {
                 self.confirmed(at);
-                Ok(())
+                Ok(None)
             }
-            (Asked::Index, Ok(_)) if self.is_within(self.max_age) => Ok(()),
-            (Asked::Index, Ok(_)) => {
-                let why = self.failure().unwrap_or(FreshError::NotListening);
-                Err(too_old(self.max_age, &why).into())
-            }
+            (Asked::Index, Ok(_)) => Ok(self.confirm_age()),
             (Asked::Age(_), Err(why)) => {
                 self.fail(&why);
                 Err(too_old(self.max_age, &why).into())
             }
             (Asked::Current(_) | Asked::Index, Err(error)) => Err(error),
+        }
+    }
+
+    /// Starts a linearizable read, or a wait for a log index that is not visible yet.
+    fn ask(&self, freshness: Freshness, limit: Option<Duration>) -> Arc<FreshSlot> {
+        if self.fork_depth != quorate_forks::depth() {
+            return failed(BeginError::Forked.into()); // no thread would ever answer
+        }
+        match (&self.source, freshness) {
+            (Source::Node(node), _) => node.start_fresh(freshness, limit).unwrap_or_else(failed),
+            (Source::Worker(owner), Freshness::AtLeast(index)) => owner.desk.reach(index, limit),
+            (Source::Worker(owner), _) => owner.desk.fresh(freshness, limit),
+            (Source::Guest(desk), _) => desk.fresh(freshness, limit),
         }
     }
 
@@ -258,7 +272,7 @@ impl Recency {
 
     fn ask_now(&self, freshness: Freshness, limit: Duration) -> Result<(), FreshError> {
         let at = lease_clock_ns();
-        self.source.ask(freshness, Some(limit)).wait().map(|_| self.confirmed(at))
+        self.ask(freshness, Some(limit)).wait().map(|_| self.confirmed(at))
     }
 
     #[inline]
@@ -372,13 +386,13 @@ impl Confirmation {
     ///
     /// [`FreshError`]; it may not.
     pub fn wait(self) -> Result<(), FreshError> {
-        self.conclude(self.slot.wait())
+        self.conclude(self.slot.wait())?.map_or(Ok(()), Self::wait)
     }
 
-    fn conclude(&self, answer: Result<Index, FreshError>) -> Result<(), FreshError> {
+    fn conclude(&self, answer: Result<Index, FreshError>) -> Result<Option<Self>, FreshError> {
         match &self.asked {
             Some((recency, asked)) => recency.conclude(*asked, answer),
-            None => answer.map(drop),
+            None => answer.map(|_| None),
         }
     }
 }
@@ -386,8 +400,11 @@ impl Confirmation {
 impl Future for Confirmation {
     type Output = Result<(), FreshError>;
 
-    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        self.slot.poll(context).map(|answer| self.conclude(answer))
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        while let Some(next) = self.conclude(ready!(self.slot.poll(context)))? {
+            *self = next;
+        }
+        Poll::Ready(Ok(()))
     }
 }
 

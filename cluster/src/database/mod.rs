@@ -233,8 +233,8 @@ impl Database {
         }
         if let Some(guest) = self.guest() {
             return match self.engine.known_outcome(id) {
-                known @ Outcome::Committed(_) => {
-                    guest.desk.await_leases(id);
+                known @ Outcome::Committed(index) => {
+                    guest.desk.await_leases(id, index);
                     Ok(known)
                 }
                 _ => guest.desk.outcome(id),

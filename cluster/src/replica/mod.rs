@@ -174,9 +174,11 @@ impl Replica {
         self.node.without_turns.extend((!reads_them).then_some(peer));
     }
 
-    /// Notes, before an [`Input::PeerUp`], whether the peer's release knows read leases.
-    pub fn note_leases(&mut self, peer: NodeId, knows_them: bool) {
-        self.node.knows_leases.insert(peer, knows_them);
+    /// Notes, before an [`Input::PeerUp`], whether the peer's release knows read leases. `None` if
+    /// its link has ended before that could be told.
+    pub fn note_leases(&mut self, peer: NodeId, knows_them: Option<bool>) {
+        let known = self.node.knows_leases.entry(peer).or_insert(false);
+        *known = knows_them.unwrap_or(*known);
     }
 
     /// This node or a worker has had a current reader, so the node keeps a read lease for a while.

@@ -42,7 +42,8 @@ impl Runtime {
                     let has_ended = !self.transport().is_up(peer.node);
                     self.replica.note_words(peer.node, has_ended || reads & READS_NEW_WORDS != 0);
                     self.replica.note_turns(peer.node, reads & READS_TURNS != 0);
-                    self.replica.note_leases(peer.node, reads & READS_LEASES != 0);
+                    let knows_leases = (!has_ended).then_some(reads & READS_LEASES != 0);
+                    self.replica.note_leases(peer.node, knows_leases);
                     let provenance = self.transport().provenance(peer.node);
                     self.status_log.peers.link_up(self.own, peer, provenance);
                     Input::PeerUp { peer, provenance }

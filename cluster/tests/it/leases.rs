@@ -355,7 +355,7 @@ fn a_holder_that_keeps_commits_waiting_loses_its_lease_for_ever_longer() {
 fn no_lease_is_granted_or_renewed_beside_an_older_release() {
     let (mut scene, [leader, holder, older]) = Scene::start(|_| {});
     let set_release = |scene: &mut Scene, knows_leases| {
-        scene.mini.nodes[leader].replica.note_leases(NodeId(older as u32), knows_leases);
+        scene.mini.nodes[leader].replica.note_leases(NodeId(older as u32), Some(knows_leases));
     };
     set_release(&mut scene, false);
     scene.cut_off(older); // it may come back as it was

@@ -51,6 +51,8 @@ pub(crate) struct Desk {
     pub(crate) client_id: ClientId,
     /// Counts the provisional ids.
     commits: AtomicU64,
+    /// Every read lease is known to show the commits up to this log index.
+    acknowledged: AtomicU64,
     waiting: Arc<Waiting>,
     budget: Arc<Budget>,
 }
@@ -92,6 +94,7 @@ impl Desk {
             read_only: options.read_only,
             client_id: ClientId::random(),
             commits: AtomicU64::new(0),
+            acknowledged: AtomicU64::new(0),
             waiting: Arc::default(),
             budget: Budget::new(CALLS_BYTES_MAX),
         }
@@ -206,15 +209,19 @@ impl Desk {
 
     /// Blocks until every read lease shows a commit that is visible here. The node says so with its
     /// outcome; without that, the leases are waited out.
-    pub(crate) fn await_leases(&self, id: TransactionId) {
+    pub(crate) fn await_leases(&self, id: TransactionId, index: Index) {
+        if index.0 <= self.acknowledged.load(Ordering::Acquire) {
+            return;
+        }
         let (wait, slot) = (Duration::from_millis(LEASE_WAIT_MS), Slot::new());
         let end = Instant::now() + wait;
         self.ask(Question::new(Request::Outcome(id), Reply::Outcome(Arc::clone(&slot)), wait));
         while let Some(left) = end.checked_duration_since(Instant::now()) {
             if matches!(slot.wait_for(left), Some(Ok(Outcome::Committed(_)))) {
-                return;
+                break;
             }
         }
+        self.acknowledged.fetch_max(index.0, Ordering::Release);
     }
 
     /// See [`Database::change_schema`](crate::Database::change_schema).

@@ -31,6 +31,8 @@ const CALLS_BYTES_MAX: usize = 256 << 20;
 /// Keeps a database shared. Only the program's handles have it, and the threads' handles do not.
 pub(super) struct Sharing {
     workers: Workers,
+    /// The engine of a standalone owner, whose lease lasts for as long as it shares its name.
+    standalone: Option<quorate_engine::Database>,
     /// `None` once sharing has ended.
     place: Arc<Mutex<Option<Place>>>,
     stage: Mutex<Stage>,
@@ -160,9 +162,12 @@ impl Sharing {
         let workers = Workers::of(&database).expect("it was opened with shared memory");
         let of_cluster = database.cluster_status().map(|status| status.cluster_id as u32);
         workers.set_data_id(of_cluster.or(database.keeper().map(|_| 0)));
+        let standalone = database.node.is_none().then(|| database.engine.clone());
+        standalone.iter().for_each(|engine| engine.show_lease(u64::MAX));
         let (_released, released) = mpsc::channel();
         Self {
             workers,
+            standalone,
             place: Arc::new(Mutex::new(Some(place))),
             stage: Mutex::new(Stage::Prepared(Arc::new(Held { database, _released }))),
             released: Mutex::new(released),
@@ -206,6 +211,8 @@ impl Sharing {
         if self.fork_depth != quorate_forks::depth() {
             return;
         }
+        // First, since a successor may commit as soon as the name is free.
+        self.standalone.iter().for_each(|engine| engine.show_lease(0));
         self.place.lock().take();
         let stage = std::mem::replace(&mut *self.stage.lock(), Stage::Ended);
         if let Stage::Serving(bell) = stage {

@@ -131,6 +131,17 @@ fn reads_fail_once_the_data_may_be_older_than_max_age_and_work_again_afterwards(
 }
 
 #[test]
+fn a_wait_for_a_log_index_confirms_an_overdue_age_afterwards() {
+    let site = Site::start(Freshness::Local);
+    let options = AttachOptions::default().with_max_age(Duration::ZERO);
+    let worker = Database::attach(&site.name, options).unwrap();
+    let next = Freshness::AtLeast(worker.visible_index().next());
+    let confirmation = worker.connect().unwrap().confirm(Some(next)).unwrap();
+    try_add(&site.nodes[0].db, "n", 1).unwrap();
+    assert_eq!(confirmation.wait(), Ok(()));
+}
+
+#[test]
 fn a_tolerant_reader_gets_the_local_copy_while_there_is_no_quorum() {
     let site = Site::start(Freshness::Local);
     let con = attach(&site.name).connect().unwrap();
@@ -152,6 +163,7 @@ fn a_standalone_owners_worker_is_current_until_the_owner_is_gone() {
     let worker = Database::attach(&name, options).unwrap();
     assert!(worker.connect().unwrap().confirm(None).is_none(), "it sends no message");
     drop(owner);
+    assert!(!worker.connect().unwrap().has_lease());
     assert!(matches!(begin(&worker), Err(BeginError::NotFresh { .. })));
     let owner = own(&name, Options::default());
     try_add(&owner, "n", 1).unwrap();

@@ -62,8 +62,8 @@ impl OwnerLink {
         slot.wait()
     }
 
-    /// True if a standalone owner still has its end of the socket. It has no successor then, and so
-    /// its memory is current, even while it is frozen. That needs no lease and no clock.
+    /// True if a standalone owner still has its end of the socket. Its lease never runs out, so
+    /// only this tells that it has died, and that a successor may have committed.
     pub(crate) fn is_alive(&self) -> bool {
         self.socket.read().as_ref().is_some_and(|socket| {
             // A hang-up is reported without being asked for.

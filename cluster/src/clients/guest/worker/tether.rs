@@ -184,8 +184,9 @@ impl Tether {
         let mut line = channel.into_line()?;
         line.send(FromGuest::Identify(self.desk.client_id.0).encode())?;
         *self.link.socket.write() = watched.map(Descriptor::new);
-        self.attachment.share_lease(has_same_clock);
-        if !has_same_clock && !self.link.is_alone {
+        let shares_lease = has_same_clock || self.link.is_alone;
+        self.attachment.share_lease(shares_lease);
+        if !shares_lease {
             warn!("current reads ask the owner each time, as it is in another time namespace");
         }
         let freshness = self.freshness.unwrap_or(Freshness::of_number(offer.freshness));
