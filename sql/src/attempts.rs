@@ -39,6 +39,8 @@ pub(crate) struct Attempts {
     pub(crate) series: u64,
     /// The node has caught up since the statement was given.
     pub(crate) is_fresh: bool,
+    /// The data was found as fresh as the session asks.
+    pub(crate) is_confirmed: bool,
     turn: Option<Turn>,
     /// Why the statement cannot commit as a serializable one.
     weakened: Option<&'static str>,

@@ -12,7 +12,9 @@
 //! Files, extensions and SQLite's pragmas are closed to every session, by `guard`.
 
 use quorate::schema::ClassId;
-use quorate::{Client, CommitError, Dictionary, Index, SchemaChangeError, Transaction, UserRole};
+use quorate::{
+    Client, CommitError, Dictionary, Freshness, Index, SchemaChangeError, Transaction, UserRole,
+};
 
 use crate::context::Context;
 use crate::memory::Meter;
@@ -40,6 +42,8 @@ pub struct Carried {
     pub total_changes: Option<i64>,
     /// `PRAGMA foreign_keys` was switched off.
     pub ignores_foreign_keys: bool,
+    /// The value of `PRAGMA freshness`; none for the default.
+    pub freshness: Option<Freshness>,
 }
 
 /// The cause of a refusal that holds only at a node.
@@ -83,6 +87,7 @@ impl Session {
             changes: self.context.counters.changes.get(),
             total_changes: self.context.counters.total_changes.get(),
             ignores_foreign_keys: !self.wants_foreign_keys,
+            freshness: self.freshness,
         }
     }
 
@@ -93,6 +98,7 @@ impl Session {
         // It may come from a client, and later statements add to it.
         let total_changes = carried.total_changes.map(|total| total.clamp(0, i64::MAX / 2));
         self.context.counters.total_changes.set(total_changes);
+        self.freshness = carried.freshness;
         if carried.ignores_foreign_keys {
             self.pragma(Pragma::ForeignKeys(Some(false)))?;
         }

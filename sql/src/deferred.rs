@@ -75,7 +75,8 @@ impl Unconfirmed {
 #[doc(hidden)]
 impl Session {
     /// Runs an INSERT, UPDATE or DELETE outside of `BEGIN`, and submits its commit if `may_submit`
-    /// agrees. `is_fresh` says that the node has caught up since the statement was given.
+    /// agrees. `is_fresh` says that the node has caught up since the statement was given. The
+    /// caller has waited for the session's freshness.
     ///
     /// # Errors
     ///
@@ -167,7 +168,7 @@ impl Session {
         self.follow_data(sql)?;
         let last_row_before = self.context.rowids.last.get();
         let result = self.change_atomically(&values);
-        if self.may_lag
+        if self.may_miss_commits()
             && !is_fresh
             && self.unchecked_snapshot(result.as_ref().err()).is_some()
             && !self.writes_local_class(sql)

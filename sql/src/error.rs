@@ -3,7 +3,7 @@
 use std::ffi::c_int;
 use std::fmt;
 
-use quorate::{CommitError, ValueError};
+use quorate::{BeginError, CommitError, ValueError};
 
 /// The note on a refusal of something that SQLite has for its own tables.
 pub(crate) const IN_FILES: &str =
@@ -27,7 +27,7 @@ pub enum ErrorKind {
     Transaction,
     /// A concurrent transaction was first. Nothing was written; run the transaction again.
     Conflict,
-    /// The cluster has no quorum. Nothing was written.
+    /// The cluster has no quorum, or the data is not known to be fresh enough. Nothing was written.
     NoQuorum,
     /// The commit may have happened or happen yet. [`Error::engine`] has a transaction's id.
     InDoubt,
@@ -175,6 +175,9 @@ impl From<quorate::Error> for Error {
                 last if last.is_retryable() => ErrorKind::Conflict,
                 _ => ErrorKind::Engine,
             },
+            Engine::Begin(BeginError::NotFresh { .. } | BeginError::TooOld { .. }) => {
+                ErrorKind::NoQuorum
+            }
             Engine::UniqueViolation { .. }
             | Engine::Gone(_)
             | Engine::Value(ValueError::NotNullable { .. }) => ErrorKind::Constraint,
@@ -182,7 +185,11 @@ impl From<quorate::Error> for Error {
             Engine::ReadOnlyTransaction | Engine::MixedTransaction { .. } => ErrorKind::Transaction,
             _ => ErrorKind::Engine,
         };
-        Error::new(kind, error.to_string()).caused_by(error)
+        let mut message = error.to_string();
+        if matches!(error, Engine::Begin(BeginError::NotFresh { .. })) {
+            message = message.replace("ask for local freshness", "set PRAGMA freshness = local");
+        }
+        Error::new(kind, message).caused_by(error)
     }
 }
 

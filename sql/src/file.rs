@@ -113,6 +113,9 @@ impl FileSession {
     fn begin(&mut self, shows_classes: bool) -> Result<(), Error> {
         loop {
             let connection = self.database.connect_internal().map_err(engine)?;
+            // The file can be read without a quorum, so the classes must not fail its statements.
+            let wants_current = self.database.default_freshness() != quorate::Freshness::Local;
+            connection.fresh_if_possible(wants_current, None).map_err(engine)?;
             let open =
                 Open::begin(connection, Access::ReadOnly, Isolation::Snapshot).map_err(engine)?;
             if self.tables.are_of(open.transaction().dictionary()) {

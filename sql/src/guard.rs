@@ -185,7 +185,7 @@ impl Facts {
                     let known = DESCRIBING.join(", ");
                     return Err(format!(
                         "the pragma {name:?} is not available; these are: {known}, foreign_keys, \
-                         memory_limit"
+                         freshness, memory_limit"
                     ));
                 }
                 self.describes = true;

@@ -55,6 +55,7 @@ mod edit;
 mod error;
 mod expiry;
 mod file;
+mod freshness;
 mod functions;
 mod guard;
 mod interrupt;
@@ -101,6 +102,8 @@ pub use driver::Batch;
 pub use error::{Error, ErrorKind};
 #[doc(hidden)]
 pub use file::{FileSession, FileStatement};
+#[doc(hidden)]
+pub use freshness::FRESHNESS_WORDS;
 pub use interrupt::InterruptHandle;
 #[doc(hidden)]
 pub use numeric::expect_exact;

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use quorate::Freshness;
 use rusqlite::config::DbConfig;
 
 use crate::confined::only_in_copy;
@@ -9,13 +10,18 @@ use crate::memory::{self, LIMIT_MIN_BYTES};
 use crate::prepare::{Action, Prepared};
 use crate::session::Done;
 use crate::tokens::Token;
-use crate::{Allowance, Column, Error, ErrorKind, Session, SqlValue, StatementKind};
+use crate::{
+    Allowance, Column, Error, ErrorKind, FRESHNESS_WORDS, Session, SqlValue, StatementKind,
+};
 
 /// A pragma with the value that it sets; none if it only asks.
 #[derive(Clone, Copy)]
 pub(crate) enum Pragma {
     ForeignKeys(Option<bool>),
     MemoryLimit(Option<u64>),
+    Freshness,
+    /// None is the database's default.
+    SetFreshness(Option<Freshness>),
     Analyze,
     /// It changes nothing, and answers with this row unless that is empty.
     Idle(&'static [SqlValue<'static>]),
@@ -72,6 +78,12 @@ pub(crate) fn compile(tokens: &[Token<'_>]) -> Result<Option<Prepared>, Error> {
             let form = format!("a number of bytes from {LIMIT_MIN_BYTES} on, or 0 for the default");
             Pragma::MemoryLimit(Some(bytes.ok_or_else(|| wrong(&form))?))
         }
+        ("freshness", _) if rest.is_empty() => Pragma::Freshness,
+        ("freshness", "default") => Pragma::SetFreshness(None),
+        ("freshness", value) => match FRESHNESS_WORDS.iter().find(|(word, _)| *word == value) {
+            Some((_, freshness)) => Pragma::SetFreshness(Some(*freshness)),
+            None => return Err(wrong("local, current, linearizable or default")),
+        },
         (name, value) => match tuning(name, value) {
             Some(pragma) => pragma,
             None => return Ok(None),
@@ -79,7 +91,10 @@ pub(crate) fn compile(tokens: &[Token<'_>]) -> Result<Option<Prepared>, Error> {
     };
     let names: &[&str] = match pragma {
         Pragma::Idle([_, _, _]) => &["busy", "log", "checkpointed"],
-        Pragma::Idle([_]) | Pragma::ForeignKeys(None) | Pragma::MemoryLimit(None) => &[&name],
+        Pragma::Idle([_])
+        | Pragma::ForeignKeys(None)
+        | Pragma::MemoryLimit(None)
+        | Pragma::Freshness => &[&name],
         _ => &[],
     };
     let column =
@@ -103,6 +118,17 @@ impl Session {
                 self.tables.all.iter().for_each(|table| table.statistics.forget());
                 self.is_stale = true;
             }
+            Pragma::Freshness => {
+                let value = match self.freshness_in_effect() {
+                    Freshness::AtLeast(index) => index.0.into(),
+                    named => {
+                        let found = FRESHNESS_WORDS.iter().find(|(_, it)| *it == named);
+                        found.map_or(SqlValue::Null, |(word, _)| (*word).into())
+                    }
+                };
+                return Ok((vec![vec![value]], None));
+            }
+            Pragma::SetFreshness(freshness) => self.choose_freshness(freshness)?,
             Pragma::ForeignKeys(None) => return answer(0),
             Pragma::MemoryLimit(chosen) if self.context.client.get().is_some() => {
                 return match chosen {

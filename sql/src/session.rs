@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use quorate::forks::floats::with_standard_floats;
-use quorate::{Access, Connection, Database, Index, Isolation};
+use quorate::{Access, Connection, Database, Freshness, Index, Isolation};
 use rusqlite::functions::FunctionFlags;
 
 use crate::attempts::Attempts;
@@ -37,6 +37,8 @@ pub struct Session {
     pub(crate) explicit: Option<Explicit>,
     /// None until the program chooses.
     pub(crate) isolation: Option<Isolation>,
+    /// None for the database's default.
+    pub(crate) freshness: Option<Freshness>,
     /// It is a node or a guest, so others may have commits that it lacks.
     pub(crate) may_lag: bool,
     /// The current statement of the cache has rows to come.
@@ -90,6 +92,7 @@ impl Session {
             database: database.clone(),
             explicit: None,
             isolation: None,
+            freshness: None,
             may_lag: database.cluster().is_some() || database.is_guest(),
             is_streaming: false,
             is_stale: false,
@@ -102,7 +105,8 @@ impl Session {
         })
     }
 
-    /// Runs one statement of any sort, and gives its rows. A commit blocks as the engine's does.
+    /// Runs one statement of any sort, and gives its rows. A commit blocks as the engine's does,
+    /// and so does the wait for the session's [freshness](Session::set_freshness).
     ///
     /// # Errors
     ///
@@ -113,9 +117,14 @@ impl Session {
         sql: &str,
         params: impl Into<Params<'p>>,
     ) -> Result<Rows<'_>, Error> {
-        let (rows, changed_rows) = with_standard_floats(|| self.run(sql, params.into()))
-            .inspect_err(|_| self.context.pause())?;
-        Ok(Rows::new(self, rows, changed_rows))
+        self.answer(sql, params.into(), false)
+    }
+
+    /// As [`Session::query`], for a driver that has waited for the session's freshness itself.
+    #[doc(hidden)]
+    #[inline]
+    pub fn query_confirmed(&mut self, sql: &str, params: Params<'_>) -> Result<Rows<'_>, Error> {
+        self.answer(sql, params, true)
     }
 
     /// Runs one statement to its end, and gives the number of rows that it has changed. Errors as
@@ -202,14 +211,30 @@ impl Session {
         (self.warning_handler)(warning);
     }
 
-    fn run(&mut self, sql: &str, params: Params<'_>) -> Result<Done, Error> {
+    #[inline]
+    fn answer(
+        &mut self,
+        sql: &str,
+        params: Params<'_>,
+        is_confirmed: bool,
+    ) -> Result<Rows<'_>, Error> {
+        let (rows, changed_rows) = with_standard_floats(|| self.run(sql, params, is_confirmed))
+            .inspect_err(|_| self.context.pause())?;
+        Ok(Rows::new(self, rows, changed_rows))
+    }
+
+    fn run(&mut self, sql: &str, params: Params<'_>, is_confirmed: bool) -> Result<Done, Error> {
         self.finish();
         self.context.interrupt.clear();
         // A caller may have caught a panic of the statement before, whose writes must not commit.
         self.leave();
         let mut attempts = Attempts::default();
+        attempts.is_confirmed = is_confirmed;
         loop {
             let values = self.bind(sql, params)?;
+            if !self.await_freshness(&mut attempts)? {
+                continue;
+            }
             let access = match &self.cache.current().action {
                 Action::Read(_) | Action::Temporary { .. } => Some(Access::ReadOnly),
                 Action::Change(_) => {
@@ -231,7 +256,7 @@ impl Session {
                 return self.act(sql, &values);
             }
             let is_single = self.explicit.is_none();
-            let may_be_stale = begins && self.may_lag && !attempts.is_fresh;
+            let may_be_stale = begins && !attempts.is_fresh && self.may_miss_commits();
             let mut result =
                 self.change(sql, &values, may_be_stale).map_err(|error| self.follow_sqlite(error));
             attempts.is_fresh |= matches!(result, Ok(None));

@@ -306,7 +306,8 @@ impl Session {
         }
     }
 
-    /// Gives the open transaction away with its writes, paused.
+    /// Gives the open transaction away with its writes, paused. The caller has waited for
+    /// [`Session::confirm_transaction`].
     #[doc(hidden)]
     pub fn hand_over(&mut self) -> Result<Own, Error> {
         self.finish();

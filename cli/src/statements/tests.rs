@@ -62,6 +62,21 @@ fn a_write_runs_once_however_its_requests_are_repeated() {
 }
 
 #[test]
+fn a_new_session_takes_the_freshness_of_the_one_before() {
+    let (database, _service) = served(LIMITS);
+    let mut link = Link::new(&database, LIMIT);
+    let (reply, _) =
+        link.exchange(&order(RUN), "PRAGMA freshness = current", true, &|| false).unwrap();
+    let order = Order { step: RUN, carried: reply.state.unwrap().carried };
+    link.number += 1; // after a gap the node begins another session
+    let (_, rows) = link.exchange(&order, "PRAGMA freshness", true, &|| false).unwrap();
+    assert_eq!(Rows::new(&rows).next(1).unwrap(), Some(vec!["current".into()]));
+
+    let former = r#"{"step":"Fetch","carried":{"ignores_foreign_keys":false}}"#;
+    assert_eq!(serde_json::from_str::<Order>(former).unwrap().carried, Carried::default());
+}
+
+#[test]
 fn senseless_bytes_cost_only_their_request() {
     let (database, _service) = served(LIMITS);
     let query = wire::encode(&order(RUN), "SELECT 'é'".as_bytes());

@@ -127,6 +127,33 @@ struct CarriedFields {
     changes: Option<i64>,
     total_changes: Option<i64>,
     ignores_foreign_keys: bool,
+    /// Older releases neither send nor read it.
+    #[serde(default, with = "freshness_word")]
+    freshness: Option<quorate::Freshness>,
+}
+
+mod freshness_word {
+    use quorate::Freshness;
+    use quorate_sql::FRESHNESS_WORDS;
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    #[allow(clippy::ref_option, reason = "serde passes a reference to the field")]
+    pub(super) fn serialize<S: Serializer>(
+        freshness: &Option<Freshness>,
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
+        let found = FRESHNESS_WORDS.iter().find(|(_, it)| Some(*it) == *freshness);
+        found.map(|(word, _)| word).serialize(to)
+    }
+
+    pub(super) fn deserialize<'d, D: Deserializer<'d>>(
+        from: D,
+    ) -> Result<Option<Freshness>, D::Error> {
+        let Some(given) = Option::<String>::deserialize(from)? else { return Ok(None) };
+        let found = FRESHNESS_WORDS.iter().find(|(word, _)| *word == given);
+        found.map(|(_, it)| Some(*it)).ok_or_else(|| D::Error::custom("an unknown freshness"))
+    }
 }
 
 /// SQL has booleans as integers, and large numbers and structs as text. The field tells them apart.

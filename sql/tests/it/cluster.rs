@@ -1,8 +1,9 @@
 //! SQL on three nodes: conflicts, changes of the schema, guests, and a lost quorum.
 
 use std::thread;
+use std::time::Duration;
 
-use quorate::{CommitError, Database, Freshness, GuestOptions, Outcome};
+use quorate::{CommitError, Database, Freshness, GuestOptions, Index, Options, Outcome};
 use quorate_kit::cluster::{Cluster, Node};
 use quorate_kit::until;
 use quorate_sql::{ErrorKind, Session};
@@ -146,4 +147,54 @@ fn a_drop_never_takes_a_write_of_another_node_along() {
     let (own, mut other) = (session(&cluster, 0), session(&cluster, 1));
     insist(&mut other, "INSERT INTO Note VALUES ('there is a leader')");
     crate::declarations::a_drop_never_takes_a_write_along(own.database(), &mut other);
+}
+
+#[test]
+fn a_session_has_the_default_freshness_until_it_sets_its_own() {
+    let mut cluster = Cluster::start_by(&[1, 1], |params| {
+        let options = Options::from(params).freshness(Freshness::Current);
+        Database::open("test", dictionary(CLASSES), options).map(Node::listen)
+    });
+    let [mut writer, mut reader] = [0, 1].map(|node| session(&cluster, node));
+    let options = GuestOptions::default().with_max_age(Duration::from_millis(100));
+    let mut aged = Session::new(&Database::visit(&cluster.addresses[1], options).unwrap()).unwrap();
+    let one_row = "SELECT money FROM Account WHERE name = 'ann'";
+    for money in 0..20 {
+        insist(&mut writer, &format!("INSERT OR REPLACE INTO Account VALUES ('ann', {money})"));
+        assert_eq!(ask(&mut reader, one_row), money.to_string());
+    }
+    insist(&mut writer, "CREATE TABLE IF NOT EXISTS later (a INTEGER)");
+    assert_eq!(ask(&mut reader, "SELECT name FROM sqlite_master WHERE name = 'later'"), "later");
+    reader.execute_script("BEGIN; SELECT * FROM Account").unwrap();
+    assert_eq!(failure(&mut reader, "PRAGMA freshness = local").kind(), ErrorKind::Transaction);
+
+    drop(writer);
+    cluster.kill(0);
+    until(|| session(&cluster, 1).execute(one_row, ()).is_err());
+    assert_eq!(ask(&mut reader, one_row), "19", "a transaction is confirmed once");
+    reader.execute("ROLLBACK", ()).unwrap();
+    for sql in [one_row, "SELECT * FROM Note", "SELECT * FROM sqlite_master"] {
+        let error = failure(&mut reader, sql);
+        assert_eq!(error.kind(), ErrorKind::NoQuorum, "{sql}");
+        assert!(error.to_string().ends_with("PRAGMA freshness = local"), "{error}");
+    }
+    reader.execute("PRAGMA freshness = 'LOCAL'", ()).unwrap();
+    assert_eq!((reader.freshness(), &*ask(&mut reader, one_row)), (Some(Freshness::Local), "19"));
+    assert_eq!(failure(&mut reader, "PRAGMA freshness = new").kind(), ErrorKind::Statement);
+    reader.execute("PRAGMA freshness = default", ()).unwrap();
+    assert_eq!(ask(&mut reader, "PRAGMA freshness"), "current");
+    until(|| aged.execute(one_row, ()).is_err_and(|error| error.to_string().contains("max_age")));
+}
+
+#[test]
+fn the_wait_for_freshness_can_be_interrupted() {
+    let cluster = start(60_000);
+    let mut session = session(&cluster, 1);
+    session.set_freshness(Some(Freshness::AtLeast(Index(1 << 40))));
+    let mut looks = 0;
+    session.set_interrupt_check(move || {
+        looks += 1;
+        looks > 2
+    });
+    assert_eq!(failure(&mut session, "SELECT * FROM Note").kind(), ErrorKind::Interrupted);
 }
