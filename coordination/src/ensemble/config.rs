@@ -64,7 +64,9 @@ impl DynamicConfig {
 
     /// Stores `next` if the stored configuration still equals this one, and says whether it did.
     pub(super) fn replace(&self, tree: &Coordination, next: &Self) -> Result<bool, EnsembleError> {
-        Ok(tree.database().transact(Isolation::Serializable, |tx| {
+        // The program's default freshness is not for this. The commit checks what was read.
+        let mut connection = tree.database().connect_internal().map_err(quorate::Error::from)?;
+        Ok(connection.transact(Isolation::Serializable, |tx| {
             let (handle, json) = stored(tree.database(), tx)?.unzip();
             let now = json.and_then(|json| serde_json::from_str::<Self>(&json).ok());
             if now.unwrap_or_default() != *self {
