@@ -139,6 +139,12 @@
 // The statement would violate a unique key, NOT NULL or a reference.
 #define QUORATE_CONSTRAINT -35
 
+// Not begun, because the data may lack acknowledged commits. Try again later.
+#define QUORATE_NOT_FRESH -36
+
+// Not begun, because the data may be older than `max_age_ms`. Try again later.
+#define QUORATE_TOO_OLD -37
+
 // The kind of a value that is null.
 #define QUORATE_NULL 0
 
@@ -182,6 +188,13 @@
 
 // The commit waits until all live nodes show it.
 #define QUORATE_EVERYWHERE 4
+
+// The transaction sees all commits that any node has acknowledged. While this node holds a read
+// lease, that needs no message.
+#define QUORATE_CURRENT 64
+
+// The transaction sees what this node shows, whatever the option `freshness` says.
+#define QUORATE_LOCAL 128
 
 // A range leaves out the keys that begin with its low bound.
 #define QUORATE_EXCLUDE_LOW 8
@@ -510,7 +523,9 @@ int quorate_connect(struct quorate_db *db, struct quorate_con **con);
 // Closes a connection, and rolls its open transaction back.
 int quorate_disconnect(struct quorate_con *con);
 
-// Begins a transaction on the newest state that this node shows. It waits for no other.
+// Begins a transaction on the newest state that this node shows. It waits for no other
+// transaction. It may wait for the cluster with `QUORATE_CURRENT`, or by the options `freshness`
+// and `max_age_ms`.
 int quorate_begin(struct quorate_con *con, uint32_t flags);
 
 // Commits, and waits until the commit is replicated and visible here. The transaction ends, even

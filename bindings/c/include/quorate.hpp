@@ -155,7 +155,7 @@ class Connection {
     Connection &operator=(Connection &&) = default;
     quorate_con *raw() const noexcept { return raw_.get(); }
 
-    [[nodiscard]] Transaction read() & { return start(QUORATE_READ); }
+    [[nodiscard]] Transaction read(uint32_t flags = 0) & { return start(QUORATE_READ | flags); }
     [[nodiscard]] Transaction write(uint32_t flags = 0) & { return start(QUORATE_WRITE | flags); }
 
     // Runs `body(tx)`, commits, and gives its value. After a conflict it runs `body` again. An

@@ -163,10 +163,18 @@ impl Con {
     }
 
     #[inline(always)]
-    pub(crate) fn begin(&mut self, access: Access, isolation: Isolation) -> Answer<()> {
+    pub(crate) fn begin(
+        &mut self,
+        access: Access,
+        isolation: Isolation,
+        freshness: Option<quorate::Freshness>,
+    ) -> Answer<()> {
         // SAFETY: nothing borrows an idle seat. It stays where it is until after `end`.
         let Seat { connection, tx } = unsafe { &mut *self.idle_seat()? };
-        let begun = connection.begin_into(access, isolation, |begun| tx.write(begun));
+        if let Some(confirmation) = connection.confirm(freshness) {
+            confirmation.wait().map_err(|why| Error::from(why.into_begin_error()))?;
+        }
+        let begun = connection.begin_confirmed_into(access, isolation, |begun| tx.write(begun));
         self.enter(begun.map_err(Error::from)?);
         Ok(())
     }

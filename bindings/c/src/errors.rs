@@ -18,7 +18,7 @@ const WORDS: &[(&str, &str)] = &[
     ("ClusterParams::with_listen, listen= in Python", "the option listen"),
     ("Durability::fields_by_name()", "the option fields_by_name"),
     ("CallOptions::run_limit", "limit_ms"),
-    (" as Local", " without quorate_fresh"),
+    (" as Local", " without quorate_fresh, and with QUORATE_LOCAL"),
 ];
 
 #[cold]

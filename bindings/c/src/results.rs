@@ -86,6 +86,10 @@ pub const QUORATE_REPLY_LOST: c_int = -33;
 pub const QUORATE_BAD_SQL: c_int = -34;
 /// The statement would violate a unique key, NOT NULL or a reference.
 pub const QUORATE_CONSTRAINT: c_int = -35;
+/// Not begun, because the data may lack acknowledged commits. Try again later.
+pub const QUORATE_NOT_FRESH: c_int = -36;
+/// Not begun, because the data may be older than `max_age_ms`. Try again later.
+pub const QUORATE_TOO_OLD: c_int = -37;
 
 /// A longer message is cut. It may quote any of the caller's input.
 const MESSAGE_CHARS_MAX: usize = 64 << 10;
@@ -201,6 +205,8 @@ pub(crate) fn code_of(error: &Error) -> c_int {
         Error::Commit(error) | Error::Exhausted { last: error, .. } => commit_code(error),
         Error::Begin(BeginError::OldSnapshots) => QUORATE_SNAPSHOT_ENDED,
         Error::Begin(BeginError::Forked) => QUORATE_FORKED,
+        Error::Begin(BeginError::NotFresh { .. }) => QUORATE_NOT_FRESH,
+        Error::Begin(BeginError::TooOld { .. }) => QUORATE_TOO_OLD,
         Error::Connect(ConnectError::ConnectionLimit { .. }) => QUORATE_BUSY,
         Error::Begin(_) | Error::Connect(_) => QUORATE_STOPPED,
         Error::Value(_) | Error::NotAddable { .. } | Error::NullAddend { .. } => QUORATE_BAD_VALUE,
@@ -224,6 +230,11 @@ impl From<Error> for Failure {
         match code_of(&error) {
             QUORATE_BUSY => {
                 Failure::new(QUORATE_BUSY, error.to_string().replace("drop", "disconnect"))
+            }
+            QUORATE_NOT_FRESH => {
+                let message = error.to_string();
+                let message = message.replace("ask for local freshness", "give QUORATE_LOCAL");
+                Failure::new(QUORATE_NOT_FRESH, message)
             }
             code => Failure::new(code, error),
         }

@@ -126,7 +126,7 @@ impl From<Error> for Failure {
             ErrorKind::Refused => QUORATE_UNSUPPORTED,
             ErrorKind::Transaction => QUORATE_MISUSE,
             ErrorKind::Conflict => QUORATE_CONFLICT,
-            ErrorKind::NoQuorum => QUORATE_NO_QUORUM,
+            ErrorKind::NoQuorum => error.engine().map_or(QUORATE_NO_QUORUM, code_of),
             ErrorKind::InDoubt => QUORATE_IN_DOUBT,
             ErrorKind::Schema => QUORATE_BAD_SCHEMA,
             ErrorKind::Memory => QUORATE_TOO_LARGE,

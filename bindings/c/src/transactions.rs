@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use quorate::{
-    Access, Acknowledge, CommitError, CommitOptions, Committed, Error, Isolation, Transaction,
-    TransactionId,
+    Access, Acknowledge, CommitError, CommitOptions, Committed, Connection, Error, FreshError,
+    Freshness, Isolation, Transaction, TransactionId,
 };
 
 use crate::border::border;
@@ -25,6 +25,11 @@ pub const QUORATE_WRITE: u32 = 1;
 pub const QUORATE_SERIALIZABLE: u32 = 2;
 /// The commit waits until all live nodes show it.
 pub const QUORATE_EVERYWHERE: u32 = 4;
+/// The transaction sees all commits that any node has acknowledged. While this node holds a read
+/// lease, that needs no message.
+pub const QUORATE_CURRENT: u32 = 64;
+/// The transaction sees what this node shows, whatever the option `freshness` says.
+pub const QUORATE_LOCAL: u32 = 128;
 
 /// The id of a commit, for `quorate_outcome`. All zeros if it has none.
 #[derive(Clone, Copy, Default)]
@@ -66,9 +71,22 @@ impl Receipt {
 /// The work of `quorate_transact`. It returns 0 to commit, and any other number to roll back.
 pub type Body = Option<unsafe extern "C" fn(con: *mut Con, context: *mut c_void) -> c_int>;
 
+const FRESHNESS: u32 = QUORATE_CURRENT | QUORATE_LOCAL;
+
+/// None for the database's default.
+#[inline(always)]
+fn freshness(flags: u32) -> Answer<Option<Freshness>> {
+    match flags & FRESHNESS {
+        0 => Ok(None),
+        QUORATE_CURRENT => Ok(Some(Freshness::Current)),
+        QUORATE_LOCAL => Ok(Some(Freshness::Local)),
+        _ => Err(Failure::misuse("the flags have both QUORATE_CURRENT and QUORATE_LOCAL")),
+    }
+}
+
 #[inline(always)]
 fn isolation(flags: u32) -> Answer<Isolation> {
-    expect_flags(flags, QUORATE_READ | QUORATE_WRITE | QUORATE_SERIALIZABLE)?;
+    expect_flags(flags, QUORATE_READ | QUORATE_WRITE | QUORATE_SERIALIZABLE | FRESHNESS)?;
     Ok(if flags & QUORATE_SERIALIZABLE == 0 {
         Isolation::Snapshot
     } else {
@@ -107,13 +125,16 @@ impl Con {
     }
 }
 
-/// Begins a transaction on the newest state that this node shows. It waits for no other.
+/// Begins a transaction on the newest state that this node shows. It waits for no other
+/// transaction. It may wait for the cluster with `QUORATE_CURRENT`, or by the options `freshness`
+/// and `max_age_ms`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_begin(con: *mut Con, flags: u32) -> c_int {
     border(|| {
         let access = if flags & QUORATE_WRITE == 0 { Access::ReadOnly } else { Access::ReadWrite };
         // SAFETY: the rules.
-        unsafe { object(con) }?.with(|con| con.begin(access, isolation(flags)?))?;
+        unsafe { object(con) }?
+            .with(|con| con.begin(access, isolation(flags)?, freshness(flags)?))?;
         Ok(QUORATE_OK)
     })
 }
@@ -168,8 +189,9 @@ pub unsafe extern "C" fn quorate_transact(
         // SAFETY: the rules.
         let given = unsafe { object(con) }?;
         let (body, isolation) = (body.ok_or_else(|| null("body"))?, isolation(flags)?);
+        let freshness = freshness(flags)?;
         let mut said = Ok(QUORATE_OK);
-        let mut run = |tx: &Transaction<'_>| {
+        let run = |tx: &Transaction<'_>| {
             let errors = Failure::reported();
             // SAFETY: the rules.
             said = given.lend(tx, || unsafe { body(con, context) });
@@ -182,23 +204,45 @@ pub unsafe extern "C" fn quorate_transact(
             }
             if matches!(said, Ok(QUORATE_OK)) { Ok(()) } else { Err(Error::application("")) }
         };
-        let ended = given.with_connection(|connection| {
-            if flags & (QUORATE_READ | QUORATE_WRITE) != QUORATE_READ {
-                return connection.transact_committed(isolation, run);
-            }
-            let tx = connection.begin(Access::ReadOnly, isolation)?;
-            Ok((run(&tx)?, tx.commit()?))
-        })?;
+        let only_reads = flags & (QUORATE_READ | QUORATE_WRITE) == QUORATE_READ;
+        let access = if only_reads { Access::ReadOnly } else { Access::ReadWrite };
+        let ended = given.with_connection(|it| transact(it, access, isolation, freshness, run))?;
         given.with(|con| {
             con.set_receipt(Receipt::default());
             match ended {
-                Ok(((), committed)) => con.note(Ok(committed)),
+                Ok(committed) => con.note(Ok(committed)),
                 Err(Error::Commit(error)) => con.note(Err(error)),
                 Err(Error::Application(_)) => said,
                 Err(error) => Err(Failure::from(error)),
             }
         })
     })
+}
+
+/// `freshness` is that of the first run. A later run sees no less, and has the database's default.
+fn transact(
+    connection: &mut Connection,
+    access: Access,
+    isolation: Isolation,
+    freshness: Option<Freshness>,
+    mut run: impl FnMut(&Transaction<'_>) -> Result<(), Error>,
+) -> Result<Committed, Error> {
+    if access == Access::ReadOnly || freshness.is_some() {
+        let may_repeat =
+            access == Access::ReadWrite && connection.database().params().transact_attempts > 1;
+        let tx = match freshness {
+            None => connection.begin(access, isolation)?,
+            Some(freshness) => connection
+                .begin_fresh(access, isolation, freshness)
+                .map_err(FreshError::into_begin_error)?,
+        };
+        run(&tx)?;
+        match tx.commit() {
+            Err(lost) if may_repeat && lost.is_retryable() => {}
+            ended => return Ok(ended?),
+        }
+    }
+    connection.transact_committed(isolation, run).map(|((), committed)| committed)
 }
 
 /// The result for a body that has written, and returns one of the library's positive results.

@@ -101,7 +101,7 @@ static int call(uint32_t which, quorate_con *con) {
     const quorate_index *index = MAYBE(&ANY(INDEXES));
     const quorate_value *key = MAYBE(values + below(2));
     size_t at[] = {below(2), below(9) ? 0 : SIZE_MAX}, count = below(3);
-    uint32_t flags = below(4) ? 0 : 1u << below(7);
+    uint32_t flags = below(4) ? 0 : 1u << below(9);
     quorate_value value;
     switch (which) {
     case 0:

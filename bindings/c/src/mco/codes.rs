@@ -80,6 +80,7 @@ fn translated(result: c_int) -> c_int {
         results::QUORATE_FULL | results::QUORATE_TOO_LARGE => E_NOMEM,
         results::QUORATE_EXPIRED | results::QUORATE_SNAPSHOT_ENDED => E_LONG_TRANSACTION,
         results::QUORATE_NO_QUORUM => E_CLUSTER_NOQUORUM,
+        results::QUORATE_NOT_FRESH | results::QUORATE_TOO_OLD => E_CLUSTER_NOQUORUM,
         results::QUORATE_NOT_STORED => E_DISK,
         results::QUORATE_IN_DOUBT => E_IN_DOUBT,
         results::QUORATE_STOPPED => E_CLUSTER_STOPPED,

@@ -456,6 +456,55 @@ static void veto(void) {
     OK(quorate_close(db));
 }
 
+static int store_seven(quorate_con *con, void *runs) {
+    if (++*(int *)runs == 1) OK(store(db, 7, "first"));
+    return *(int *)runs == 1 ? insert(con, 7, "lost") : insert(con, 8, "second");
+}
+
+static int begun(quorate_con *con, uint32_t flags) {
+    int result = quorate_begin(con, QUORATE_READ | flags);
+    OK(quorate_rollback(con));
+    return result;
+}
+
+static quorate_db *guest_with(quorate_options *options) {
+    quorate_db *guest;
+    OK(quorate_options_set(options, "timeout_ms", "1500"));
+    OK(quorate_visit(here, options, &guest));
+    OK(quorate_options_free(options));
+    return guest;
+}
+
+static void freshness(void) {
+    db = opened(OPTIONS(NODE, "freshness", "current"));
+    quorate_db *guests[] = {guest_with(OPTIONS("freshness", "local")),
+                            guest_with(OPTIONS("freshness", "current")),
+                            guest_with(OPTIONS("max_age_ms", "200"))};
+    quorate_con *plain = connected(guests[0]), *current = connected(guests[1]);
+    quorate_con *aged = connected(guests[2]);
+    quorate_sql *sql;
+    int runs = 0;
+    OK(quorate_sql_open(guests[0], &sql));
+    OK(quorate_sql_run(sql, "PRAGMA freshness = current", NULL, 0, NULL));
+    MISUSE(begun(plain, QUORATE_CURRENT | QUORATE_LOCAL));
+    OK(quorate_transact(plain, QUORATE_CURRENT, store_seven, &runs));
+    EQUAL(runs, 2);
+    EQUAL(count_of(guests[1]), 2);
+    OK(quorate_close(db));
+
+    OK(begun(plain, 0));
+    EQUAL(quorate_transact(plain, QUORATE_CURRENT, store_seven, &runs), QUORATE_NOT_FRESH);
+    EQUAL(quorate_sql_run(sql, "SELECT * FROM Item", NULL, 0, NULL), QUORATE_NOT_FRESH);
+    FAILS(begun(current, 0), QUORATE_NOT_FRESH, "QUORATE_LOCAL");
+    OK(begun(current, QUORATE_LOCAL));
+    UNTIL(begun(aged, QUORATE_LOCAL) == QUORATE_TOO_OLD);
+    OK(quorate_sql_close(sql));
+    OK(quorate_disconnect(plain) || quorate_disconnect(current) || quorate_disconnect(aged));
+    for (int at = 0; at < 3; at++) {
+        OK(quorate_close(guests[at]));
+    }
+}
+
 int main(int argc, char **argv) {
     EQUAL(argc, 4);
     here = argv[2], there = argv[3];
@@ -471,5 +520,6 @@ int main(int argc, char **argv) {
     CASE(statements);
     CASE(callbacks);
     CASE(veto);
+    CASE(freshness);
     return 2;
 }
