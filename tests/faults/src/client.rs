@@ -337,7 +337,7 @@ impl Client {
 }
 
 /// Whether a fault can explain the error. All these errors promise that nothing was committed.
-fn is_refusal(error: &Error) -> bool {
+pub(crate) fn is_refusal(error: &Error) -> bool {
     match error {
         // This client's insert in doubt committed after the client had looked for the record.
         Error::UniqueViolation { .. } => true,
@@ -467,7 +467,7 @@ fn find(
     Ok((handle, record.value(field)?))
 }
 
-fn unsigned(value: &Value) -> std::result::Result<u64, Error> {
+pub(crate) fn unsigned(value: &Value) -> std::result::Result<u64, Error> {
     match value {
         Value::Unsigned(number) => Ok(*number),
         other => Err(Error::application(format!("{other:?} is no unsigned number"))),

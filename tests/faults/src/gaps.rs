@@ -58,14 +58,14 @@ pub struct Row {
 
 /// Measures stalls until the last handle is dropped.
 #[derive(Debug)]
-struct Metronome {
+pub(crate) struct Metronome {
     longest_us: Arc<AtomicU64>,
 }
 
 impl Metronome {
     const BEAT: Duration = Duration::from_millis(1);
 
-    fn start() -> Self {
+    pub(crate) fn start() -> Self {
         let longest_us = Arc::new(AtomicU64::new(0));
         let weak = Arc::downgrade(&longest_us);
         thread::spawn(move || {
@@ -81,7 +81,7 @@ impl Metronome {
     }
 
     /// The longest stall since the last call.
-    fn take_us(&self) -> u64 {
+    pub(crate) fn take_us(&self) -> u64 {
         self.longest_us.swap(0, Ordering::Relaxed)
     }
 }
@@ -158,7 +158,13 @@ pub fn measure(
     pause_us: u64,
     mut progress: impl FnMut(&str),
 ) -> Result<Vec<Row>> {
-    let options = Options { nodes, commit_limit_ms: 5_000, flaw: None, clocks_apart: false };
+    let options = Options {
+        nodes,
+        commit_limit_ms: 5_000,
+        flaw: None,
+        clocks_apart: false,
+        has_workers: false,
+    };
     let mut rows = ALL.map(|fault| Row { fault, gaps_us: Vec::new(), stall_us: 0, terms: 0 });
     let metronome = Metronome::start();
     for repeat in 0..repeats {

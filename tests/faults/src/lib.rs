@@ -16,6 +16,7 @@
 
 pub mod client;
 pub mod cluster;
+pub mod current;
 pub mod gaps;
 pub mod history;
 pub mod judge;

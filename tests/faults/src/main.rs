@@ -1,10 +1,12 @@
-//! The command line of the fault tests. The program starts itself with `node` and `relay`.
+//! The command line of the fault tests. The program starts itself with `node`, `worker` and
+//! `relay`.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::{Parser, Subcommand};
+use quorate_faults::current::{self, Verdict};
 use quorate_faults::protocol::Flaw;
 use quorate_faults::scenarios::{self, Run, Scenario};
 use quorate_faults::{Trouble, gaps, history, lab, node, relay};
@@ -55,6 +57,15 @@ enum Command {
         #[arg(long, conflicts_with = "flaw")]
         sqlite: bool,
     },
+    /// Judge a million current reads under faults, and measure how long commits wait for leases.
+    Current {
+        /// The seed of all random choices.
+        #[arg(long, default_value_t = 1)]
+        seed: u64,
+        /// How many clusters are tried, with one seed after the other.
+        #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
+        repeats: u64,
+    },
     /// Run nodes that break promises: each must be found, by the judge of that promise.
     Prove,
     /// Name the scenarios.
@@ -62,6 +73,9 @@ enum Command {
     /// One node, driven over standard input.
     #[command(hide = true)]
     Node,
+    /// The worker of a node.
+    #[command(hide = true)]
+    Worker,
     /// Print the monotonic clock.
     #[command(hide = true)]
     Clock,
@@ -74,6 +88,7 @@ fn main() -> ExitCode {
     let command = Arguments::parse().command;
     match command {
         Command::Node => return node::run(),
+        Command::Worker => return node::run_worker(),
         Command::Relay { one, other, delay_us } => {
             return relay::run(&one, &other, Duration::from_micros(delay_us));
         }
@@ -87,7 +102,7 @@ fn main() -> ExitCode {
             }
             return ExitCode::SUCCESS;
         }
-        Command::Gaps { .. } | Command::Run { .. } | Command::Prove => {}
+        Command::Gaps { .. } | Command::Run { .. } | Command::Current { .. } | Command::Prove => {}
     }
     if let Some(why) = lab::unavailable() {
         println!("SKIPPED, nothing was tested: {why}");
@@ -110,8 +125,13 @@ fn main() -> ExitCode {
                 named & mix_for(Duration::from_secs(60 * minutes), nodes, run)
             })
         }
-        Command::Prove => Ok(prove()),
-        Command::Node | Command::Relay { .. } | Command::Clock | Command::List => {
+        Command::Current { seed, repeats } => Ok(read_current(seed, repeats)),
+        Command::Prove => Ok(prove() & prove_current()),
+        Command::Node
+        | Command::Worker
+        | Command::Relay { .. }
+        | Command::Clock
+        | Command::List => {
             unreachable!("returned above")
         }
     };
@@ -183,6 +203,41 @@ fn prove() -> bool {
         }
     }
     all_found
+}
+
+/// True if the judge of current reads refuses local ones.
+fn prove_current() -> bool {
+    let (found, why) = match current::run(1, Some(Flaw::StaleReads)) {
+        Ok(Verdict::Stale(reads)) => (true, reads.lines().next().unwrap_or_default().to_owned()),
+        Ok(Verdict::Good(judged)) => (false, judged.to_string()),
+        Err(trouble) => (false, trouble.to_string()),
+    };
+    println!("local reads as current ones: {}; {why}", if found { "found" } else { "NOT FOUND" });
+    found
+}
+
+/// True if all runs are good.
+fn read_current(first_seed: u64, repeats: u64) -> bool {
+    let (mut good, mut waits) = (true, Vec::new());
+    for seed in (0..repeats).map(|repeat| first_seed.wrapping_add(repeat)) {
+        let begun = Instant::now();
+        let result = current::run(seed, None);
+        let seconds = begun.elapsed().as_secs_f64();
+        let head = format!("current       3 nodes, seed {seed:<4} {seconds:>5.1} s");
+        good &= matches!(result, Ok(Verdict::Good(_)));
+        match result {
+            Ok(Verdict::Good(judged)) => {
+                println!("{head}  good: {judged}");
+                waits.extend(judged.waits);
+            }
+            Ok(Verdict::Stale(reads)) => println!("{head}  VIOLATION: stale reads\n{reads}"),
+            Err(trouble) => println!("{head}  FAILED: {trouble}"),
+        }
+    }
+    if !waits.is_empty() {
+        print!("\n{}", current::table(&waits));
+    }
+    good
 }
 
 fn run_one(scenario: &Scenario, run: &Run) -> bool {

@@ -1,4 +1,4 @@
-//! A node: a process that opens the database, runs clients, and reports.
+//! A node: a process that opens the database, runs clients, and reports. A worker attaches instead.
 //!
 //! It ends with its conductor: the kernel kills it when that is gone, stopped or not.
 
@@ -10,15 +10,15 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use quorate::{
-    AdminError, ClusterNodeParams, ClusterParams, Database, DatabaseParams, ListenerHandle, NodeId,
-    Options,
+    AdminError, AttachOptions, ClusterNodeParams, ClusterParams, Database, DatabaseParams,
+    ListenerHandle, NodeId, Options,
 };
 use quorate_kit::process::end_with_parent;
 
 use crate::client::{self, Client, Control};
 use crate::history::{Writer, now_ns};
 use crate::protocol::{Command, Errand, Load, Report, Setup, Work};
-use crate::{Result, Trouble};
+use crate::{Result, Trouble, current};
 
 /// The variable that selects a node's log output on standard error, as in `quorate_cluster=debug`.
 const LOG_VARIABLE: &str = "QUORATE_LOG";
@@ -49,6 +49,21 @@ struct Node {
 
 /// Runs a node until its standard input closes or it cannot go on.
 pub fn run() -> ExitCode {
+    serve(obey)
+}
+
+/// Runs a node's worker in the same way. It takes no commands.
+pub fn run_worker() -> ExitCode {
+    serve(|setup, lines| {
+        let database = Database::attach(&shared_name(setup.node), AttachOptions::default())
+            .map_err(Trouble::doing("attaching"))?;
+        current::clients::start(&database, &setup, current::worker_of(setup.node))?;
+        lines.map_while(io::Result::ok).for_each(drop);
+        Ok(())
+    })
+}
+
+fn serve(body: fn(Setup, Lines<StdinLock<'_>>) -> Result<()>) -> ExitCode {
     quorate_kit::sigpipe::restore_default();
     if let Err(error) = end_with_parent() {
         say(&Report::Failed { reason: format!("no signal at the conductor's end: {error}") });
@@ -57,7 +72,12 @@ pub fn run() -> ExitCode {
     let filter = std::env::var(LOG_VARIABLE).unwrap_or_else(|_| "info".to_owned());
     let filter = tracing_subscriber::EnvFilter::new(filter);
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr).init();
-    match obey(io::stdin().lock().lines()) {
+    let mut lines = io::stdin().lock().lines();
+    let Some(first) = lines.next() else { return ExitCode::SUCCESS };
+    let setup = first
+        .map_err(Trouble::doing("standard input"))
+        .and_then(|first| serde_json::from_str(&first).map_err(Trouble::doing("setup")));
+    match setup.and_then(|setup| body(setup, lines)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(trouble) => {
             say(&Report::Failed { reason: trouble.to_string() });
@@ -66,10 +86,7 @@ pub fn run() -> ExitCode {
     }
 }
 
-fn obey(mut lines: Lines<StdinLock<'_>>) -> Result<()> {
-    let Some(first) = lines.next() else { return Ok(()) };
-    let first = first.map_err(Trouble::doing("standard input"))?;
-    let setup: Setup = serde_json::from_str(&first).map_err(Trouble::doing("setup"))?;
+fn obey(setup: Setup, lines: Lines<StdinLock<'_>>) -> Result<()> {
     let mut node = Node::open(setup)?;
     say(&Report::Ready);
     for line in lines {
@@ -91,7 +108,10 @@ impl Node {
             .with_commit_limit(setup.commit_limit_ms)
             .with_connect(setup.connect_timeout_ms, 200);
         let data = DatabaseParams::default().with_segment_size_bytes(SEGMENT_SIZE_BYTES);
-        let options = Options::default().database(data).cluster(params);
+        let mut options = Options::default().database(data).cluster(params);
+        if setup.has_worker {
+            options = options.shared(&shared_name(setup.node));
+        }
         let database = Database::open("faults", client::dictionary()?, options)
             .map_err(Trouble::doing("opening"))?;
         let listener = database.spawn_listener().map_err(Trouble::doing("listening"))?;
@@ -111,6 +131,9 @@ impl Node {
                 self.done();
             }
             Command::Work(work) => self.start(&work)?,
+            Command::ReadCurrent => {
+                current::clients::start(&self.database, &self.setup, self.setup.node)?;
+            }
             Command::Progress => {
                 let since = now_ns();
                 while self.control.acknowledged_ns.load(Ordering::Relaxed) < since {
@@ -217,6 +240,10 @@ impl Node {
     }
 }
 
+fn shared_name(node: usize) -> String {
+    format!("node{node}")
+}
+
 fn report_status(database: &Database) {
     let mut last = None;
     while let Some(status) = database.cluster_status() {
@@ -229,7 +256,7 @@ fn report_status(database: &Database) {
 }
 
 /// One line, in one write.
-fn say(report: &Report) {
+pub(crate) fn say(report: &Report) {
     let mut line = serde_json::to_string(report).expect("a report is plain data");
     line.push('\n');
     let mut out = io::stdout().lock();

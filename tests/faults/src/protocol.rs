@@ -27,6 +27,8 @@ pub struct Setup {
     pub conductor_ns: u64,
     /// The planted flaw, if any.
     pub flaw: Option<Flaw>,
+    /// Whether the node shares its database with a worker.
+    pub has_worker: bool,
 }
 
 /// A fault of the node itself, for the judges to find.
@@ -96,6 +98,8 @@ pub enum Command {
     Prepare(Work),
     /// Start the clients.
     Work(Work),
+    /// Start the clients of the scenario of [current reads](crate::current).
+    ReadCurrent,
     /// Answered by [`Report::Done`] once an operation that began after this command is
     /// acknowledged.
     Progress,

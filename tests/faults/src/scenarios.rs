@@ -134,6 +134,7 @@ impl Scenario {
             commit_limit_ms: if run.flaw.is_some() { 100 } else { 600 },
             flaw: run.flaw,
             clocks_apart: self.clocks_apart,
+            has_workers: false,
         };
         let cluster = Cluster::start(options)?;
         let mut stage = Stage {

@@ -154,6 +154,7 @@ pub(crate) const LONG: &[Part] = &[
         system: &[tools::IPROUTE2],
         commands: &[
             &["xtask", "faults", "run"],
+            &["xtask", "faults", "current"],
             &["xtask", "faults", "prove"],
             &["xtask", "faults", "--sqlite", "--nodes=3", "kill-leader", "stop", "partition"],
         ],

@@ -2,8 +2,10 @@
 
 mod faults;
 mod operators;
+mod workers;
 
-use std::fs::{self, File};
+use std::fs::{self, DirBuilder, File};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -24,6 +26,9 @@ const PORT: u16 = 7_400;
 /// The variable that names an earlier build of this program, to mix two releases in one cluster.
 const EARLIER_VARIABLE: &str = "QUORATE_EARLIER";
 
+/// The variable that names the folder in which nodes and their workers meet.
+const SHARE_VARIABLE: &str = "QUORATE_SHARE_DIR";
+
 const STEP: Duration = Duration::from_millis(1);
 
 /// How a cluster is started.
@@ -37,6 +42,8 @@ pub struct Options {
     pub flaw: Option<Flaw>,
     /// Whether each node has another monotonic clock, hours apart.
     pub clocks_apart: bool,
+    /// Whether each node shares its database, for [`Cluster::read_current`].
+    pub has_workers: bool,
 }
 
 /// Running nodes, and their current faults.
@@ -49,6 +56,8 @@ pub struct Cluster {
     twin: Option<NodeProcess>,
     /// The last node's first process, after the twin replaced it.
     ousted: Option<NodeProcess>,
+    /// By node; empty until [`Cluster::read_current`].
+    workers: Vec<NodeProcess>,
     relays: Vec<Option<Process>>,
     lab: Lab,
     options: Options,
@@ -90,12 +99,15 @@ impl Cluster {
             nodes: (0..options.nodes).map(|_| Place::default()).collect(),
             twin: None,
             ousted: None,
+            workers: Vec::new(),
             relays: (0..options.nodes).map(|_| None).collect(),
             lab,
             options,
             work: None,
             directory,
         };
+        let made = DirBuilder::new().mode(0o700).create(cluster.share_folder());
+        made.map_err(Trouble::doing("making a directory"))?;
         for node in 0..cluster.size() {
             cluster.launch(node)?;
         }
@@ -298,8 +310,11 @@ impl Cluster {
             if let Some(work) = self.work.clone() {
                 self.send(node, &Command::Work(work))?;
             }
+            if !self.workers.is_empty() {
+                self.send(node, &Command::ReadCurrent)?;
+            }
         }
-        Ok(())
+        self.check_workers()
     }
 
     fn launch(&mut self, node: usize) -> Result<()> {
@@ -314,19 +329,8 @@ impl Cluster {
     fn spawn(&mut self, node: usize, at: usize) -> Result<NodeProcess> {
         let life = self.nodes[node].lives;
         self.nodes[node].lives += 1;
-        let addresses = (0..self.size()).map(|node| format!("{}:{PORT}", lab::address(node)));
         let ahead_s = if self.options.clocks_apart { 3_600 * (1 + 10 * node + life) } else { 0 };
-        let setup = Setup {
-            node,
-            life,
-            addresses: addresses.collect(),
-            connect_timeout_ms: 2 * PATIENCE.as_millis() as u64,
-            commit_limit_ms: self.options.commit_limit_ms,
-            directory: self.directory.path().to_owned(),
-            clock_ahead_ns: ahead_s as i64 * 1_000_000_000,
-            conductor_ns: history::now_ns(),
-            flaw: self.options.flaw,
-        };
+        let setup = self.setup(node, life, ahead_s);
         // Every other life runs the earlier build, so each node alternates between the two.
         let earlier = std::env::var_os(EARLIER_VARIABLE).filter(|_| (node + life) % 2 == 1);
         let this = match earlier {
@@ -340,10 +344,30 @@ impl Cluster {
         } else {
             self.lab.command(at, &this)
         };
-        program.arg("node");
+        program.arg("node").env(SHARE_VARIABLE, self.share_folder());
         let log = self.directory.path().join(format!("{node}-{life}.log"));
         let log = File::create(log).map_err(Trouble::doing("making a log"))?;
         NodeProcess::start(program, &setup, log)
+    }
+
+    fn setup(&self, node: usize, life: usize, ahead_s: usize) -> Setup {
+        let addresses = (0..self.size()).map(|node| format!("{}:{PORT}", lab::address(node)));
+        Setup {
+            node,
+            life,
+            addresses: addresses.collect(),
+            connect_timeout_ms: 2 * PATIENCE.as_millis() as u64,
+            commit_limit_ms: self.options.commit_limit_ms,
+            directory: self.directory.path().to_owned(),
+            clock_ahead_ns: ahead_s as i64 * 1_000_000_000,
+            conductor_ns: history::now_ns(),
+            flaw: self.options.flaw,
+            has_worker: self.options.has_workers,
+        }
+    }
+
+    fn share_folder(&self) -> PathBuf {
+        self.directory.path().join("share")
     }
 
     fn send(&mut self, node: usize, command: &Command) -> Result<()> {
