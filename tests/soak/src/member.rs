@@ -108,7 +108,16 @@ impl Member {
             Order::Count => return Ok(json!(items::count(&self.database)?)),
             Order::Meter => return Ok(json!(self.gauges.read())),
             Order::Status => return Ok(json!(self.status()?)),
-            Order::Sql(statement) => return Ok(json!(self.sql(&statement)?)),
+            Order::Sql(statement) => {
+                return Ok(json!(self.sql(&statement, Freshness::Linearizable)?));
+            }
+            #[cfg(feature = "unreleased")]
+            Order::CurrentSql(query) => {
+                let has_lease = self.database.connect().map_err(Trouble::new)?.has_lease();
+                return Ok(json!((self.sql(&query, Freshness::Current)?, has_lease)));
+            }
+            #[cfg(not(feature = "unreleased"))]
+            Order::CurrentSql(_) => return Err(Trouble::new("this release has no current reads")),
             Order::Update(items) => self.update(items)?,
             Order::ResetMeter => self.gauges.reset(),
             Order::Lead(node) => {
@@ -157,9 +166,9 @@ impl Member {
         })
     }
 
-    fn sql(&self, statement: &str) -> Result<Option<i64>> {
+    fn sql(&self, statement: &str, freshness: Freshness) -> Result<Option<i64>> {
         let connection = self.database.connect().map_err(Trouble::new)?;
-        connection.fresh(Freshness::Linearizable, None).map_err(Trouble::new)?;
+        connection.fresh(freshness, None).map_err(Trouble::new)?;
         let mut session = Session::new(&self.database).map_err(Trouble::new)?;
         let rows = session.query(statement, ()).and_then(|rows| rows.into_vec());
         Ok(match rows.map_err(Trouble::doing(statement))?.concat().first() {

@@ -64,6 +64,9 @@ pub(crate) enum Order {
     Status,
     /// Run a statement on fresh data. Answered by its first value, if that is a number.
     Sql(String),
+    /// Run a query as a current read. Answered by its first value, and by whether the process had a
+    /// lease. It needs the feature `unreleased`.
+    CurrentSql(String),
     /// Hand the lead to this node.
     Lead(usize),
     /// Delay each sync by this many milliseconds, also the syncs that wait already.

@@ -5,9 +5,10 @@
 //! whole state, and so does a guest of each version from a node of the other. Elections are not
 //! judged, because the released nodes cause them.
 //!
-//! From 7988771f on, each stage also checks [`workers`], a SQLite [`file`](mod@file), [`expiry`]
-//! and [`keys`].
+//! Each stage checks [`current`] reads. From 7988771f on, it also checks [`workers`], a SQLite
+//! [`file`](mod@file), [`expiry`] and [`keys`].
 
+mod current;
 mod expiry;
 mod file;
 mod keys;
@@ -186,6 +187,7 @@ impl Upgrade<'_> {
                 return Err(Trouble::new(format!("process {number} has {found:?} of {rows} rows")));
             }
         }
+        current::check(self.cluster, &mut self.rows, self.upgraded == NODES)?;
         self.cluster.check_schema()?;
         if self.is_recent {
             file::check(self.cluster, self.stages)?;
