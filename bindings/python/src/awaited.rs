@@ -1,14 +1,15 @@
 //! The forms of a database's calls that `quorate.aio` uses. They wait for nothing: each returns a
 //! [`Ticket`], or tells the caller to make the blocking call in a thread.
 
-use std::task::Poll;
+use std::pin::Pin;
+use std::task::{Poll, ready};
 
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
-use quorate::CallError;
+use quorate::{Access, CallError, Confirmation, Isolation};
 
-use crate::database::{Database, call_options, kind_of_transaction, parse_freshness};
+use crate::database::{Database, call_options};
 use crate::errors::OrRaise;
 use crate::hindrances::HeldUp;
 use crate::tickets::Ticket;
@@ -63,33 +64,23 @@ pub(crate) fn start_call(
     Ok(Some(Ticket::of(database.clone().unbind(), underway, finish)))
 }
 
-/// Asks for data as fresh as `freshness` says; the ticket gives a log index that is visible then.
-#[pyfunction]
-pub(crate) fn start_fresh(
-    database: &Bound<'_, Database>,
-    freshness: &Bound<'_, PyAny>,
-) -> PyResult<Ticket> {
-    let fresh = database.get().fresh(database.py(), parse_freshness(freshness)?)?;
-    let finish = |py: Python<'_>, fresh: Result<quorate::Index, _>| Ok(fresh.or_raise(py)?.0);
-    Ok(Ticket::of(database.clone().unbind(), fresh, finish))
-}
-
-/// Joins the line for a connection; the ticket gives a transaction on it. Poll it now and then:
-/// it is not woken for the `BusyError` that ends a standstill.
-#[pyfunction]
+/// A ticket that gives a transaction, once the data is confirmed and a connection is free. It holds
+/// no connection meanwhile. Poll it now and then: it is not woken for the `BusyError` that ends a
+/// standstill.
+#[cold]
 pub(crate) fn start_transaction(
     database: &Bound<'_, Database>,
-    write: bool,
-    serializable: bool,
-) -> PyResult<Ticket> {
-    database.get().process.check(database.py())?;
-    let waiter = database.get().connections.waiter();
-    let owned = database.clone().unbind();
-    Ok(Ticket::new(database.clone().unbind(), move |py, context| {
-        let Poll::Ready(connection) = owned.get().claim(py, &waiter, context)? else {
-            return Poll::Pending;
-        };
-        let kind = kind_of_transaction(write, serializable);
+    mut confirmation: Option<Confirmation>,
+    kind: (Access, Isolation),
+) -> Ticket {
+    let (owned, mut waiter) = (database.clone().unbind(), None);
+    Ticket::new(database.clone().unbind(), move |py, context| {
+        if let Some(pending) = &mut confirmation {
+            ready!(Pin::new(pending).poll(context)).or_raise(py)?;
+            confirmation = None;
+        }
+        let waiter = waiter.get_or_insert_with(|| owned.get().connections.waiter());
+        let connection = ready!(owned.get().claim(py, waiter, context))?;
         Poll::Ready(Transaction::begin(py, owned.clone_ref(py), connection, kind)?.into_py_any(py))
-    }))
+    })
 }

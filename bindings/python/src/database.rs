@@ -8,17 +8,19 @@ use std::task::{Context, Poll};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use pyo3::IntoPyObjectExt;
 use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use quorate::forks::locks::Mutex;
 use quorate::{
-    Access, CallError, CallOptions, ConnectError, Connection, FreshError, Freshness, Index,
-    Interest, Isolation, Lookup, OpenError, Options, TransactionId,
+    Access, CallError, CallOptions, Confirmation, ConnectError, Connection, FreshError, Freshness,
+    Index, Interest, Isolation, Lookup, OpenError, Options, TransactionId,
 };
 use quorate_coordination::{Coordination, with_tree};
 use quorate_sqlite::Files;
 
+use crate::awaited::start_transaction;
 use crate::connections::{Connections, Waiter, may_wait};
 use crate::errors::{OrRaise, error};
 use crate::events::{Events, Kinds};
@@ -32,7 +34,7 @@ use crate::transaction::Transaction;
 use crate::waiting::{Process, PyCanceller, briefly, let_go, limit_of, patiently, until_cancelled};
 use crate::wakeups::Bell;
 use crate::zookeeper::{self, Attached, tree_options};
-use crate::{backups, guests, nodes, options, procedures, sql, status, workers};
+use crate::{backups, freshness, guests, nodes, options, procedures, sql, status, workers};
 
 /// How long an event loop waits for the writer, which applies small commits in microseconds.
 const WRITER_WAIT: Duration = Duration::from_millis(2);
@@ -67,6 +69,8 @@ pub(crate) struct Database {
     pub(crate) has_slow_commits: bool,
     /// True for a worker too.
     pub(crate) is_guest: bool,
+    /// A guest or worker that was given a `max_age`.
+    has_max_age: bool,
     inquiries: Inquiries,
     name: String,
 }
@@ -124,18 +128,18 @@ impl Database {
         options: &Bound<'_, PyDict>,
         canceller: &PyCanceller,
     ) -> PyResult<Database> {
-        let options = guests::options(options, canceller.0.clone())?;
-        let visit = move || quorate::Database::visit(&address, options);
+        let parsed = guests::options(options, canceller.0.clone())?;
+        let visit = move || quorate::Database::visit(&address, parsed);
         let inner = until_cancelled(py, Some(&canceller.0), visit)?.or_raise(py)?;
-        Ok(Database::new(inner, false, true))
+        Database::of_client(inner, options)
     }
 
     /// Attaches to the database that another process shares under this name.
     #[staticmethod]
     fn attach(py: Python<'_>, name: String, options: &Bound<'_, PyDict>) -> PyResult<Database> {
-        let options = workers::options(options)?;
-        let inner = patiently(py, move || quorate::Database::attach(&name, options))?;
-        Ok(Database::new(inner.or_raise(py)?, false, true))
+        let parsed = workers::options(options)?;
+        let inner = patiently(py, move || quorate::Database::attach(&name, parsed))?;
+        Database::of_client(inner.or_raise(py)?, options)
     }
 
     /// Lets workers attach, if it was opened with `shared`.
@@ -196,7 +200,8 @@ impl Database {
     /// Begins a transaction.
     ///
     /// `serializable` also protects the records that were only read. `freshness` is "local",
-    /// "linearizable" or a log index; the last two may wait for other nodes.
+    /// "current", "linearizable", a log index, or None for the database's default. The call may
+    /// wait for other nodes, by that or by `max_age`.
     #[pyo3(signature = (write=true, serializable=false, freshness=None))]
     pub(crate) fn begin(
         slf: &Bound<'_, Self>,
@@ -205,16 +210,46 @@ impl Database {
         freshness: Option<&Bound<'_, PyAny>>,
     ) -> PyResult<Transaction> {
         let (py, this) = (slf.py(), slf.get());
-        let freshness = freshness.map_or(Ok(Freshness::Local), parse_freshness)?;
+        let freshness = freshness::parse(freshness)?;
         let connection = this.take(py)?;
-        if freshness != Freshness::Local
-            && let Err(problem) = await_fresh(py, &connection, freshness)
-        {
+        if let Err(problem) = freshness::wait(py, connection.confirm(freshness)) {
             this.give_back(connection);
             return Err(problem);
         }
         let kind = kind_of_transaction(write, serializable);
         Transaction::begin(py, slf.clone().unbind(), connection, kind)
+    }
+
+    /// As `begin`, for an event loop. In place of waiting it gives a ticket for the transaction.
+    fn begin_or_start(
+        slf: &Bound<'_, Self>,
+        write: bool,
+        serializable: bool,
+        freshness: Option<&Bound<'_, PyAny>>,
+    ) -> PyResult<Py<PyAny>> {
+        let (py, this) = (slf.py(), slf.get());
+        let freshness = freshness::parse(freshness)?;
+        let kind = kind_of_transaction(write, serializable);
+        let Ok(connection) = this.try_take(py)? else {
+            return start_transaction(slf, this.confirm(py, freshness)?, kind).into_py_any(py);
+        };
+        let Some(confirmation) = connection.confirm(freshness) else {
+            return Transaction::begin(py, slf.clone().unbind(), connection, kind)?.into_py_any(py);
+        };
+        let ticket = start_transaction(slf, Some(confirmation), kind);
+        this.give_back(connection);
+        ticket.into_py_any(py)
+    }
+
+    /// Begins a transaction for the package itself, whatever the default freshness and `max_age`.
+    #[pyo3(signature = (write=false, serializable=false))]
+    fn begin_unconfirmed(
+        slf: &Bound<'_, Self>,
+        write: bool,
+        serializable: bool,
+    ) -> PyResult<Transaction> {
+        let (py, kind) = (slf.py(), kind_of_transaction(write, serializable));
+        Transaction::begin(py, slf.clone().unbind(), slf.get().take(py)?, kind)
     }
 
     /// Runs this node's part of the cluster in the calling thread, until the node's end.
@@ -303,7 +338,6 @@ impl Database {
     /// The newest log index that a transaction on this node sees.
     #[getter]
     pub(crate) fn index(&self, py: Python<'_>) -> PyResult<u64> {
-        // Shared objects ask at each read, so this keeps the interpreter and clones nothing.
         self.process.check(py)?;
         let index = self.inner.lock().as_ref().map(|database| database.visible_index().0);
         index.ok_or_else(|| closed(py))
@@ -340,12 +374,14 @@ impl Database {
     }
 
     /// Runs one SQL statement as a transaction of its own.
+    #[pyo3(signature = (statement, parameters, freshness=None))]
     fn sql<'py>(
         slf: &Bound<'py, Self>,
         statement: &str,
         parameters: &Bound<'py, PyAny>,
+        freshness: Option<&Bound<'py, PyAny>>,
     ) -> PyResult<sql::Answer<'py>> {
-        sql::run_pooled(slf, statement, parameters)
+        sql::run_pooled(slf, statement, parameters, freshness::parse(freshness)?)
     }
 
     /// Counts and sizes.
@@ -515,8 +551,16 @@ impl Database {
             node: Mutex::default(),
             sessions: sql::Sessions::default(),
             has_slow_commits,
+            has_max_age: false,
             inquiries: Inquiries::default(),
         }
+    }
+
+    /// A guest or a worker.
+    fn of_client(inner: quorate::Database, options: &Bound<'_, PyDict>) -> PyResult<Database> {
+        let mut database = Database::new(inner, false, true);
+        database.has_max_age = options.get_item("max_age")?.is_some_and(|age| !age.is_none());
+        Ok(database)
     }
 
     fn make(
@@ -602,6 +646,40 @@ impl Database {
         }
         let worker = self.get(py)?;
         self.inquiries.ask(py, move || ask(&worker))
+    }
+
+    /// What a read of this freshness has to wait for. It works while all connections are in use.
+    pub(crate) fn confirm(
+        &self,
+        py: Python<'_>,
+        freshness: Option<Freshness>,
+    ) -> PyResult<Option<Confirmation>> {
+        if let Ok(connection) = self.try_take(py)? {
+            let confirmation = connection.confirm(freshness);
+            self.give_back(connection);
+            return Ok(confirmation);
+        }
+        self.ask(py, |it| it.connect_internal().map(|own| own.confirm(freshness)))?.or_raise(py)
+    }
+
+    /// The visible log index, once the data is as fresh as asked.
+    #[inline]
+    pub(crate) fn fresh_index(
+        &self,
+        py: Python<'_>,
+        freshness: Option<Freshness>,
+    ) -> PyResult<u64> {
+        // Shared objects ask at each read, so this keeps the interpreter and clones nothing.
+        self.process.check(py)?;
+        let local = self.inner.lock().as_ref().and_then(|database| {
+            let wanted = freshness.unwrap_or_else(|| database.default_freshness());
+            (wanted == Freshness::Local && !self.has_max_age).then(|| database.visible_index().0)
+        });
+        if let Some(index) = local {
+            return Ok(index);
+        }
+        freshness::wait(py, self.confirm(py, freshness)?)?;
+        self.index(py)
     }
 
     /// Asks for data of this freshness. The future keeps no connection.
@@ -711,12 +789,6 @@ pub(crate) fn closed(py: Python<'_>) -> PyErr {
     error(py, "ClosedError", "the database is closed; open it again")
 }
 
-fn await_fresh(py: Python<'_>, connection: &Connection, freshness: Freshness) -> PyResult<Index> {
-    let mut fresh = Box::pin(connection.fresh_async(freshness));
-    let fresh = Bell::new().until(py, None, |context| fresh.as_mut().poll(context))?;
-    fresh.expect("the wait has no limit").or_raise(py)
-}
-
 #[inline]
 pub(crate) fn kind_of_transaction(write: bool, serializable: bool) -> (Access, Isolation) {
     let access = if write { Access::ReadWrite } else { Access::ReadOnly };
@@ -739,21 +811,6 @@ pub(crate) fn call_options(
     options.limit = limit.map(|limit| limit_of(py, limit)).transpose()?;
     options.run_limit = run_limit.map(|limit| limit_of(py, limit)).transpose()?;
     Ok(options)
-}
-
-pub(crate) fn parse_freshness(given: &Bound<'_, PyAny>) -> PyResult<Freshness> {
-    if let Ok(index) = given.extract::<u64>() {
-        return Ok(Freshness::AtLeast(Index(index)));
-    }
-    match given.extract::<String>().as_deref() {
-        Ok("local") => Ok(Freshness::Local),
-        Ok("linearizable") => Ok(Freshness::Linearizable),
-        _ => {
-            let message =
-                format!("freshness is {given}, not \"local\", \"linearizable\" or an index");
-            Err(error(given.py(), "ParameterError", message))
-        }
-    }
 }
 
 fn parse_id(text: &str) -> Option<TransactionId> {

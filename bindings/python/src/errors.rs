@@ -21,6 +21,8 @@ pub(crate) const NOT_LISTENING: &str = "the node takes no part in its cluster: i
                                         ended, or in a program of quorate.exdb no thread has \
                                         called `listen()`";
 
+const GIVE_LOCAL: &str = "give freshness=\"local\"";
+
 /// An exception of `quorate`, by the name of its class.
 pub(crate) fn error(py: Python<'_>, class: &str, message: impl Display) -> PyErr {
     detailed(py, class, message, |_| Ok(()))
@@ -106,6 +108,11 @@ impl Raise for BeginError {
             BeginError::Forked => "ForkedError",
             BeginError::Stopped => "StoppedError",
             BeginError::OldSnapshots => "BusyError",
+            BeginError::NotFresh { .. } => {
+                let message = self.to_string().replace("ask for local freshness", GIVE_LOCAL);
+                return error(py, "NotFreshError", message);
+            }
+            BeginError::TooOld { .. } => "NotFreshError",
             _ => "Error",
         };
         error(py, class, self)
@@ -142,7 +149,7 @@ impl Raise for CloseError {
 
 impl Raise for FreshError {
     fn raise(self, py: Python<'_>) -> PyErr {
-        let as_it_is = "a transaction without `freshness` reads the local data";
+        let as_it_is = "freshness=\"local\" reads the data that is here";
         let message = match self {
             FreshError::NoQuorum { reason } => {
                 format!("no quorum: {reason}; this node may be behind, {as_it_is}")

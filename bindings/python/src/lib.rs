@@ -26,6 +26,7 @@ mod events;
 mod exdb;
 mod forks;
 mod frames;
+mod freshness;
 mod guests;
 mod hindrances;
 mod inquiries;
@@ -79,7 +80,7 @@ mod _native {
     #[pymodule_export]
     use super::arrow::{Columns, number_column, plain_column, result_columns};
     #[pymodule_export]
-    use super::awaited::{start_call, start_commit, start_fresh, start_transaction};
+    use super::awaited::{start_call, start_commit};
     #[pymodule_export]
     use super::backups::backup_head;
     #[pymodule_export]
@@ -105,7 +106,7 @@ mod _native {
         add_node, recover, remove_node, set_address, set_rank, transfer_leadership,
     };
     #[pymodule_export]
-    use super::progress::Progress;
+    use super::progress::{Position, Progress};
     #[pymodule_export]
     use super::row::Row;
     #[pymodule_export]

@@ -4,12 +4,13 @@
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyDict, PyString, PyTuple};
 use quorate::settings::table::{
-    self, DURABILITY, FIELDS_BY_NAME, FOLDER, TIMEOUT_MS, TLS, USER_SECRET, VERIFY_MODE,
+    self, DURABILITY, FIELDS_BY_NAME, FOLDER, MAX_AGE_MS, TIMEOUT_MS, TLS, USER_SECRET, VERIFY_MODE,
 };
 use quorate::settings::{Given, Interface, Kind, Setting, Value, Way};
 use quorate::{ClusterNodeParams, ClusterParams, DatabaseParams, Options, SettingError, UserRole};
@@ -73,6 +74,7 @@ pub(crate) fn read(given: &mut Given, place: Place, keywords: &Bound<'_, PyDict>
                 let ms = Value::Number(limit.as_millis().try_into().unwrap_or(u64::MAX));
                 put(given, TIMEOUT_MS, "timeout", ms).or_raise(value.py())?;
             }
+            (Place::Visit | Place::Attach, "max_age") => max_age(given, &value)?,
             (_, name) => set(given, place, name, &value)?,
         }
     }
@@ -221,6 +223,19 @@ fn durable(given: &mut Given, value: &Bound<'_, PyAny>) -> PyResult<()> {
         Err(_) => value.clone(),
     };
     put(given, FOLDER, "durable", convert(FOLDER, "durable", &folder)?).or_raise(py)
+}
+
+fn max_age(given: &mut Given, value: &Bound<'_, PyAny>) -> PyResult<()> {
+    if value.is_none() {
+        return Ok(());
+    }
+    let py = value.py();
+    let age = Duration::try_from_secs_f64(take("max_age", value)?).map_err(|_| {
+        let why = format!("max_age is {value}; give 0 or more seconds, or None for no limit");
+        error(py, "ParameterError", why)
+    })?;
+    let ms = Value::Number(age.as_millis().try_into().unwrap_or(u64::MAX));
+    put(given, MAX_AGE_MS, "max_age", ms).or_raise(py)
 }
 
 fn role_secrets(given: &mut Given, value: &Bound<'_, PyAny>) -> PyResult<()> {

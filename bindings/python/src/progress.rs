@@ -2,12 +2,14 @@
 
 use std::task::{Context, Poll};
 
+use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::prelude::*;
 use quorate::forks::locks::Mutex;
-use quorate::{Index, Subscription};
+use quorate::{Freshness, Index, Subscription};
 
 use crate::database::Database;
 use crate::events::Events;
+use crate::freshness;
 use crate::waiting::let_go;
 use crate::wakeups::Bell;
 
@@ -26,25 +28,45 @@ struct Seen {
     steps: u64,
 }
 
+/// Tells a cache whether it is still good for reads of one freshness.
+#[pyclass(frozen, module = "quorate._native")]
+pub(crate) struct Position {
+    database: Py<Database>,
+    /// Only in a guest or worker.
+    gaps: Option<Py<Progress>>,
+    freshness: Option<Freshness>,
+}
+
+#[pymethods]
+impl Position {
+    #[new]
+    fn new(
+        database: Py<Database>,
+        gaps: Option<Py<Progress>>,
+        freshness: Option<&Bound<'_, PyAny>>,
+    ) -> PyResult<Self> {
+        Ok(Self { database, gaps, freshness: freshness::parse(freshness)? })
+    }
+
+    /// A number that stays while the data does. It waits until the data is fresh enough.
+    #[getter]
+    fn index(&self, py: Python<'_>) -> PyResult<u64> {
+        let index = self.database.get().fresh_index(py, self.freshness)?;
+        Ok(self.gaps.as_ref().map_or(index, |gaps| gaps.get().steps_at(Index(index))))
+    }
+
+    /// Lets the garbage collector see the database, whose procedures may refer to a shared object.
+    fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
+        visit.call(&self.database)
+    }
+}
+
 #[pymethods]
 impl Progress {
     #[new]
     fn new(py: Python<'_>, events: &Events) -> PyResult<Self> {
         let seen = Seen { subscription: Some(events.take(py)?), index: Index(0), steps: 0 };
         Ok(Self { database: events.database.clone_ref(py), seen: Mutex::new(seen) })
-    }
-
-    /// Stands in for the database's `index`, with a number that never names two states. An owner
-    /// that starts again may have other data under the same index, but its subscribers get a gap.
-    #[getter]
-    fn index(&self, py: Python<'_>) -> PyResult<u64> {
-        let index = Index(self.database.get().index(py)?);
-        let seen = &mut *self.seen.lock();
-        let taken = std::iter::from_fn(|| seen.subscription.as_mut()?.try_next()).count();
-        if taken > 0 || index != seen.index {
-            (seen.index, seen.steps) = (index, seen.steps + 1);
-        }
-        Ok(seen.steps)
     }
 
     /// Rings the bell once: at the next change or gap, or when the database is closed.
@@ -57,6 +79,19 @@ impl Progress {
             seen.steps += 1;
         }
         Ok(())
+    }
+}
+
+impl Progress {
+    /// Stands in for the visible log index, with a number that never names two states. An owner
+    /// that starts again may have other data under the same index, but its subscribers get a gap.
+    fn steps_at(&self, index: Index) -> u64 {
+        let seen = &mut *self.seen.lock();
+        let taken = std::iter::from_fn(|| seen.subscription.as_mut()?.try_next()).count();
+        if taken > 0 || index != seen.index {
+            (seen.index, seen.steps) = (index, seen.steps + 1);
+        }
+        seen.steps
     }
 }
 

@@ -443,6 +443,7 @@ impl Transaction {
         })
     }
 
+    /// The caller has made sure that the data is fresh enough.
     #[inline]
     pub(crate) fn begin(
         py: Python<'_>,
@@ -452,7 +453,8 @@ impl Transaction {
     ) -> PyResult<Transaction> {
         let mut data_id = None;
         let running = Running::try_new_or_recover(MutBorrow::new(connection), |connection| {
-            let mut begun = connection.borrow_mut().begin(access, isolation)?;
+            let mut begun =
+                connection.borrow_mut().begin_confirmed_into(access, isolation, |it| it)?;
             data_id = begun.data_id();
             begun.pause();
             Ok::<_, quorate::BeginError>(Some(begun))

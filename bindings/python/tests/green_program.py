@@ -76,6 +76,7 @@ def write(db: quorate.Database, times: int = 1) -> None:
 def records(db: quorate.Database) -> None:
     assert ended_by(db.subscribe("Note").next, lambda: write(db)).after.text == "a"
     index = db.index + 20  # more than the commits that coordination makes when it starts
+    times_out(lambda: db.sql("SELECT count(*) FROM Note", freshness=index))
     ended_by(lambda: db.transaction(freshness=index).rollback(), lambda: write(db, 20))
     assert ended_by(lambda: db.call("answer"), lambda: may_answer.append(True)) == 42
     times_out(lambda: db.sql(ENDLESS))

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 import quorate
 from kit import LIMIT, Child, threads_named, until
-from quorate import _loops, aio
+from quorate import _loops, aio, dbapi
 from quorate.testing import LocalCluster, free_addresses
 
 SCHEMA = """
@@ -136,6 +136,48 @@ def test_a_stalled_owner_holds_up_only_the_tasks_that_need_it(owner: Child) -> N
             assert await count_notes(db) == TASKS + 1
 
     asyncio.run(main())
+
+
+def test_a_default_freshness_is_awaited_on_the_loop(
+    owner: Child, calls: list[_loops.Threads]
+) -> None:
+    select, insert = "SELECT text FROM Note WHERE id = ?", "INSERT INTO Note (text) VALUES (?)"
+
+    async def main() -> None:
+        given = await aio.attach("tickets", wait=LIMIT, timeout=LIMIT, freshness="linearizable")
+        async with given as db:
+            for statement in insert, select:
+                await db.sql(statement, [1])  # a thread compiles it
+            calls.clear()
+            with stalled(owner):
+                ways = count_notes(db), db.sql(select, [1]), db.sql(insert, ["a"])
+                tasks = [asyncio.ensure_future(way) for way in ways]
+                await asyncio.sleep(0.05)
+                assert await count_notes(db, "local") == 1
+                assert not any(task.done() for task in tasks)
+            await asyncio.gather(*tasks)
+            assert calls == []
+
+    asyncio.run(main())
+
+
+def test_ctrl_c_ends_the_wait_for_a_default_freshness(owner: Child) -> None:
+    with quorate.attach("tickets", wait=LIMIT, timeout=LIMIT, freshness="linearizable") as db:
+        connection, select = dbapi.connect(db), "SELECT text FROM Note WHERE id = 1"
+        ways: list[Callable[[], object]] = [
+            db.transaction,
+            lambda: db.sql(select),
+            lambda: connection.execute(select),
+            lambda: connection.executemany("INSERT INTO Note (text) VALUES (?)", [["a"]]),
+        ]
+        with stalled(owner):
+            for way in ways:
+                # A thread of Python sends it, so the wait must not hold the interpreter.
+                timer = threading.Timer(0.1, os.kill, [os.getpid(), signal.SIGINT])
+                with pytest.raises(KeyboardInterrupt):  # noqa: PT012
+                    timer.start()
+                    way()
+        connection.close()
 
 
 def test_reports_and_listeners_do_not_wait_for_a_stalled_owner(owner: Child) -> None:

@@ -17,6 +17,7 @@ from typing import Any, ParamSpec, TypeVar, Unpack, cast
 
 from . import _forks, _logs, _native, _objects, _procedures, _schema, _workers
 from ._errors import BusyError, ConflictError, ForkedError, ParameterError
+from ._freshness import UNNAMED, Freshness
 from ._functions import finished, plain
 from ._native import Canceller, Dictionary, Events, StatusServer, Transaction
 from ._results import Result
@@ -152,8 +153,12 @@ class Database:
 
         ``with db.transaction() as tx:`` commits at the end of the block, or rolls back if an
         exception leaves it. ``serializable`` also protects the records that were only read.
-        ``freshness`` may be ``"linearizable"``, to see every commit that any node has acknowledged,
-        or the log index of a commit; the call may then wait for other nodes.
+
+        With ``freshness="current"`` it sees every commit that any node has acknowledged, and needs
+        no message while this node holds a read lease. ``"linearizable"`` does the same by a round
+        trip, and trusts no clock. A log index waits for that commit, and ``"local"`` for nothing.
+        The default is the database's ``freshness``. Where that or ``max_age`` cannot be kept, the
+        call raises ``NotFreshError``.
 
         >>> with open("demo", "declare database demo; class Note { string text; };") as db:
         ...     with db.transaction() as tx:
@@ -207,11 +212,18 @@ class Database:
             time.sleep(random.uniform(0, min(attempt * 0.0002, 0.005)))
         raise ParameterError(f"attempts is {attempts}; at least one is needed")
 
-    def sql(self, statement: str, parameters: Parameters | None = None) -> Result:
+    def sql(
+        self,
+        statement: str,
+        parameters: Parameters | None = None,
+        *,
+        freshness: Freshness | int | None = None,
+    ) -> Result:
         """Runs one SQL statement as a transaction of its own, and returns all its rows.
 
         ``parameters`` is a sequence for ``?``, or a mapping for ``:name``. A statement that writes
         is retried after a conflict. For several statements use ``tx.sql`` or ``quorate.dbapi``.
+        ``freshness`` is as for ``transaction``.
 
         >>> with open("demo", "declare database demo; class Note { string text; list; };") as db:
         ...     db.sql("INSERT INTO Note VALUES (?), (?)", ("hello", "world")).changes
@@ -219,7 +231,7 @@ class Database:
         2
         ['world', 'hello']
         """
-        return Result(*self._native.sql(statement, parameters))
+        return Result(*self._native.sql(statement, parameters, freshness))
 
     def call(
         self,
@@ -303,15 +315,16 @@ class Database:
         return cast(T, self._objects.share(self, name, kind, args, kwargs))
 
     def shared(
-        self, name: str, *, timeout: float = _objects.TIMEOUT, freshness: str = "local"
+        self, name: str, *, timeout: float = _objects.TIMEOUT, freshness: str = UNNAMED
     ) -> Any:
         """The shared object of this name, also if this program lacks its class.
 
         It waits ``timeout`` seconds for another node to create the object, then raises
-        ``NoObjectError``. With ``freshness="linearizable"`` each read through the result sees every
-        change that any node has acknowledged, at the price of a round trip.
+        ``NoObjectError``. ``freshness`` is that of each read through the result: "local",
+        "current" or "linearizable", as for ``transaction``. If it is left out, the database's
+        default counts.
         """
-        return self._objects.find(self, name, timeout, freshness)
+        return self._objects.find(self, name, timeout, None if freshness is UNNAMED else freshness)
 
     def unshare(self, name: str) -> None:
         """Deletes a shared object on all nodes, or raises ``NoObjectError``."""
@@ -486,8 +499,9 @@ def open(
     node can ``call`` them by name while this node leads, so give every node the same ones.
     ``coordination`` adds ZooKeeper's tree, for sessions, recipes and shared objects. ``shared``
     lets other processes ``attach`` under ``name``, or under the name that it gives.
-    ``quorate.options.OpenOptions`` has the other options, such as ``memory``. The names of a
-    settings file count too: ``folder`` and ``durability`` for ``durable``, and ``share``.
+    ``quorate.options.OpenOptions`` has the other options, such as ``memory`` and ``freshness``. The
+    names of a settings file count too: ``folder`` and ``durability`` for ``durable``, and
+    ``share``.
 
     >>> db = open("demo", "declare database demo; class Note { string text; list; };")
     >>> with db.transaction() as tx:
@@ -578,6 +592,8 @@ def visit(
     timeout: float = 10.0,
     addresses: str | Iterable[str] | None = None,
     canceller: Canceller | None = None,
+    freshness: Freshness | None = None,
+    max_age: float | None = None,
     **options: Unpack[MemoryOptions],
 ) -> Database:
     """Opens a copy of a running cluster's database, as a guest of the node at ``"host:port"``.
@@ -590,10 +606,12 @@ def visit(
     ``classes`` are the only ones to copy. ``secret``, ``secret_file`` and ``tls`` are as for
     ``Cluster``, with a user's certificate. ``read_only`` refuses commits. ``timeout`` is how many
     seconds to wait for a node, for more of the data, and for a commit. ``addresses`` are the nodes
-    to move to, in place of the cluster's list. The rest are as for ``open``, such as ``memory``.
+    to move to, in place of the cluster's list. Reads raise ``NotFreshError`` once the copy may be
+    more than ``max_age`` seconds old. The rest are as for ``open``, such as ``freshness``.
     """
     own = dict(classes=_names(classes), addresses=_names(addresses), secret=secret, tls=tls)
     given = dict(own, secret_file=secret_file, read_only=read_only, timeout=timeout, **options)
+    given.update(freshness=freshness, max_age=max_age)
     _forks.notice()
     _logs.forward()
     return _guest(_native.Database.visit(address, given, canceller or Canceller()))

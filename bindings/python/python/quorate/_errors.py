@@ -222,4 +222,5 @@ class NotListeningError(CommitError, ClusterError):
 
 
 class NotFreshError(ClusterError):
-    """The node could not confirm in time that its data is as fresh as requested."""
+    """The node could not confirm in time that its data is as fresh as ``freshness`` or
+    ``max_age`` asks. Nothing was read or written."""

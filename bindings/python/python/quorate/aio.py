@@ -38,6 +38,7 @@ from ._aio.recipes import (
 from ._aio.requests import Block, Requests
 from ._aio.sessions import Session, Watch
 from ._database import Cluster
+from ._freshness import Freshness
 from ._loops import Threads, here
 from ._native import Canceller, Change, Committed, Dictionary, StatusServer, Transaction
 from ._results import Result
@@ -150,10 +151,16 @@ class Database:
         job = Run(self.blocking, body, **options)
         return await self._requests.finish(job, self._requests.waits)
 
-    async def sql(self, statement: str, parameters: Parameters | None = None) -> Result:
+    async def sql(
+        self,
+        statement: str,
+        parameters: Parameters | None = None,
+        *,
+        freshness: Freshness | int | None = None,
+    ) -> Result:
         """As ``quorate.Database.sql``. If it is cancelled, a long statement ends and changes
         nothing; a short one, or one whose commit has begun, goes on."""
-        job = Sql(await self._requests.native(), statement, parameters)
+        job = Sql(await self._requests.native(), statement, parameters, freshness)
         return await self._requests.finish(job, self._requests.waits)
 
     async def call(self, procedure: str, *arguments: Any, **limits: Unpack[_Limits]) -> Any:
@@ -236,8 +243,8 @@ class Database:
         return await here().call(_patient, self.blocking.serve_zookeeper, address, **options)
 
     async def share(self, name: str, kind: Callable[..., T], /, *args: Any, **kwargs: Any) -> T:
-        """As ``quorate.Database.share``. The object's reads do not wait; its other methods do, so
-        run them with ``asyncio.to_thread``."""
+        """As ``quorate.Database.share``. The object's local reads do not wait, nor do current ones
+        under a lease. Its other reads and methods do, so run them with ``asyncio.to_thread``."""
         return await here().call(_patient, lambda: self.blocking.share(name, kind, *args, **kwargs))
 
     async def shared(self, name: str, **options: Unpack[_Shared]) -> Any:

@@ -843,7 +843,7 @@ class Connection(BaseConnection):
             return True
         # If this state of the record is newer than the snapshot, the commit conflicts anyway.
         # The lock is for the database's one spare connection.
-        with self.database._lock, self.database._native.begin(False) as committed:
+        with self.database._lock, self.database._native.begin_unconfirmed() as committed:
             record = committed.get(row)
         return record is None or shown != _shown(record, name)
 

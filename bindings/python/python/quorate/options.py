@@ -15,6 +15,7 @@ import textwrap
 from collections.abc import Callable, Iterable, Sequence
 from typing import Literal, Required, TypeAlias, TypedDict, is_typeddict
 
+from ._freshness import Freshness
 from ._native import Canceller
 
 _File: TypeAlias = str | os.PathLike[str]
@@ -56,6 +57,8 @@ class OpenOptions(MemoryOptions, total=False):
     former_key_file: _File | None
     sweeping: bool
     """With False no record expires; in a cluster, none while this node leads."""
+    freshness: Freshness | None
+    """What reads see unless they say otherwise, also in workers; "local"."""
 
 
 class TlsOptions(TypedDict, total=False):
@@ -161,6 +164,8 @@ class VisitOptions(MemoryOptions, total=False):
     timeout: float
     addresses: str | Iterable[str] | None
     canceller: Canceller | None
+    freshness: Freshness | None
+    max_age: float | None
 
 
 class AttachOptions(TypedDict, total=False):
@@ -177,6 +182,10 @@ class AttachOptions(TypedDict, total=False):
     transaction_limit_ms: int
     """As for ``quorate.open``."""
     transact_attempts: int
+    freshness: Freshness | None
+    """What reads see unless they say otherwise; by default as in the owner."""
+    max_age: float | None
+    """Reads raise ``NotFreshError`` once the data may be older than so many seconds; no limit."""
 
 
 class TreeOptions(TypedDict, total=False):

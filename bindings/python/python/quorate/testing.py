@@ -14,6 +14,7 @@ from typing import Any, Unpack
 from . import _logs, _schema
 from ._database import Cluster, Database, open
 from ._errors import BusyError
+from ._freshness import Freshness
 from ._native import Canceller, Dictionary
 from .options import ClusterOptions, TreeOptions
 
@@ -34,8 +35,9 @@ class LocalCluster:
 
     ``procedures`` are those of every node, ``options`` those of ``quorate.Cluster``. As a context
     manager it ends all nodes at the end. Other users of the machine cannot connect to it; this
-    user's programs can, without being given a ``secret``. ``coordination`` is as for ``open``.
-    With ``durable`` each node keeps its data in a folder inside that one, which ``key`` encrypts.
+    user's programs can, without being given a ``secret``. ``coordination`` and ``freshness`` are
+    as for ``open``. With ``durable`` each node keeps its data in a folder inside that one, which
+    ``key`` encrypts.
 
     >>> schema = "declare database t; class Note { string text; list; };"
     >>> with LocalCluster(3, schema) as cluster:
@@ -56,12 +58,14 @@ class LocalCluster:
         coordination: bool | TreeOptions = False,
         durable: str | os.PathLike[str] | None = None,
         key: str | bytes | os.PathLike[str] | None = None,
+        freshness: Freshness | None = None,
         **options: Unpack[ClusterOptions],
     ) -> None:
         self._schema = _schema.read(schema)
         self._procedures = tuple(procedures)
         self._coordination = coordination
         self._folder, self._key = durable, key
+        self._freshness: Freshness | None = freshness
         self._options = options
         self._name = f"local{next(_names)}"
         self._addresses = free_addresses(count)
@@ -94,6 +98,7 @@ class LocalCluster:
                 coordination=self._coordination,
                 durable=self._folder and os.path.join(self._folder, str(node)),
                 key=self._key,
+                freshness=self._freshness,
             )
 
         with ThreadPoolExecutor(len(nodes)) as pool:

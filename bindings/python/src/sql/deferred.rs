@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
-use quorate::{CommitError, Committed, Freshness};
+use quorate::{CommitError, Committed, Confirmation, Connection, Freshness};
 use quorate_sql::{Deferred, Error, ErrorKind, Incomplete};
 
 use super::running::{self, Interrupter, Job, Watched};
@@ -17,6 +17,7 @@ use super::shape::{Inserts, Kind, Shape};
 use super::values::{Answer, Given, LastId, Outcome};
 use crate::database::Database;
 use crate::errors::{OrRaise, Raise};
+use crate::freshness;
 use crate::tickets::Ticket;
 
 /// A greenlet starts a statement so often before it leaves it to a thread.
@@ -29,6 +30,9 @@ pub(crate) struct Statement {
     text: String,
     given: Given,
     interrupter: Interrupter,
+    freshness: Option<Freshness>,
+    /// The data was found fresh enough since the statement was given.
+    is_confirmed: AtomicBool,
     /// The node has caught up since the statement was given.
     is_fresh: AtomicBool,
 }
@@ -40,19 +44,20 @@ enum Ran {
     /// It lost a conflict that this node knew of.
     Lost,
     NotHere,
+    /// It has not run, as the data may not be fresh enough.
+    Waits(Confirmation),
 }
 
 #[pymethods]
 impl Statement {
     #[new]
-    fn new(database: Py<Database>, text: String, parameters: &Bound<'_, PyAny>) -> PyResult<Self> {
-        Ok(Statement {
-            database,
-            text,
-            given: Given::new(parameters)?,
-            interrupter: Interrupter::default(),
-            is_fresh: AtomicBool::new(false),
-        })
+    fn new(
+        database: Py<Database>,
+        text: String,
+        parameters: &Bound<'_, PyAny>,
+        freshness: Option<&Bound<'_, PyAny>>,
+    ) -> PyResult<Self> {
+        Ok(Statement::of(database, text, Given::new(parameters)?, freshness::parse(freshness)?))
     }
 
     /// Ends a run that takes long, also one that begins only later.
@@ -68,7 +73,10 @@ impl Statement {
         let database = this.database.get();
         let token = if may_block { Some(database.take(py)?) } else { database.try_take(py)?.ok() };
         let Some(token) = token else { return Ok(None) };
-        let ran = database.sessions.lend(|place| this.run(py, place, may_block));
+        let ran = match this.confirm(&token) {
+            Some(confirmation) => Ok(Ran::Waits(confirmation)),
+            None => database.sessions.lend(|place| this.run(py, place, may_block)),
+        };
         let started = ran.and_then(|ran| Statement::go_on(slf, ran));
         database.give_back(token); // not earlier: it blocks `close` until the ticket does
         started
@@ -81,6 +89,33 @@ impl Statement {
 }
 
 impl Statement {
+    fn of(
+        database: Py<Database>,
+        text: String,
+        given: Given,
+        freshness: Option<Freshness>,
+    ) -> Statement {
+        Statement {
+            database,
+            text,
+            given,
+            interrupter: Interrupter::default(),
+            freshness,
+            is_confirmed: AtomicBool::new(false),
+            is_fresh: AtomicBool::new(false),
+        }
+    }
+
+    /// What it has to wait for. One confirmation serves all its starts.
+    fn confirm(&self, token: &Connection) -> Option<Confirmation> {
+        if self.is_confirmed.load(Ordering::Relaxed) {
+            return None;
+        }
+        let confirmation = token.confirm(self.freshness);
+        self.is_confirmed.store(confirmation.is_none(), Ordering::Relaxed);
+        confirmation
+    }
+
     fn job(&self) -> Job<'_> {
         Job {
             statement: &self.text,
@@ -88,6 +123,8 @@ impl Statement {
             interrupter: Some(self.interrupter.clone()),
             is_pooled: true,
             most: None,
+            freshness: self.freshness,
+            is_confirmed: self.is_confirmed.load(Ordering::Relaxed),
         }
     }
 
@@ -127,6 +164,7 @@ impl Statement {
     /// None after a conflict.
     fn write(&self, watched: &mut Watched, may_block: bool) -> Result<Option<Deferred>, Error> {
         self.given.check(&mut watched.session, &self.text)?;
+        watched.session.set_freshness(self.freshness);
         let is_fresh = self.is_fresh.load(Ordering::Relaxed);
         let may_submit =
             |tx: &quorate::Transaction<'_>| may_block || self.database.get().is_commit_brief(tx);
@@ -146,6 +184,11 @@ impl Statement {
             Ran::NotHere | Ran::Write(Deferred::Declined, _) => return Ok(None),
             Ran::Lost => return false.into_py_any(py).map(Some),
             Ran::Query(outcome) => return outcome.into_python(py)?.into_py_any(py).map(Some),
+            Ran::Waits(confirmation) => Ticket::of(database, confirmation, move |py, answer| {
+                answer.or_raise(py)?;
+                owned.get().is_confirmed.store(true, Ordering::Relaxed);
+                Ok(false)
+            }),
             Ran::Write(Deferred::Submitted(underway, incomplete), shape) => {
                 Ticket::of(database, underway, move |py, outcome| {
                     owned.get().complete(py, incomplete, shape, outcome)
@@ -206,9 +249,14 @@ pub(crate) fn run_on_hub<'py>(
     database: &Bound<'py, Database>,
     text: &str,
     parameters: &Bound<'py, PyAny>,
+    freshness: Option<Freshness>,
 ) -> PyResult<Answer<'py>> {
     let py = database.py();
-    let statement = Statement::new(database.clone().unbind(), text.to_owned(), parameters)?;
+    let given = Given::new(parameters)?;
+    let statement = Statement::of(database.clone().unbind(), text.to_owned(), given, freshness);
+    // Not by a ticket, whose interruption is taken for that of a commit.
+    freshness::wait(py, database.get().confirm(py, freshness)?)?;
+    statement.is_confirmed.store(true, Ordering::Relaxed);
     let statement = Bound::new(py, statement)?;
     for _ in 0..STARTS_MAX {
         let Some(mut answer) = Statement::start(&statement, false)? else { break };

@@ -19,6 +19,7 @@ use std::sync::Weak;
 
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
+use quorate::Freshness;
 use quorate::forks::locks::Mutex;
 
 pub(crate) use self::cursor::SqlCursor;
@@ -77,12 +78,14 @@ pub(crate) fn run_pooled<'py>(
     database: &Bound<'py, Database>,
     statement: &str,
     parameters: &Bound<'py, PyAny>,
+    freshness: Option<Freshness>,
 ) -> PyResult<Answer<'py>> {
     let py = parameters.py();
     if database.get().has_slow_commits && is_greenlet(py)? {
-        return deferred::run_on_hub(database, statement, parameters);
+        return deferred::run_on_hub(database, statement, parameters, freshness);
     }
-    let job = Job { statement, given: Given::new(parameters)?, is_pooled: true, ..Job::default() };
+    let given = Given::new(parameters)?;
+    let job = Job { statement, given, is_pooled: true, freshness, ..Job::default() };
     run_job(py, database.get(), job)
 }
 
@@ -97,6 +100,11 @@ fn run_job<'py>(py: Python<'py>, database: &Database, job: Job<'_>) -> PyResult<
                 return running::run(py, database, place, &shape, job);
             }
             Kind::Temporary => "temporary table or view",
+            Kind::Freshness => {
+                let message = "db.sql runs each statement by itself, so it keeps no pragma; \
+                               nothing was run, give each call freshness=";
+                return Err(error(py, "SqlRefusedError", message));
+            }
             _ => "transaction",
         };
         let message = format!(

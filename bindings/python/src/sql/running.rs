@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use pyo3::prelude::*;
+use quorate::Freshness;
 use quorate::forks::locks::Mutex;
 use quorate_sql::{Error, ErrorKind, Session};
 
@@ -20,6 +21,7 @@ use crate::callers::{is_greenlet, is_main_thread};
 use crate::database::Database;
 use crate::errands::Errand;
 use crate::errors::OrRaise;
+use crate::freshness;
 use crate::row::Written;
 use crate::transaction::Transaction;
 use crate::waiting::PATIENCE;
@@ -52,6 +54,10 @@ pub(super) struct Job<'s> {
     /// A query stops after so many rows, to go on later.
     pub(super) most: Option<usize>,
     pub(super) is_pooled: bool,
+    /// For a session of the pool.
+    pub(super) freshness: Option<Freshness>,
+    /// The data was found fresh enough since the statement was given.
+    pub(super) is_confirmed: bool,
 }
 
 /// A session with the state that its progress callback reads.
@@ -81,10 +87,16 @@ pub(super) fn run(
     shape: &Shape,
     job: Job<'_>,
 ) -> PyResult<Outcome> {
+    let watched = place.as_mut().expect("the statement was compiled on it");
+    if job.is_pooled {
+        watched.session.set_freshness(job.freshness);
+    }
+    if !job.is_confirmed {
+        freshness::wait(py, watched.session.confirm_statement())?;
+    }
     if is_greenlet(py)? {
         return by_helper(py, place, shape.inserts, job);
     }
-    let watched = place.as_mut().expect("the statement was compiled on it");
     let (session, Job { statement, given, most, .. }) = (&watched.session, &job);
     let is_brief = matches!(shape.kind, Kind::Begin { .. })
         || given.names.is_none() && session.is_brief(&given.values);
@@ -260,7 +272,7 @@ impl Watched {
         let id_before = if inserts == Inserts::Some { last_row(&self.session) } else { None };
         let rows = given.with_params(|params| match lent {
             Some(transaction) => self.session.query_in(transaction, statement, params),
-            None => self.session.query(statement, params),
+            None => self.session.query_confirmed(statement, params),
         })?;
         let (changes, mut last_id) = (rows.changed_rows(), None);
         let (batch, goes_on) = rows.into_batch(most)?;

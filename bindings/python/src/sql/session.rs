@@ -6,8 +6,8 @@ use std::sync::{Arc, Weak};
 
 use pyo3::prelude::*;
 use pyo3::types::{PyList, PyTuple};
-use quorate::Connection;
 use quorate::forks::locks::{Mutex, MutexGuard};
+use quorate::{Connection, Freshness};
 use quorate_sql::{AwaitedRow, Batch};
 
 use super::cursor::Aside;
@@ -17,6 +17,7 @@ use super::values::{Given, Outcome};
 use crate::callers::is_greenlet;
 use crate::database::Database;
 use crate::errors::{OrRaise, error};
+use crate::freshness;
 use crate::transaction::Transaction;
 use crate::waiting::{briefly, give_turn, let_go};
 
@@ -39,6 +40,8 @@ pub(crate) struct SqlSession {
 pub(super) struct Held {
     /// Made when it is wanted, and again if an interrupted commit has taken it along.
     pub(super) session: Option<Box<Watched>>,
+    /// That of `session`, for the one that replaces it.
+    freshness: Option<Freshness>,
     /// There while a transaction is open.
     token: Option<Connection>,
     /// There while a query goes on.
@@ -83,6 +86,16 @@ impl SqlSession {
         held.begin = begin.map(Arc::from);
         (held.is_serializable, held.is_explicit) = (serializable, explicit);
         Ok(())
+    }
+
+    /// Gives its next transactions this freshness, in place of the database's default.
+    fn set_freshness(&self, freshness: &Bound<'_, PyAny>) -> PyResult<()> {
+        let (py, freshness) = (freshness.py(), freshness::parse(Some(freshness))?);
+        self.with_held(py, |held| {
+            let watched = Watched::at(py, self.database.get(), &mut held.session)?;
+            watched.session.set_freshness(freshness);
+            Ok(())
+        })
     }
 
     /// True between `BEGIN` and the end of its transaction.
@@ -173,6 +186,7 @@ impl SqlSession {
         self.with_held(py, |held| {
             self.prepare(py, held, Kind::Query)?;
             let session = &mut Watched::at(py, self.database.get(), &mut held.session)?.session;
+            freshness::wait(py, session.confirm_transaction())?;
             let running = session.hand_over().map_err(|error| (error, "")).or_raise(py)?;
             Transaction::adopt(py, self.database.clone_ref(py), running, held.token.take())
         })
@@ -351,6 +365,9 @@ impl SqlSession {
     #[inline]
     fn prepare(&self, py: Python<'_>, held: &mut Held, kind: Kind) -> PyResult<bool> {
         let is_inside = held.is_inside();
+        if kind == Kind::Freshness {
+            return Ok(false);
+        }
         if kind == Kind::Schema {
             return self.prepare_definition(py, held).map(|()| true);
         }
@@ -412,7 +429,10 @@ impl SqlSession {
             held.token.get_or_insert(token);
         }
         let drained = if held.aside.is_some() { self.drain(py, &mut held) } else { Ok(()) };
-        let result = drained.and_then(|()| work(&mut held));
+        let result = drained.and_then(|()| {
+            held.keep_freshness(py, self.database.get())?;
+            work(&mut held)
+        });
         self.release(held);
         result
     }
@@ -429,6 +449,19 @@ impl SqlSession {
 }
 
 impl Held {
+    /// Notes the session's freshness, or gives it to the successor of a session that is gone.
+    #[inline]
+    fn keep_freshness(&mut self, py: Python<'_>, database: &Database) -> PyResult<()> {
+        match &self.session {
+            Some(watched) => self.freshness = watched.session.freshness(),
+            None if self.freshness.is_none() => {}
+            None => {
+                Watched::at(py, database, &mut self.session)?.session.set_freshness(self.freshness)
+            }
+        }
+        Ok(())
+    }
+
     fn is_inside(&self) -> bool {
         self.session.as_ref().is_some_and(|watched| watched.session.in_transaction())
     }

@@ -18,6 +18,8 @@ pub(super) enum Kind {
     Schema,
     Temporary,
     Savepoint,
+    /// It sets `PRAGMA freshness`.
+    Freshness,
     /// `is_plain` if it says nothing of isolation and access.
     Begin {
         is_plain: bool,
@@ -68,6 +70,12 @@ impl Shape {
                 is_plain: words().skip(1).all(|word| is(word, &["DEFERRED", "TRANSACTION"])),
             },
             StatementKind::Transaction => Kind::Commit,
+            _ if has(0, &["PRAGMA"])
+                && description.columns.is_empty()
+                && (has(1, &["freshness"]) || has(2, &["freshness"])) =>
+            {
+                Kind::Freshness
+            }
             _ => Kind::Query,
         };
         let inserts = if kind != Kind::Write || has(0, &["UPDATE", "DELETE"]) {

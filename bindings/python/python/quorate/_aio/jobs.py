@@ -148,9 +148,15 @@ class Run(Job[T]):
 class Sql(Job[Result]):
     """``Database.sql``."""
 
-    def __init__(self, native: _native.Database, text: str, parameters: Parameters | None) -> None:
+    def __init__(
+        self,
+        native: _native.Database,
+        text: str,
+        parameters: Parameters | None,
+        freshness: str | int | None = None,
+    ) -> None:
         super().__init__()
-        self._statement = _native.Statement(native, text, parameters)
+        self._statement = _native.Statement(native, text, parameters, freshness)
 
     def start_on_loop(self) -> bool:
         return self._start(may_block=False)

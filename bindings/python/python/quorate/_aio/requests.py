@@ -8,7 +8,6 @@ outcome must reach the transaction even if the loop does not run again.
 from __future__ import annotations
 
 import asyncio
-import math
 import weakref
 from functools import partial
 from time import monotonic
@@ -66,21 +65,13 @@ class Requests:
             self.turn_ends = now + _TURN
             await asyncio.sleep(0)
 
-    async def begin(
-        self, write: bool, serializable: bool, freshness: str | int | None
-    ) -> Transaction:
-        native = await self.native()
-        if freshness is not None:
-            await self.give_turn()
-            await _redeem_or_discard(_native.start_fresh(native, freshness))
+    async def redeem_begin(self, ticket: Ticket[Transaction]) -> Transaction:
+        """Awaits the freshness of a transaction, and a connection for it."""
         try:
-            return native.begin(write, serializable)
-        except BusyError:
-            pass
-        await self.give_turn()
-        return await _redeem_or_discard(
-            _native.start_transaction(native, write, serializable), _LOOK
-        )
+            await self.give_turn()  # after an error the task may try again at once
+            return await here().redeem(ticket, _LOOK)
+        finally:
+            ticket.discard()  # a traceback would keep it
 
     async def commit(
         self, tx: Transaction, everywhere: bool = False, limit: float | None = None
@@ -135,13 +126,6 @@ class Requests:
                 job.lose(conflict)
 
 
-async def _redeem_or_discard(ticket: Ticket[T], seconds: float = math.inf) -> T:
-    try:
-        return await here().redeem(ticket, seconds)
-    finally:
-        ticket.discard()  # a traceback would keep it
-
-
 class Block:
     """The context manager of ``aio.Database.transaction``. A read passes through it in about a
     microsecond, so it has no ``__init__``, and repeats the first checks of the calls it makes."""
@@ -157,15 +141,17 @@ class Block:
     async def __aenter__(self) -> Transaction:
         if self.tx is not None:
             raise RuntimeError("this block has its transaction; call transaction() for each block")
-        if self.freshness is None:
-            try:
-                native = self.requests.blocking._objects.link.native
-                tx = self.tx = native.begin(self.write, self.serializable)
-                return tx
-            except (BusyError, ForkedError):
-                pass
-        tx = self.tx = await self.requests.begin(self.write, self.serializable, self.freshness)
-        return tx
+        try:
+            native = self.requests.blocking._objects.link.native
+            begun = native.begin_or_start(self.write, self.serializable, self.freshness)
+        except (BusyError, ForkedError):
+            await self.requests.give_turn()  # other tasks may have old snapshots to end
+            native = await self.requests.native()
+            begun = native.begin_or_start(self.write, self.serializable, self.freshness)
+        if not isinstance(begun, Transaction):
+            begun = await self.requests.redeem_begin(begun)
+        self.tx = begun
+        return begun
 
     async def __aexit__(
         self,

@@ -68,7 +68,7 @@ class Directory:
         template = Template(shared, arguments)
         self.own_link().allow_for(shared.run_limit)
         for _ in attempts():
-            with self.link.native.begin(write=False) as tx:
+            with self.link.read() as tx:  # the swap checks what was read
                 record, swaps, is_needed = self._plan(stored.table(tx), path, template, arguments)
             try:
                 if swaps:
@@ -78,7 +78,7 @@ class Directory:
                 if is_needed:
                     raise
                 _log.debug("the record of the shared object %r stays as it is: %r", name, error)
-            return self._proxy(database, path, record, shared, TIMEOUT, False)
+            return self._proxy(database, path, record, shared, TIMEOUT, None)
         raise AssertionError("the attempts end with an error")
 
     def _plan(
@@ -116,31 +116,35 @@ class Directory:
             self.link.runner.templates[path, shared] = created, template
         return newer, swaps, shared.code not in record.arguments
 
-    def find(self, database: object, name: str, timeout: float, freshness: str) -> SharedObject:
+    def find(
+        self, database: object, name: str, timeout: float, freshness: str | None
+    ) -> SharedObject:
         path = stored.path_of(name)
         if not 0 <= timeout <= 3600:
             raise ParameterError(f"timeout is {timeout}; it must be between 0 and 3600 seconds")
-        if freshness not in ("local", "linearizable"):
-            raise ParameterError(f'freshness is {freshness!r}, not "local" or "linearizable"')
+        if freshness not in (None, "local", "current", "linearizable"):
+            raise ParameterError(
+                f'freshness is {freshness!r}, not "local", "current" or "linearizable"'
+            )
         record, shared = self._await(path, timeout)
-        return self._proxy(database, path, record, shared, timeout or TIMEOUT, freshness != "local")
+        return self._proxy(database, path, record, shared, timeout or TIMEOUT, freshness)
 
     def _await(self, path: str, timeout: float) -> tuple[Record, SharedClass | None]:
-        end, freshness = time.monotonic() + timeout, None
+        end, is_last = time.monotonic() + timeout, False
         link, bell, creations = self.own_link(), Bell(), None
         while True:
             if creations:
                 creations.ring_at_next(bell)
             try:
-                with link.native.begin(write=False, freshness=freshness) as tx:
+                with link.read(linearizable=is_last) as tx:
                     rows = stored.table(tx)
                     record = Record.read(rows, path)[0]
                     return record, link.runner.class_for(rows, path, record)[0]
             except NoObjectError:
-                if freshness:
+                if is_last:
                     raise
             if time.monotonic() >= end:
-                freshness = "linearizable"  # this node may only lag
+                is_last = True  # this node may only lag
             elif creations:
                 bell.wait(end - time.monotonic())
             else:
@@ -149,7 +153,7 @@ class Directory:
     def remove(self, name: str) -> None:
         path = stored.path_of(name)
         for _ in attempts():
-            with self.own_link().native.begin(write=False, freshness="linearizable") as tx:
+            with self.own_link().read(linearizable=True) as tx:
                 rows = stored.table(tx)
                 swaps = [Swap(stored.class_path(path), Record.read(rows, path)[1], None)]
                 swaps += Swap(path, rows[path].stamp, None), *stored.without_parts(rows, path)
@@ -163,7 +167,7 @@ class Directory:
         record: Record,
         shared: SharedClass | None,
         timeout: float,
-        is_linearizable: bool,
+        freshness: str | None,
     ) -> SharedObject:
         if shared:
             self.link.runner.classes[path] = shared
@@ -177,7 +181,7 @@ class Directory:
             record.class_name,
             shared,
             timeout=timeout,
-            is_linearizable=is_linearizable,
+            freshness=freshness,
         )
         return proxy(replica, record, database)
 

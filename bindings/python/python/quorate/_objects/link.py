@@ -93,7 +93,7 @@ class Link:
         #: By path: how many more changes ask for their turn. A race only miscounts.
         self._hot: dict[str, int] = {}
         self._leader_gives_turns = True
-        self._progress: _native.Database | _native.Progress | None = None
+        self._gaps: _native.Progress | None = None
         self.depth = _native.forked()
 
     def for_child(self, native: _native.Database) -> Link:
@@ -102,15 +102,18 @@ class Link:
         link.runner.classes, link._limit = self.runner.classes.copy(), self._limit
         return link
 
-    @property
-    def progress(self) -> _native.Database | _native.Progress:
+    def position(self, freshness: str | None) -> _native.Position:
         """While its ``index`` stays, so do the objects. Read it before beginning a transaction."""
-        if self._progress is None:
-            is_own = self.native.guest_status() is None
-            # Only gaps count: `first` stays as it is.
-            made = self.native if is_own else self.watch(["update"], ["first"])
-            self._progress = self._progress or made  # another thread may have been faster
-        return self._progress
+        if self._gaps is None and self.native.guest_status() is not None:
+            made = self.watch(["update"], ["first"])  # only gaps count: `first` stays as it is
+            self._gaps = self._gaps or made  # another thread may have been faster
+        return _native.Position(self.native, self._gaps, freshness)
+
+    def read(self, *, linearizable: bool = False) -> _native.Transaction:
+        """A transaction that the database's default freshness and ``max_age`` do not hold up."""
+        if linearizable:
+            return self.native.begin(write=False, freshness="linearizable")
+        return self.native.begin_unconfirmed()
 
     def watch(self, kinds: list[str], fields: list[str] | None = None) -> _native.Progress:
         """Hears of such changes in the records of all objects."""
@@ -218,8 +221,9 @@ class Link:
         return answer
 
     def _begin(self, change: _Change) -> _native.Transaction:
-        freshness = None if change.is_fresh else "linearizable"
-        tx = self.native.begin(serializable=True, freshness=freshness)
+        if change.is_fresh:
+            return self.native.begin_unconfirmed(write=True, serializable=True)
+        tx = self.native.begin(serializable=True, freshness="linearizable")
         change.is_fresh = True
         return tx
 

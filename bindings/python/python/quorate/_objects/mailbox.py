@@ -28,6 +28,9 @@ _CALLS = slice("call/", "call0")
 #: Seconds until the next attempt after an error.
 _PAUSE = 0.05
 
+#: Seconds after which a read lease that does not show a commit has run out.
+_LEASE_WAIT = 0.4
+
 #: An answer is deleted this long after its request, in case the caller has died.
 _ABANDONED_SECONDS = 2 * 3600
 
@@ -42,7 +45,7 @@ def ask(link: Link, call: Call, timeout: float) -> bytes:
     end = time.monotonic() + timeout
     while True:
         changes.ring_at_next(bell)
-        with link.native.begin(write=False) as tx:
+        with link.read() as tx:
             index, row = tx.snapshot, stored.table(tx).get(path)
         if row is None:
             lost = AnswerLostError(
@@ -65,10 +68,13 @@ def ask(link: Link, call: Call, timeout: float) -> bytes:
 
 
 def _forget(link: Link, path: str, stamp: int) -> None:
+    """The answer was seen here, perhaps before all current readers see the change. This later
+    commit waits for them."""
     try:
         link.swap([Swap(path, stamp, None)])
     except Error as error:  # the call is done, and its caller must hear that
         _log.debug("an answer stays in the database for a while: %r", error)
+        time.sleep(_LEASE_WAIT)
 
 
 class Server:
@@ -88,17 +94,16 @@ class Server:
 
     def look(self) -> bool:
         """True if a request was answered."""
-        native = self._link.native
         self._requests.ring_at_next(self.bell)
         with self.lock:
-            with native.begin(write=False) as tx:
+            with self._link.read() as tx:
                 paths = [row.key for row in stored.table(tx)[_CALLS]]
             answered = [self._answer(path) for path in paths]
         return any(answered)
 
     def _answer(self, path: str) -> bool:
         runner = self._link.runner
-        with self._link.native.begin(write=False) as tx:
+        with self._link.read() as tx:
             row = stored.table(tx).get(path)
             if row is None:
                 return False

@@ -116,12 +116,12 @@ def _reading(function: Callable[..., Any], *, copies: bool) -> Callable[..., Any
     def method(self: SharedObject, /, *args: Any, **kwargs: Any) -> Any:
         replica = self._replica
         try:  # as `Replica.read`, whose call would be a fifth of the time
-            index = replica.progress.index
+            index = replica.position.index
         except ForkedError:
             index = None
         seen = replica.seen
         if seen[0] != index or monotonic() >= seen[2].due:
-            result = replica.read(function, args, kwargs)
+            result = replica.read(index, function, args, kwargs)
         elif type(result := function(seen[1], *args, **kwargs)) in IMMUTABLE:
             return result
         elif not (copies and type(result) in PLAIN):

@@ -47,20 +47,20 @@ class Replica:
         shared: SharedClass | None,
         *,
         timeout: float,
-        is_linearizable: bool,
+        freshness: str | None,
     ) -> None:
         self.path, self.class_name, self.shared = path, class_name, shared
         self._own_link = own_link
+        self._freshness = freshness
         self._connect()
         self._timeout = timeout
-        self._freshness = "linearizable" if is_linearizable else None
         self._pickles = shared is not None and shared.pickles
 
     def _connect(self) -> None:
         """At first, and after a fork. Other threads come here too until they see the new values."""
         link = self._own_link()
         self.seen = _UNSEEN
-        self.progress, self._link = link.progress, link
+        self.position, self._link = link.position(self._freshness), link
 
     @property
     def link(self) -> Link:
@@ -68,20 +68,20 @@ class Replica:
             self._connect()
         return self._link
 
-    def _newest(self) -> Seen:
-        try:
-            if self.progress.index == (seen := self.seen).log_index:
-                return seen
-        except ForkedError:
-            pass
-        return self.refresh()
+    def _at(self, index: int | None) -> Seen:
+        """The object at this ``position.index``, which is None if it was the parent process's."""
+        return seen if (seen := self.seen).log_index == index else self.refresh(index)
 
     def current(self) -> Seen:
-        seen = self._newest()
+        try:
+            index = self.position.index
+        except ForkedError:
+            index = None
+        seen = self._at(index)
         if monotonic() >= seen.budget.due:
             seen.budget.spend()
             if not self._check(seen):
-                seen = self.refresh()
+                seen = self.refresh(index)
         return seen
 
     def _check(self, seen: Seen, following: dict[str, Part] | None = None) -> bool:
@@ -97,15 +97,19 @@ class Replica:
         return False
 
     def read(
-        self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
+        self,
+        index: int | None,
+        function: Callable[..., Any],
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
     ) -> Any:
         """Runs a reading method, and refuses the changes that got past the frozen containers."""
-        seen = self._newest()
+        seen = self._at(index)
         if monotonic() < seen.budget.due:
             return seen.view.lender.lend(function(seen.instance, *args, **kwargs))
         seen.budget.spend()
         if not self._check(seen):
-            seen = self.refresh()
+            seen = self.refresh(index)
         result = function(seen.instance, *args, **kwargs)
         if not seen.view.is_intact():
             self.seen = _UNSEEN
@@ -115,11 +119,12 @@ class Replica:
             )
         return seen.view.lender.lend(result)
 
-    def refresh(self) -> Seen:
+    def refresh(self, index: int | None) -> Seen:
+        """Asking for the index may have taken a round trip, so it is not asked for again."""
         link, seen, path = self.link, self.seen, self.path
-        # No index matches -1, so each linearizable read comes here.
-        index = -1 if self._freshness else self.progress.index
-        with link.native.begin(write=False, freshness=self._freshness) as tx:
+        if index is None:
+            index = self.position.index
+        with link.read() as tx:
             rows = stored.table(tx)
             row = rows.get(path)
             if row is None:
@@ -140,7 +145,7 @@ class Replica:
         return seen
 
     def record(self) -> stored.Record:
-        with self.link.native.begin(write=False) as tx:
+        with self.link.read() as tx:
             return stored.Record.read(stored.table(tx), self.path)[0]
 
     def change(
@@ -168,7 +173,7 @@ class Replica:
 
     def _here(self, call: Call, shared: SharedClass) -> bytes:
         for _ in attempts():
-            with self.link.native.begin(write=False) as tx:
+            with self.link.read() as tx:
                 changes, answer = self.link.runner.prepare(tx, call, shared)
             if self.link.swap(changes):
                 return answer

@@ -97,7 +97,7 @@ def connect(
     as ``secret`` and ``tls``. A folder is created if it is missing, and takes the ``options`` of
     ``quorate.open``. ``attach`` names the database that another process shares, with the
     ``options`` of ``quorate.attach``. ``autocommit`` and ``serializable`` set those attributes of
-    the connection.
+    the connection. ``freshness`` is that of its transactions, also on a database that is open.
     """
     if database is not None and folder is not None:
         raise ProgrammingError("give a database or a folder, not both")
@@ -106,12 +106,14 @@ def connect(
             raise ProgrammingError("attach names the database, so give no other one and no folder")
         connection = Connection(*_sources.of_owner(attach, dict(options)))
     elif isinstance(database, Database):
-        if options:
-            raise ProgrammingError(f"the database is open, so it takes no {', '.join(options)}")
+        if others := [name for name in options if name != "freshness"]:
+            raise ProgrammingError(f"the database is open, so it takes no {', '.join(others)}")
         connection = Connection(database)
     else:
         connection = Connection(*_borrow(database, folder, dict(options)))
     connection.autocommit, connection.serializable = autocommit, serializable
+    if (freshness := options.get("freshness")) is not None:
+        connection._session.set_freshness(freshness)
     return connection
 
 

@@ -43,6 +43,8 @@ _OPTIONS: dict[str, _Processor] = {
     "classes": lambda text: text.split(","),
     "read_only": asbool,
     "timeout": float,
+    "freshness": str,
+    "max_age": float,
     "memory": str,
     "segment_size_bytes": int,
     "history_bytes": int,
