@@ -22,9 +22,7 @@ use quorate_forks::Thread;
 use quorate_forks::locks::Mutex;
 use tracing::{info, warn};
 
-use crate::clients::guest::{Desk, OwnerLink};
 use crate::fresh::{FreshError, Freshness};
-use crate::runtime::Shared;
 use crate::slot::{FreshSlot, Slot};
 
 /// The longest wait of a reader that can do without the answer.
@@ -40,16 +38,28 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// In place of an age limit.
 const UNLIMITED: u64 = u64::MAX;
 
-/// Who can confirm that the data is current.
-pub(crate) enum Source {
-    Node(Arc<Shared>),
-    Guest(Arc<Desk>),
-    Worker(Arc<OwnerLink>),
+/// Who can confirm that the data is current: a node, a guest's node or a worker's owner.
+pub(crate) trait Source: Send + Sync {
+    /// Starts a linearizable read, or a wait for a log index that is not visible yet.
+    fn ask(&self, freshness: Freshness, limit: Option<Duration>) -> Arc<FreshSlot>;
+
+    /// True for an owner that is no node. Its lease never runs out, so it counts only while the
+    /// owner [is alive](Source::is_alive).
+    fn is_standalone(&self) -> bool {
+        false
+    }
+
+    /// False once a standalone owner has died, and a successor may have committed.
+    fn is_alive(&self) -> bool {
+        true
+    }
 }
 
 /// See the module. A standalone database has none, as its data is always current.
 pub(crate) struct Recency {
-    source: Source,
+    source: Arc<dyn Source>,
+    /// See [`Source::is_standalone`].
+    is_of_standalone: bool,
     /// See [`Freshness::to_number`].
     default: AtomicU64,
     max_age: Option<Duration>,
@@ -91,8 +101,9 @@ enum Asked {
 }
 
 impl Recency {
-    pub(crate) fn new(source: Source, max_age: Option<Duration>) -> Arc<Self> {
+    pub(crate) fn new(source: Arc<dyn Source>, max_age: Option<Duration>) -> Arc<Self> {
         Arc::new_cyclic(|itself| Self {
+            is_of_standalone: source.is_standalone(),
             source,
             default: AtomicU64::new(Freshness::Local.to_number()),
             max_age,
@@ -126,11 +137,7 @@ impl Recency {
     /// True if the data is known to have every acknowledged commit, without a message.
     #[inline]
     pub(crate) fn is_current(&self, connection: &Connection) -> bool {
-        match &self.source {
-            Source::Worker(owner) if owner.is_alone => connection.has_lease() && owner.is_alive(),
-            Source::Node(_) | Source::Worker(_) => connection.has_lease(),
-            Source::Guest(_) => false,
-        }
+        connection.has_lease() && (!self.is_of_standalone || self.source.is_alive())
     }
 
     /// Starts the wait for a freshness, without regard to the age limit. `None` if there is none.
@@ -156,11 +163,9 @@ impl Recency {
         limit: Option<Duration>,
     ) -> Option<Arc<FreshSlot>> {
         let visible = connection.database().visible_index();
-        (wanted > visible).then(|| match &self.source {
-            Source::Worker(owner) if owner.is_alone => {
-                failed(FreshError::NotGivenOut { wanted, visible })
-            }
-            _ => self.ask(Freshness::AtLeast(wanted), limit),
+        (wanted > visible).then(|| match self.is_of_standalone {
+            true => failed(FreshError::NotGivenOut { wanted, visible }),
+            false => self.ask(Freshness::AtLeast(wanted), limit),
         })
     }
 
@@ -232,17 +237,11 @@ impl Recency {
         }
     }
 
-    /// Starts a linearizable read, or a wait for a log index that is not visible yet.
     fn ask(&self, freshness: Freshness, limit: Option<Duration>) -> Arc<FreshSlot> {
         if self.fork_depth != quorate_forks::depth() {
             return failed(BeginError::Forked.into()); // no thread would ever answer
         }
-        match (&self.source, freshness) {
-            (Source::Node(node), _) => node.start_fresh(freshness, limit).unwrap_or_else(failed),
-            (Source::Worker(owner), Freshness::AtLeast(index)) => owner.desk.reach(index, limit),
-            (Source::Worker(owner), _) => owner.desk.fresh(freshness, limit),
-            (Source::Guest(desk), _) => desk.fresh(freshness, limit),
-        }
+        self.source.ask(freshness, limit)
     }
 
     /// See [`Connection::fresh_if_possible`](crate::Connection::fresh_if_possible).

@@ -22,7 +22,7 @@ const CLUSTER: Layers = &[
     &["procedure"],
     &["error"],
     &["slot", "status"],
-    &["tolerance"],
+    &["recency", "tolerance"],
     &["admin", "problems", "progress"],
     &["codec"],
     // The pure state machine, and the bytes of its messages.

@@ -219,7 +219,7 @@ impl Connection {
     ///   trusts no clock: a leader that was cut off, paused or replaced cannot answer, because each
     ///   answer needs a quorum that still follows it.
     /// * [`Freshness::Current`] covers the same commits, and returns at once while this node holds
-    ///   a read lease. The first such call asks for one, and it lapses three seconds after the last.
+    ///   a read lease. The first call asks for one, and it ends three seconds after the last.
     ///
     /// # Errors
     ///

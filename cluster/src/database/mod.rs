@@ -26,10 +26,11 @@ mod visit;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_consensus::Role;
 use quorate_durable::{Fate, Keeper};
-use quorate_engine::{ConnectError, Error, Outcome, Statistics, Transaction, TransactionId};
+use quorate_engine::{ConnectError, Error, Index, Outcome, Statistics, Transaction, TransactionId};
 use quorate_forks::Thread;
 
 use crate::clients::guest::{Guest, UNNAMED};
@@ -40,6 +41,7 @@ use crate::health::{NodeHealth, StorageState};
 use crate::inspector::Inspector;
 use crate::phase::Phase;
 use crate::procedure::{CallContext, CallHandle, CallOptions, Procedures, QueueOptions};
+use crate::replica::LEASE_WAIT_MS;
 use crate::status::ClusterStatus;
 use crate::sweeper::Sweeper;
 use node::Node;
@@ -300,6 +302,21 @@ impl Database {
     #[doc(hidden)]
     pub fn default_freshness(&self) -> Freshness {
         self.route.recency().map_or(Freshness::Local, |recency| recency.default_freshness())
+    }
+
+    /// How long a library waits at most before it reports a commit that it has only seen in the
+    /// data. By then every read lease shows the commit, or has run out.
+    #[doc(hidden)]
+    pub const LEASE_WAIT: Duration = Duration::from_millis(LEASE_WAIT_MS);
+
+    /// The log index up to which that wait is known to be needless.
+    #[doc(hidden)]
+    pub fn acknowledged_index(&self) -> Index {
+        match &self.route {
+            Route::Alone(_) => Index(u64::MAX),
+            Route::Cluster { shared, .. } => shared.acknowledged(),
+            Route::Guest(_) => Index(0),
+        }
     }
 
     /// The key of its data directory.

@@ -9,7 +9,7 @@ use crate::params::ClusterParams;
 use crate::procedure::{
     Alone, Budget, CallHandle, CallOptions, CallRequest, Called, Procedures, count_call,
 };
-use crate::recency::{Recency, Source};
+use crate::recency::Recency;
 use crate::runtime::Shared;
 
 /// See the module.
@@ -38,7 +38,7 @@ impl Route {
         params: &ClusterParams,
     ) -> Self {
         let bytes = usize::try_from(params.send_burst_bytes() / 2).unwrap_or(usize::MAX);
-        let recency = Recency::new(Source::Node(Arc::clone(&shared)), None);
+        let recency = Recency::new(Arc::<Shared>::clone(&shared), None);
         Self::Cluster { engine, shared, procedures, budget: Budget::new(bytes), recency }
     }
 

@@ -33,6 +33,8 @@ const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 const COUNT_MAX: u64 = u32::MAX as u64;
 
+const FRESHNESSES: &[&str] = &["local", "current", "linearizable"];
+
 const ALL: &[Way] = &[Way::Alone, Way::Node, Way::File, Way::BesideFile, Way::Guest, Way::Worker];
 const ALL_BUT_WORKERS: &[Way] = &[Way::Alone, Way::Node, Way::File, Way::BesideFile, Way::Guest];
 const ALL_BUT_BESIDE_FILE: &[Way] = &[Way::Alone, Way::Node, Way::File, Way::Guest, Way::Worker];
@@ -105,11 +107,12 @@ table! {
             .sets(Database(|params, count| params.with_transact_attempts(count as u32)))
             .help("How often this process runs a statement or a function that meets conflicts")
             .advice("Python's `Database.run` has its own `attempts`.");
-        FRESHNESS = row("freshness", Word(&["local", "current", "linearizable"]), ALL_BUT_BESIDE_FILE)
-            .by_default("local; in a worker its owner's")
+        FRESHNESS = row("freshness", Word(FRESHNESSES), ALL_BUT_BESIDE_FILE)
+            .by_default("local")
             .help("What transactions see unless they say otherwise: with current, every \
                    acknowledged commit")
-            .advice("See [current reads](../guides/current-reads.md).");
+            .advice("A worker without one takes its owner's. See \
+                     [current reads](../guides/current-reads.md).");
         SWEEPING = row("sweeping", Switch, OWNER)
             .default("true")
             .help("Delete expired records")

@@ -1,6 +1,7 @@
 //! Read leases between the replica and the threads of its node: readers learn of the lease, the
 //! replica learns of the readers, and a thread that reports a commit waits for the other holders.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -9,8 +10,10 @@ use quorate_engine::Index;
 
 use super::command::Command;
 use super::{Runtime, Shared};
+use crate::fresh::Freshness;
+use crate::recency::{Source, failed};
 use crate::replica::LEASE_WAIT_MS;
-use crate::slot::Slot;
+use crate::slot::{FreshSlot, Slot};
 
 impl Runtime {
     /// Passes on the wish of readers who have found a lease, and so have sent no command.
@@ -33,16 +36,27 @@ impl Runtime {
     }
 }
 
+impl Source for Shared {
+    fn ask(&self, freshness: Freshness, limit: Option<Duration>) -> Arc<FreshSlot> {
+        self.start_fresh(freshness, limit).unwrap_or_else(failed)
+    }
+}
+
 impl Shared {
+    /// Every read lease shows the commits up to this log index.
+    pub(crate) fn acknowledged(&self) -> Index {
+        Index(self.acknowledged.load(Ordering::Acquire))
+    }
+
     /// Blocks until every read lease shows the commit at `index`, which is visible here. That takes
     /// [`LEASE_WAIT_MS`] at most.
     pub(crate) fn await_leases(&self, index: Index) {
-        if index.0 <= self.acknowledged.load(Ordering::Acquire) {
+        if index <= self.acknowledged() {
             return;
         }
         let end = Instant::now() + Duration::from_millis(LEASE_WAIT_MS);
         let slot = Slot::new();
-        self.tell_listener(Command::Acknowledge(index, slot.clone()));
+        self.tell_listener(Command::Acknowledge(index, Arc::clone(&slot)));
         let left = || end.saturating_duration_since(Instant::now());
         while !left().is_zero() {
             // Without the replica's word the leases are waited out; nothing fills the slot again.

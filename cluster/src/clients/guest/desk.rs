@@ -24,6 +24,7 @@ use crate::error::{OutcomeError, RejectReason};
 use crate::fresh::Freshness;
 use crate::limits::{LIMIT_MAX, WRITE_SET_BYTES_MAX};
 use crate::procedure::{Budget, CallError, CallHandle, CallRequest, ClientId, QueueId};
+use crate::recency::Source;
 use crate::replica::LEASE_WAIT_MS;
 use crate::slot::{FreshSlot, Slot};
 use crate::transport::Waker;
@@ -179,7 +180,7 @@ impl Desk {
     }
 
     /// See [`Connection::fresh`](crate::Connection::fresh).
-    pub(crate) fn fresh(&self, freshness: Freshness, limit: Option<Duration>) -> Arc<FreshSlot> {
+    pub(super) fn fresh(&self, freshness: Freshness, limit: Option<Duration>) -> Arc<FreshSlot> {
         let limit = limit.unwrap_or(self.timeout).min(LIMIT_MAX);
         let (limit_ms, slot) = (millis(limit), Slot::new());
         let reply = Reply::Fresh { limit_ms, slot: Arc::clone(&slot) };
@@ -191,7 +192,7 @@ impl Desk {
     }
 
     /// The slot is filled once a worker's owner has published `index`, and its events have come.
-    pub(crate) fn reach(&self, index: Index, limit: Option<Duration>) -> Arc<FreshSlot> {
+    pub(super) fn reach(&self, index: Index, limit: Option<Duration>) -> Arc<FreshSlot> {
         let limit = limit.unwrap_or(self.timeout).min(LIMIT_MAX);
         let (limit_ms, slot) = (millis(limit), Slot::new());
         let reply = Reply::Fresh { limit_ms, slot: Arc::clone(&slot) };
@@ -314,6 +315,12 @@ impl Desk {
         let limit = options.limit.map_or(self.timeout, |own| own.min(LIMIT_MAX) + ANSWER_SLACK);
         let (commit, ticket) = Commit::new(body, options, self.waiting.enter(bytes, limit)?);
         Ok((Question::new(Request::Reserve, Reply::Commit(Box::new(commit)), limit), ticket))
+    }
+}
+
+impl Source for Desk {
+    fn ask(&self, freshness: Freshness, limit: Option<Duration>) -> Arc<FreshSlot> {
+        self.fresh(freshness, limit)
     }
 }
 

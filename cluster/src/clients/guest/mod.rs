@@ -40,7 +40,7 @@ use std::sync::Arc;
 use quorate_forks::Thread;
 use quorate_schema::Dictionary;
 
-use crate::recency::{Recency, Source};
+use crate::recency::Recency;
 use crate::transport::Watch;
 use crate::wire::guest::Visit;
 use follower::Follower;
@@ -85,7 +85,7 @@ impl Guest {
             engine.applier().choose(chosen);
         }
         let (reached, canceller) = (found.address.clone(), options.canceller.clone());
-        let recency = Recency::new(Source::Guest(Arc::clone(&desk)), options.max_age);
+        let recency = Recency::new(Arc::<Desk>::clone(&desk), options.max_age);
         let freshness = options.freshness.unwrap_or_default();
         let follower = Follower::new(engine.applier(), Arc::clone(&desk), watch, address, options);
         let follow = move || follower.run(found);

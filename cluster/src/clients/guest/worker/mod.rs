@@ -21,7 +21,7 @@ use super::desk::Desk;
 use super::{Guest, GuestOptions, copy};
 use crate::clients::place::AttachError;
 use crate::fresh::Freshness;
-use crate::recency::{Recency, Source};
+use crate::recency::Recency;
 use crate::transport::Watch;
 use tether::{Met, PAUSE, Tether};
 
@@ -118,7 +118,7 @@ impl Guest {
             other => other.into(),
         })?;
         let engine = attachment.database().clone();
-        let recency = Recency::new(Source::Worker(Arc::clone(&link)), options.max_age);
+        let recency = Recency::new(Arc::<OwnerLink>::clone(&link), options.max_age);
         let reads = (Arc::clone(&recency), options.freshness);
         let mut tether = Tether::new(attachment, Arc::clone(&link), watch.sockets(), reads);
         tether.adopt(met)?;

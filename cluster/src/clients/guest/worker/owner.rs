@@ -17,8 +17,10 @@ use super::super::question::{Question, Reply};
 use super::tether::{Met, Tether};
 use crate::admin::AdminAnswer;
 use crate::error::ClusterError;
+use crate::fresh::Freshness;
 use crate::limits::LIMIT_MAX;
-use crate::slot::Slot;
+use crate::recency::Source;
+use crate::slot::{FreshSlot, Slot};
 use crate::status::ClusterStatus;
 use crate::wire::decode_admin_answer;
 use crate::wire::guest::Request;
@@ -29,11 +31,11 @@ const BRIEFLY: Duration = Duration::from_secs(2);
 
 /// A worker's way to its owner, and to the owner's successors.
 pub(crate) struct OwnerLink {
-    pub(crate) desk: Arc<Desk>,
+    pub(super) desk: Arc<Desk>,
     /// The name under which the database is shared.
     pub(super) name: String,
     /// The owner is no node.
-    pub(crate) is_alone: bool,
+    pub(super) is_alone: bool,
     /// The socket to the owner whose memory the worker reads, if that owner is no node.
     pub(super) socket: RwLock<Option<Descriptor>>,
     pub(super) tether: OnceLock<Weak<Mutex<Tether>>>,
@@ -60,15 +62,6 @@ impl OwnerLink {
         let reply = Reply::Report(Arc::clone(&slot));
         self.desk.ask(Question::new(Request::Report(topic), reply, limit));
         slot.wait()
-    }
-
-    /// True if a standalone owner still has its end of the socket. Its lease never runs out, so
-    /// only this tells that it has died, and that a successor may have committed.
-    pub(crate) fn is_alive(&self) -> bool {
-        self.socket.read().as_ref().is_some_and(|socket| {
-            // A hang-up is reported without being asked for.
-            poll(&mut [PollFd::new(socket.as_fd(), PollFlags::empty())], 0_u8) == Ok(0)
-        })
     }
 
     /// `None` if the owner is alone, or does not answer.
@@ -135,6 +128,26 @@ impl OwnerLink {
                 _ => return Err(lost(ErrorKind::InvalidData.into()).into()),
             }
         }
+    }
+}
+
+impl Source for OwnerLink {
+    fn ask(&self, freshness: Freshness, limit: Option<Duration>) -> Arc<FreshSlot> {
+        match freshness {
+            Freshness::AtLeast(index) => self.desk.reach(index, limit),
+            _ => self.desk.fresh(freshness, limit),
+        }
+    }
+
+    fn is_standalone(&self) -> bool {
+        self.is_alone
+    }
+
+    fn is_alive(&self) -> bool {
+        self.socket.read().as_ref().is_some_and(|socket| {
+            // A hang-up is reported without being asked for.
+            poll(&mut [PollFd::new(socket.as_fd(), PollFlags::empty())], 0_u8) == Ok(0)
+        })
     }
 }
 
