@@ -7,6 +7,9 @@
 //! ```
 
 use std::net::SocketAddr;
+use std::time::Duration;
+
+use quorate::{Database, Index};
 
 use super::inbox::{Inbox, Opening, Queued, Route};
 use super::login::Login;
@@ -87,6 +90,8 @@ pub(crate) struct Connection {
     pub(super) is_superseded: bool,
     /// The first request is a `Close`, and the session is ending in pieces.
     is_leaving: bool,
+    /// The snapshot in which its last piece was first seen to be gone, and when.
+    pub(super) left_at: Option<(Index, u64)>,
     /// The client has shown the password of the session that it asks to resume.
     is_returning: bool,
     pub(super) has_hung_up: bool,
@@ -124,6 +129,7 @@ impl Connection {
             is_parked: false,
             is_superseded: false,
             is_leaving: false,
+            left_at: None,
             is_returning: false,
             has_hung_up: false,
             is_muted: false,
@@ -606,9 +612,15 @@ impl Connection {
         }
     }
 
-    /// Answers the `Close` of a large session once its last piece is gone.
+    /// Answers the `Close` of a large session once its last piece is gone, also for the current
+    /// readers of other nodes.
     pub(super) fn leave(&mut self, tree: &Tree<'_>, common: &mut Common) {
-        if self.stage != Stage::Closing && matches!(tree.session(self.connect.session), Ok(None)) {
+        if self.stage == Stage::Closing || !matches!(tree.session(self.connect.session), Ok(None)) {
+            return;
+        }
+        let (index, since_ms) = *self.left_at.get_or_insert((tree.index(), common.now_ms));
+        let waited = Duration::from_millis(common.now_ms - since_ms);
+        if index <= common.acknowledged || waited > Database::LEASE_WAIT {
             self.pass_on(&Answer { zxid: common.follower.zxid(), code: 0, body: &[] }, common);
         }
     }

@@ -83,6 +83,8 @@ pub(crate) struct Common {
     pub(crate) options: ServerOptions,
     pub(crate) service: Service,
     pub(crate) now_ms: u64,
+    /// Every read lease shows the commits up to this log index.
+    pub(crate) acknowledged: quorate::Index,
     pub(crate) watches: Watches,
     pub(crate) traffic: Traffic,
     pub(crate) failed_logins: u64,
@@ -123,6 +125,7 @@ impl Clients {
             options,
             service: Service::Full,
             now_ms: 0,
+            acknowledged: quorate::Index(u64::MAX),
             traffic: Traffic::default(),
             failed_logins: 0,
             complaints: Complaints::default(),
@@ -274,6 +277,7 @@ impl Clients {
                 connection.is_muted = false;
                 self.due.push(*id);
             }
+            self.due.extend(connection.left_at.map(|_| *id));
             if connection.is_kept_waiting() {
                 connection.give_sign(&mut self.common);
             }

@@ -222,6 +222,7 @@ impl EventLoop {
         // Both come before the snapshot, so that it holds everything they were woken for.
         self.poll_call();
         self.poll_changes();
+        self.clients.common.acknowledged = self.node.database.acknowledged_index();
         let clients = &mut self.clients;
         let turn = |tree: crate::Tree<'_>| Ok::<_, Error>(clients.turn(&tree));
         touched.extend(self.node.read(&mut self.connection, turn)?);

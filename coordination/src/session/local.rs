@@ -11,7 +11,9 @@ use std::time::{Duration, Instant};
 
 use quorate::forks::Thread;
 use quorate::forks::locks::{Mutex, MutexGuard};
-use quorate::{CallError, CallHandle, Connection, Interest, Outcome, Subscription, TransactionId};
+use quorate::{
+    CallError, CallHandle, Connection, Database, Interest, Outcome, Subscription, TransactionId,
+};
 
 use super::lease::Moment;
 use super::shared::{SessionState, Shared, Status};
@@ -261,7 +263,8 @@ impl Local {
         drop(status);
         let result = match self.wait(call, exchange.deadline) {
             Ok(reply) if matches!(exchange.request, Request::Close) && reply.body.is_ok() => {
-                self.await_end(session, exchange.deadline).map(|()| reply)
+                let is_large = reply.body.as_deref() == Ok(writes::ENDING);
+                self.await_end(session, is_large, exchange.deadline).map(|()| reply)
             }
             Ok(Reply { body: Err(ErrorCode::SessionMoved), .. }) => Err(Failure::NotDone),
             result => result,
@@ -277,11 +280,20 @@ impl Local {
     }
 
     /// A large session ends in pieces, which go on even if the deadline passes.
-    fn await_end(&self, session: i64, deadline: Instant) -> Result<(), Failure> {
+    fn await_end(&self, session: i64, is_large: bool, deadline: Instant) -> Result<(), Failure> {
         while self.coordination.read(|tree| tree.session(session))?.is_some() {
             if !self.may_wait(deadline) {
                 return Err(Failure::InDoubt);
             }
+            self.shared.pause(PAUSE);
+        }
+        // No call of this session has waited until the read leases show the last piece.
+        let (database, since) = (self.coordination.database(), Instant::now());
+        let index = database.visible_index();
+        while is_large
+            && database.acknowledged_index() < index
+            && since.elapsed() < Database::LEASE_WAIT
+        {
             self.shared.pause(PAUSE);
         }
         Ok(())

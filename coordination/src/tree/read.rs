@@ -45,6 +45,11 @@ impl<'t> Tree<'t> {
         Self { caller, ..self }
     }
 
+    /// The log index of its snapshot.
+    pub(crate) fn index(&self) -> quorate::Index {
+        self.tx.snapshot()
+    }
+
     /// The zxid of the newest write in this state.
     pub fn zxid(&self) -> Result<i64, Error> {
         Ok(self.head()?.zxid)

@@ -117,6 +117,20 @@ fn the_close_of_a_large_session_lets_others_write_and_is_answered_at_its_end() {
 }
 
 #[test]
+fn the_close_of_a_large_session_waits_for_read_leases_that_may_not_show_its_end() {
+    let (mut rig, large) = with_ephemerals(LARGE);
+    rig.servers[0].common.acknowledged = quorate::Index(0);
+    rig.send(large, &Request::Close);
+    while rig.drain(large).is_empty() && ephemerals(&rig) > 0 {
+        rig.tick(&[]);
+    }
+    assert!(!rig.is_closed(large) && ephemerals(&rig) == 0);
+    rig.now_ms += 401;
+    rig.servers[0].sweep(0);
+    assert_eq!(rig.drain(large).iter().map(|reply| reply.code).collect::<Vec<_>>(), [None]);
+}
+
+#[test]
 fn a_large_session_is_lost_with_its_first_piece_and_expired_with_its_last() {
     let (mut rig, large) = with_ephemerals(LARGE);
     while ephemerals(&rig) == LARGE {
