@@ -65,10 +65,15 @@ impl Member {
     }
 
     /// The leader has answered the renewal, and renewed this grant, if any.
-    pub(in super::super) fn renewal_answered(&mut self, _node: &mut Node, grant: Option<Index>) {
+    pub(in super::super) fn renewal_answered(&mut self, node: &mut Node, grant: Option<Index>) {
+        // The leader has missed the release. It would renew that grant for ever, and all commits
+        // would wait for reports that never come.
+        if let Some(grant) = grant.filter(|grant| self.leases.released.contains(grant)) {
+            node.broadcast(&PeerMessage::Lease(LeaseMessage::Released { grant }));
+        }
         self.leases.holding.renewed = grant;
-        plant!(_node.settings, LeaseFromAnswer, self.leases.holding.asked_at = _node.now);
-        plant!(_node.settings, LeaseBeforeApplied, self.renewal_applied(_node));
+        plant!(node.settings, LeaseFromAnswer, self.leases.holding.asked_at = node.now);
+        plant!(node.settings, LeaseBeforeApplied, self.renewal_applied(node));
     }
 
     /// This node has applied the read index of its renewal.
