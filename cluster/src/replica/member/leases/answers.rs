@@ -157,13 +157,10 @@ impl Member {
         for Held { index, answer, .. } in over {
             match answer {
                 Answer::Ready(answer) => leave_in_doubt(node, &answer, index),
+                // Not `NotEverywhere`, which reports the commit.
                 Answer::Everywhere(sequence) => {
-                    let missing = self.leases.others(node).map(|(_, it)| it.identity.node.0);
-                    let mut missing: Vec<u32> = missing.collect();
-                    missing.sort_unstable();
-                    missing.dedup();
-                    let error = CommitError::NotEverywhere { index, missing };
-                    node.complete_with(sequence, Err(error));
+                    let id = node.transaction_id(sequence);
+                    leave_in_doubt(node, &Output::Complete { id, result: Ok(index.into()) }, index);
                 }
             }
         }
