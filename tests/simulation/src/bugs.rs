@@ -70,11 +70,33 @@ pub enum Planted {
     StaleClockCounted,
     /// A sweep for `keep` commits although a record that it counted on is gone.
     KeepIgnoresDeletes,
+    /// A commit is acknowledged although a holder of a read lease lacks it.
+    AnswerBeforeHolders,
+    /// A held answer is given before the leases have run out.
+    AnswerWaitsTooShort,
+    /// `outcome` reports a commit that a holder of a read lease lacks.
+    OutcomeNotHeld,
+    /// A lease counts from the leader's answer, not from the holder's question.
+    LeaseFromAnswer,
+    /// A lease is renewed before its holder has applied the read index.
+    LeaseBeforeApplied,
+    /// A holder goes on reading under a lease that it has released.
+    ReleasedLeaseUsed,
+    /// The leader ends a lease that it has just renewed.
+    RenewalNotNoted,
+    /// A new leader ends the leases of earlier leaders without waiting them out.
+    NewLeaderIgnoresLeases,
+    /// The reports of a restarted node count for the lease of its earlier process.
+    RestartedHolderCounts,
+    /// A node that installs an image forgets who holds read leases.
+    HoldersLostInImage,
+    /// A new epoch does not wait out the leases of the one before.
+    RecoveryIgnoresLeases,
 }
 
 impl Planted {
     /// All of them, each with the number of seeds within which it must be found.
-    pub const ALL: [(Planted, u64); 33] = [
+    pub const ALL: [(Planted, u64); 44] = [
         (Planted::EarlyCommitWithoutTerm, 2_000),
         (Planted::EarlyCommitWithoutQuorum, 500),
         (Planted::StaleIncarnation, 500),
@@ -108,6 +130,17 @@ impl Planted {
         (Planted::StampsByOwnClock, 500),
         (Planted::StaleClockCounted, 500),
         (Planted::KeepIgnoresDeletes, 500),
+        (Planted::AnswerBeforeHolders, 200),
+        (Planted::AnswerWaitsTooShort, 200),
+        (Planted::OutcomeNotHeld, 200),
+        (Planted::LeaseFromAnswer, 200),
+        (Planted::LeaseBeforeApplied, 500),
+        (Planted::ReleasedLeaseUsed, 200),
+        (Planted::RenewalNotNoted, 200),
+        (Planted::NewLeaderIgnoresLeases, 200),
+        (Planted::RestartedHolderCounts, 200),
+        (Planted::HoldersLostInImage, 200),
+        (Planted::RecoveryIgnoresLeases, 500),
     ];
 
     /// Whether it shows only where nodes have disks.
@@ -122,6 +155,7 @@ impl Planted {
                 | Planted::CutIgnored
                 | Planted::LostEntriesIgnored
                 | Planted::QualifiedVoteCounts
+                | Planted::RestartedHolderCounts
         )
     }
 
@@ -133,6 +167,24 @@ impl Planted {
                 | Planted::StampsByOwnClock
                 | Planted::StaleClockCounted
                 | Planted::KeepIgnoresDeletes
+        )
+    }
+
+    /// Whether it shows only where nodes have current readers.
+    pub fn needs_leases(self) -> bool {
+        matches!(
+            self,
+            Planted::AnswerBeforeHolders
+                | Planted::AnswerWaitsTooShort
+                | Planted::OutcomeNotHeld
+                | Planted::LeaseFromAnswer
+                | Planted::LeaseBeforeApplied
+                | Planted::ReleasedLeaseUsed
+                | Planted::RenewalNotNoted
+                | Planted::NewLeaderIgnoresLeases
+                | Planted::RestartedHolderCounts
+                | Planted::HoldersLostInImage
+                | Planted::RecoveryIgnoresLeases
         )
     }
 

@@ -99,7 +99,7 @@ impl World {
             return Ok(());
         }
         match fault {
-            Fault::Crash => self.crash_someone(),
+            Fault::Crash => self.crash_someone()?,
             Fault::Partition => self.partition(),
             Fault::Cut => self.cut(),
             Fault::Pause => self.pause(),
@@ -143,11 +143,13 @@ impl World {
 
     /// Crashes a node if the cluster can do without its memory. Beyond that even a correct cluster
     /// without disks is lost, and says so.
-    fn crash_someone(&mut self) {
-        let Some(slot) = self.victim() else { return };
+    fn crash_someone(&mut self) -> Result<(), String> {
+        let Some(slot) = self.victim() else { return Ok(()) };
+        self.abandon_sometimes(slot)?;
         if let Some(loss) = self.loss_of(slot) {
             self.crash(slot, loss);
         }
+        Ok(())
     }
 
     /// Any process that faults may strike, but the leader more often than the others: losing it is
@@ -250,6 +252,7 @@ impl World {
         self.lose_disk(slot, loss);
         self.bury(slot);
         let wait = self.rng.between(1, 1_500);
+        let wait = self.hurried(wait);
         if slot == self.node_of(slot) {
             self.after(wait, Event::Restart { slot });
         }
@@ -259,6 +262,7 @@ impl World {
     pub(crate) fn bury(&mut self, slot: usize) {
         self.lose_disk(slot, Loss::Killed);
         let process = self.nodes[slot].take().expect("a process to bury");
+        self.leave_lease(&process);
         self.report.add_counters(&process.replica.counters());
         self.history.crashed((slot as u64, self.lives[slot]));
         self.operators.crashed((slot, self.lives[slot]), self.now);
@@ -346,11 +350,12 @@ impl World {
         self.pause_for(slot, length);
     }
 
-    fn pause_for(&mut self, slot: usize, length: u64) {
+    pub(crate) fn pause_for(&mut self, slot: usize, length: u64) {
         let until = self.now + length;
         let Some(process) = &mut self.nodes[slot] else { return };
         process.paused_until = until;
         self.report.pauses += 1;
+        self.note_pause(slot);
         self.note(|| format!("pause of {slot} for {length} ms"));
         if length > SILENCE_MS {
             for peer in 0..self.nodes.len() {

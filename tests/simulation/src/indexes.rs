@@ -241,7 +241,7 @@ mod tests {
     #[test]
     fn sites_stay_apart_under_crashes_images_and_schema_changes() {
         let mut sum = Report::default();
-        for seed in 1..=3 {
+        for seed in 1..=4 {
             let (report, failure) =
                 run(seed, &Options { indexes: true, disks: seed == 1, ..Options::default() });
             assert!(failure.is_none(), "{}", failure.unwrap());

@@ -20,6 +20,7 @@ mod expiry;
 mod faults;
 mod indexes;
 mod judging;
+mod leases;
 mod lists;
 mod losers;
 mod network;

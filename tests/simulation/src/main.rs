@@ -39,15 +39,19 @@ struct Arguments {
     /// Also write and search nocase, vector, prefix and spatial indexes.
     #[arg(long)]
     indexes: bool,
+    /// Give every seed current readers, and not only a third.
+    #[arg(long)]
+    leases: bool,
     /// Switch this planted bug on.
     #[arg(long, value_parser = |name: &str| Planted::by_name(name).ok_or("no such planted bug"))]
     bug: Option<Planted>,
 }
 
 fn main() -> ExitCode {
-    let Arguments { seeds, first, replay: seed, planted, trace, disks, expiry, indexes, bug } =
-        Arguments::parse();
-    let options = Options { trace, disks, expiry, indexes, bug };
+    let arguments = Arguments::parse();
+    let Arguments { trace, disks, expiry, indexes, leases, bug, .. } = arguments;
+    let options = Options { trace, disks, expiry, indexes, leases, bug };
+    let Arguments { seeds, first, replay: seed, planted, .. } = arguments;
     let good = if planted {
         find_planted()
     } else if let Some(seed) = seed {
@@ -64,9 +68,11 @@ fn many(seeds: std::ops::Range<u64>, options: &Options) -> bool {
     let disks = if options.disks { " --disks" } else { "" };
     let expiry = if options.expiry { " --expiry" } else { "" };
     let indexes = if options.indexes { " --indexes" } else { "" };
+    let leases = if options.leases { " --leases" } else { "" };
     let bug = options.bug.map(|bug| format!(" --bug {}", bug.name())).unwrap_or_default();
     for failure in outcome.failures.iter().take(SHOWN_MAX) {
-        let again = format!("--replay {} --trace{disks}{expiry}{indexes}{bug}", failure.seed);
+        let again =
+            format!("--replay {} --trace{disks}{expiry}{indexes}{leases}{bug}", failure.seed);
         println!("FAILED {failure}\n       again with its trace: {again}");
     }
     let shortfalls = outcome.report.shortfalls();

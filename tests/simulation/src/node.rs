@@ -18,6 +18,7 @@ use crate::disks::Keeping;
 use crate::expiry::Sweeper;
 use crate::indexes::Claimant;
 use crate::judging::Place;
+use crate::leases::Reading;
 use crate::losers::Submitted;
 use crate::operators::Listed;
 use crate::options::Mix;
@@ -47,6 +48,7 @@ pub(crate) struct Process {
     pub(crate) path: Arc<Capture>,
     pub(crate) procedures: Arc<Procedures>,
     pub(crate) submitted: Submitted,
+    pub(crate) reading: Reading,
     pub(crate) sweeper: Option<Sweeper>,
     pub(crate) claimant: Option<Claimant>,
     /// The links that it believes to be up, by node.
@@ -128,6 +130,7 @@ impl Process {
             path,
             procedures,
             submitted: Submitted::default(),
+            reading: Reading::default(),
             sweeper: None,
             claimant: None,
             up: BTreeMap::new(),
@@ -246,6 +249,17 @@ fn plant(mut settings: ReplicaSettings, bug: Option<Planted>) -> ReplicaSettings
         Some(Planted::StampsByOwnClock) => Some(ReplicaBug::StampsByOwnClock),
         Some(Planted::StaleClockCounted) => Some(ReplicaBug::StaleClockCounted),
         Some(Planted::OlderDiskAccepted) => Some(ReplicaBug::OlderDiskAccepted),
+        Some(Planted::AnswerBeforeHolders) => Some(ReplicaBug::AnswerBeforeHolders),
+        Some(Planted::AnswerWaitsTooShort) => Some(ReplicaBug::AnswerWaitsTooShort),
+        Some(Planted::OutcomeNotHeld) => Some(ReplicaBug::OutcomeNotHeld),
+        Some(Planted::LeaseFromAnswer) => Some(ReplicaBug::LeaseFromAnswer),
+        Some(Planted::LeaseBeforeApplied) => Some(ReplicaBug::LeaseBeforeApplied),
+        Some(Planted::ReleasedLeaseUsed) => Some(ReplicaBug::ReleasedLeaseUsed),
+        Some(Planted::RenewalNotNoted) => Some(ReplicaBug::RenewalNotNoted),
+        Some(Planted::NewLeaderIgnoresLeases) => Some(ReplicaBug::NewLeaderIgnoresLeases),
+        Some(Planted::RestartedHolderCounts) => Some(ReplicaBug::RestartedHolderCounts),
+        Some(Planted::HoldersLostInImage) => Some(ReplicaBug::HoldersLostInImage),
+        Some(Planted::RecoveryIgnoresLeases) => Some(ReplicaBug::RecoveryIgnoresLeases),
         _ => None,
     };
     settings

@@ -16,6 +16,8 @@ pub struct Options {
     pub expiry: bool,
     /// Clients also write and search a class with derived keys.
     pub indexes: bool,
+    /// Every seed has current readers, and not only a third.
+    pub leases: bool,
     /// A fault in the code under test, which the run should find.
     pub bug: Option<Planted>,
 }
@@ -52,6 +54,8 @@ pub struct Mix {
     pub slow_node: Option<usize>,
     /// By how many thousandths clocks can be fast or slow.
     pub drift: u64,
+    /// Every clock is as fast or as slow as it can be.
+    pub is_drift_extreme: bool,
     /// Liveness mode: the nodes that no fault strikes, a quorum. Empty in safety mode.
     pub core: Vec<bool>,
     /// Mean time between crashes; 0 for none.
@@ -156,6 +160,9 @@ const RANKS: [&[u32]; 23] = [
 /// One in this many seeds loses a majority of rank.
 const RECOVERY_EACH: u64 = 8;
 
+/// The greatest drift that read leases allow: 1111 is just under 25 % more than 889.
+const LEASE_DRIFT: u64 = 111;
+
 impl Mix {
     /// The mix that the seed chooses: each kind of fault is switched off in a third of the seeds.
     pub fn choose(rng: &mut Random) -> Self {
@@ -178,6 +185,7 @@ impl Mix {
             asymmetry: sometimes(rng, 1, 5),
             slow_node: None,
             drift: sometimes(rng, 1, 100),
+            is_drift_extreme: false,
             core: Vec::new(),
             crash_every_ms: sometimes(rng, 300, 2_000),
             partition_every_ms: sometimes(rng, 300, 2_000),
@@ -227,7 +235,14 @@ impl Mix {
     /// In one of `RECOVERY_EACH` seeds a majority is lost. `rng` is a separate generator, so that
     /// all other seeds keep their meaning.
     pub fn lose_majority_sometimes(&mut self, rng: &mut Random) {
-        if rng.below(RECOVERY_EACH) == 0 && self.ranks.len() > 1 {
+        if rng.below(RECOVERY_EACH) == 0 {
+            self.lose_majority();
+        }
+    }
+
+    /// A majority is lost, unless there is only one node.
+    pub fn lose_majority(&mut self) {
+        if self.ranks.len() > 1 && !self.recovers {
             self.recovers = true;
             self.core.clear();
             self.storm_ms += 3_000;
@@ -250,6 +265,20 @@ impl Mix {
         if rng.below(4) == 0 {
             self.narrow_every_ms = rng.between(500, 3_000);
         }
+    }
+
+    /// Keeps the clocks within the assumption of read leases, which a jump would break.
+    pub fn fit_clocks_to_leases(&mut self, is_extreme: bool) {
+        self.jump_every_ms = 0;
+        if is_extreme {
+            (self.drift, self.is_drift_extreme) = (LEASE_DRIFT, true);
+        }
+    }
+
+    /// The rate of a new clock, in thousandths.
+    pub fn clock_rate(&self, rng: &mut Random) -> u64 {
+        let ends = [1_000 - self.drift, 1_000 + self.drift];
+        if self.is_drift_extreme { *rng.pick(&ends) } else { rng.between(ends[0], ends[1]) }
     }
 
     /// Leaves some nodes without a program. `rng` is a separate generator, so that all other

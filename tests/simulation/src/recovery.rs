@@ -106,6 +106,7 @@ impl World {
         self.report.epochs.majorities_lost += 1;
         self.recoveries.survivor = Some(survivor.0);
         let wait = self.rng.between(1, 2_000);
+        let wait = self.hurried(wait);
         self.after(wait, Event::Recover);
     }
 

@@ -68,6 +68,35 @@ pub struct Epochs {
     pub acknowledged_aside: u64,
 }
 
+/// Counts of runs with current readers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Leases {
+    /// Runs with current readers.
+    pub with_readers: u64,
+    /// Current reads that found a lease.
+    pub reads_with: u64,
+    /// Current reads that had to ask the leader.
+    pub reads_without: u64,
+    /// Leases that were shown to readers who had none.
+    pub begun: u64,
+    /// Leases that were released while they lasted.
+    pub released: u64,
+    /// Leases whose process was paused.
+    pub paused: u64,
+    /// Leases that outlived their process.
+    pub orphaned: u64,
+    /// Those that still lasted when a new epoch began.
+    pub met_by_recovery: u64,
+    /// Leases that were compared with another node's report of a commit.
+    pub judged: u64,
+    /// Answers that waited, but not until all leases had run out.
+    pub held_briefly: u64,
+    /// Answers that waited until then.
+    pub waited_out: u64,
+    /// Nodes that knew no grant after the readers had stopped.
+    pub seen_ended: u64,
+}
+
 /// How often each thing that makes schedules hard happened, over one seed or many.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Report {
@@ -211,6 +240,8 @@ pub struct Report {
     pub epochs: Epochs,
     /// Counts of runs with disks.
     pub disks: Disks,
+    /// Counts of runs with current readers.
+    pub leases: Leases,
     /// Runs in liveness mode.
     pub liveness: u64,
     /// Changes of the leader that the core saw in liveness mode.
@@ -322,6 +353,11 @@ impl Report {
             "reborn" if self.expired > 0 => 0,
             "recovered_apart" | "reborn" | "kept_by_survivor" => 1,
             "in_doubt_committed" | "batches_lost" => 1,
+            "reads_with_lease" | "reads_without_lease" | "leases_judged" => 2_000,
+            "answers_held" => 1_000,
+            "leases_begun" | "leases_released" | "leases_waited_out" => 100,
+            "runs_with_readers" | "nodes_without_grants" | "leases_orphaned" => 10,
+            "leases_paused" => 2,
             _ => 0,
         };
         let lacks = |(name, count): (&'static str, u64)| {
@@ -353,6 +389,7 @@ impl Report {
             operators_refused reborn liveness core_elections expired site_writes longest_gap_ms
         };
         fields.extend(self.epochs.fields_mut().into_iter().chain(self.disks.fields_mut()));
+        fields.extend(self.leases.fields_mut());
         fields
     }
 }
@@ -366,6 +403,25 @@ impl Epochs {
             ("lost_with_majority", &mut self.lost_with_majority),
             ("kept_by_survivor", &mut self.kept_by_survivor),
             ("acknowledged_aside", &mut self.acknowledged_aside),
+        ]
+    }
+}
+
+impl Leases {
+    fn fields_mut(&mut self) -> Vec<(&'static str, &mut u64)> {
+        vec![
+            ("runs_with_readers", &mut self.with_readers),
+            ("reads_with_lease", &mut self.reads_with),
+            ("reads_without_lease", &mut self.reads_without),
+            ("leases_begun", &mut self.begun),
+            ("leases_released", &mut self.released),
+            ("leases_paused", &mut self.paused),
+            ("leases_orphaned", &mut self.orphaned),
+            ("leases_at_recovery", &mut self.met_by_recovery),
+            ("leases_judged", &mut self.judged),
+            ("answers_held", &mut self.held_briefly),
+            ("leases_waited_out", &mut self.waited_out),
+            ("nodes_without_grants", &mut self.seen_ended),
         ]
     }
 }

@@ -64,6 +64,7 @@ impl World {
                     if everywhere { Acknowledge::AllLive } else { Acknowledge::Quorum };
                 let options = CommitOptions::default().acknowledge(acknowledge);
                 self.note_submission(slot, &submission);
+                self.await_commit(slot, submission.id);
                 self.step(slot, Input::Submit((&submission).into(), options))
             }
             None => Ok(()),

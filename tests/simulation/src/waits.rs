@@ -2,6 +2,7 @@
 //! answers.
 //!
 //! * A linearizable reader must see every commit that any node acknowledged before the reader came.
+//!   So must a current reader that has found no lease.
 //! * An outcome is final: a transaction reported as not committed must never appear on any node,
 //!   and one reported as committed must be there at the end.
 
@@ -45,9 +46,17 @@ impl Waits {
 
     /// A reader comes.
     pub(crate) fn read(&mut self) -> Input {
+        self.add_reader(Freshness::Linearizable, self.newest)
+    }
+
+    /// A current reader finds no lease, after commits up to `reported` were reported in any way.
+    pub(crate) fn read_current(&mut self, reported: Index) -> Input {
+        self.add_reader(Freshness::Current, self.newest.max(reported))
+    }
+
+    fn add_reader(&mut self, freshness: Freshness, floor: Index) -> Input {
         self.tokens += 1;
-        self.readers.insert(self.tokens, self.newest);
-        let freshness = Freshness::Linearizable;
+        self.readers.insert(self.tokens, floor);
         Input::Fresh { token: self.tokens, freshness, limit_ms: LIMIT_MS }
     }
 

@@ -23,6 +23,7 @@ use crate::clients::History;
 use crate::disks::Machine;
 use crate::expiry::Clocks;
 use crate::faults::Fault;
+use crate::leases::Leases;
 use crate::network::{LinkId, Network, Path};
 use crate::node::Process;
 use crate::operators::{ADDED_MAX, Operators};
@@ -46,6 +47,7 @@ pub(crate) enum Event {
     Wake { slot: usize, life: u64 },
     TurnOver { slot: usize, life: u64 },
     Client { slot: usize, life: u64 },
+    Reader { slot: usize, life: u64 },
     Expire { slot: usize, life: u64 },
     Claim { slot: usize, life: u64 },
     Store { slot: usize, life: u64 },
@@ -82,6 +84,8 @@ pub(crate) struct World {
     pub(crate) clocks: Option<Clocks>,
     /// The wall clocks in some of the other runs.
     pub(crate) wall_clocks: Option<WallClocks>,
+    /// The current readers, in some runs.
+    pub(crate) leases: Option<Leases>,
     /// How often the program was changed so far; none if it stays as it is.
     releases: Option<usize>,
     /// Calls are spread over several queues.
@@ -139,11 +143,13 @@ impl World {
         if options.disks {
             mix.give_disks(&mut seeded(seed.rotate_left(32)));
         }
+        let leases = Leases::of(seed, &mut mix, options);
         let count = mix.ranks.len() + ADDED_MAX;
         let operators = Operators::new(&mix.ranks);
         let has_keys = options.disks && seed.is_multiple_of(7) && options.bug.is_none();
         Self {
             operators,
+            leases,
             wall_clocks: WallClocks::of(seed, &mix, options),
             rng,
             mix,
@@ -234,6 +240,7 @@ impl World {
             Event::Frame(frame) => self.frame(frame)?,
             Event::Wake { slot, life } => self.wake(slot, life)?,
             Event::Client { slot, life } => self.client(slot, life)?,
+            Event::Reader { slot, life } => self.current_reader(slot, life)?,
             Event::Expire { slot, life } => self.expire(slot, life)?,
             Event::Claim { slot, life } => self.claim(slot, life)?,
             Event::Store { slot, life } => self.store(slot, life)?,

@@ -26,6 +26,7 @@ pub fn run(seed: u64, options: &Options) -> (Report, Option<Failure>) {
     };
     world.report.seeds = 1;
     world.report.disks.with_disks = u64::from(options.disks);
+    world.report.leases.with_readers = u64::from(world.leases.is_some());
     world.report.liveness = u64::from(!world.mix.core.is_empty());
     world.report.early_commits_ahead =
         world.checkers.values().map(|checker| checker.early_ahead).sum();
@@ -69,6 +70,7 @@ impl World {
         self.calm_down();
         self.give_up_lost_disks()?;
         self.become_whole()?;
+        self.prove_leases()?;
         self.expire_all()?;
         self.restart_in_turn(seed)?;
         self.become_whole()?;
@@ -103,6 +105,7 @@ impl World {
         self.mix.replay = 0;
         self.mix.half_open = 0;
         self.network.speed_up();
+        self.keep_readers();
         self.machines.iter().for_each(Machine::heal);
         for process in self.nodes.iter_mut().flatten() {
             process.paused_until = 0;

@@ -76,8 +76,7 @@ impl World {
         let is_same = resumed.is_some() && !self.copies.is_put_back(slot);
         let identity = Identity::new(self.node_of(slot) as u32, incarnation);
         let seed = u128::from(self.rng.bits());
-        let drift = self.mix.drift;
-        let rate = self.rng.between(1_000 - drift, 1_000 + drift);
+        let rate = self.mix.clock_rate(&mut self.rng);
         let clock = Clock::new(self.now, self.rng.below(1_000_000), rate);
         let (mix, bug, list) = (&self.mix, self.options.bug, self.operators.list());
         let clock = (self.now, clock);
@@ -101,6 +100,9 @@ impl World {
         if self.options.indexes {
             process.claimant = Some(Claimant::new(seed as u64));
             self.after(1, Event::Claim { slot, life: self.lives[slot] });
+        }
+        if self.leases.is_some() {
+            self.after(1, Event::Reader { slot, life: self.lives[slot] });
         }
         self.nodes[slot] = Some(process);
         self.checkers.values_mut().for_each(|checker| checker.started(identity, is_same));
@@ -144,7 +146,8 @@ impl World {
 
     /// Steps a process's replica and carries out its outputs.
     pub(crate) fn feed(&mut self, slot: usize, input: Input) -> Result<(), String> {
-        let now = self.now;
+        self.note_input(slot, &input);
+        let (now, is_turn_over) = (self.now, matches!(input, Input::Flush));
         let Some(process) = &mut self.nodes[slot] else { return Ok(()) };
         let mut outputs = Vec::new();
         process.replica.step(process.clock.local(now), input, &mut outputs);
@@ -152,6 +155,7 @@ impl World {
         if has_ended || process.keeping.is_some() {
             self.hear(slot, &outputs, has_ended)?;
         }
+        self.attend_leases(slot, is_turn_over, &mut outputs)?;
         self.attend_expiry(slot, &mut outputs)?;
         self.attend_wall_clock(slot, &mut outputs)?;
         self.attend_claims(slot, &mut outputs);
