@@ -135,7 +135,7 @@ impl Replica {
             return Err(AdminError::Invalid { what: what.into() });
         }
         let known = self.node.applier.applied();
-        member.apply_whole_log(&mut self.node);
+        member.apply_for_recovery(&mut self.node);
         if let Some(Err(error)) = member.take_end() {
             let what = error.to_string();
             self.end(Err(error));
@@ -145,6 +145,7 @@ impl Replica {
         let bits = random << 32 | u64::from(known.0 as u32);
         let epoch = Epoch { counter: self.node.epoch.counter + 1, bits };
         let (genesis, last, last_term) = member.position();
+        let answers = member.take_answers();
         self.give_up_pending(true);
         let index = self.node.applier.jump(Index(survivor_index.0 + EPOCH_INDEXES));
         debug_assert!(index > survivor_index, "a new epoch reuses log index {index}");
@@ -158,6 +159,9 @@ impl Replica {
         self.node.output(Output::Stamp { cluster_id: genesis.cluster_id, epoch });
         self.node.event(ClusterEvent::EpochChanged(epoch));
         self.begin_alone(genesis, last, last_term);
+        if let Stage::Member(member) = &mut self.stage {
+            member.inherit_answers(answers);
+        }
         let doubtful = survivor_index.0 - known.0;
         let may_be_lost = format!(
             "transactions behind index {known} that other nodes acknowledged and this one did not \

@@ -324,14 +324,59 @@ fn a_commit_is_answered_although_the_quorum_is_lost_while_it_waits() {
 }
 
 #[test]
-fn a_node_that_ends_leaves_its_held_commits_in_doubt() {
-    let (mut scene, [leader, holder, other]) = Scene::start(|_| {});
+fn a_node_that_is_turned_away_leaves_its_held_commits_in_doubt() {
+    for acknowledge in [Acknowledge::Quorum, Acknowledge::AllLive] {
+        let (mut scene, [leader, holder, other]) = Scene::start(|_| {});
+        scene.read_at(&[holder]);
+        scene.silence(holder);
+        let id = scene.submit(other, CommitOptions::default().acknowledge(acknowledge));
+        scene.pass(5);
+        scene.mini.step(other, Input::TurnedAway { node: NodeId(leader as u32) });
+        assert_eq!(scene.mini.nodes[other].completed[&id], Err(CommitError::InDoubt(id)));
+    }
+}
+
+#[test]
+fn a_node_that_detaches_answers_its_held_commits_first() {
+    let (mut scene, [_, holder, other]) = Scene::start(|_| {});
     scene.read_at(&[holder]);
-    scene.silence(holder);
+    let is_report =
+        |it: &PeerMessage| matches!(it, PeerMessage::Lease(LeaseMessage::Report { .. }));
+    scene.mini.hold(move |from, _, message| from == holder && is_report(message));
     let id = scene.submit(other, CommitOptions::default());
-    scene.pass(5);
-    scene.mini.step(other, Input::TurnedAway { node: NodeId(leader as u32) });
-    assert_eq!(scene.mini.nodes[other].completed[&id], Err(CommitError::InDoubt(id)));
+    scene.mini.step(other, Input::Detach);
+    scene.pass_until(|scene| scene.mini.nodes[other].finished.is_some());
+    assert!(scene.mini.nodes[other].completed[&id].is_ok() && !scene.is_stale);
+    assert_eq!(scene.mini.nodes[other].finished, Some(Ok(())));
+}
+
+#[test]
+fn recovery_holds_the_answers_that_it_settles() {
+    let (mut scene, [leader, holder, other]) = Scene::start(|_| {});
+    // The followers' next term grants a lease, of which the old leader knows nothing.
+    scene.silence(leader);
+    let id = scene.submit(leader, CommitOptions::default());
+    scene.pass(1);
+    scene.cut_off(leader);
+    scene.read_at(&[holder]);
+    scene.mini.cut(holder, other);
+    let answer = scene.mini.operate_now(leader, AdminRequest::Recover);
+    assert!(matches!(answer, AdminAnswer::Recovered(_)));
+    scene.pass(LEASE_WAIT_MS + 20);
+    assert!(scene.mini.nodes[leader].completed[&id].is_ok() && !scene.is_stale);
+}
+
+#[test]
+fn a_release_that_the_leader_missed_is_repeated() {
+    let (mut scene, [leader, holder, _]) = Scene::start(|_| {});
+    scene.read_at(&[holder]);
+    scene.mini.cut(leader, holder);
+    scene.readers.clear();
+    scene.mini.nodes[holder].replica.release_lease();
+    scene.pass(1);
+    scene.mini.link(leader, holder);
+    scene.read_at(&[holder]);
+    assert!(scene.commit(leader) <= 1 && !scene.is_stale);
 }
 
 #[test]

@@ -378,8 +378,9 @@ impl Member {
         PeerMessage::Left { entry: self.applied_entry, term: self.applied_term }
     }
 
+    /// A node that still holds answers asks to leave again, and is told again.
     pub(super) fn end_detached(&mut self, node: &Node) {
-        if matches!(node.ending, Ending::Detach { .. }) {
+        if matches!(node.ending, Ending::Detach { .. }) && !self.holds_answers() {
             self.end = Some(Ok(()));
         }
     }
@@ -390,9 +391,9 @@ impl Member {
         }
     }
 
-    /// Ends the node if its stop or detach has completed or timed out.
+    /// Ends the node if its stop or detach has completed or timed out, and its commits are answered.
     pub(super) fn finish(&mut self, node: &mut Node) {
-        if self.end.is_some() {
+        if self.end.is_some() || self.holds_answers() {
             return;
         }
         match node.ending {

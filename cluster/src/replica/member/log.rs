@@ -185,7 +185,7 @@ impl Member {
     }
 
     /// Treats the whole log as committed, to begin a new epoch with it.
-    pub(in super::super) fn apply_whole_log(&mut self, node: &mut Node) {
+    pub(super) fn apply_whole_log(&mut self, node: &mut Node) {
         let (last, _) = self.core.last();
         self.digests.silence();
         let step_us = node.applier.limit(u64::MAX); // no other node waits for this one

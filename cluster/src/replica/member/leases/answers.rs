@@ -22,7 +22,7 @@ use crate::procedure::CallError;
 
 /// See the module. Bounded by the requests that may be under way.
 #[derive(Debug, Default)]
-pub(super) struct Answers {
+pub(in super::super::super) struct Answers {
     /// Oldest first.
     held: VecDeque<Held>,
     /// No caller in `held` has an earlier deadline.
@@ -139,6 +139,30 @@ impl Member {
             let now = node.now;
             self.give_up_answers(node, |deadline| deadline <= now);
         }
+    }
+
+    /// True while an answer waits for leases, which takes [`LEASE_WAIT_MS`] at most.
+    pub(in super::super) fn holds_answers(&self) -> bool {
+        !self.leases.answers.is_empty()
+    }
+
+    /// Applies the whole log for `recover`, whose survivor may lack the newest grants.
+    pub(in super::super::super) fn apply_for_recovery(&mut self, node: &mut Node) {
+        self.leases.unknown_until = node.now + LEASE_WAIT_MS;
+        self.apply_whole_log(node);
+    }
+
+    /// Takes out the answers that a new epoch can give in this one's place.
+    pub(in super::super::super) fn take_answers(&mut self) -> Answers {
+        let all = std::mem::take(&mut self.leases.answers.held).into_iter();
+        let (held, others) = all.partition(|it| matches!(it.answer, Answer::Ready(_)));
+        self.leases.answers.held = others;
+        Answers { held, earliest: self.leases.answers.earliest, reported: None }
+    }
+
+    /// Goes on holding the answers of the epoch before.
+    pub(in super::super::super) fn inherit_answers(&mut self, answers: Answers) {
+        self.leases.answers = answers;
     }
 
     /// The node ends or gives up its identity, and waits for no lease.

@@ -54,6 +54,8 @@ pub(super) struct Granting {
     peers: BTreeMap<NodeId, Peer>,
     /// The processes that have asked for a lease in this turn, and have none.
     requests: BTreeSet<Holder>,
+    /// The node that kept the last request from being granted.
+    older: Option<NodeId>,
 }
 
 #[derive(Debug, Default)]
@@ -200,6 +202,7 @@ impl Member {
             grants: BTreeMap::new(),
             peers: BTreeMap::new(),
             requests: BTreeSet::new(),
+            older: None,
         });
         granting.note_followed(node.identity(), term, self.leases.followed.before(term));
         self.leases.followed.note(term, node.now);
@@ -219,7 +222,7 @@ impl Member {
         // An entry of an earlier term that is not applied yet may end the grant.
         let knows_log = self.applied_term == self.core.term();
         let index = self.leases.holders.grant_of(holder)?;
-        if !knows_log || !self.may_use_leases(node) {
+        if !knows_log || self.node_without_leases(node).is_some() {
             return None;
         }
         let grant = self.leases.granting.as_mut()?.grants.entry(index).or_default();
@@ -237,11 +240,15 @@ impl Member {
         if self.leases.is_unused(node) {
             return;
         }
-        let may_grant = self.may_use_leases(node) && !self.digests.is_disputed();
+        let older = self.node_without_leases(node);
+        let may_grant = older.is_none() && !self.digests.is_disputed();
         let (Some(granting), Some(leading)) = (&mut self.leases.granting, &mut self.leading) else {
             return;
         };
         let requests = std::mem::take(&mut granting.requests); // they are repeated
+        if !requests.is_empty() && std::mem::replace(&mut granting.older, older) != older {
+            older.into_iter().for_each(warn_of_older);
+        }
         if node.applier.is_lent() || leading.barrier.index.is_some() {
             return;
         }
@@ -299,6 +306,14 @@ impl Member {
         }
         self.leases.granting = Some(granting);
     }
+}
+
+fn warn_of_older(node: NodeId) {
+    warn!(
+        node = node.0,
+        "current reads take a round trip, as a node is of an older release or has not been met; \
+         upgrade it, start it or remove it"
+    );
 }
 
 fn warn_of_end(holder: Holder, is_slow: bool) {

@@ -259,14 +259,14 @@ impl Member {
         end.min(self.renewal_deadline(node)).min(self.answer_deadline())
     }
 
-    /// True unless a listed node is, or may be, of a release without leases. Such a node would stop
-    /// at the first grant in its log, and so acknowledge nothing that follows.
-    fn may_use_leases(&self, node: &Node) -> bool {
+    /// A listed node that is, or may be, of a release without leases. It would stop at the first
+    /// grant in its log, and so acknowledge nothing that follows.
+    fn node_without_leases(&self, node: &Node) -> Option<NodeId> {
         let knows = |id: NodeId| {
             let unmet = id == node.identity().node || self.leases.was_granted;
             node.knows_leases.get(&id).copied().unwrap_or(unmet)
         };
-        node.roster.iter().all(|(id, _)| knows(id))
+        node.roster.iter().map(|(id, _)| id).find(|id| !knows(*id))
     }
 
     pub(super) fn assert_lease_invariants(&self) {
