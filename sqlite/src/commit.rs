@@ -57,6 +57,9 @@ pub(crate) fn commit(files: &mut [&mut File]) -> Result<(), Error> {
         file.is_settled = result.is_ok();
         match &result {
             Ok(()) if file.has_changes() => {
+                if !file.database.is_private() {
+                    file.own_commits.count();
+                }
                 file.dirty.clear();
                 (file.base, file.cached) = (file.head, Some(file.head.stamp));
                 file.known_id = (file.head.bytes > 0).then_some(file.head.id);

@@ -122,6 +122,7 @@ impl From<BeginError> for Error {
         match error {
             BeginError::Closed => Error::Closed,
             BeginError::Forked => Error::Forked,
+            old @ BeginError::TooOld { .. } => Error::Unavailable(old.to_string()),
             other => Error::Other(other.to_string()),
         }
     }

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use quorate::{CommitError, Connection, Database, Freshness, MemoryBudget};
+use quorate::{CommitError, Connection, Database, FreshError, MemoryBudget};
 
 use crate::classes::{Head, PAGE_BYTES, Page, pieces};
+use crate::reads::{OwnCommits, Reads};
 use crate::stamps::joint_commits;
 use crate::turn::{Held, Turn, Waiter};
 use crate::view::View;
@@ -23,9 +24,6 @@ const COOKIE: std::ops::Range<usize> = 40..44;
 
 /// Far more changes of the schema than a restore takes back.
 const COOKIE_STEP: u32 = 1_000_003;
-
-/// How long a new connection waits for the commits of other nodes before it reads older data.
-const CATCH_UP: Duration = Duration::from_secs(1);
 
 /// Waits a while for the turn. Returns false when the program's `busy_timeout` is over.
 pub(crate) type Patience<'p> = &'p mut dyn FnMut(&Arc<Waiter>) -> bool;
@@ -67,24 +65,17 @@ pub(crate) struct File {
     pub(crate) read_beside: Vec<(String, u64)>,
     /// That such a file has changed.
     pub(crate) warning: Once,
-    pub(crate) is_always_fresh: bool,
+    pub(crate) reads: Reads,
+    pub(crate) own_commits: Arc<OwnCommits>,
     refusals: u32,
-}
-
-/// Lets a new connection see the commits of earlier ones, on whichever node. Without a quorum the
-/// file stays readable.
-pub(crate) fn catch_up(database: &Database) -> Result<(), Error> {
-    if database.guest_status().is_none_or(|status| status.problem.is_none()) {
-        let _ = database.connect_internal()?.fresh(Freshness::Linearizable, Some(CATCH_UP));
-    }
-    Ok(())
 }
 
 impl File {
     pub(crate) fn new(
         database: Database,
         turn: Arc<Turn>,
-        is_always_fresh: bool,
+        reads: Reads,
+        own_commits: Arc<OwnCommits>,
     ) -> Result<File, Error> {
         let (mut view, connection) = (View::new(&database)?, database.connect_internal()?);
         let base = view.pin(&database, &turn.name)?;
@@ -111,9 +102,15 @@ impl File {
             after_commit: None,
             read_beside: Vec::new(),
             warning: Once::new(),
-            is_always_fresh,
+            reads,
+            own_commits,
             refusals: 0,
         })
+    }
+
+    /// See [`Reads::confirm`].
+    pub(crate) fn confirm(&self) -> Result<Option<FreshError>, Error> {
+        self.reads.confirm(&self.database, &self.connection, &self.own_commits)
     }
 
     /// Begins a transaction, or joins that of `others`. Returns whether SQLite's cache is valid.

@@ -9,7 +9,8 @@ use quorate::{Access, Database, Isolation, Value, forks};
 use rusqlite::{Connection, OpenFlags};
 
 use crate::classes::{self, Head, Indexes};
-use crate::file::{File, catch_up};
+use crate::file::File;
+use crate::reads::{OwnCommits, Reads, catch_up};
 use crate::together::{Connections, Siblings};
 use crate::turn::Turn;
 use crate::{Error, Library, abandoned, commit};
@@ -33,6 +34,7 @@ struct Shared {
     vfs: OnceLock<Result<String, Error>>,
     /// Frees the pages that an earlier process left in a private database.
     first_sweep: Once,
+    own_commits: Arc<OwnCommits>,
 }
 
 struct State {
@@ -73,7 +75,8 @@ impl Files {
             connections: Connections::new(),
         };
         let (state, vfs) = (Mutex::new(Some(state)), OnceLock::new());
-        let shared = Arc::new(Shared { depth, state, vfs, first_sweep: Once::new() });
+        let own_commits = Arc::new(OwnCommits::new());
+        let shared = Arc::new(Shared { depth, state, vfs, first_sweep: Once::new(), own_commits });
         all.push((depth, Arc::downgrade(&shared)));
         Files(shared)
     }
@@ -181,7 +184,7 @@ impl Files {
         timeout: Duration,
         write: impl FnOnce(&mut File) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let ((slot, head), began) = (self.open_slot(name, false, false)?, Instant::now());
+        let ((slot, head), began) = (self.open_slot(name, false, Reads::LOCAL)?, Instant::now());
         head.handle.ok_or_else(|| Error::Missing(name.to_owned()))?;
         let mut slot = slot.lock();
         let file = slot.as_mut().ok_or(Error::Closed)?;
@@ -234,9 +237,9 @@ impl Files {
         &self,
         name: &str,
         may_create: bool,
-        is_always_fresh: bool,
+        reads: Reads,
     ) -> Result<Arc<Slot>, Error> {
-        let (slot, head) = self.open_slot(name, may_create, is_always_fresh)?;
+        let (slot, head) = self.open_slot(name, may_create, reads)?;
         if !may_create && head.bytes == 0 {
             return Err(Error::Missing(name.to_owned()));
         }
@@ -252,11 +255,11 @@ impl Files {
         &self,
         name: &str,
         may_create: bool,
-        is_always_fresh: bool,
+        reads: Reads,
     ) -> Result<(Arc<Slot>, Head), Error> {
         Files::check_name(name)?;
         let database = self.database()?;
-        catch_up(&database)?;
+        reads.before_open(&database)?;
         if may_create {
             classes::add_to(&database)?;
         } else if !classes::are_in(database.dictionary()) {
@@ -274,7 +277,7 @@ impl Files {
         let known = turns.get(name).and_then(Weak::upgrade);
         let turn = known.map_or_else(|| Turn::new(&database, name).map(Arc::new), Ok)?;
         turns.insert(name.to_owned(), Arc::downgrade(&turn));
-        let file = File::new(database, turn, is_always_fresh)?;
+        let file = File::new(database, turn, reads, Arc::clone(&self.0.own_commits))?;
         let head = file.base;
         let slot = Arc::new(Mutex::new(Some(file)));
         open.push(Arc::downgrade(&slot));

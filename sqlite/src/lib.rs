@@ -19,8 +19,9 @@
 //! # The way of a transaction
 //!
 //! SQLite calls `vfs` to open a file, and `methods` for all else. Of its `locks`, the shared one
-//! pins a `view`, and the reserved one takes the file's `turn`, which the `clerk` gets from the
-//! leader. `file` collects the written pages, and `commit` stores them in the `classes`.
+//! pins a `view` that is as fresh as `reads` demands. The reserved one takes the file's `turn`,
+//! which the `clerk` gets from the leader. `file` collects the written pages, and `commit` stores
+//! them in the `classes`.
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guides/sqlite.md")]
@@ -39,6 +40,7 @@ mod journal;
 mod library;
 mod locks;
 mod methods;
+mod reads;
 mod remote;
 mod stamps;
 mod tickets;

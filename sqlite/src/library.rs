@@ -163,10 +163,15 @@ impl Library {
             if !matches!(error, Error::Missing(_) | Error::Invalid(_) | Error::Forked) {
                 tracing::warn!(file, "a SQLite file failed: {error}");
             }
-            let line = c_string(&format!("quorate: {file:?}: {error}"));
-            // SAFETY: the format takes one text.
-            unsafe { (self.log)(code, c"%s".as_ptr(), line.as_ptr()) };
+            self.log(file, &error.to_string(), code);
         }
+    }
+
+    /// Writes to SQLite's log, the only one that a user of the extension has.
+    pub(crate) fn log(&self, file: &str, text: &str, code: c_int) {
+        let line = c_string(&format!("quorate: {file:?}: {text}"));
+        // SAFETY: the format takes one text.
+        unsafe { (self.log)(code, c"%s".as_ptr(), line.as_ptr()) };
     }
 }
 

@@ -12,7 +12,7 @@ use std::ffi::c_int;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use quorate::Freshness;
+use quorate::FreshError;
 use quorate::forks::locks::Mutex;
 use rusqlite::ffi;
 
@@ -50,6 +50,8 @@ pub(crate) struct Link {
     pub(crate) files: Files,
     siblings: OnceLock<Arc<together::Siblings>>,
     last_error: Mutex<Option<Reason>>,
+    /// Why the last transaction may have read old data.
+    doubt: Mutex<Option<String>>,
 }
 
 /// An error, and its text for `PRAGMA quorate_error`.
@@ -82,6 +84,30 @@ impl Link {
         code
     }
 
+    /// Notes whether a transaction reads an unconfirmed copy, and logs when that begins.
+    fn note_doubt(&self, why: Option<FreshError>) {
+        let mut doubt = self.doubt.lock();
+        let is_news = doubt.is_none();
+        let Some(why) = why else { return *doubt = None };
+        let text = format!(
+            "the local copy was read, and may lack commits: {}; set max_age to limit its age",
+            why.cause()
+        );
+        *doubt = Some(text.clone());
+        drop(doubt);
+        if is_news {
+            self.library.log(&self.name, &text, ffi::SQLITE_WARNING);
+            self.siblings().iter().for_each(|link| *link.last_error.lock() = None);
+        }
+    }
+
+    /// The answer to `PRAGMA quorate_error`.
+    fn reason(&self) -> String {
+        let error = self.last_error.lock().as_ref().map(|it| it.text.clone());
+        let doubt = || self.siblings().iter().find_map(|link| link.doubt.lock().clone());
+        error.or_else(|| self.doubt.lock().clone()).or_else(doubt).unwrap_or_default()
+    }
+
     fn refused_by(&self) -> Option<Holder> {
         let slot = self.slot.try_lock()?;
         slot.as_ref()?.turn.state.lock().refused_by.clone()
@@ -92,6 +118,11 @@ impl Link {
         self.siblings.get_or_init(|| {
             let siblings = self.files.of_connection(connection);
             siblings.lock().retain(|link| link.strong_count() > 0);
+            let main = siblings.lock().first().and_then(Weak::upgrade);
+            let reads = main.and_then(|main| main.slot.try_lock()?.as_ref().map(|it| it.reads));
+            if let (Some(reads), Some(file)) = (reads, self.slot.lock().as_mut()) {
+                file.reads.inherit(reads);
+            }
             siblings.lock().push(Arc::downgrade(self));
             siblings
         });
@@ -139,6 +170,7 @@ impl Main {
             files,
             siblings: OnceLock::new(),
             last_error: Mutex::new(None),
+            doubt: Mutex::new(None),
         };
         Main {
             link: Arc::new(link),
@@ -172,8 +204,8 @@ impl Main {
             self.is_cache_valid = self.link.with(|file| {
                 if is_writer {
                     file.await_turn(&mut patience)?;
-                } else if file.is_always_fresh {
-                    file.connection.fresh(Freshness::Linearizable, None)?;
+                } else {
+                    self.link.note_doubt(file.confirm()?);
                 }
                 self.link.beside(|others| file.begin(others)).inspect_err(|_| file.end())
             })?;
@@ -274,7 +306,7 @@ impl Main {
             );
             Some("normal".to_owned())
         } else if is("quorate_error", name) {
-            Some(self.link.last_error.lock().as_ref().map(|it| it.text.clone()).unwrap_or_default())
+            Some(self.link.reason())
         } else {
             None
         }

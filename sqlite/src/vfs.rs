@@ -13,6 +13,7 @@ use rusqlite::ffi::{self, sqlite3_file, sqlite3_vfs};
 use crate::library::{bytes, c_string};
 use crate::locks::{self, Main};
 use crate::methods::{Opened, guarded, install};
+use crate::reads::Reads;
 use crate::remote::Place;
 use crate::{Error, Files, Library, together};
 
@@ -198,13 +199,14 @@ fn open_main(
     } else if parameter("fresh").is_some() && is_set("fresh", 0) != is_set("fresh", 1) {
         return Err(invalid("fresh= takes 1 or 0"));
     }
+    let reads = Reads::of(parameter, is_set("fresh", 0))?;
     let (source, may_create) = (vfs.source.lock().clone(), flags & ffi::SQLITE_OPEN_CREATE != 0);
     let files = match (Place::of(parameter)?, source) {
         (Some(place), _) => place.files(name, may_create)?,
         (None, Some(source)) => source()?,
         (None, None) => Place::implied(parameter)?.files(name, may_create)?,
     };
-    let slot = files.open(name, may_create, is_set("fresh", 0))?;
+    let slot = files.open(name, may_create, reads)?;
     Ok(Opened::Main(Main::new(vfs.library, name, files, slot)))
 }
 

@@ -183,9 +183,20 @@ fn wrong_names_and_parameters_are_refused() {
     for name in ["", "a/b", ":memory:", "a\n", &"a".repeat(256)] {
         assert!(matches!(files.connect(name), Err(Error::Invalid(_))), "{name}");
     }
-    for uri in
-        ["/a/b?", "%FF?", "a?nolock=1&", "a?immutable=1&", "a?fresh=very&", "a?node=a&attach=a&"]
-    {
+    for uri in [
+        "/a/b?",
+        "%FF?",
+        "a?nolock=1&",
+        "a?immutable=1&",
+        "a?fresh=very&",
+        "a?node=a&attach=a&",
+        "a?freshness=new&",
+        "a?freshness=local&fresh=1&",
+        "a?max_age=-1&",
+        "a?max_age=5s&",
+        "a?max_age=nan&",
+        "a?max_age=&",
+    ] {
         assert!(Connection::open(format!("file:{uri}vfs={}", files.vfs().unwrap())).is_err());
         assert!(matches!(Error::take_last(), Some(Error::Invalid(_))), "{uri}");
     }

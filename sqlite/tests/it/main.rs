@@ -4,5 +4,6 @@
 mod files;
 mod lock;
 mod model;
+mod reads;
 mod support;
 mod writers;

@@ -69,9 +69,11 @@ def connect(
     """Opens a file of the database, which its first write creates.
 
     The ``options`` are those of ``sqlite3.connect``; with ``uri=True`` the name may be a URI such
-    as ``file:app?mode=rw``. With ``fresh`` each transaction sees every commit that any node has
-    acknowledged. With ``read_only`` the file must exist. If it cannot be opened,
-    ``sqlite3.OperationalError`` gives the reason.
+    as ``file:app?freshness=local&max_age=5``. With ``read_only`` the file must exist. If it cannot
+    be opened, ``sqlite3.OperationalError`` gives the reason.
+
+    On a node or worker, each transaction sees every acknowledged commit while there is a quorum.
+    With ``fresh`` each is linearizable, also on a guest, and fails without a quorum.
 
     The connection keeps the database alive. After ``db.close()`` and in a forked child it fails.
     """
