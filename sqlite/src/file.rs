@@ -19,6 +19,14 @@ const MAGIC: &[u8] = b"SQLite format 3\0";
 /// The bytes of SQLite's header that say 2 in WAL mode, and else 1.
 const VERSIONS: std::ops::Range<usize> = 18..20;
 
+/// Those bytes as SQLite always sees them here, and as they are stored for a file in WAL mode.
+/// Older releases show SQLite the stored bytes, and it seeks a WAL only if the second is 2.
+const WITHOUT_WAL: [u8; 2] = [1, 1];
+const STORED_WAL: [u8; 2] = [2, 1];
+
+/// The byte of the header that says how much of each page an extension uses.
+const RESERVED_BYTES: usize = 20;
+
 /// The bytes of the header that count the changes of the schema.
 const COOKIE: std::ops::Range<usize> = 40..44;
 
@@ -51,6 +59,8 @@ pub(crate) struct File {
     pub(crate) cached: Option<u64>,
     /// SQLite has cached a header that differs from the stored one.
     is_header_altered: bool,
+    /// Whether the header that SQLite writes next is to say WAL mode: see `journal_mode`.
+    pub(crate) coming_wal: Option<bool>,
     /// The id of the file whose schema SQLite may have cached.
     pub(crate) known_id: Option<u64>,
     /// The [`View::lineage`] of the last transaction.
@@ -95,6 +105,7 @@ impl File {
             failure: None,
             cached: None,
             is_header_altered: false,
+            coming_wal: None,
             known_id: None,
             lineage: None,
             cookie_shift: 0,
@@ -175,13 +186,42 @@ impl File {
         Ok(true)
     }
 
-    /// [`File::read`], with the cookie that SQLite is to see.
+    /// [`File::read`], with the header that SQLite is to see.
     pub(crate) fn read_shifted(&mut self, offset: u64, into: &mut [u8]) -> Result<bool, Error> {
         let is_whole = self.read(offset, into)?;
         if offset == 0 {
             shift_cookie(into, self.cookie_shift);
+            if is_plain(into) && into[VERSIONS] == STORED_WAL {
+                into[VERSIONS].copy_from_slice(&WITHOUT_WAL);
+            }
         }
         Ok(is_whole)
+    }
+
+    /// Whether the file is in WAL mode. None if its header cannot say so.
+    pub(crate) fn stored_wal(&mut self) -> Result<Option<bool>, Error> {
+        let mut header = [0; COOKIE.end];
+        self.read(0, &mut header)?;
+        Ok((self.head.bytes == 0 || is_plain(&header)).then(|| header[VERSIONS] == STORED_WAL))
+    }
+
+    /// Makes a header that SQLite has written fit for storing.
+    fn adapt_header(&mut self, header: &mut [u8], was_wal: bool) -> Result<(), Error> {
+        shift_cookie(header, self.cookie_shift.wrapping_neg());
+        // SQLite's backup also copies the header of a file in WAL mode.
+        let says_wal = header.starts_with(MAGIC) && header[VERSIONS] == [2, 2];
+        if says_wal {
+            header[VERSIONS].copy_from_slice(&WITHOUT_WAL);
+            self.is_header_altered = true;
+        }
+        if !is_plain(header) && self.coming_wal.is_some() {
+            let text = "the journal mode was not stored, as an extension guards the file's header";
+            return Err(Error::Invalid(text.into()));
+        }
+        if is_plain(header) && self.coming_wal.unwrap_or(says_wal || was_wal) {
+            header[VERSIONS].copy_from_slice(&STORED_WAL);
+        }
+        Ok(())
     }
 
     /// Waits for the turn before [`File::begin`], so that the transaction cannot be outdated.
@@ -319,6 +359,7 @@ impl File {
     pub(crate) fn write(&mut self, offset: u64, bytes: &[u8]) -> Result<(), Error> {
         self.expect_writable()?;
         self.is_synced = false;
+        let was_wal = offset == 0 && self.stored_wal().map_err(|e| self.fail(e))? == Some(true);
         for (number, at, part) in pieces(offset, bytes.len(), PAGE_BYTES) {
             let known = self.dirty.remove(&number);
             let is_partly_new = known.is_none() && part.len() < PAGE_BYTES;
@@ -328,12 +369,7 @@ impl File {
             }
             page[at..at + part.len()].copy_from_slice(&bytes[part]);
             if offset == 0 && number == 0 {
-                shift_cookie(&mut page[..], self.cookie_shift.wrapping_neg());
-            }
-            // SQLite's backup copies the header of a file in WAL mode, and would then seek a WAL.
-            if number == 0 && page.starts_with(MAGIC) && page[VERSIONS] == [2, 2] {
-                page[VERSIONS].fill(1);
-                self.is_header_altered = true;
+                self.adapt_header(&mut page[..], was_wal).map_err(|e| self.fail(e))?;
             }
             self.dirty.insert(number, page);
         }
@@ -369,14 +405,13 @@ impl File {
     }
 }
 
-/// Leaves a header alone that an extension has encrypted, or guards by a checksum.
+/// False for a header that an extension has encrypted, or guards by a checksum. It is left alone.
+fn is_plain(header: &[u8]) -> bool {
+    header.len() >= COOKIE.end && header.starts_with(MAGIC) && header[RESERVED_BYTES] == 0
+}
+
 fn shift_cookie(header: &mut [u8], shift: u32) {
-    const RESERVED_BYTES: usize = 20;
-    if shift != 0
-        && header.len() >= COOKIE.end
-        && header.starts_with(MAGIC)
-        && header[RESERVED_BYTES] == 0
-    {
+    if shift != 0 && is_plain(header) {
         let cookie = u32::from_be_bytes(header[COOKIE].try_into().expect("four bytes"));
         header[COOKIE].copy_from_slice(&cookie.wrapping_add(shift).to_be_bytes());
     }

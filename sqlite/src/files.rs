@@ -171,6 +171,7 @@ impl Files {
     /// [`Error::Missing`], [`Error::Busy`], and the errors of a commit.
     pub fn remove(&self, name: &str, timeout: Duration) -> Result<(), Error> {
         self.write_locked(name, timeout, |file| {
+            file.turn.state.lock().is_expected = false;
             file.truncate(0)?;
             commit::commit(&mut [file])
         })
@@ -240,7 +241,12 @@ impl Files {
         reads: Reads,
     ) -> Result<Arc<Slot>, Error> {
         let (slot, head) = self.open_slot(name, may_create, reads)?;
-        if !may_create && head.bytes == 0 {
+        let is_expected = slot.lock().as_ref().is_some_and(|file| {
+            let mut state = file.turn.state.lock();
+            state.is_expected |= may_create;
+            state.is_expected
+        });
+        if !is_expected && head.bytes == 0 {
             return Err(Error::Missing(name.to_owned()));
         }
         if may_create && self.database()?.is_private() {

@@ -37,6 +37,7 @@ mod file;
 mod files;
 mod holder;
 mod journal;
+mod journal_mode;
 mod library;
 mod locks;
 mod methods;

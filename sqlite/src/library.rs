@@ -12,9 +12,12 @@ use crate::{Error, Files, vfs};
 const OLDEST: c_int = 3_026_000;
 
 /// The functions that the VFS calls, with their places in `sqlite3_api_routines`.
-const FUNCTIONS: [(&str, usize); 7] = [
+const FUNCTIONS: [(&str, usize); 10] = [
+    ("sqlite3_exec", 55),
+    ("sqlite3_get_autocommit", 60),
     ("sqlite3_libversion_number", 67),
     ("sqlite3_malloc", 68),
+    ("sqlite3_file_control", 127),
     ("sqlite3_vfs_find", 141),
     ("sqlite3_vfs_register", 142),
     ("sqlite3_log", 167),
@@ -23,13 +26,20 @@ const FUNCTIONS: [(&str, usize); 7] = [
 ];
 
 type Text = *const c_char;
+type Sqlite = *mut ffi::sqlite3;
+type OnRow =
+    Option<unsafe extern "C" fn(*mut c_void, c_int, *mut *mut c_char, *mut *mut c_char) -> c_int>;
 
 /// A copy of SQLite in this process, in which the VFS can be registered.
 #[derive(Clone, Copy, Debug)]
 #[repr(C)] // in the order of `FUNCTIONS`
 pub struct Library {
+    pub(crate) exec:
+        unsafe extern "C" fn(Sqlite, Text, OnRow, *mut c_void, *mut *mut c_char) -> c_int,
+    pub(crate) is_autocommit: unsafe extern "C" fn(Sqlite) -> c_int,
     version: unsafe extern "C" fn() -> c_int,
     malloc: unsafe extern "C" fn(c_int) -> *mut c_void,
+    pub(crate) file_control: unsafe extern "C" fn(Sqlite, Text, c_int, *mut c_void) -> c_int,
     pub(crate) vfs_find: unsafe extern "C" fn(Text) -> *mut ffi::sqlite3_vfs,
     pub(crate) vfs_register: unsafe extern "C" fn(*mut ffi::sqlite3_vfs, c_int) -> c_int,
     log: unsafe extern "C" fn(c_int, Text, ...),
@@ -41,8 +51,11 @@ impl Library {
     /// The SQLite that is compiled in, which [`rusqlite`] uses.
     pub fn bundled() -> Library {
         Library {
+            exec: ffi::sqlite3_exec,
+            is_autocommit: ffi::sqlite3_get_autocommit,
             version: ffi::sqlite3_libversion_number,
             malloc: ffi::sqlite3_malloc,
+            file_control: ffi::sqlite3_file_control,
             vfs_find: ffi::sqlite3_vfs_find,
             vfs_register: ffi::sqlite3_vfs_register,
             log: ffi::sqlite3_log,
@@ -85,12 +98,12 @@ impl Library {
         unsafe { Library::from_addresses(FUNCTIONS.map(|(_, place)| *table.add(place))) }
     }
 
-    unsafe fn from_addresses(addresses: [*const c_void; 7]) -> Result<Library, Error> {
+    unsafe fn from_addresses(addresses: [*const c_void; 10]) -> Result<Library, Error> {
         if let Some(at) = addresses.iter().position(|address| address.is_null()) {
             return Err(Error::Invalid(format!("this SQLite has no {}", FUNCTIONS[at].0)));
         }
         // SAFETY: the addresses are those of the fields' functions, and none is null.
-        let library = unsafe { std::mem::transmute::<[*const c_void; 7], Library>(addresses) };
+        let library = unsafe { std::mem::transmute::<[*const c_void; 10], Library>(addresses) };
         // SAFETY: the function takes no arguments.
         if unsafe { (library.version)() } < OLDEST {
             return Err(Error::Invalid("Quorate's files need SQLite 3.26 or newer".into()));

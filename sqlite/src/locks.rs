@@ -19,6 +19,7 @@ use rusqlite::ffi;
 use crate::file::File;
 use crate::files::Slot;
 use crate::holder::Holder;
+use crate::journal_mode::Switch;
 use crate::turn::Waiter;
 use crate::{Error, Files, Library, together};
 
@@ -101,6 +102,10 @@ impl Link {
         }
     }
 
+    pub(crate) fn has_doubt(&self) -> bool {
+        self.doubt.lock().is_some()
+    }
+
     /// The answer to `PRAGMA quorate_error`.
     fn reason(&self) -> String {
         let error = self.last_error.lock().as_ref().map(|it| it.text.clone());
@@ -155,8 +160,10 @@ pub(crate) struct Main {
     pub(crate) gets_controls: bool,
     lock: c_int,
     is_cache_valid: bool,
-    /// The word that the program has set.
-    journal_mode: &'static str,
+    /// The journal mode that the program has set, if neither SQLite nor the file keeps it.
+    pub(crate) journal_word: Option<&'static str>,
+    /// Set during the nested statement of `journal_mode`.
+    pub(crate) switch: Option<Switch>,
     /// The bytes of [`CACHE_CHECK`] while the file is unchanged, which spares a read of a page.
     counters: Option<[u8; CACHE_CHECK.1]>,
 }
@@ -178,13 +185,37 @@ impl Main {
             gets_controls: false,
             lock: ffi::SQLITE_LOCK_NONE,
             is_cache_valid: true,
-            journal_mode: "wal",
+            journal_word: None,
+            switch: None,
             counters: None,
         }
     }
 
     pub(crate) fn library(&self) -> Library {
         self.link.library
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.lock == ffi::SQLITE_LOCK_NONE
+    }
+
+    /// True while SQLite's write lock and its writes are a sham.
+    pub(crate) fn is_pretending(&self) -> bool {
+        self.switch == Some(Switch::Pretend)
+    }
+
+    /// Begins or ends the nested switch of `journal_mode`.
+    pub(crate) fn set_switch(&mut self, switch: Option<Switch>) {
+        self.switch = switch;
+        // A file that is closed or inherited fails the switch too.
+        let _ = self.link.with(|file| {
+            file.coming_wal = match switch {
+                Some(Switch::Store { is_wal }) => Some(is_wal),
+                _ => None,
+            };
+            file.cached = None;
+            Ok(())
+        });
     }
 
     pub(crate) fn lock(&mut self, level: c_int) -> Result<(), Error> {
@@ -212,6 +243,10 @@ impl Main {
             self.lock = ffi::SQLITE_LOCK_SHARED;
         }
         self.counters.take_if(|_| !self.is_cache_valid || level > ffi::SQLITE_LOCK_SHARED);
+        if self.is_pretending() {
+            self.lock = self.lock.max(level);
+            return Ok(());
+        }
         if level >= ffi::SQLITE_LOCK_RESERVED && self.lock < ffi::SQLITE_LOCK_RESERVED {
             let reserved = self.link.with(|file| file.reserve(&mut patience));
             if matches!(reserved, Err(Error::Busy | Error::Outdated)) {
@@ -290,13 +325,7 @@ impl Main {
     /// The answer to a pragma, unless it is left to SQLite.
     pub(crate) fn pragma(&mut self, name: &[u8], value: Option<&[u8]>) -> Option<String> {
         let is = |word: &str, text: &[u8]| text.eq_ignore_ascii_case(word.as_bytes());
-        if is("journal_mode", name) {
-            // SQLite keeps its journal in any case: `wal` could not undo an earlier `off`.
-            let modes = ["wal", "delete", "truncate", "persist", "memory", "off"];
-            let asked = value.and_then(|value| modes.into_iter().find(|mode| is(mode, value)));
-            self.journal_mode = asked.unwrap_or(self.journal_mode);
-            Some(self.journal_mode.to_owned())
-        } else if is("locking_mode", name) {
+        if is("locking_mode", name) {
             // A connection that never unlocks would never see another's commit.
             value.filter(|value| is("exclusive", value))?;
             tracing::warn!(

@@ -2,12 +2,13 @@
 //! panics into codes.
 #![allow(unsafe_code)] // called by a C library
 
-use std::ffi::{c_char, c_int, c_void};
+use std::ffi::{CStr, c_char, c_int, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use rusqlite::ffi::{self, sqlite3_file};
 
 use crate::journal::Journal;
+use crate::journal_mode::{self, Asker};
 use crate::library::bytes;
 use crate::locks::Main;
 use crate::{Error, together};
@@ -23,6 +24,8 @@ pub(crate) enum Opened {
 struct Raw {
     base: sqlite3_file,
     opened: *mut Opened,
+    /// Where SQLite keeps the connection that uses the file now; null until it has told.
+    connection: *const *mut ffi::sqlite3,
 }
 
 pub(crate) const FILE_BYTES: c_int = size_of::<Raw>() as c_int;
@@ -49,13 +52,18 @@ static METHODS: ffi::sqlite3_io_methods = ffi::sqlite3_io_methods {
     xUnfetch: None,
 };
 
+/// SQLite switches to WAL mode only if a file has this method. It never gets a WAL to map.
+static METHODS_FOR_SWITCH: ffi::sqlite3_io_methods =
+    ffi::sqlite3_io_methods { iVersion: 2, xShmMap: Some(map_nothing), ..METHODS };
+
 /// # Safety
 ///
 /// `file` has room for [`FILE_BYTES`].
 pub(crate) unsafe fn install(file: *mut sqlite3_file, opened: Opened) {
     let base = sqlite3_file { pMethods: &raw const METHODS };
+    let raw = Raw { base, opened: Box::into_raw(Box::new(opened)), connection: std::ptr::null() };
     // SAFETY: the caller's promise.
-    unsafe { file.cast::<Raw>().write(Raw { base, opened: Box::into_raw(Box::new(opened)) }) };
+    unsafe { file.cast::<Raw>().write(raw) };
 }
 
 /// No panic may unwind into SQLite.
@@ -125,6 +133,7 @@ unsafe extern "C" fn write(
     unsafe {
         let bytes = std::slice::from_raw_parts(from.cast::<u8>(), length as usize);
         call(file, ffi::SQLITE_IOERR_WRITE, |opened| match opened {
+            Opened::Main(main) if main.is_pretending() => Ok(ffi::SQLITE_OK),
             Opened::Main(main) => main.link.with(|file| file.write(offset as u64, bytes)).map(ok),
             Opened::Journal(journal) => journal.write(offset as usize, bytes).map(ok),
             Opened::SuperJournal => Ok(together::step(|| together::expect_ours(bytes))),
@@ -199,10 +208,21 @@ unsafe extern "C" fn control(
     // SAFETY: SQLite gives an open file, and the argument that it defines for each operation. The
     // busy handler lasts as long as the file, and is called only from within its methods.
     unsafe {
+        if operation == ffi::SQLITE_FCNTL_PDB {
+            (*file.cast::<Raw>()).connection = argument.cast();
+        } else if operation == ffi::SQLITE_FCNTL_PRAGMA {
+            let [answer, name, value] = &mut *argument.cast::<[*mut c_char; 3]>();
+            if bytes(*name).is_some_and(|name| name.eq_ignore_ascii_case(b"journal_mode")) {
+                let answered = guarded(|| Ok(Preparing(file).answer(bytes(*value), answer)));
+                return answered.unwrap_or(ffi::SQLITE_IOERR);
+            }
+        }
         call(file, ffi::SQLITE_IOERR_WRITE, |opened| {
             let Opened::Main(main) = opened else { return Ok(ffi::SQLITE_NOTFOUND) };
             main.gets_controls = true;
             match operation {
+                ffi::SQLITE_FCNTL_SYNC if main.is_pretending() => {}
+                ffi::SQLITE_FCNTL_MMAP_SIZE => *argument.cast::<i64>() = 0,
                 ffi::SQLITE_FCNTL_COMMIT_PHASETWO => main.commit()?,
                 ffi::SQLITE_FCNTL_SYNC => together::synced(&main.link, bytes(argument.cast()))?,
                 ffi::SQLITE_FCNTL_PDB => main.link.meet_siblings(*argument.cast()),
@@ -223,6 +243,71 @@ unsafe extern "C" fn control(
             Ok(ffi::SQLITE_OK)
         })
     }
+}
+
+/// An open file, while SQLite sends it a pragma.
+struct Preparing(*mut sqlite3_file);
+
+impl Preparing {
+    fn answer(mut self, value: Option<&[u8]>, answer: &mut *mut c_char) -> c_int {
+        let word = journal_mode::answer(&mut self, value);
+        let text = word.and_then(|word| self.with(|main| main.library().text(word)));
+        text.map_or(ffi::SQLITE_NOTFOUND, |text| ok(std::mem::replace(answer, text)))
+    }
+
+    fn connection(&self) -> Option<*mut ffi::sqlite3> {
+        // SAFETY: the file is open, and the place that SQLite has named lasts as long.
+        unsafe { (*self.0.cast::<Raw>()).connection.as_ref().copied() }
+    }
+}
+
+impl Asker for Preparing {
+    fn with<R>(&mut self, act: impl FnOnce(&mut Main) -> R) -> Option<R> {
+        // SAFETY: the file is open, and SQLite calls it only during `run` and `can_nest`.
+        match unsafe { &mut *(*self.0.cast::<Raw>()).opened } {
+            Opened::Main(main) => Some(act(main)),
+            _ => None,
+        }
+    }
+
+    fn can_nest(&mut self) -> bool {
+        let Some((library, connection)) = self.with(|it| it.library()).zip(self.connection())
+        else {
+            return false;
+        };
+        let mut main = std::ptr::null_mut::<sqlite3_file>();
+        let (operation, place) = (ffi::SQLITE_FCNTL_FILE_POINTER, (&raw mut main).cast());
+        // SAFETY: this thread has the connection's lock, which is recursive.
+        unsafe {
+            (library.file_control)(connection, c"main".as_ptr(), operation, place);
+            main == self.0 && (library.is_autocommit)(connection) != 0
+        }
+    }
+
+    fn run(&mut self, sql: &CStr) -> bool {
+        let Some((library, connection)) = self.with(|it| it.library()).zip(self.connection())
+        else {
+            return false;
+        };
+        let none = std::ptr::null_mut();
+        // SAFETY: as above. SQLite allows a statement while it prepares another.
+        unsafe {
+            (*self.0).pMethods = &raw const METHODS_FOR_SWITCH;
+            let code = (library.exec)(connection, sql.as_ptr(), None, none, none.cast());
+            (*self.0).pMethods = &raw const METHODS;
+            code == ffi::SQLITE_OK
+        }
+    }
+}
+
+extern "C" fn map_nothing(
+    _: *mut sqlite3_file,
+    _: c_int,
+    _: c_int,
+    _: c_int,
+    _: *mut *mut c_void,
+) -> c_int {
+    ffi::SQLITE_IOERR_SHMMAP
 }
 
 extern "C" fn sync(_: *mut sqlite3_file, _: c_int) -> c_int {

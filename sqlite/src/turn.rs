@@ -42,6 +42,8 @@ pub(crate) struct State {
     in_use_since: Instant,
     /// The open connections.
     pub(crate) users: usize,
+    /// A connection has opened the file in order to create it, so it counts as there.
+    pub(crate) is_expected: bool,
     pub(crate) is_closed: bool,
     pub(crate) clerk: Option<Thread>,
     /// The present name of this process in the tickets.
@@ -126,6 +128,7 @@ impl Turn {
             is_in_use: false,
             in_use_since: now,
             users: 0,
+            is_expected: false,
             is_closed: false,
             clerk: None,
             writer,
@@ -183,6 +186,7 @@ impl Turn {
     pub(crate) fn leave(&self) {
         let mut state = self.state.lock();
         state.users -= 1;
+        state.is_expected &= state.users > 0;
         state.wake_clerk();
         let is_leaving = |state: &mut State| state.users == 0 && state.clerk.is_some();
         self.changed.wait_while_for(&mut state, is_leaving, Duration::from_secs(2));
