@@ -85,6 +85,7 @@ nav:
       - SQL: guides/sql.md
       - SQL in Python: guides/python-sql.md
       - SQLite files: guides/sqlite.md
+      - Unchanged SQLite programs: guides/sqlite-run.md
       - Current reads: guides/current-reads.md
       - Indexes: guides/indexes.md
       - Expiry: guides/expiry.md

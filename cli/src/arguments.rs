@@ -58,7 +58,7 @@ pub(crate) enum Subcommand {
     /// Write a table as CSV or JSON
     #[command(after_help = transfer::EXPORT_HELP)]
     Export(transfer::ExportCommand),
-    /// Import, export, list and remove the SQLite files of a database
+    /// Run a program on replicated SQLite files; import, export, list and remove them
     #[command(subcommand, after_help = sqlite::options::HELP)]
     Sqlite(sqlite::options::Action),
     /// Save, verify, inspect and restore backups (formerly snapshot)

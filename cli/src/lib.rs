@@ -67,7 +67,7 @@ fn obey(subcommand: Subcommand, program: &[OsString]) -> u8 {
         Subcommand::Query(options) => shell::query(&options),
         Subcommand::Import(options) => transfer::commands::import(&options),
         Subcommand::Export(options) => transfer::commands::export(&options),
-        Subcommand::Sqlite(action) => sqlite::run(&action),
+        Subcommand::Sqlite(action) => sqlite::run(&action, program),
         Subcommand::Backup(options) => backup::of_cluster(&options),
         Subcommand::Status(options) => operator::status(&options),
         Subcommand::Member(options) => operator::member(&options),

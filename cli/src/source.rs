@@ -88,6 +88,13 @@ impl Node {
         self.node.clone().or_else(|| env::var("QUORATE_NODE").ok().filter(|list| !list.is_empty()))
     }
 
+    /// The files that were given, each with the name of its option.
+    pub(crate) fn credential_files(&self) -> impl Iterator<Item = (&'static str, &Path)> {
+        let Node { ca, cert, key, secret_file, .. } = self;
+        let all = [("ca", ca), ("cert", cert), ("key", key), ("secret-file", secret_file)];
+        all.into_iter().filter_map(|(option, file)| Some((option, file.as_deref()?)))
+    }
+
     fn reach(&self) -> Reach {
         let Node { timeout, ca, cert, key, secret_file, .. } = self.clone();
         Reach { json: false, timeout, ca, cert, key, secret_file }
@@ -131,6 +138,21 @@ pub(crate) struct Source {
 }
 
 impl Source {
+    /// The database that is shared by this name, or else the cluster.
+    pub(crate) fn running(attach: Option<String>, node: Node) -> Source {
+        let (key, classes) = (KeyFile::default(), Vec::new());
+        Source {
+            db: None,
+            attach,
+            schema: None,
+            key,
+            new_name: None,
+            read_only: false,
+            classes,
+            node,
+        }
+    }
+
     pub(crate) fn expect_no_idle_key(&self) -> Result<(), Failure> {
         let why = "it is for a folder or a backup, and the key of TLS is --key";
         if self.db.is_none() {

@@ -14,7 +14,7 @@ use crate::view::View;
 use crate::{Error, commit};
 
 /// The start of every SQLite file that is not encrypted.
-const MAGIC: &[u8] = b"SQLite format 3\0";
+pub(crate) const MAGIC: &[u8] = b"SQLite format 3\0";
 
 /// The bytes of SQLite's header that say 2 in WAL mode, and else 1.
 const VERSIONS: std::ops::Range<usize> = 18..20;

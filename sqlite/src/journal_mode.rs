@@ -5,7 +5,7 @@
 //! a switch to that mode and the next transaction, which finds no WAL and switches back.
 //!
 //! So while SQLite prepares the pragma, a nested statement makes that switch. The switch writes the
-//! file's header. If the stored mode has to change, that write is a real commit, as on a plain file.
+//! file's header. If the stored mode has to change, that is a real commit, as on a plain file.
 //! Otherwise it takes no lock and is dropped.
 //!
 //! Where no statement can be nested, or the switch fails, the VFS answers after all: within a

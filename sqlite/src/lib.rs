@@ -35,6 +35,7 @@ mod commit;
 mod error;
 mod file;
 mod files;
+mod folder;
 mod holder;
 mod journal;
 mod journal_mode;
@@ -55,6 +56,8 @@ pub use abandoned::Abandoned;
 pub use classes::CLASSES;
 pub use error::Error;
 pub use files::{FileInfo, Files};
+#[doc(hidden)]
+pub use folder::{Content, Folder};
 #[doc(hidden)]
 pub use holder::Holder;
 pub use library::Library;

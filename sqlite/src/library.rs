@@ -6,10 +6,13 @@ use std::sync::Arc;
 
 use rusqlite::ffi;
 
-use crate::{Error, Files, vfs};
+use crate::{Error, Files, Folder, vfs};
 
 /// The oldest SQLite whose calls at a commit are those that `methods` expects.
 const OLDEST: c_int = 3_026_000;
+
+/// The command's preloaded library looks for this name.
+const FOLDER_VFS: &str = "quorate-folder";
 
 /// The functions that the VFS calls, with their places in `sqlite3_api_routines`.
 const FUNCTIONS: [(&str, usize); 10] = [
@@ -122,7 +125,7 @@ impl Library {
         name: &str,
         files: impl Fn() -> Result<Files, Error> + Send + Sync + 'static,
     ) -> Result<(), Error> {
-        vfs::register(*self, name, Some(Arc::new(files)))
+        vfs::register(*self, name, Some(Arc::new(files)), None)
     }
 
     /// Registers the VFS `quorate` for URIs with `node=` or `attach=`, unless it is there.
@@ -131,7 +134,7 @@ impl Library {
     ///
     /// As [`Library::register`].
     pub fn register_for_uris(&self) -> Result<(), Error> {
-        vfs::register(*self, "quorate", None)
+        vfs::register(*self, "quorate", None, None)
     }
 
     /// The body of an extension's entry point, with its second and third argument: registers the
@@ -153,6 +156,26 @@ impl Library {
             *message = library.text(&error.to_string());
         }
         ffi::SQLITE_ERROR
+    }
+
+    /// The entry point's work for `quorate sqlite run`, whose preloaded library calls it without
+    /// room for a message: makes the VFS for the folder the default. None for any other call.
+    ///
+    /// # Safety
+    ///
+    /// As [`Library::from_routines`].
+    #[doc(hidden)]
+    pub unsafe fn load_for_folder(
+        message: *mut *mut c_char,
+        routines: *const c_void,
+    ) -> Option<c_int> {
+        let folder = message.is_null().then(Folder::adopt)??;
+        quorate::forks::quiet_threads(|_| {});
+        // SAFETY: the caller's promise.
+        let library = unsafe { Library::from_routines(routines) };
+        let registered = library.and_then(|it| vfs::register(it, FOLDER_VFS, None, Some(folder)));
+        let told = registered.inspect_err(|error| Folder::tell_user(&format!("quorate: {error}")));
+        Some(told.map_or(ffi::SQLITE_ERROR, |()| ffi::SQLITE_OK))
     }
 
     /// A copy that SQLite frees; null without memory.
@@ -182,7 +205,9 @@ impl Library {
 
     /// Writes to SQLite's log, the only one that a user of the extension has.
     pub(crate) fn log(&self, file: &str, text: &str, code: c_int) {
-        let line = c_string(&format!("quorate: {file:?}: {text}"));
+        let line = format!("quorate: {file:?}: {text}");
+        Folder::tell_user(&line);
+        let line = c_string(&line);
         // SAFETY: the format takes one text.
         unsafe { (self.log)(code, c"%s".as_ptr(), line.as_ptr()) };
     }

@@ -9,6 +9,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::ffi::c_int;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ use crate::files::Slot;
 use crate::holder::Holder;
 use crate::journal_mode::Switch;
 use crate::turn::Waiter;
-use crate::{Error, Files, Library, together};
+use crate::{Error, Files, Folder, Library, together};
 
 /// The offset and length of the read by which SQLite checks its cache after the shared lock.
 const CACHE_CHECK: (u64, usize) = (24, 16);
@@ -89,7 +90,10 @@ impl Link {
     fn note_doubt(&self, why: Option<FreshError>) {
         let mut doubt = self.doubt.lock();
         let is_news = doubt.is_none();
-        let Some(why) = why else { return *doubt = None };
+        let Some(why) = why else {
+            *doubt = None;
+            return;
+        };
         let text = format!(
             "the local copy was read, and may lack commits: {}; set max_age to limit its age",
             why.cause()
@@ -158,6 +162,8 @@ pub(crate) struct Main {
     pub(crate) busy_handler: Box<dyn Fn() -> bool>,
     /// False under a VFS that passes no file controls on. Only those announce a commit.
     pub(crate) gets_controls: bool,
+    /// The path that gets a placeholder at the file's first commit.
+    pub(crate) unmarked: Option<PathBuf>,
     lock: c_int,
     is_cache_valid: bool,
     /// The journal mode that the program has set, if neither SQLite nor the file keeps it.
@@ -183,6 +189,7 @@ impl Main {
             link: Arc::new(link),
             busy_handler: Box::new(|| false),
             gets_controls: false,
+            unmarked: None,
             lock: ffi::SQLITE_LOCK_NONE,
             is_cache_valid: true,
             journal_word: None,
@@ -319,7 +326,19 @@ impl Main {
     pub(crate) fn commit(&mut self) -> Result<(), Error> {
         let is_due =
             |file: &mut File| Ok(file.has_changes() || file.held.is_some() && !file.is_settled);
-        if self.link.with(is_due)? { together::commit(Some(&self.link)) } else { Ok(()) }
+        if self.link.with(is_due)? {
+            together::commit(Some(&self.link))?;
+        }
+        self.mark();
+        Ok(())
+    }
+
+    /// Writes the placeholder once the file exists. After a failure the command tries, and warns.
+    pub(crate) fn mark(&mut self) {
+        let exists = |_: &mut PathBuf| self.link.with(|file| Ok(file.base.bytes > 0)) == Ok(true);
+        if let Some(path) = self.unmarked.take_if(exists) {
+            let _ = Folder::mark(&path);
+        }
     }
 
     /// The answer to a pragma, unless it is left to SQLite.

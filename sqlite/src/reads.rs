@@ -1,4 +1,4 @@
-//! How fresh a transaction's snapshot is: the parameters of the URI, and the check before each read.
+//! How fresh a transaction's snapshot is: the URI's parameters, and the check before each read.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

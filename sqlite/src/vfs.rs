@@ -1,21 +1,25 @@
 //! The VFS: which names are files of a database, and opening them.
 //!
 //! Temporary files and paths, as in `VACUUM INTO '/backups/app.db'`, go to the system's VFS.
+//! The VFS of a `folder` is SQLite's default instead, and takes the paths in that folder.
 #![allow(unsafe_code)] // called by a C library
 
 use std::ffi::{c_char, c_int};
+use std::os::unix::ffi::OsStringExt as _;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate::forks::locks::Mutex;
 use rusqlite::ffi::{self, sqlite3_file, sqlite3_vfs};
 
+use crate::folder::{self, as_path};
 use crate::library::{bytes, c_string};
 use crate::locks::{self, Main};
 use crate::methods::{Opened, guarded, install};
 use crate::reads::Reads;
 use crate::remote::Place;
-use crate::{Error, Files, Library, together};
+use crate::{Error, Files, Folder, Library, together};
 
 type Source = Arc<dyn Fn() -> Result<Files, Error> + Send + Sync>;
 
@@ -25,6 +29,7 @@ struct Vfs {
     system: *mut sqlite3_vfs,
     library: Library,
     source: Mutex<Option<Source>>,
+    folder: Option<&'static Folder>,
 }
 
 /// The addresses of our own VFS. None is ever freed: SQLite does not say when it is done with one.
@@ -55,7 +60,12 @@ macro_rules! system {
     };
 }
 
-pub(crate) fn register(library: Library, name: &str, source: Option<Source>) -> Result<(), Error> {
+pub(crate) fn register(
+    library: Library,
+    name: &str,
+    source: Option<Source>,
+    folder: Option<&'static Folder>,
+) -> Result<(), Error> {
     let (mut all, c_name) = (OURS.lock(), c_string(name));
     // SAFETY: SQLite takes a name, or null for its default.
     let [known, system] =
@@ -73,14 +83,15 @@ pub(crate) fn register(library: Library, name: &str, source: Option<Source>) -> 
     }
     // SAFETY: a VFS of SQLite's lasts while it is registered, and the default stays so.
     let base = methods(c_name.into_raw(), unsafe { &*system });
-    let vfs = Box::into_raw(Box::new(Vfs { base, system, library, source: Mutex::new(source) }));
+    let source = Mutex::new(source);
+    let vfs = Box::into_raw(Box::new(Vfs { base, system, library, source, folder }));
     if all.is_empty() {
         // SAFETY: the handler lasts as long as the VFS. Without it, the next writer only waits.
         unsafe { atexit(crate::files::release_at_exit) };
     }
     all.push(vfs.addr());
     // SAFETY: the VFS is whole and never freed.
-    match unsafe { (library.vfs_register)(vfs.cast(), 0) } {
+    match unsafe { (library.vfs_register)(vfs.cast(), c_int::from(folder.is_some())) } {
         ffi::SQLITE_OK => Ok(()),
         code => Err(Error::Other(format!("SQLite refused the VFS with code {code}"))),
     }
@@ -120,6 +131,14 @@ struct Parts {
     system: *mut sqlite3_vfs,
     library: Library,
     source: &'static Mutex<Option<Source>>,
+    folder: Option<&'static Folder>,
+}
+
+impl Parts {
+    /// True if the name is of a file on the disk.
+    fn is_plain(&self, name: &[u8]) -> bool {
+        self.folder.map_or_else(|| name.contains(&b'/'), |folder| !folder.holds(name))
+    }
 }
 
 /// # Safety
@@ -128,11 +147,14 @@ struct Parts {
 unsafe fn ours(vfs: *mut sqlite3_vfs) -> Parts {
     let vfs = vfs.cast::<Vfs>();
     // SAFETY: the caller's promise.
-    unsafe { Parts { system: (*vfs).system, library: (*vfs).library, source: &(*vfs).source } }
-}
-
-fn is_path(name: &[u8]) -> bool {
-    name.contains(&b'/')
+    unsafe {
+        Parts {
+            system: (*vfs).system,
+            library: (*vfs).library,
+            source: &(*vfs).source,
+            folder: (*vfs).folder,
+        }
+    }
 }
 
 unsafe extern "C" fn open(
@@ -152,9 +174,9 @@ unsafe extern "C" fn open(
             Some(String::from_utf8_lossy(value).into_owned())
         };
         // A program that names this VFS for a path expects replication, so that is refused below.
-        let is_asked_for =
-            || is_main && ["vfs", "node", "attach"].into_iter().any(|it| parameter(it).is_some());
-        let Some(name) = name.filter(|name| !is_path(name) || is_asked_for()) else {
+        let is_named = || ["vfs", "node", "attach"].into_iter().any(|it| parameter(it).is_some());
+        let is_asked_for = || is_main && vfs.folder.is_none() && is_named();
+        let Some(name) = name.filter(|name| !vfs.is_plain(name) || is_asked_for()) else {
             return system!(vfs, xOpen(uri, file, flags, flags_out));
         };
         (*file).pMethods = std::ptr::null();
@@ -192,15 +214,22 @@ fn open_main(
     is_set: &dyn Fn(&str, c_int) -> bool,
 ) -> Result<Opened, Error> {
     let invalid = |text: &str| Error::Invalid(text.to_owned());
-    let name = std::str::from_utf8(name).map_err(|_| invalid("a file's name must be UTF-8"))?;
-    Files::check_name(name)?;
     if is_set("nolock", 0) || is_set("immutable", 0) {
         return Err(invalid("leave out nolock= and immutable=: a lock begins each snapshot"));
     } else if parameter("fresh").is_some() && is_set("fresh", 0) != is_set("fresh", 1) {
         return Err(invalid("fresh= takes 1 or 0"));
     }
+    let may_create = flags & ffi::SQLITE_OPEN_CREATE != 0;
+    if let Some(folder) = vfs.folder {
+        let setting = |name: &str| parameter(name).or_else(|| Folder::setting(name));
+        let is_fresh = is_set("fresh", 0);
+        let reads = Reads::of(if is_fresh { parameter } else { &setting }, is_fresh)?;
+        return open_in_folder(vfs.library, folder, as_path(name), may_create, reads);
+    }
+    let name = std::str::from_utf8(name).map_err(|_| invalid("a file's name must be UTF-8"))?;
+    Files::check_name(name)?;
     let reads = Reads::of(parameter, is_set("fresh", 0))?;
-    let (source, may_create) = (vfs.source.lock().clone(), flags & ffi::SQLITE_OPEN_CREATE != 0);
+    let source = vfs.source.lock().clone();
     let files = match (Place::of(parameter)?, source) {
         (Some(place), _) => place.files(name, may_create)?,
         (None, Some(source)) => source()?,
@@ -210,11 +239,34 @@ fn open_main(
     Ok(Opened::Main(Main::new(vfs.library, name, files, slot)))
 }
 
+fn open_in_folder(
+    library: Library,
+    folder: &Folder,
+    path: &Path,
+    may_create: bool,
+    reads: Reads,
+) -> Result<Opened, Error> {
+    let name = folder.name_of(path)?;
+    let exists = folder.expect_free(path)?;
+    let cleared = || Error::Invalid("the program has cleared Quorate's variables".into());
+    let place = Place::of(&Folder::setting)?.ok_or_else(cleared)?;
+    // An empty file on the disk is an empty database, also for a reader.
+    let files = place.files(&name, may_create || exists)?;
+    let slot = files.open(&name, may_create || exists, reads)?;
+    let mut main = Main::new(library, &name, files, slot);
+    main.unmarked = Some(path.to_owned());
+    main.mark();
+    if !exists && main.unmarked.is_some() {
+        folder::create(path).map_err(|error| Error::Invalid(error.to_string()))?;
+    }
+    Ok(Opened::Main(main))
+}
+
 unsafe extern "C" fn delete(vfs: *mut sqlite3_vfs, name: *const c_char, syncs: c_int) -> c_int {
     // SAFETY: SQLite gives our VFS and a name.
     unsafe {
         match (ours(vfs), bytes(name).unwrap_or_default()) {
-            (vfs, path) if is_path(path) => system!(vfs, xDelete(name, syncs)),
+            (vfs, path) if vfs.is_plain(path) => system!(vfs, xDelete(name, syncs)),
             // After a rollback SQLite deletes a super-journal without a sync.
             (_, name) if syncs != 0 && together::is_begun(name) => {
                 together::step(|| together::commit(None))
@@ -234,7 +286,7 @@ unsafe extern "C" fn access(
     // SAFETY: SQLite gives our VFS, a name, and room for the answer.
     unsafe {
         match bytes(name).unwrap_or_default() {
-            path if is_path(path) || flags != ffi::SQLITE_ACCESS_EXISTS => {
+            path if ours(vfs).is_plain(path) || flags != ffi::SQLITE_ACCESS_EXISTS => {
                 return system!(ours(vfs), xAccess(name, flags, answer));
             }
             name => *answer = c_int::from(together::is_begun(name)),
@@ -251,12 +303,26 @@ unsafe extern "C" fn full_name(
 ) -> c_int {
     // SAFETY: SQLite gives our VFS, a name, and `room` bytes.
     unsafe {
-        match bytes(name).filter(|name| !is_path(name) && name.len() < room as usize) {
-            Some(bytes) => into.copy_from(name, bytes.len() + 1),
-            None => return system!(ours(vfs), xFullPathname(name, room, into)),
+        let vfs = ours(vfs);
+        let is_name = |name: &&[u8]| vfs.folder.is_none() && !vfs.is_plain(name);
+        if let Some(bytes) = bytes(name).filter(|it| is_name(it) && it.len() < room as usize) {
+            into.copy_from(name, bytes.len() + 1);
+            return ffi::SQLITE_OK;
         }
+        let code = system!(vfs, xFullPathname(name, room, into));
+        if vfs.folder.is_some()
+            && code & 0xFF == ffi::SQLITE_OK
+            && let Some(path) = bytes(into).and_then(|path| folder::resolved(as_path(path)))
+        {
+            let path = path.into_os_string().into_vec();
+            if path.len() >= room as usize {
+                return ffi::SQLITE_CANTOPEN;
+            }
+            into.copy_from(path.as_ptr().cast(), path.len());
+            *into.add(path.len()) = 0;
+        }
+        code
     }
-    ffi::SQLITE_OK
 }
 
 extern "C" fn sleep(_: *mut sqlite3_vfs, microseconds: c_int) -> c_int {

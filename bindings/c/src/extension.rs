@@ -49,6 +49,10 @@ pub(crate) unsafe fn load(
     routines: Opaque,
 ) -> c_int {
     // SAFETY: these are SQLite's arguments for an extension.
+    if let Some(code) = unsafe { Library::load_for_folder(message, routines) } {
+        return code;
+    }
+    // SAFETY: as above.
     let code = unsafe { Library::load(message, routines) };
     if code != ffi::SQLITE_OK_LOAD_PERMANENTLY {
         return code;

@@ -130,6 +130,31 @@ def test_an_exit_without_closing_leaves_no_lock(node):
     assert {"name": "left", "bytes": 8192} in listed
 
 
+def under(*program):
+    options = ["--attach", "shop", "--folder", "folder"]
+    return run(QUORATE, "sqlite", "run", *options, "--", *program, XDG_CACHE_HOME=str(Path.cwd()))
+
+
+def test_the_command_runs_the_shell_and_perl_on_paths(node):
+    under("sqlite3", "folder/run.db", "CREATE TABLE t AS SELECT 'tea'")
+    program = 'print DBI->connect("dbi:SQLite:folder/run.db")->selectrow_array("SELECT * FROM t")'
+    assert under("perl", "-MDBI", "-e", program) == "tea"
+    assert shell("file:run.db?vfs=quorate&attach=shop", "SELECT * FROM t") == "tea\n"
+
+
+def test_a_sqlite_that_is_compiled_in_is_refused_until_it_loads_the_extension(node):
+    link = ["cc", HERE / "services/unreached.c", "-l:libsqlite3.a", "-lm", "-o"]
+    subprocess.run([*link, "static", "-static"], check=True)  # the linker warns of dlopen
+    with pytest.raises(AssertionError, match="(?s)ended with 125.*linked statically"):
+        under("./static")
+    run(*link, "own")
+    with pytest.raises(AssertionError, match="was not read or written.*cannot be reached"):
+        under("./own")
+    assert Path("folder/own.db").read_bytes() == b""
+    under("sh", "-c", './own "$QUORATE_SQLITE_EXTENSION"')
+    assert shell("file:own.db?vfs=quorate&attach=shop", "SELECT count(*) FROM t") == "0\n"
+
+
 @pytest.mark.parametrize("static", [[], ["static"]])
 def test_a_node_in_c_gives_its_own_sqlite_the_files(tmp_path, static):
     sqlite = ["-l:libsqlite3.a", "-lm"] if static else ["-lsqlite3"]

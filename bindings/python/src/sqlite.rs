@@ -26,15 +26,21 @@ static LOADER: OnceLock<Result<Library, Error>> = OnceLock::new();
 
 /// The entry point for a SQLite that hides its symbols. Python keeps this module loaded.
 ///
+/// `quorate sqlite run` also calls it in programs without Python, so it must use nothing of that.
+///
 /// # Safety
 ///
 /// As [`Library::from_routines`].
 #[unsafe(no_mangle)]
 unsafe extern "C" fn sqlite3_extension_init(
     _connection: *mut c_void,
-    _message: *mut *mut c_char,
+    message: *mut *mut c_char,
     routines: *const c_void,
 ) -> c_int {
+    // SAFETY: the caller's promise.
+    if let Some(code) = unsafe { Library::load_for_folder(message, routines) } {
+        return code;
+    }
     // SAFETY: the caller's promise.
     LOADER.get_or_init(|| unsafe { Library::from_routines(routines) });
     SQLITE_OK

@@ -50,7 +50,7 @@ pub(crate) enum Action {
 }
 
 // No doc comment: clap would show it as the summary of some commands.
-#[derive(clap::Args, Clone, Debug)]
+#[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct KeyFile {
     /// The key of an encrypted folder or backup, as from quorate key new; by default the file that
     /// QUORATE_DATA_KEY_FILE names

@@ -4,9 +4,10 @@ mod check;
 mod copy;
 pub(crate) mod options;
 mod plain;
+mod run;
 
 use std::collections::BTreeMap;
-use std::ffi::c_int;
+use std::ffi::{OsString, c_int};
 use std::time::UNIX_EPOCH;
 
 use quorate::Database;
@@ -18,20 +19,23 @@ use crate::source::{self, Opened, Source};
 use crate::{interrupt, output};
 use options::{Action, Export, Import};
 
-/// Runs `quorate sqlite`.
-pub(crate) fn run(action: &Action) -> u8 {
-    let (Action::Import(Import { source, .. })
-    | Action::Export(Export { source, .. })
-    | Action::List { source, .. }
-    | Action::Remove { source, .. }) = action;
-    if !source::is_named(source) {
-        return source::unnamed("--db PATH, --attach NAME or --node ADDR");
-    }
+/// Runs `quorate sqlite`. `program` starts the command in another process.
+pub(crate) fn run(action: &Action, program: &[OsString]) -> u8 {
     match action {
+        Action::Import(Import { source, .. })
+        | Action::Export(Export { source, .. })
+        | Action::List { source, .. }
+        | Action::Remove { source, .. }
+            if !source::is_named(source) =>
+        {
+            source::unnamed("--db PATH, --attach NAME or --node ADDR")
+        }
+        Action::Run(options) => run::run(options, program),
+        Action::Companion { process, target } => status(run::accompany(target, *process)),
         Action::Import(options) => interrupt::deferring_sigterm(|| status(copy::import(options))),
         Action::Export(options) => interrupt::deferring_sigterm(|| status(copy::export(options))),
-        Action::List { json, .. } => status(list(source, *json)),
-        Action::Remove { name, .. } => status(remove(source, name)),
+        Action::List { json, source } => status(list(source, *json)),
+        Action::Remove { name, source } => status(remove(source, name)),
     }
 }
 

@@ -1,14 +1,19 @@
 //! The command line of `quorate sqlite`, and its help.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
-use crate::source::Source;
+use crate::source::{Node, Source};
 
 /// The subcommands of `quorate sqlite`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Action {
+    /// Run a program, and replicate the SQLite databases that it keeps in a folder
+    #[command(after_help = RUN_HELP)]
+    Run(Run),
     /// Copy a SQLite file into the database, in one transaction
     Import(Import),
     /// Copy a SQLite file out of the database, as it is at one moment
@@ -30,6 +35,53 @@ pub(crate) enum Action {
         #[command(flatten)]
         source: Source,
     },
+    /// Stay beside the program of `run`
+    #[command(hide = true)]
+    Companion {
+        /// The program's process
+        process: u32,
+
+        #[command(flatten)]
+        target: Target,
+    },
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct Run {
+    /// How fresh the program's reads are [default: current with --attach, local with --node]
+    #[arg(long, value_parser = ["local", "current", "linearizable"])]
+    pub(super) freshness: Option<String>,
+
+    /// Fail a read once the data may be older than this
+    #[arg(long, value_name = "SECONDS", value_parser = seconds)]
+    pub(super) max_age: Option<f64>,
+
+    /// The program and its arguments
+    #[arg(value_name = "PROGRAM", last = true, required = true)]
+    pub(super) command: Vec<OsString>,
+
+    #[command(flatten)]
+    pub(super) target: Target,
+}
+
+/// A folder, and the database that holds its files.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Target {
+    /// The folder whose databases are replicated, with all below it
+    #[arg(long, value_name = "DIR")]
+    pub(super) folder: PathBuf,
+
+    /// A running database that this user shares on this machine, as by quorate serve --share
+    #[arg(long, value_name = "NAME", conflicts_with = "node")]
+    pub(super) attach: Option<String>,
+
+    #[command(flatten)]
+    pub(super) node: Node,
+}
+
+fn seconds(text: &str) -> Result<f64, &'static str> {
+    let seconds = text.parse().ok().filter(|it| Duration::try_from_secs_f64(*it).is_ok());
+    seconds.ok_or("give seconds, such as 5 or 0.5")
 }
 
 #[derive(Args, Debug)]
@@ -72,8 +124,20 @@ pub(crate) struct Export {
     pub(super) source: Source,
 }
 
+const RUN_HELP: &str = "\
+Examples:
+  quorate sqlite run --attach shop --folder data -- datasette data/app.db
+  quorate sqlite run --node 127.0.0.1:7000 --folder data -- node server.js
+
+The command becomes the program, so signals and the exit status are the program's own. Otherwise:
+  2    wrong arguments
+  125  the program was not started
+  126  the program cannot be run
+  127  the program was not found";
+
 pub(crate) const HELP: &str = "\
 Examples:
+  quorate sqlite run --attach shop --folder data -- datasette data/app.db
   quorate sqlite import --node 127.0.0.1:7000 app.sqlite
   quorate shell --node 127.0.0.1:7000 --file app
   quorate sqlite export --node 127.0.0.1:7000 app copy.sqlite

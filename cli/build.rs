@@ -1,0 +1,18 @@
+//! Compiles the small library that `quorate sqlite run` preloads into programs.
+
+use std::env;
+use std::path::Path;
+use std::process::Command;
+
+const SOURCE: &str = "src/sqlite/run/preload.c";
+
+fn main() {
+    println!("cargo::rerun-if-changed={SOURCE}");
+    let library = Path::new(&env::var_os("OUT_DIR").expect("cargo sets it")).join("preload.so");
+    let compiler = cc::Build::new().opt_level(2).debug(false).get_compiler();
+    // It is a shared library even where the command is static.
+    let flags = compiler.args().iter().filter(|flag| *flag != "-static");
+    let mut command = Command::new(compiler.path());
+    command.args(flags).args(["-shared", "-fPIC", "-s", SOURCE, "-ldl", "-o"]).arg(library);
+    assert!(command.status().is_ok_and(|status| status.success()), "{command:?} failed");
+}

@@ -1,0 +1,155 @@
+//! Finds Quorate's library, and puts the files that a program loads into the user's cache.
+//!
+//! The Python package has no `libquorate`, but its module holds the same VFS. So a copy of that
+//! module serves, which `elf` makes loadable without Python.
+
+use std::fs::{self, DirBuilder};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::SystemTime;
+use std::{env, path};
+
+use nix::sys::statvfs::{FsFlags, statvfs};
+use nix::unistd::geteuid;
+use quorate_sqlite::Folder;
+
+use super::{elf, failed};
+use crate::failure::Failure;
+
+const PRELOAD: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/preload.so"));
+const FOR_NODE: &[u8] = include_bytes!("node.js");
+
+const SONAME: &str = "libquorate.so.1";
+
+/// The files that a program loads.
+pub(super) struct Preload {
+    /// SQLite derives the name of an extension's entry point from this file's.
+    extension: PathBuf,
+    for_node: PathBuf,
+    library: PathBuf,
+}
+
+impl Preload {
+    pub(super) fn install() -> Result<Preload, Failure> {
+        let found = find()?;
+        let cache = cache()?;
+        let (extension, for_node) = (cache.join("quorate-run.so"), cache.join("node.cjs"));
+        for (path, bytes) in [(&extension, PRELOAD), (&for_node, FOR_NODE)] {
+            if !fs::read(path).is_ok_and(|there| there == bytes) {
+                replace(path, bytes, SystemTime::now()).map_err(|error| failed(path, &error))?;
+            }
+        }
+        let library = match found {
+            Found::Library(library) => library,
+            Found::Module(module) => {
+                let copy = cache.join("module.so");
+                copy_module(&module, &copy).map_err(|error| failed(&copy, &error))?;
+                copy
+            }
+        };
+        Ok(Preload { extension, for_node, library })
+    }
+
+    pub(super) fn apply(&self, program: &mut Command) {
+        let extended = |variable: &str, option: &str, path: &Path| {
+            let mut value = env::var_os(variable).unwrap_or_default();
+            if !value.is_empty() {
+                value.push(" ");
+            }
+            value.push(option);
+            value.push(path);
+            value
+        };
+        program.env("LD_PRELOAD", extended("LD_PRELOAD", "", &self.extension));
+        program.env("NODE_OPTIONS", extended("NODE_OPTIONS", "--require ", &self.for_node));
+        program.env(Folder::variable("extension"), &self.extension);
+        program.env(Folder::variable("library"), &self.library);
+    }
+}
+
+enum Found {
+    Library(PathBuf),
+    /// The Python package's.
+    Module(PathBuf),
+}
+
+fn find() -> Result<Found, Failure> {
+    if let Some(named) = env::var_os("QUORATE_LIBRARY").filter(|it| !it.is_empty()) {
+        let library = path::absolute(&named).ok().filter(|path| path.is_file());
+        let missing = || Failure::new(format!("QUORATE_LIBRARY names no file: {named:?}"));
+        return library.map(Found::Library).ok_or_else(missing);
+    }
+    let command = env::current_exe().unwrap_or_default();
+    if let Some(module) = own_file().filter(|file| *file != command && file.is_file()) {
+        return Ok(Found::Module(module));
+    }
+    let folders = [command.with_file_name("../lib"), "/usr/local/lib".into(), "/usr/lib".into()];
+    let library = folders.iter().find_map(|folder| folder.join(SONAME).canonicalize().ok());
+    library.map(Found::Library).ok_or_else(|| {
+        Failure::new(format!(
+            "it needs Quorate's library {SONAME}, which is not in ../lib beside this command, \
+             /usr/local/lib or /usr/lib. Install the library for C and set QUORATE_LIBRARY to \
+             its path, or use the command of the Python package"
+        ))
+    })
+}
+
+/// The file from which this code was loaded.
+fn own_file() -> Option<PathBuf> {
+    let address = (own_file as *const ()).addr();
+    let maps = fs::read("/proc/self/maps").ok()?;
+    String::from_utf8_lossy(&maps).lines().find_map(|line| {
+        let (start, end) = line.split(' ').next()?.split_once('-')?;
+        let [start, end] = [start, end].map(|it| usize::from_str_radix(it, 16).ok());
+        let path = &line[line.find('/')?..];
+        (start?..end?).contains(&address).then(|| path.into())
+    })
+}
+
+/// A folder from which programs can load code, and which no other user can change.
+fn cache() -> Result<PathBuf, Failure> {
+    let variable = |name| env::var_os(name).map(PathBuf::from).filter(|it| it.is_absolute());
+    let own = variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")));
+    let name = format!("quorate-{}-{}", env!("CARGO_PKG_VERSION"), geteuid());
+    let is_fit = |folder: &PathBuf| {
+        // The variables that name the files have no way to quote these.
+        let is_nameable = folder.to_str().is_some_and(|it| !it.contains([' ', ':', '"', '$']));
+        let is_own = |it: fs::Metadata| it.uid() == geteuid().as_raw() && it.mode() & 0o22 == 0;
+        let unfit = FsFlags::ST_NOEXEC | FsFlags::ST_RDONLY;
+        is_nameable
+            && DirBuilder::new().recursive(true).mode(0o755).create(folder).is_ok()
+            && folder.symlink_metadata().is_ok_and(is_own)
+            && statvfs(folder).is_ok_and(|it| !it.flags().intersects(unfit))
+    };
+    own.into_iter().chain([env::temp_dir()]).map(|it| it.join(&name)).find(is_fit).ok_or_else(
+        || {
+            Failure::new(
+                "there is no place for the files that it loads; set XDG_CACHE_HOME to a writable \
+             folder without spaces, on a file system without noexec",
+            )
+        },
+    )
+}
+
+fn copy_module(module: &Path, copy: &Path) -> io::Result<()> {
+    let stamp = |path: &Path| path.metadata().and_then(|it| Ok((it.len(), it.modified()?)));
+    let wanted = stamp(module)?;
+    if stamp(copy).is_ok_and(|there| there == wanted) {
+        return Ok(());
+    }
+    let mut bytes = fs::read(module)?;
+    elf::make_python_optional(&mut bytes).ok_or(io::ErrorKind::InvalidData)?;
+    replace(copy, &bytes, wanted.1)
+}
+
+/// Writing into a library would crash the programs that have it loaded.
+fn replace(path: &Path, bytes: &[u8], modified: SystemTime) -> io::Result<()> {
+    let mut draft = tempfile::NamedTempFile::new_in(path.with_file_name(""))?;
+    draft.write_all(bytes)?;
+    draft.as_file().set_permissions(fs::Permissions::from_mode(0o644))?;
+    draft.as_file().set_modified(modified)?;
+    draft.as_file().sync_all()?;
+    Ok(draft.persist(path).map(drop)?)
+}

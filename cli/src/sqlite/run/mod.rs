@@ -1,0 +1,127 @@
+//! `quorate sqlite run`: runs a program whose SQLite databases in one folder are replicated.
+//!
+//! ```text
+//!   the command    checks the folder, starts the companion, and becomes the program by exec
+//!   preload.c      in the program and its children: loads the library, and guards the folder
+//!   the library    SQLite's default VFS there; paths outside of the folder go to the system's
+//!   the companion  updates the placeholders and deletes databases, until the program ends
+//! ```
+//!
+//! Since the command becomes the program, signals and the exit status need no forwarding.
+
+mod companion;
+mod elf;
+mod library;
+mod placeholders;
+
+use std::ffi::OsString;
+use std::io::ErrorKind;
+use std::os::unix::process::CommandExt as _;
+use std::path::{self, Path};
+use std::process::Command;
+use std::{env, fs};
+
+use quorate_sqlite::Folder;
+
+use super::options::{Run, Target};
+use crate::failure::Failure;
+use crate::{output, source};
+use library::Preload;
+use placeholders::{Catalog, Survey};
+
+pub(super) use companion::accompany;
+
+/// The exit statuses of `env`, which a program seldom has itself.
+const FAILED: u8 = 125;
+const CANNOT_RUN: u8 = 126;
+const NOT_FOUND: u8 = 127;
+
+/// Returns only if the program was not started. `again` starts the command in another process.
+pub(super) fn run(options: &Run, again: &[OsString]) -> u8 {
+    if options.target.attach.is_none() && options.target.node.named().is_none() {
+        return source::unnamed("--attach NAME or --node ADDR");
+    }
+    let error = match prepare(options, again) {
+        Ok(mut program) => program.exec(),
+        Err(failure) => {
+            output::note(&format!("error: the program was not started: {}", failure.message));
+            return FAILED;
+        }
+    };
+    output::note(&format!("error: cannot run {:?}: {error}", options.command[0]));
+    if error.kind() == ErrorKind::NotFound { NOT_FOUND } else { CANNOT_RUN }
+}
+
+fn prepare(options: &Run, again: &[OsString]) -> Result<Command, Failure> {
+    let Run { target, command, .. } = options;
+    if env::var_os(Folder::variable("folder")).is_some() {
+        return Err(Failure::new("this is under quorate sqlite run already; give one folder"));
+    }
+    elf::expect_preloadable(&command[0])?;
+    let preload = Preload::install()?;
+    let mut catalog = Catalog::new(target);
+    // A database that cannot be reached leaves no new folder behind.
+    catalog.connect()?;
+    fs::create_dir_all(&target.folder).map_err(|error| failed(&target.folder, &error))?;
+    let folder = folder_of(target)?;
+    let survey = Survey::of(&folder);
+    let names = catalog.names()?;
+    drop(catalog);
+    survey.retire_imported(&folder, &names)?;
+    survey.update(&folder, &names).into_iter().for_each(|line| output::note(&line));
+
+    let mut program = Command::new(&command[0]);
+    program.args(&command[1..]).env(Folder::variable("folder"), &folder.path);
+    let socket = companion::start(target, &folder, again)?;
+    for (name, value) in [
+        ("options", Some(folder.options)),
+        ("companion", Some(socket)),
+        ("attach", target.attach.clone()),
+        ("node", target.node.named().filter(|_| target.attach.is_none())),
+        ("freshness", options.freshness.clone()),
+        ("max_age", options.max_age.map(|seconds| seconds.to_string())),
+    ] {
+        match value {
+            Some(value) => program.env(Folder::variable(name), value),
+            None => program.env_remove(Folder::variable(name)),
+        };
+    }
+    pass_credentials(target, &mut program);
+    preload.apply(&mut program);
+    Ok(program)
+}
+
+fn folder_of(target: &Target) -> Result<Folder, Failure> {
+    let path = target.folder.canonicalize().map_err(|error| failed(&target.folder, &error))?;
+    if path.parent().is_none() {
+        return Err(Failure::new("--folder / would take every database; name a folder below it"));
+    }
+    let mut words = place_of(target).to_vec();
+    for (flag, file) in target.node.credential_files().filter(|(_, file)| file.exists()) {
+        words.extend([format!("--{flag}"), file.display().to_string()]);
+    }
+    let words: Vec<String> = words.iter().map(|word| Folder::quoted(word)).collect();
+    Ok(Folder { path, options: words.join(" ") })
+}
+
+/// The option that names the database, and its value.
+fn place_of(target: &Target) -> [String; 2] {
+    match &target.attach {
+        Some(name) => ["--attach".into(), name.clone()],
+        None => ["--node".into(), target.node.named().unwrap_or_default()],
+    }
+}
+
+/// The paths become absolute, since the program may change its directory.
+fn pass_credentials(target: &Target, command: &mut Command) {
+    for (flag, file) in target.node.credential_files() {
+        // The variable of the key may hold the key itself.
+        let absolute = path::absolute(file).ok().filter(|_| file.exists());
+        let variable = format!("QUORATE_{}", flag.to_uppercase().replace('-', "_"));
+        command.env(variable, absolute.as_deref().unwrap_or(file));
+    }
+}
+
+fn failed(path: &Path, error: &std::io::Error) -> Failure {
+    Failure::new(format!("{}: {error}", path.display()))
+}

@@ -1,0 +1,25 @@
+// Node loads this first under `quorate sqlite run`. The SQLite of better-sqlite3 hides its
+// functions, so it gets Quorate's VFS as an extension, as soon as its addon is loaded.
+"use strict";
+
+function reach(addon) {
+  addon.setErrorConstructor(Error); // the package sets its own before its first connection
+  const connection = new addon.Database(":memory:", ":memory:", true, false, false, 0, null, null);
+  connection.loadExtension(process.env.QUORATE_SQLITE_EXTENSION);
+  connection.close();
+}
+
+const dlopen = process.dlopen;
+process.dlopen = function (module, ...rest) {
+  const result = dlopen.call(this, module, ...rest);
+  const addon = module.exports;
+  if (addon?.Database && addon.StatementIterator && addon.setErrorConstructor) {
+    try {
+      reach(addon);
+    } catch (error) {
+      // Its databases in the folder are refused then.
+      process.stderr.write(`quorate: better-sqlite3 cannot be reached: ${error.message}\n`);
+    }
+  }
+  return result;
+};

@@ -1,0 +1,200 @@
+//! The folder of `quorate sqlite run`: which path is which file, and what lies there on the disk.
+//!
+//! A replicated database has a *placeholder* at its path, so that programs find it. That is a short
+//! text, which any SQLite without this VFS refuses as "not a database". Until the first commit the
+//! path has an empty file, as with SQLite itself.
+
+use std::ffi::OsStr;
+use std::fs::{self, OpenOptions};
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use quorate::forks;
+
+use crate::file::MAGIC;
+use crate::{Error, Files};
+
+/// The command's preloaded library knows the first line, and that the whole is below 512 bytes.
+const PLACEHOLDER: &str = "Quorate replicates this SQLite database.\n\
+    This file only marks its path, and a copy of it is no backup.\n\
+    Open it under `quorate sqlite run`, or copy it with `quorate sqlite export`.\n";
+
+/// Stands for the slash in the name of a subfolder's file.
+const SLASH: &str = "%2F";
+
+static OF_PROCESS: OnceLock<Folder> = OnceLock::new();
+
+/// A folder whose SQLite databases are files of a Quorate database.
+#[derive(Clone, Debug)]
+pub struct Folder {
+    /// Absolute, and without symbolic links.
+    pub path: PathBuf,
+    /// The options that lead the command to the database, for advice.
+    pub options: String,
+}
+
+/// What lies at a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Content {
+    /// There is no file.
+    Nothing,
+    /// A file without bytes.
+    Empty,
+    /// The mark of a replicated database.
+    Placeholder,
+    /// A plain SQLite database.
+    Plain,
+    /// Any other file, a folder or a symbolic link.
+    Other,
+}
+
+impl Folder {
+    /// The environment variable by which the command passes a setting to the program's library.
+    pub fn variable(setting: &str) -> String {
+        format!("QUORATE_SQLITE_{}", setting.to_uppercase())
+    }
+
+    /// The name of the database at this path.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Invalid`] if the path is outside, or gives no valid name.
+    pub fn name_of(&self, path: &Path) -> Result<String, Error> {
+        let inner = path.strip_prefix(&self.path).ok().and_then(Path::to_str);
+        let name = inner.filter(|it| !it.contains(SLASH)).map(|it| it.replace('/', SLASH));
+        name.filter(|name| Files::check_name(name).is_ok()).ok_or_else(|| {
+            Error::Invalid(format!(
+                "{} cannot be replicated; within the folder, give it a path of at most 255 bytes \
+                 of UTF-8 without a colon, a control character or {SLASH}",
+                path.display()
+            ))
+        })
+    }
+
+    /// The path of a database. None if its name would lead out of the folder.
+    pub fn path_of(&self, name: &str) -> Option<PathBuf> {
+        let mut path = self.path.clone();
+        for part in name.split(SLASH) {
+            if ["", ".", ".."].contains(&part) || part.contains('/') || path.is_symlink() {
+                return None;
+            }
+            path.push(part);
+        }
+        Some(path)
+    }
+
+    /// Why a plain database is not opened, with the command that imports it.
+    pub fn refusal(&self, path: &Path) -> String {
+        let name = match self.name_of(path) {
+            Ok(name) => name,
+            Err(error) => return error.to_string(),
+        };
+        format!(
+            "{} is a plain SQLite database, which is not replicated. Move it out of the folder, or \
+             import it and start again:\n  quorate sqlite import {} {} {}",
+            path.display(),
+            self.options,
+            Folder::quoted(&path.to_string_lossy()),
+            Folder::quoted(&name)
+        )
+    }
+
+    /// A word for a shell.
+    pub fn quoted(word: &str) -> String {
+        let is_simple = |c: char| c.is_ascii_alphanumeric() || "%+,-./:=@_".contains(c);
+        if word.chars().all(is_simple) {
+            return word.to_owned();
+        }
+        format!("'{}'", word.replace('\'', r"'\''"))
+    }
+
+    /// Puts the placeholder at a path, unless a file with any bytes is there.
+    ///
+    /// # Errors
+    ///
+    /// If it cannot be written.
+    pub fn mark(path: &Path) -> io::Result<()> {
+        if matches!(Content::at(path)?, Content::Nothing | Content::Empty) {
+            create(path)?.write_all(PLACEHOLDER.as_bytes())?;
+        }
+        Ok(())
+    }
+
+    /// Takes the folder from the environment, if the process runs under the command.
+    pub(crate) fn adopt() -> Option<&'static Folder> {
+        let path = std::env::var_os(Folder::variable("folder"))?.into();
+        let options = Folder::setting("options").unwrap_or_default();
+        Some(OF_PROCESS.get_or_init(|| Folder { path, options }))
+    }
+
+    pub(crate) fn setting(name: &str) -> Option<String> {
+        std::env::var(Folder::variable(name)).ok()
+    }
+
+    /// Under the command, the program knows nothing of Quorate and would show no reason.
+    pub(crate) fn tell_user(line: &str) {
+        if OF_PROCESS.get().is_some() {
+            let _ = io::stderr().write_all(format!("{line}\n").as_bytes());
+        }
+    }
+
+    /// True for a full path within the folder. It costs no system call.
+    pub(crate) fn holds(&self, path: &[u8]) -> bool {
+        as_path(path).starts_with(&self.path)
+    }
+
+    /// Refuses a path whose file would be hidden by a replicated one. Returns whether it exists.
+    pub(crate) fn expect_free(&self, path: &Path) -> Result<bool, Error> {
+        match Content::at(path).map_err(|error| Error::Invalid(error.to_string()))? {
+            Content::Nothing if path.parent().is_some_and(Path::is_dir) => Ok(false),
+            Content::Nothing => Err(Error::Invalid("its folder does not exist".into())),
+            Content::Empty | Content::Placeholder => Ok(true),
+            Content::Plain => Err(Error::Invalid(self.refusal(path))),
+            Content::Other => Err(Error::Invalid("another kind of file has this path".into())),
+        }
+    }
+}
+
+impl Content {
+    /// Looks at a path, without following a symbolic link at its end.
+    ///
+    /// # Errors
+    ///
+    /// If a file that may be a database cannot be read.
+    pub fn at(path: &Path) -> io::Result<Content> {
+        let bytes = match path.symlink_metadata() {
+            Ok(found) if found.is_file() => found.len(),
+            Ok(_) => return Ok(Content::Other),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Content::Nothing),
+            Err(error) => return Err(error),
+        };
+        // The size spares reading most files: SQLite's smallest page has 512 bytes.
+        let (content, start): (_, &[u8]) = match bytes {
+            0 => return Ok(Content::Empty),
+            _ if bytes == PLACEHOLDER.len() as u64 => (Content::Placeholder, PLACEHOLDER.as_ref()),
+            _ if bytes.is_multiple_of(512) => (Content::Plain, MAGIC),
+            _ => return Ok(Content::Other),
+        };
+        let mut found = Vec::new();
+        fs::File::open(path)?.take(start.len() as u64).read_to_end(&mut found)?;
+        Ok(if found == start { content } else { Content::Other })
+    }
+}
+
+/// Opens a file for writing, and makes an empty one if there is none.
+pub(crate) fn create(path: &Path) -> io::Result<fs::File> {
+    forks::reserve_stdio();
+    OpenOptions::new().write(true).create(true).truncate(false).open(path)
+}
+
+pub(crate) fn as_path(bytes: &[u8]) -> &Path {
+    Path::new(OsStr::from_bytes(bytes))
+}
+
+/// The path without symbolic links among its folders, which SQLite before 3.39 leaves in.
+pub(crate) fn resolved(path: &Path) -> Option<PathBuf> {
+    Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
+}
