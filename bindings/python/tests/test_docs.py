@@ -85,7 +85,12 @@ def test_each_type_of_a_schema_is_the_python_type_of_the_table() -> None:
 @pytest.mark.usefixtures("share_dir")
 @pytest.mark.parametrize(
     ("page", "count"),
-    [("guides/python-sql.md", 4), ("guides/guests.md", 2), ("guides/workers.md", 1), ("guides/current-reads.md", 1)],
+    [
+        ("guides/python-sql.md", 4),
+        ("guides/guests.md", 2),
+        ("guides/workers.md", 1),
+        ("guides/current-reads.md", 1),
+    ],
 )
 def test_the_programs_about_sql_guests_and_workers_print_what_their_comments_say(
     page: str,
