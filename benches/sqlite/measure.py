@@ -67,10 +67,12 @@ class Process:
         return int(pages) * os.sysconf("SC_PAGE_SIZE")
 
 
-def cluster(stack: ExitStack, folder: str | None) -> tuple[list[Process], list[str]]:
+def cluster(
+    stack: ExitStack, folder: str | None, uri: str = URI
+) -> tuple[list[Process], list[str]]:
     """Three nodes with the leader first, and the URI for a guest of each."""
     addresses = [free_address() for _ in range(3)]
-    command = ["./sqlite", URI, *(word for it in addresses for word in ("node", it))]
+    command = ["./sqlite", uri, *(word for it in addresses for word in ("node", it))]
     disks = [["folder", f"{folder}-{id}"] if folder else [] for id in range(3)]
     nodes = [Process(stack, *command, "node_id", id, *disks[id]) for id in range(3)]
     leader = max(node.ready().value("SELECT status() ->> 'leader'") for node in nodes)
@@ -133,6 +135,18 @@ def reads(stack: ExitStack, options: argparse.Namespace) -> None:
     ]:
         rates = contest(options, [partial(rate, [it], sql, keys) for it in readers])
         row(title, *rates, rates[0] / rates[2])
+
+
+def freshness(stack: ExitStack, options: argparse.Namespace) -> None:
+    names, turns = ["local", "current", "linearizable"], []
+    for name in names:
+        (leader, follower, _), _ = cluster(stack, None, f"{URI}&freshness={name}")
+        leader.load(FEW)
+        follower.value("UPDATE t SET n = n WHERE id = 1")  # a writer has seen all commits
+        turns.append(partial(rate, [follower], POINT, FEW))
+    rates = contest(options, turns)
+    head("reads a second", *names, "current ÷ local")
+    row("one row, at a follower", *rates, rates[1] / rates[0])
 
 
 def logged(writer: Process, files: str, block: int, sql: str) -> float:
@@ -200,7 +214,7 @@ def memory(stack: ExitStack, options: argparse.Namespace) -> None:
 
 
 def main() -> None:
-    parts = {part.__name__: part for part in (reads, writes, memory)}
+    parts = {part.__name__: part for part in (reads, freshness, writes, memory)}
     parser = argparse.ArgumentParser(prog="cargo xtask bench sqlite", description=__doc__)
     parser.add_argument("--only", choices=parts)
     parser.add_argument("--rounds", type=int, default=7)
