@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use quorate_consensus::Ticks;
+use quorate_consensus::{NodeId, Ticks};
 
 use super::Runtime;
 use super::admin::AdminReply;
@@ -32,18 +32,7 @@ impl Runtime {
                     self.ask(now);
                     self.compare_memory();
                     self.decide_on_patches();
-                    let is_earlier = self.transport().reads(peer.node) & READS_CLAIMS == 0;
-                    self.replica.note_release(peer.node, is_earlier);
-                    let reads_votes =
-                        self.transport().reads(peer.node) & READS_QUALIFIED_VOTES != 0;
-                    self.replica.note_votes_read(peer.node, reads_votes);
-                    // The link may have ended since, and then tells nothing of the release.
-                    let reads = self.transport().reads(peer.node);
-                    let has_ended = !self.transport().is_up(peer.node);
-                    self.replica.note_words(peer.node, has_ended || reads & READS_NEW_WORDS != 0);
-                    self.replica.note_turns(peer.node, reads & READS_TURNS != 0);
-                    let knows_leases = (!has_ended).then_some(reads & READS_LEASES != 0);
-                    self.replica.note_leases(peer.node, knows_leases);
+                    self.note_release(peer.node);
                     let provenance = self.transport().provenance(peer.node);
                     self.status_log.peers.link_up(self.own, peer, provenance);
                     Input::PeerUp { peer, provenance }
@@ -105,6 +94,18 @@ impl Runtime {
             self.command(now, command);
         }
         self.serve_borrowers(now);
+    }
+
+    /// Tells the replica what the release of a new link's peer can read.
+    fn note_release(&mut self, peer: NodeId) {
+        let reads = self.transport().reads(peer);
+        self.replica.note_release(peer, reads & READS_CLAIMS == 0);
+        self.replica.note_votes_read(peer, reads & READS_QUALIFIED_VOTES != 0);
+        // The link may have ended since, and then tells nothing of the release.
+        let has_ended = !self.transport().is_up(peer);
+        self.replica.note_words(peer, has_ended || reads & READS_NEW_WORDS != 0);
+        self.replica.note_turns(peer, reads & READS_TURNS != 0);
+        self.replica.note_leases(peer, (!has_ended).then_some(reads & READS_LEASES != 0));
     }
 
     fn command(&mut self, now: Ticks, command: Command) {
@@ -173,14 +174,15 @@ impl Runtime {
                 return slot.fill(Some(self.replica.change(now, &request, asks)));
             }
             Command::Standing(slot) => return slot.fill(self.standing()),
-            Command::Abandon => {
-                self.replica.release_lease();
-                self.checkpoint_before_end(now);
-                self.finished = Some(Err(ClusterError::Ended));
-                return;
-            }
+            Command::Abandon => return self.abandon(now),
         };
         self.replica.step(now, input, &mut self.outputs);
+    }
+
+    fn abandon(&mut self, now: Ticks) {
+        self.replica.release_lease();
+        self.checkpoint_before_end(now);
+        self.finished = Some(Err(ClusterError::Ended));
     }
 
     /// Returns the token under which the reader waits.

@@ -3,7 +3,7 @@
 
 use std::sync::atomic::Ordering;
 
-use quorate_consensus::Role;
+use quorate_consensus::{Identity, Role};
 use quorate_engine::TransactionId;
 use tracing::{info, warn};
 
@@ -65,16 +65,7 @@ impl Runtime {
                     self.transport().stamp(cluster_id, epoch);
                 }
                 Output::Nodes(nodes) => self.set_nodes(nodes),
-                Output::Reborn { identity } => {
-                    warn!(
-                        target: LOG,
-                        node = self.own.0,
-                        ?identity,
-                        "gives up its state for that of the others"
-                    );
-                    self.shared.reborn(origin_of(identity, self.run));
-                    self.transport().reborn(identity);
-                }
+                Output::Reborn { identity } => self.reborn(identity),
                 Output::AdminAnswer { token, answer } => self.admin_answered(token, answer),
                 Output::EndRefused(error) => self.refuse_detach(&error),
                 Output::Finished(result) => self.finished = Some(result),
@@ -87,6 +78,12 @@ impl Runtime {
             self.outputs = outputs; // its memory is used again
         }
         answers
+    }
+
+    fn reborn(&mut self, identity: Identity) {
+        warn!(target: LOG, node = self.own.0, ?identity, "gives up its state for that of the others");
+        self.shared.reborn(origin_of(identity, self.run));
+        self.transport().reborn(identity);
     }
 
     /// Tells the clients' threads whether this node leads, and the sweeper the cluster's time.

@@ -391,7 +391,7 @@ impl Member {
         }
     }
 
-    /// Ends the node if its stop or detach has completed or timed out, and its commits are answered.
+    /// Ends the node if its stop or detach has completed or timed out, and it holds no answer.
     pub(super) fn finish(&mut self, node: &mut Node) {
         if self.end.is_some() || self.holds_answers() {
             return;

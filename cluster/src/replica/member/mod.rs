@@ -234,25 +234,30 @@ impl Member {
             config_changed: false,
             end: None,
         };
+        member.take_first_steps(node, roster, is_new);
+        member
+    }
+
+    /// `is_new` if the beginning is not on the node's disk yet.
+    fn take_first_steps(&mut self, node: &mut Node, roster: Roster, is_new: bool) {
         node.take_name_of(&node.lineage.dictionary.clone());
-        member.adopt_roster(node, roster);
-        member.note_end();
+        self.adopt_roster(node, roster);
+        self.note_end();
         if is_new {
-            member.persist_beginning(node);
+            self.persist_beginning(node);
         } else {
-            member.apply_known(node);
+            self.apply_known(node);
         }
-        member.settle_dictionary(node); // most programs have the cluster's schema
+        self.settle_dictionary(node); // most programs have the cluster's schema
         if node.vetoed {
-            member.drive(node, CoreInput::Veto { on: true });
+            self.drive(node, CoreInput::Veto { on: true });
         }
         let peers: Vec<Identity> = node.links.values().map(|link| link.identity).collect();
         for peer in peers {
-            member.drive(node, CoreInput::PeerUp { peer });
+            self.drive(node, CoreInput::PeerUp { peer });
         }
-        member.announce(node);
-        node.broadcast(&PeerMessage::Standing(member.standing(node)));
-        member
+        self.announce(node);
+        node.broadcast(&PeerMessage::Standing(self.standing(node)));
     }
 
     pub(super) fn standing(&self, node: &Node) -> Standing {
