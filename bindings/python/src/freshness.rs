@@ -42,7 +42,7 @@ fn named(given: &Bound<'_, PyAny>) -> PyResult<Freshness> {
     };
     found.ok_or_else(|| {
         let message = format!(
-            "freshness is {given}, not \"local\", \"current\", \"linearizable\" or an index"
+            "freshness is {given:?}, not \"local\", \"current\", \"linearizable\" or an index"
         );
         error(given.py(), "ParameterError", message)
     })
