@@ -138,21 +138,6 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    /// The database that is shared by this name, or else the cluster.
-    pub(crate) fn running(attach: Option<String>, node: Node) -> Source {
-        let (key, classes) = (KeyFile::default(), Vec::new());
-        Source {
-            db: None,
-            attach,
-            schema: None,
-            key,
-            new_name: None,
-            read_only: false,
-            classes,
-            node,
-        }
-    }
-
     pub(crate) fn expect_no_idle_key(&self) -> Result<(), Failure> {
         let why = "it is for a folder or a backup, and the key of TLS is --key";
         if self.db.is_none() {

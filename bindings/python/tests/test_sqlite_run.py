@@ -86,17 +86,20 @@ subprocess.run([sys.executable, "-c", "import sqlite3; sqlite3.connect('g').exec
     assert output(python(program, "other")) == "7 a.db b.db copy.db eu forked.db g\n"
 
 
-def test_a_deleted_database_is_gone_and_a_rename_is_refused(owner: quorate.Database) -> None:
+def test_a_database_is_not_moved_replaced_or_deleted(owner: quorate.Database) -> None:
     program = """
-make("data/a.db"), make("data/b.db"), make("plain.db")
-os.remove("data/a.db"), make("data/a.db")
-subprocess.run(["rm", "data/b.db"], check=True)
-print(*os.listdir("data"))
+import contextlib, shutil
+make("data/a.db"), make("plain.db")
+with contextlib.suppress(PermissionError):
+    shutil.move("data/a.db", "moved.db")  # after a refused rename, it copies and deletes
+subprocess.run(["rm", "-r", "data"])
+print(*os.listdir("data"), read("data/a.db"))
 os.replace("plain.db", "data/a.db")
 """
     ended = python(program)
-    assert (ended.stdout, list(sqlite.files(owner))) == ("a.db\n", ["a.db"]), ended.stderr
-    assert "was not renamed or replaced" in ended.stderr and "PermissionError" in ended.stderr
+    assert (ended.stdout, list(sqlite.files(owner))) == ("a.db 7\n", ["a.db"]), ended.stderr
+    assert ended.stderr.count("was not deleted") == 2
+    assert ended.stderr.count("was not renamed or replaced") == 2
 
 
 def test_a_plain_database_is_refused_until_it_is_imported(owner: quorate.Database) -> None:

@@ -4,7 +4,7 @@
 //!   the command    checks the folder, starts the companion, and becomes the program by exec
 //!   preload.c      in the program and its children: loads the library, and guards the folder
 //!   the library    SQLite's default VFS there; paths outside of the folder go to the system's
-//!   the companion  updates the placeholders and deletes databases, until the program ends
+//!   the companion  updates the placeholders, until the program ends
 //! ```
 //!
 //! Since the command becomes the program, signals and the exit status need no forwarding.
@@ -72,10 +72,9 @@ fn prepare(options: &Run, again: &[OsString]) -> Result<Command, Failure> {
 
     let mut program = Command::new(&command[0]);
     program.args(&command[1..]).env(Folder::variable("folder"), &folder.path);
-    let socket = companion::start(target, &folder, again)?;
+    companion::start(target, &folder, again)?;
     for (name, value) in [
         ("options", Some(folder.options)),
-        ("companion", Some(socket)),
         ("attach", target.attach.clone()),
         ("node", target.node.named().filter(|_| target.attach.is_none())),
         ("freshness", options.freshness.clone()),

@@ -19,9 +19,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #define VFS "quorate-folder"
@@ -41,7 +39,7 @@
 typedef int Entry(void *connection, char **message, const void *routines);
 
 /* Copies, since a program may clear its environment. */
-static char *folder, *library, *companion;
+static char *folder, *library;
 
 static char *setting(const char *name) {
     const char *value = getenv(name);
@@ -51,7 +49,6 @@ static char *setting(const char *name) {
 __attribute__((constructor)) static void start(void) {
     folder = setting("QUORATE_SQLITE_FOLDER");
     library = setting("QUORATE_SQLITE_LIBRARY");
-    companion = setting("QUORATE_SQLITE_COMPANION");
     /* Calls that fail find the next functions now, as dlsym is not safe in a signal handler. */
     fcntl(-1, F_GETFD);
     unlink("");
@@ -196,40 +193,29 @@ static int is_placeholder(int base, const char *name, char path[PATH_MAX]) {
     return length == sizeof start && memcmp(start, PLACEHOLDER, sizeof start) == 0;
 }
 
-/* Has the companion process delete a database with its placeholder. It answers "+", or why not. */
-static int delete_database(const char *path) {
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-    snprintf(address.sun_path + 1, sizeof address.sun_path - 1, "%s", companion ? companion : "");
-    socklen_t size = offsetof(struct sockaddr_un, sun_path) + 1 + strlen(address.sun_path + 1);
-    char answer[1024] = "";
-    int line = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (line >= 0 && connect(line, (struct sockaddr *)&address, size) == 0) {
-        send(line, path, strlen(path), MSG_NOSIGNAL);
-        shutdown(line, SHUT_WR);
-        while (recv(line, answer, sizeof answer - 1, 0) < 0 && errno == EINTR) continue;
-    }
-    if (line >= 0) close(line);
-    if (answer[0] == '+') return 0;
-    return refuse(path, answer[0] ? answer : "is replicated; delete it by `quorate sqlite remove`");
+/* A program that copies a file and then deletes it, as gzip does, has copied only the placeholder.
+ * So this must not delete the database, and without that the next open would find it again. */
+static int check_delete(int base, const char *name) {
+    char path[PATH_MAX];
+    if (!is_placeholder(base, name, path)) return 0;
+    return refuse(path,
+                  "is replicated, and was not deleted; a copy of this file holds no data. Use "
+                  "`quorate sqlite export` and `quorate sqlite remove`");
 }
 
 int unlinkat(int base, const char *name, int flags) {
     NEXT(unlinkat);
-    char path[PATH_MAX];
-    if (!flags && is_placeholder(base, name, path)) return delete_database(path);
-    return next(base, name, flags);
+    return !flags && check_delete(base, name) ? -1 : next(base, name, flags);
 }
 
 int unlink(const char *name) {
     NEXT(unlink);
-    char path[PATH_MAX];
-    return is_placeholder(AT_FDCWD, name, path) ? delete_database(path) : next(name);
+    return check_delete(AT_FDCWD, name) ? -1 : next(name);
 }
 
 int remove(const char *name) {
     NEXT(remove);
-    char path[PATH_MAX];
-    return is_placeholder(AT_FDCWD, name, path) ? delete_database(path) : next(name);
+    return check_delete(AT_FDCWD, name) ? -1 : next(name);
 }
 
 static int check_rename(int from_base, const char *from, int to_base, const char *to) {
