@@ -141,6 +141,11 @@ fn is_retired(path: &Path) -> bool {
 }
 
 fn retire(path: &Path) -> Result<(), Failure> {
+    // Programs that start together take turns, or one could move a placeholder onto the kept file.
+    let _turn = fs::File::open(path).inspect(|file| drop(file.lock()));
+    if Content::at(path).map_err(|error| failed(path, &error))? != Content::Plain {
+        return Ok(());
+    }
     let retired = beside(path, RETIRED);
     if retired.symlink_metadata().is_ok() {
         return Err(Failure::new(format!(
