@@ -112,13 +112,19 @@ fn own_file() -> Option<PathBuf> {
 fn cache() -> Result<PathBuf, Failure> {
     let variable = |name| env::var_os(name).map(PathBuf::from).filter(|it| it.is_absolute());
     let own = variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")));
-    let name = format!("quorate-{}-{}", env!("CARGO_PKG_VERSION"), geteuid());
+    // Machines with different processors may share a home.
+    let name = format!("quorate-{}-{}-{}", env!("CARGO_PKG_VERSION"), env::consts::ARCH, geteuid());
     let is_fit = |folder: &PathBuf| {
         // The variables that name the files have no way to quote these.
         let is_nameable = folder.to_str().is_some_and(|it| !it.contains([' ', ':', '"', '$']));
         let is_own = |it: fs::Metadata| it.uid() == geteuid().as_raw() && it.mode() & 0o22 == 0;
         let unfit = FsFlags::ST_NOEXEC | FsFlags::ST_RDONLY;
+        // The owner of a folder above could swap this one, as when `sudo -E` keeps a user's HOME.
+        let is_foreign = |path: &Path| {
+            path.metadata().is_ok_and(|it| ![0, geteuid().as_raw()].contains(&it.uid()))
+        };
         is_nameable
+            && !folder.ancestors().any(|path| path.parent().is_some() && is_foreign(path))
             && DirBuilder::new().recursive(true).mode(0o755).create(folder).is_ok()
             && folder.symlink_metadata().is_ok_and(is_own)
             && statvfs(folder).is_ok_and(|it| !it.flags().intersects(unfit))
@@ -126,8 +132,8 @@ fn cache() -> Result<PathBuf, Failure> {
     own.into_iter().chain([env::temp_dir()]).map(|it| it.join(&name)).find(is_fit).ok_or_else(
         || {
             Failure::new(
-                "there is no place for the files that it loads; set XDG_CACHE_HOME to a writable \
-             folder without spaces, on a file system without noexec",
+                "there is no place for the files that it loads; set XDG_CACHE_HOME to a folder \
+                 of this user without spaces, on a file system without noexec",
             )
         },
     )
