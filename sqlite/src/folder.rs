@@ -137,7 +137,8 @@ impl Folder {
     /// Under the command, the program knows nothing of Quorate and would show no reason.
     pub(crate) fn tell_user(line: &str) {
         if OF_PROCESS.get().is_some() {
-            let _ = io::stderr().write_all(format!("{line}\n").as_bytes());
+            let lines: Vec<_> = line.split('\n').map(quorate::printable).collect();
+            let _ = io::stderr().write_all((lines.join("\n") + "\n").as_bytes());
         }
     }
 

@@ -114,6 +114,9 @@ def test_a_plain_database_is_refused_until_it_is_imported(owner: quorate.Databas
 
 
 def test_a_sqlite_that_is_not_reached_says_so(owner: quorate.Database) -> None:
+    odd = "try: make('data/\\x1b[2J')\nfinally: make('file:data/\\x1b[2J?vfs=unix')"
+    said = python(odd).stderr
+    assert "cannot be replicated" in said and "cannot be reached" in said and "\x1b" not in said
     ended = python("make('file:data/a.db?vfs=unix')")
     assert ended.returncode == 1 and "cannot be reached" in ended.stderr
     assert Path("data/a.db").read_bytes() == b""

@@ -58,7 +58,13 @@ __attribute__((constructor)) static void start(void) {
 }
 
 static int refuse(const char *path, const char *reason) {
-    dprintf(STDERR_FILENO, "quorate: %s %s\n", path, reason);
+    char shown[512]; /* without the bytes that would steer a terminal */
+    size_t at = 0;
+    for (; path[at] && at < sizeof shown - 1; at++) {
+        shown[at] = (unsigned char)path[at] < ' ' || path[at] == 0x7F ? '?' : path[at];
+    }
+    shown[at] = 0;
+    dprintf(STDERR_FILENO, "quorate: %s %s\n", shown, reason);
     errno = EPERM;
     return -1;
 }
