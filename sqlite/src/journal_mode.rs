@@ -15,7 +15,8 @@ use std::ffi::CStr;
 
 use crate::locks::Main;
 
-const MODES: [&str; 6] = ["wal", "delete", "truncate", "persist", "memory", "off"];
+/// SQLite takes the first of these that begins with the pragma's value.
+const MODES: [&str; 6] = ["delete", "persist", "off", "truncate", "memory", "wal"];
 
 /// What the nested switch does with its write.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,8 +42,9 @@ pub(crate) fn answer(asker: &mut impl Asker, value: Option<&[u8]>) -> Option<&'s
     if asker.with(|main| main.switch.is_some())? {
         return None; // the nested statement itself
     }
-    let is_asked = |mode: &&str| value.is_some_and(|it| it.eq_ignore_ascii_case(mode.as_bytes()));
-    let asked = MODES.into_iter().find(is_asked);
+    let start = value.map(<[u8]>::to_ascii_lowercase);
+    let asked =
+        start.and_then(|it| MODES.into_iter().find(|mode| mode.as_bytes().starts_with(&it)));
     let is_idle = asker.with(|main| main.is_idle())?;
     if let Some(word) = asker.with(|main| main.journal_word)?.filter(|_| asked.is_none()) {
         return Some(word);

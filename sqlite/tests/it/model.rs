@@ -59,7 +59,8 @@ mod slow {
                     );
                     run(connection, "CREATE TABLE IF NOT EXISTS t (k INTEGER PRIMARY KEY, v)");
                 }
-                let mode = random.pick(&["wal", "delete", "off"]);
+                let modes = ["wal", "delete", "off", "memory", "persist", "truncate"];
+                let mode = random.pick(&modes);
                 run(&pair[0], &format!("PRAGMA journal_mode={mode}"));
                 pair
             });

@@ -36,6 +36,15 @@ fn modes_are_answered_and_remembered_as_on_a_plain_file() {
 }
 
 #[test]
+fn no_spelling_of_off_takes_the_journal_away() {
+    let app = connect(&alone(Options::default()));
+    run(&app, "CREATE TABLE t (v)");
+    assert_eq!(ask::<String>(&app, "PRAGMA journal_mode = Of"), "off");
+    run(&app, "BEGIN; SAVEPOINT s; INSERT INTO t VALUES (1); ROLLBACK TO s; COMMIT");
+    assert_eq!(ask::<u32>(&app, "SELECT count(*) FROM t"), 0);
+}
+
+#[test]
 fn a_stored_mode_needs_no_lock_and_outlasts_a_vacuum() {
     let database = alone(Options::default());
     let (app, other) = (connect(&database), connect(&database));
