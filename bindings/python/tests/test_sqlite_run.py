@@ -75,7 +75,8 @@ if os.fork() == 0:
 os.wait()
 subprocess.run([sys.executable, "-c", "import sqlite3; sqlite3.connect('g').execute('VACUUM')"])
 """
-    output(python(program))
+    output(ended := python(program))
+    assert "created the folder data" in ended.stderr and "out are not replicated" in ended.stderr
     names = ["a.db", "b.db", "copy.db", "eu%2Fc d.db", "forked.db", "g"]
     assert list(sqlite.files(owner)) == names
     for path in "database/e.db", "f.db", "backup.db":

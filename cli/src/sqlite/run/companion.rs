@@ -91,6 +91,13 @@ impl Companion {
         for path in &survey.plain {
             self.say(format!("error: {}", self.folder.refusal(path)));
         }
+        for link in &survey.exits {
+            self.say(format!(
+                "warning: databases behind {} are not replicated, as that link leads out of the \
+                 folder; give --folder the place where they are",
+                link.display()
+            ));
+        }
         survey
     }
 

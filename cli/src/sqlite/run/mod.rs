@@ -62,7 +62,7 @@ fn prepare(options: &Run, again: &[OsString]) -> Result<Command, Failure> {
     let mut catalog = Catalog::new(target);
     // A database that cannot be reached leaves no new folder behind.
     catalog.connect()?;
-    fs::create_dir_all(&target.folder).map_err(|error| failed(&target.folder, &error))?;
+    create_folder(&target.folder)?;
     let folder = folder_of(target)?;
     let survey = Survey::of(&folder);
     let names = catalog.names()?;
@@ -88,6 +88,25 @@ fn prepare(options: &Run, again: &[OsString]) -> Result<Command, Failure> {
     pass_credentials(target, &mut program);
     preload.apply(&mut program);
     Ok(program)
+}
+
+/// A new folder is mentioned, since after a typing error the program's databases would be plain.
+fn create_folder(path: &Path) -> Result<(), Failure> {
+    if path.is_dir() {
+        return Ok(());
+    }
+    if path.exists() {
+        return Err(Failure::new(format!(
+            "--folder {} is a file; name the folder that holds the databases",
+            path.display()
+        )));
+    }
+    fs::create_dir_all(path).map_err(|error| failed(path, &error))?;
+    output::note(&format!(
+        "note: created the folder {}; only the databases in it are replicated",
+        path.display()
+    ));
+    Ok(())
 }
 
 fn folder_of(target: &Target) -> Result<Folder, Failure> {

@@ -27,6 +27,8 @@ pub(super) struct Catalog<'t> {
 pub(super) struct Survey {
     placeholders: Vec<PathBuf>,
     pub(super) plain: Vec<PathBuf>,
+    /// The symbolic links that lead to a folder or a plain database outside.
+    pub(super) exits: Vec<PathBuf>,
 }
 
 impl<'t> Catalog<'t> {
@@ -85,6 +87,10 @@ impl Survey {
                     folders.push(path);
                     continue;
                 }
+                if entry.file_type().is_ok_and(|kind| kind.is_symlink()) && is_exit(folder, &path) {
+                    survey.exits.push(path);
+                    continue;
+                }
                 match Content::at(&path) {
                     Ok(Content::Placeholder) => survey.placeholders.push(path),
                     Ok(Content::Plain) if !is_retired(&path) => survey.plain.push(path),
@@ -136,6 +142,11 @@ impl Survey {
     }
 }
 
+fn is_exit(folder: &Folder, link: &Path) -> bool {
+    let outside = link.canonicalize().ok().filter(|end| !end.starts_with(&folder.path));
+    outside.is_some_and(|end| end.is_dir() || matches!(Content::at(&end), Ok(Content::Plain)))
+}
+
 fn is_retired(path: &Path) -> bool {
     path.to_string_lossy().ends_with(RETIRED)
 }
@@ -163,7 +174,8 @@ fn retire(path: &Path) -> Result<(), Failure> {
         }
     }
     output::note(&format!(
-        "note: {} is the replicated database from now on; the plain file is kept as {}",
+        "warning: {} shows the replicated database of that name from now on. The plain file is \
+         kept as {}; if its data should count instead, use quorate sqlite import --replace",
         path.display(),
         retired.display()
     ));
