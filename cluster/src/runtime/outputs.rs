@@ -81,7 +81,8 @@ impl Runtime {
     }
 
     fn reborn(&mut self, identity: Identity) {
-        warn!(target: LOG, node = self.own.0, ?identity, "gives up its state for that of the others");
+        let node = self.own.0;
+        warn!(target: LOG, node, ?identity, "gives up its state for that of the others");
         self.shared.reborn(origin_of(identity, self.run));
         self.transport().reborn(identity);
     }

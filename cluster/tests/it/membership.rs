@@ -2,7 +2,9 @@
 //! survivor: replicas in one thread, with the test controlling the network.
 
 use crate::support::mini::{Mini, forced, ranks, ready, set_rank, settings};
-use quorate_cluster::replica::{Input, PeerMessage, Phase, ReplicaSettings, Standing};
+use quorate_cluster::replica::{
+    Input, LEASE_WAIT_MS, PeerMessage, Phase, ReplicaSettings, Standing,
+};
 use quorate_cluster::{AdminAnswer, AdminError, AdminRequest, ClusterError, ClusterEvent};
 use quorate_consensus::{Identity, NodeId};
 use quorate_engine::CommitError;
@@ -279,6 +281,7 @@ fn commits_under_way_at_a_recovery_are_answered() {
     let AdminAnswer::Recovered(_) = mini.operate_now(leader, AdminRequest::Recover) else {
         panic!("it recovers")
     };
+    mini.run(LEASE_WAIT_MS + 1); // the others may have granted a read lease
     assert!(mini.nodes[leader].completed[&id].is_ok(), "what the survivor holds is kept");
     assert!(mini.nodes[leader].knows("in the log"));
     mini.commit(leader, "goes on");
