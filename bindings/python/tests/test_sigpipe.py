@@ -41,6 +41,7 @@ os._exit(0)
 """
 
 WORKER = """
+import contextlib
 from quorate import exdb
 exdb.init_runtime(tmgr="mursiw", is_shm=True)
 name, (ready, tell) = f"pipe{os.getpid()}", os.pipe()
@@ -55,6 +56,8 @@ with exdb.connect(name) as con:
     con.startTransaction()
     os.kill(owner, signal.SIGKILL)
     os.wait()
+    with contextlib.suppress(exdb.ClosedError):
+        con.releaseAllEvents()  # asks the dead owner, unless its end was noticed already
     for use in (con.commit, con.releaseAllEvents):
         try:
             use()
