@@ -136,6 +136,7 @@ def under(*program):
 
 
 def test_the_command_runs_the_shell_and_perl_on_paths(node):
+    Path("folder").mkdir()
     under("sqlite3", "folder/run.db", "CREATE TABLE t AS SELECT 'tea'")
     program = 'print DBI->connect("dbi:SQLite:folder/run.db")->selectrow_array("SELECT * FROM t")'
     assert under("perl", "-MDBI", "-e", program) == "tea"
