@@ -301,6 +301,11 @@ impl AdminClient {
                 let reason = self.decoded(decode_reject(&mut reader))?;
                 Err(AdminClientError::Rejected { addr: self.addr, reason })
             }
+            _ if transport::is_arbiter_greeting(kind, plain) => {
+                let why = "an arbiter listens there, not a node";
+                let source = io::Error::new(io::ErrorKind::InvalidData, why);
+                Err(AdminClientError::Connect { addr: self.addr, source })
+            }
             _ => Err(self.stranger("neither welcome nor refusal".to_string())),
         }
     }

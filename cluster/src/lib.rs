@@ -5,6 +5,7 @@
 //!   guest          a copy that follows a node, or a worker that maps its memory; no member
 //!   runtime        one readiness loop: owns sockets, time and the replica
 //!   sweeper        the thread that deletes expired records
+//!   arbiter        the server that breaks the ties of pairs, and a node's client for it
 //!   params         ClusterParams, and their validation
 //!   transport      links to the other nodes      storage   the node's disk, if it has one
 //!   tls, secret    certificates and secrets, which decide whether a peer is admitted
@@ -20,6 +21,8 @@
 
 mod address;
 mod admin;
+#[doc(hidden)]
+pub mod arbiter;
 mod backoff;
 mod cancel;
 mod client;

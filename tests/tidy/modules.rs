@@ -33,7 +33,7 @@ const CLUSTER: Layers = &[
     &["storage", "transport"],
     &["credentials", "disk", "inspector", "params", "sweeper"],
     // Threads, and the public API.
-    &["client"],
+    &["arbiter", "client"],
     &["clients"],
     &["runtime"],
     &["database"],

@@ -25,7 +25,7 @@ mod doubt;
 mod format;
 mod memory;
 mod opening;
-mod placed;
+pub(crate) mod placed;
 mod promise;
 mod replay;
 mod slot;

@@ -13,13 +13,13 @@ use quorate_log::Disk;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 /// A file that is intact.
-pub(super) struct Found {
-    pub(super) content: Vec<u8>,
-    pub(super) is_copy: bool,
+pub(crate) struct Found {
+    pub(crate) content: Vec<u8>,
+    pub(crate) is_copy: bool,
 }
 
 /// Reads a file, which may be damaged; `None` if there is none.
-pub(super) fn read(disk: &dyn Disk, name: &str) -> io::Result<Option<Result<Found, Malformed>>> {
+pub(crate) fn read(disk: &dyn Disk, name: &str) -> io::Result<Option<Result<Found, Malformed>>> {
     let file = match disk.open(name) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         file => file?,
@@ -33,7 +33,7 @@ pub(super) fn read(disk: &dyn Disk, name: &str) -> io::Result<Option<Result<Foun
 }
 
 /// Replaces a file. After an error the file has its old or its new content.
-pub(super) fn write(disk: &dyn Disk, name: &str, content: &[u8]) -> io::Result<()> {
+pub(crate) fn write(disk: &dyn Disk, name: &str, content: &[u8]) -> io::Result<()> {
     let mut writer = Writer::new();
     writer.u128(0); // the place, which is not known yet
     writer.u32(crc32c::crc32c(content));

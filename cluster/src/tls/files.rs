@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use rustls::client::Resumption;
 use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::NoServerSessionStorage;
+use rustls::server::{NoServerSessionStorage, UnbufferedServerConnection};
 use rustls::{CertificateError, ClientConfig, ClientConnection, ServerConfig, ServerConnection};
 use tracing::{info, warn};
 use webpki::KeyUsage;
@@ -137,6 +137,12 @@ impl Tls {
         self.refresh(UnixTime::now());
         let config = self.configs.server.as_ref().expect("only nodes accept");
         ServerConnection::new(Arc::clone(config)).map_err(|error| TlsError::from(error).into())
+    }
+
+    /// As [`Tls::accept`], for a server that keeps the buffers itself and calls [`Tls::refresh`].
+    pub(crate) fn accept_unbuffered(&self) -> io::Result<UnbufferedServerConnection> {
+        let config = Arc::clone(self.configs.server.as_ref().expect("no user accepts"));
+        UnbufferedServerConnection::new(config).map_err(|error| TlsError::from(error).into())
     }
 
     /// The session of a dialled connection, whose certificate must name the given owner.

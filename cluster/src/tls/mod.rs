@@ -7,9 +7,10 @@
 //! ```
 //!
 //! A certificate identifies its owner by a DNS name, which is never sent to a name server:
-//! `node-<id>.quorate` for a node, `<role>.quorate` for a user. The name must match the claim in
-//! the hello that follows, so that one node's key is useless under another node's id. This module
-//! holds the parameters, the files and the verification of certificates. It uses no socket.
+//! `node-<id>.quorate` for a node, `<role>.quorate` for a user, `arbiter.quorate` for an arbiter.
+//! The name must match the claim in the hello that follows, so that one node's key is useless under
+//! another node's id. This module holds the parameters, the files and the verification of
+//! certificates. It uses no socket.
 
 mod error;
 mod files;

@@ -37,6 +37,8 @@ pub(crate) enum Who {
     AnyNode,
     /// A program that is not a node, of any role.
     User,
+    /// The arbiter of pairs.
+    Arbiter,
 }
 
 impl fmt::Display for Who {
@@ -44,6 +46,7 @@ impl fmt::Display for Who {
         match self {
             Who::Node(node) => write!(f, "node-{node}{DOMAIN}"),
             Who::AnyNode => write!(f, "node{DOMAIN}"),
+            Who::Arbiter => write!(f, "arbiter{DOMAIN}"),
             Who::User => {
                 write!(f, "operator{DOMAIN}, writer{DOMAIN}, reader{DOMAIN} or monitor{DOMAIN}")
             }
@@ -61,7 +64,7 @@ impl Who {
     pub(crate) fn is_named_by(self, certificate: &CertificateDer<'_>) -> bool {
         names(certificate).iter().any(|name| match self {
             Who::AnyNode => is_node(name),
-            Who::Node(_) => *name == self.to_string(),
+            Who::Node(_) | Who::Arbiter => *name == self.to_string(),
             Who::User => {
                 name.strip_suffix(DOMAIN).is_some_and(|role| role.parse::<UserRole>().is_ok())
             }

@@ -14,6 +14,7 @@ use thiserror::Error;
 
 use super::admin::AdminState;
 use super::aside::{Aside, Sealing};
+use super::endpoint::is_arbiter_greeting;
 use super::posts::LETTER;
 use super::rights::Pass;
 use super::room::Caller;
@@ -130,6 +131,8 @@ pub(super) enum Ended {
     Misplaced(#[from] Misplaced),
     #[error("a welcome from another node than the one dialled")]
     OtherNode,
+    #[error("an arbiter listens there, not a node; take the address out of the list of nodes")]
+    Arbiter,
     #[error("nothing was heard for too long")]
     Silence,
     #[error("too much waits to be sent")]
@@ -273,6 +276,9 @@ impl Connection {
             }
             (State::AwaitWelcome(route, _), Kind::Reject) => {
                 Received::Reject(route.node, wire::decode_reject(reader)?)
+            }
+            (State::AwaitWelcome(..), kind) if is_arbiter_greeting(kind, payload) => {
+                return Err(Ended::Arbiter);
             }
             (State::Admin(AdminState::Idle { .. }), Kind::AdminRequest) => {
                 Received::AdminRequest(wire::decode_admin_request(payload)?)

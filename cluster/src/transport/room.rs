@@ -106,7 +106,7 @@ impl Names {
 
 /// Limits log lines about strangers, so that a flood of connections does not flood the log.
 #[derive(Debug, Default)]
-pub(super) struct StrangerLogLimit {
+pub(crate) struct StrangerLogLimit {
     since: Ticks,
     logged: u32,
     suppressed: u64,
@@ -114,7 +114,7 @@ pub(super) struct StrangerLogLimit {
 
 impl StrangerLogLimit {
     /// Whether one more line may be traced now.
-    pub(super) fn allows(&mut self, now: Ticks) -> bool {
+    pub(crate) fn allows(&mut self, now: Ticks) -> bool {
         if now >= self.since + LOG_PERIOD_MS {
             if self.suppressed > 0 {
                 warn!(connections = self.suppressed, "closed more connections of strangers");
