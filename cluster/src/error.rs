@@ -169,6 +169,14 @@ pub enum ParamsError {
         /// The reason for that minimum.
         why: &'static str,
     },
+    /// This node cannot use the address of its arbiter.
+    #[error("the arbiter's address is {addr:?}: {why}")]
+    Arbiter {
+        /// The address given.
+        addr: String,
+        /// The mistake in it.
+        why: String,
+    },
 }
 
 /// Why MPI cannot be used. Nothing was opened.
@@ -430,12 +438,13 @@ impl RejectReason {
     }
 }
 
-/// Why a node did not take new certificates and secrets. It goes on with the previous ones.
+/// Why a node did not take new certificates and secrets, or another arbiter. It goes on with the
+/// previous ones.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ReloadError {
-    /// A file or a secret cannot be used.
-    #[error("{0}; the node keeps its previous certificates and secrets")]
+    /// A file, a secret or an address cannot be used.
+    #[error("{0}; the node keeps its previous {kept}", kept = kept_after(.0))]
     Params(#[from] ParamsError),
     /// The new parameters change something that a running node cannot change.
     #[error(
@@ -448,6 +457,13 @@ pub enum ReloadError {
     /// No thread runs the listener, or the node has ended.
     #[error("the node has ended, or no listener is running; nothing was changed")]
     NotListening,
+}
+
+fn kept_after(error: &ParamsError) -> &'static str {
+    match error {
+        ParamsError::Arbiter { .. } => "arbiter",
+        _ => "certificates and secrets",
+    }
 }
 
 /// Why the cluster part of a node ended, or a call to it failed.

@@ -81,9 +81,27 @@ pub struct NodeHealth {
     pub encrypted: Option<bool>,
     /// The [fingerprint](crate::Key::fingerprint) of the key that encrypts its data directory.
     pub key_fingerprint: Option<String>,
+    /// The arbiter of its pair; none if neither it nor its cluster has one.
+    pub arbiter: Option<ArbiterStatus>,
     /// Programs get these from [`NodeHealth::problems`].
     #[doc(hidden)]
     pub warnings: Vec<Warning>,
+}
+
+/// A pair's [arbiter](crate::Arbiter), as one node sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ArbiterStatus {
+    /// The address that this node has for it; none for a tie-breaker, or if it lacks the setting.
+    pub address: Option<String>,
+    /// Whether this node would go on if the other one failed now.
+    pub is_ready: bool,
+    /// The node that goes on alone. No further failure is survived meanwhile.
+    pub alone: Option<NodeId>,
+    /// Since when, in milliseconds since the Unix epoch, if that is known.
+    pub alone_since_unix_ms: Option<u64>,
+    /// Why this node cannot use the arbiter: the rest of a sentence whose subject is the node.
+    pub trouble: Option<String>,
 }
 
 /// A problem that only the node itself can see.
@@ -226,6 +244,7 @@ impl NodeHealth {
             sync_latency: Latency::default(),
             encrypted: None,
             key_fingerprint: None,
+            arbiter: None,
             warnings: Vec::new(),
             disk_free_bytes: None,
             certificates: Vec::new(),

@@ -62,6 +62,7 @@ mod status;
 pub mod storage;
 mod sweeper;
 mod text;
+mod tie_breaker;
 mod tls;
 mod tolerance;
 mod transport;
@@ -89,7 +90,7 @@ pub use event::{ClusterEvent, NodeInfo, NotifyCallback, QuorumCallback};
 pub use exdb::{ConnectionSlot, OwnerSlots, SlotError, SlotRequest, SlotTable, Welcome};
 pub use expiry::Expiry;
 pub use fresh::{FreshError, Freshness};
-pub use health::{GuestInfo, Hindrance, Latency, NodeHealth, StorageState};
+pub use health::{ArbiterStatus, GuestInfo, Hindrance, Latency, NodeHealth, StorageState};
 #[doc(hidden)]
 pub use leader_locks::{LOCK_SERVICE, LockHolder};
 pub use limits::{NODES_MAX, RANK_TOTAL_MAX};
@@ -123,6 +124,7 @@ pub use secret::user_secret;
 pub use shortfall::Shortfall;
 pub use status::{ClusterMember, ClusterStatus, WaitingFor};
 pub use text::printable;
+pub use tie_breaker::{Arbiter, TieBreaker};
 pub use tls::{CertificateError, CertificateInfo, TlsParams, VerifyMode};
 #[doc(hidden)]
 pub use {inspector::RESCUED, quorate_durable::PARTS, quorate_durable::check_key};

@@ -67,6 +67,12 @@ pub enum ReplicaBug {
     HoldersLostInImage,
     /// A new epoch does not wait out the leases of the one before.
     RecoveryIgnoresLeases,
+    /// `recover` does not take the arbiter's register first.
+    RecoveryBypassesArbiter,
+    /// A node that was alone goes on although the other one has recovered the cluster.
+    WinnerNeverHeld,
+    /// A register is trusted although it shows an older record than before.
+    RestoredArbiterTrusted,
 }
 
 /// Faults that a test can plant in a node's storage.

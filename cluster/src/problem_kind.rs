@@ -34,6 +34,10 @@ pub enum ProblemKind {
     Clock,
     /// A node's last timed backup failed, or was skipped for lack of disk space.
     Backup,
+    /// One node of a pair goes on alone, so no further failure is survived.
+    Alone,
+    /// A node of a pair cannot use its arbiter, and would stop if the other node failed.
+    Arbiter,
 }
 
 impl ProblemKind {
@@ -55,6 +59,8 @@ impl ProblemKind {
             Self::SetAside => "set_aside",
             Self::Clock => "clock",
             Self::Backup => "backup",
+            Self::Alone => "alone",
+            Self::Arbiter => "arbiter",
         }
     }
 }

@@ -8,12 +8,13 @@ use std::time::Duration;
 use quorate_consensus::NodeId;
 use quorate_durable::FILES_ARE_GONE;
 
-use crate::health::{Hindrance, NodeHealth, StorageState};
+use crate::health::{ArbiterStatus, Hindrance, NodeHealth, StorageState};
 use crate::phase::Phase;
 use crate::problem_kind::ProblemKind;
-use crate::reason::AT_RISK;
+use crate::reason::{AT_RISK, PAIR_WAITS};
 use crate::status::{ClusterMember, ClusterStatus};
 use crate::text::printable;
+use crate::wall_clock::unix_ms;
 
 /// A node that has not caught up for this long counts as lagging.
 const LAGGING_FROM: Duration = Duration::from_secs(2);
@@ -73,6 +74,10 @@ impl NodeHealth {
         }
         let due = self.certificates.iter().filter(|certificate| certificate.is_due());
         found.extend(due.map(|it| (ProblemKind::Certificate, it.advice(subject))));
+        let trouble = self.arbiter.as_ref().and_then(|arbiter| arbiter.trouble.as_deref());
+        found.extend(
+            trouble.map(|it| (ProblemKind::Arbiter, format!("{subject} {}", printable(it)))),
+        );
         found.extend(
             self.warnings.iter().map(|it| (it.kind, format!("{subject} {}", printable(&it.text)))),
         );
@@ -97,6 +102,11 @@ impl ClusterStatus {
         self.members.iter().find(|member| member.info.node_id == self.node_id)?.health.as_ref()
     }
 
+    /// The pair's arbiter as the asked node sees it; none without one.
+    pub fn arbiter(&self) -> Option<&ArbiterStatus> {
+        self.health()?.arbiter.as_ref()
+    }
+
     /// All problems that the asked node sees, the gravest first.
     pub fn problems(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
@@ -110,6 +120,7 @@ impl ClusterStatus {
             problems.extend(found.map(|(kind, text)| Problem { kind, node, text }));
         }
         problems.extend(self.health().and_then(|own| own.hindrance.as_ref()?.problem()));
+        problems.extend(self.arbiter().filter(|_| self.quorum).and_then(ArbiterStatus::problem));
         problems.sort_by_key(|problem| problem.kind);
         problems
     }
@@ -122,6 +133,10 @@ impl ClusterStatus {
         let at_risk = self.waiting_for.iter().find_map(|(_, why)| why.get(why.find(AT_RISK)?..));
         if let Some(risk) = at_risk {
             return format!("node {} commits nothing: {risk}", self.node_id);
+        }
+        let of_pair = self.waiting_for.iter().find_map(|(_, why)| why.strip_prefix(PAIR_WAITS));
+        if let Some(why) = of_pair {
+            return format!("node {} commits nothing:{why}", self.node_id);
         }
         let is_ready = |member: &&ClusterMember| member.present_health().is_some_and(|it| it.ready);
         let is_stuck = |member: &ClusterMember| member.present_health().is_some_and(is_stuck);
@@ -266,6 +281,24 @@ impl ClusterStatus {
             id > node && agrees && health.unreachable.contains(&id)
         };
         self.members.iter().filter(is_cut).map(|other| other.info.node_id).collect()
+    }
+}
+
+impl ArbiterStatus {
+    fn problem(&self) -> Option<Problem> {
+        let alone = self.alone?;
+        let seconds = self.alone_since_unix_ms.map(|since| unix_ms().saturating_sub(since) / 1000);
+        let time = match seconds {
+            None => String::new(),
+            Some(seconds @ ..120) => format!(" for {seconds} s"),
+            Some(seconds @ ..7200) => format!(" for {} minutes", seconds / 60),
+            Some(seconds) => format!(" for {} hours", seconds / 3600),
+        };
+        let text = format!(
+            "node {alone} has gone on alone{time}: only it has the newest commits, and no further \
+             failure is survived; bring the other node back, and it catches up by itself"
+        );
+        Some(Problem { kind: ProblemKind::Alone, node: Some(alone), text })
     }
 }
 

@@ -8,6 +8,9 @@ use quorate_engine::Index;
 /// How the text of [`QuorumReason::CommitsAtRisk`] begins, by which a status is known to have it.
 pub(crate) const AT_RISK: &str = "acknowledged commits after log index";
 
+/// The words before the text of [`QuorumReason::Arbiter`] in a status.
+pub(crate) const PAIR_WAITS: &str = "its pair:";
+
 /// Why this node is, or is not, part of a quorum now. The text of a refusal names the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -89,6 +92,11 @@ pub enum QuorumReason {
         /// Why, for people.
         why: String,
     },
+    /// This node is one of a pair with an arbiter, lacks the other node, and may not go on alone.
+    Arbiter {
+        /// Why, for people.
+        why: String,
+    },
 }
 
 impl fmt::Display for QuorumReason {
@@ -152,7 +160,7 @@ impl fmt::Display for QuorumReason {
                  and start the others again",
                 Nodes(others)
             ),
-            Self::Guest { why } => f.write_str(why),
+            Self::Guest { why } | Self::Arbiter { why } => f.write_str(why),
             Self::Full { in_flight } => write!(
                 f,
                 "{in_flight} commits are under way, as many as conn_pool_factor allows, and this \

@@ -51,6 +51,9 @@ impl ClusterStatus {
         if !self.quorum || self.members.is_empty() || self.shortfall_now().is_some() {
             return None;
         }
+        if self.is_covered_pair() {
+            return Some(1);
+        }
         let rank = |member: &ClusterMember| u64::from(member.rank);
         let total: u64 = self.members.iter().map(rank).sum();
         let working = self.members.iter().filter(|it| it.works() && !it.is_full());
@@ -79,6 +82,10 @@ impl ClusterStatus {
     /// asked for.
     pub(crate) fn shortfall_without(&self, lost: &[NodeId]) -> Option<Shortfall> {
         let members = self.members.iter().filter(|member| member.rank > 0);
+        let lost_voters = members.clone().filter(|it| lost.contains(&it.info.node_id)).count();
+        if lost_voters <= 1 && self.is_covered_pair() {
+            return None;
+        }
         let voters = members.clone().map(|it| (it.voter(it.works()), it.is_full())).collect();
         let without = |it: Voter| Voter { works: it.works && !lost.contains(&it.node), ..it };
         let now = with_full_disks(voters).into_iter().map(without);
@@ -95,6 +102,16 @@ impl ClusterStatus {
             self.ready = false;
         }
         self
+    }
+
+    /// Whether there are two working voters, each of which the arbiter would let go on.
+    fn is_covered_pair(&self) -> bool {
+        let is_covered = |member: &ClusterMember| {
+            let arbiter = member.health.as_ref().and_then(|health| health.arbiter.as_ref());
+            member.works() && !member.is_full() && arbiter.is_some_and(|it| it.is_ready)
+        };
+        let voters = self.members.iter().filter(|member| member.rank > 0);
+        voters.clone().count() == 2 && voters.into_iter().all(is_covered)
     }
 
     fn shortfall_now(&self) -> Option<Shortfall> {

@@ -17,7 +17,7 @@ const CRATES: [(&str, Layers); 2] = [("cluster/src/", CLUSTER), ("cli/src/", CLI
 const CLUSTER: Layers = &[
     // The types that all layers share.
     &["cancel", "counters", "epoch", "limits", "phase", "planted", "reason", "text", "wall_clock"],
-    &["backoff", "expiry", "problem_kind", "shortfall"],
+    &["backoff", "expiry", "problem_kind", "shortfall", "tie_breaker"],
     &["address", "event", "fresh", "health", "rights"],
     &["procedure"],
     &["error"],

@@ -31,6 +31,7 @@
 //! - **Changes of members** take one step if the ranks differ by at most 1 in total, and are joint
 //!   otherwise (`core/membership.rs`). A node without rank may have to lead until a change is
 //!   settled ([`Core::may_campaign`]).
+//! - **A pair may have an arbiter**, which lets one of its nodes go on alone (`core/arbiter.rs`).
 //! - **Nodes may forget.** A node that lost its state returns as another member ([`Incarnation`]).
 //!   One whose disk lost entries votes as if it still had them (`core/loss.rs`).
 //! - **Nodes work ahead of a slow disk**, but only stored entries count (`core/durability.rs`).

@@ -2,7 +2,8 @@
 
 use crate::quorum::ConfigError;
 use crate::types::{
-    Config, EntryIndex, HardState, Identity, LogEnd, Member, Message, Payload, Term, Ticks,
+    Arbitration, Config, EntryIndex, HardState, Identity, LogEnd, Member, Message, Payload, Term,
+    Ticks,
 };
 
 /// A node's role in its term.
@@ -50,6 +51,18 @@ pub enum Input {
     ProposeConfig {
         /// All members, in any order.
         members: Vec<Member>,
+    },
+    /// Give a pair this arbiter, in a new generation, or take its arbiter away. Answered like
+    /// [`Input::Propose`].
+    ProposeArbiter {
+        /// See [`Arbitration::register`].
+        register: Option<u64>,
+    },
+    /// The arbiter's register holds this, and the driver wants this node to go on alone. Ignored
+    /// unless [`crate::Core::has_won`].
+    Won {
+        /// The register's content.
+        record: Arbitration,
     },
     /// All [`Output::Persist`] up to this sequence are durable. In memory mode the driver says so
     /// at once after each step.

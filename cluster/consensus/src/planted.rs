@@ -47,11 +47,21 @@ pub enum Bug {
     OneReportIsEnough,
     /// Entries without an answer are sent again, although the follower has not asked for them.
     ResentOnTimer,
+    /// The arbiter is armed for a configuration that is not committed.
+    ArmedBeforeCommit,
+    /// A node claims a register that is armed for another generation than its own.
+    AnyGenerationClaimed,
+    /// A win counts although the configuration has moved on.
+    OldWinCounts,
+    /// A node that may have lost entries claims.
+    CutLogClaims,
+    /// A pair with an arbiter changes its voters in one step.
+    PairLeftInOneStep,
 }
 
 impl Config {
     pub(crate) fn old_half(&self) -> Config {
-        Config { current: self.current.clone(), next: None }
+        Config::of(self.current.clone())
     }
 
     /// The member on the sender's node, whatever its incarnation.

@@ -9,7 +9,7 @@
 
 use std::fmt;
 
-use crate::types::{Config, Identity, Member};
+use crate::types::{Arbitration, Config, Identity, Member};
 
 /// Why a list of members is not a valid configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -28,6 +28,8 @@ pub enum ConfigError {
     /// The connected members are not a quorum of the new configuration: neither the change nor any
     /// later entry could be committed.
     OutOfReach,
+    /// An arbiter is proposed for other members than two voters of equal rank.
+    NoPair,
 }
 
 impl fmt::Display for ConfigError {
@@ -47,6 +49,7 @@ impl fmt::Display for ConfigError {
             Self::OutOfReach => {
                 write!(f, "its connected members are no quorum; retry when more are connected")
             }
+            Self::NoPair => write!(f, "an arbiter needs two voters of equal rank"),
         }
     }
 }
@@ -60,7 +63,7 @@ impl Config {
     /// When the members make no valid configuration; see [`ConfigError`].
     pub fn new(mut members: Vec<Member>) -> Result<Self, ConfigError> {
         members.sort_by_key(|member| member.identity);
-        let config = Self { current: members, next: None };
+        let config = Self::of(members);
         config.validate()?;
         Ok(config)
     }
@@ -68,7 +71,37 @@ impl Config {
     /// The configuration of a node that has not received any state: no members, and hence never a
     /// quorum. Valid only for a [`crate::Start`], not for an entry.
     pub const fn blank() -> Self {
-        Self { current: Vec::new(), next: None }
+        Self::of(Vec::new())
+    }
+
+    /// These members, unchecked: not joint, and without an arbiter.
+    pub const fn of(current: Vec<Member>) -> Self {
+        Self { current, next: None, arbiter: None }
+    }
+
+    /// See [`Config::arbiter`].
+    pub fn arbitration(&self) -> Option<&Arbitration> {
+        self.arbiter.as_deref()
+    }
+
+    /// The voters, if they are two of equal rank and no change is under way.
+    pub fn pair(&self) -> Option<[Identity; 2]> {
+        let mut voters = self.voters();
+        let (one, other) = (voters.next()?, voters.next()?);
+        let is_pair = one.rank == other.rank && voters.next().is_none() && !self.is_joint();
+        is_pair.then_some([one.identity, other.identity])
+    }
+
+    /// The voter, if there is only one and no change is under way.
+    pub fn sole_voter(&self) -> Option<Identity> {
+        let mut voters = self.voters();
+        let only = voters.next().filter(|_| voters.next().is_none() && !self.is_joint());
+        only.map(|voter| voter.identity)
+    }
+
+    /// The members with a rank; of a joint configuration, those of its old half.
+    pub(crate) fn voters(&self) -> impl Iterator<Item = &Member> {
+        self.current.iter().filter(|member| member.rank > 0)
     }
 
     /// Checks the invariants listed on the type.

@@ -59,6 +59,22 @@ pub struct Config {
     pub current: Vec<Member>,
     /// The members after the pending joint change.
     pub next: Option<Vec<Member>>,
+    /// The arbiter of a pair, or of the node that has gone on alone. Boxed, since every entry is as
+    /// large as a configuration.
+    pub arbiter: Option<Box<Arbitration>>,
+}
+
+/// One round of a pair with its arbiter, in a configuration or in the arbiter's register.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Arbitration {
+    /// Random bits that were drawn when the register was found empty. So a register that has lost
+    /// its content is another one.
+    pub register: u64,
+    /// The position of the entry that began the round.
+    pub generation: LogEnd,
+    /// In the register: the node that may go on alone in this round. In a configuration: the node
+    /// that is alone, or was until this round began.
+    pub winner: Option<Identity>,
 }
 
 /// The content of an entry.

@@ -16,6 +16,7 @@ use crate::params::ClusterParams;
 use crate::rights::Revoked;
 use crate::runtime::Shared;
 use crate::status::ClusterStatus;
+use crate::tie_breaker::Arbiter;
 use crate::transport::posts::POST_BYTES_MAX;
 
 /// The operator's interface to this node's cluster. Cheap to clone; returned by
@@ -164,7 +165,9 @@ impl Cluster {
     /// # Errors
     ///
     /// [`AdminError::StillQuorum`] if the cluster can go on as it is. [`AdminError::Invalid`] if
-    /// this node may have lost a part of its log, and a connected node has a newer one.
+    /// this node may have lost a part of its log, and a connected node has a newer one. With an
+    /// arbiter it takes three seconds, and is `Invalid` if the other node works or the arbiter does
+    /// not answer.
     pub fn recover(&self) -> Result<Recovery, AdminError> {
         match self.request(AdminRequest::Recover) {
             AdminAnswer::Recovered(recovery) => Ok(recovery),
@@ -194,6 +197,17 @@ impl Cluster {
     /// [`ReloadError`]; the node keeps its previous certificates and secrets.
     pub fn reload_credentials(&self, params: &ClusterParams) -> Result<(), ReloadError> {
         self.node.shared.reload(params.validate()?)
+    }
+
+    /// Gives this node another [arbiter](ClusterParams::with_arbiter), or none, until it is closed.
+    /// The pair gains, changes or drops its arbiter once both nodes have the same, without a pause
+    /// in commits. The old arbiter need not answer. [`ClusterStatus::arbiter`] shows the state.
+    ///
+    /// # Errors
+    ///
+    /// [`ReloadError`]; the node keeps its previous arbiter.
+    pub fn set_arbiter(&self, arbiter: Option<Arbiter>) -> Result<(), ReloadError> {
+        self.node.shared.set_arbiter(arbiter)
     }
 
     /// Sends any operator's request, and waits for the answer for about `stop_limit_ms` at most.

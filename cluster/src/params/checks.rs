@@ -10,6 +10,7 @@ use crate::error::{MpiError, ParamsError};
 use crate::event::NodeInfo;
 use crate::limits::{NODE_IDS_MAX, NODES_MAX, RANK_TOTAL_MAX};
 use crate::secret::Secrets;
+use crate::tie_breaker::Arbiter;
 use crate::tls::{Tls, VerifyMode, Who};
 
 impl ClusterParams {
@@ -26,6 +27,7 @@ impl ClusterParams {
         let params = self.with_ranks_as_addresses();
         let addresses = params.check_addresses()?;
         let listen = self.check_listen()?;
+        self.check_arbiter(self.arbiter.as_ref())?;
         self.check_ranks()?;
         self.check_ranges()?;
         self.check_times()?;
@@ -126,6 +128,29 @@ impl ClusterParams {
             ));
         }
         Ok(Some(address))
+    }
+
+    /// Whether a node with these parameters can use this arbiter.
+    pub(crate) fn check_arbiter(&self, arbiter: Option<&Arbiter>) -> Result<(), ParamsError> {
+        let Some(addr) = arbiter.and_then(Arbiter::address) else { return Ok(()) };
+        let refused = |why: &str| ParamsError::Arbiter { addr: addr.into(), why: why.into() };
+        let address = Address::given(addr).map_err(refused)?;
+        let is_there = |node: &ClusterNodeParams| {
+            Address::given(&node.addr).is_ok_and(|listed| listed.is_same(&address))
+        };
+        if address.network() == NetworkType::Mpi {
+            return Err(refused("an arbiter is reached by host:port or unix:/path"));
+        }
+        if self.nodes.iter().any(is_there) {
+            return Err(refused("a node has this address; give that of `quorate arbiter`"));
+        }
+        if !self.insecure && self.tls.is_none() && !address.is_local() {
+            return Err(refused(
+                "it is beyond loopback, where plain TCP is open to anyone; give ClusterParams.tls, \
+                 or set ClusterParams.insecure if the network is trusted",
+            ));
+        }
+        Ok(())
     }
 
     fn check_ranks(&self) -> Result<(), ParamsError> {

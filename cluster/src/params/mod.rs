@@ -20,6 +20,7 @@ use crate::event::{ClusterEvent, NodeInfo, NotifyCallback, QuorumCallback};
 use crate::progress::Progress;
 use crate::rights::UserRole;
 use crate::secret::Secret;
+use crate::tie_breaker::Arbiter;
 use crate::tls::TlsParams;
 use crate::transport;
 
@@ -166,6 +167,8 @@ pub struct ClusterParams {
     ///
     /// A late answer vetoes nothing, because a slow callback must not end a leader's term.
     pub quorum_callback_limit_ms: u64,
+    /// Lets either node of a pair go on when the other fails; default none.
+    pub arbiter: Option<Arbiter>,
     /// Can cancel an `open` that waits for the cluster; default none.
     pub canceller: Option<Canceller>,
     /// Hears what an `open` waits for; default none.
@@ -237,6 +240,7 @@ impl ClusterParams {
             notify_callback: None,
             quorum_callback: None,
             quorum_callback_limit_ms: 1_000,
+            arbiter: None,
             canceller: None,
             progress: None,
             listen: None,
@@ -500,6 +504,14 @@ impl ClusterParams {
         F: Fn(&ClusterEvent, &NodeInfo) + Send + Sync + 'static,
     {
         self.notify_callback = Some(NotifyCallback(Arc::new(callback)));
+        self
+    }
+
+    /// Lets either of two voters go on when the other fails: the address of a `quorate arbiter`, or
+    /// an [`Arbiter::tie_breaker`]. Give both nodes the same one. The node opens and commits while
+    /// the arbiter is down, and its status warns.
+    pub fn with_arbiter(mut self, arbiter: impl Into<Arbiter>) -> Self {
+        self.arbiter = Some(arbiter.into());
         self
     }
 

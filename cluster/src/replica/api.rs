@@ -18,6 +18,7 @@ use crate::epoch::Epoch;
 use crate::error::{ClusterError, OutcomeError};
 use crate::event::{ClusterEvent, NodeInfo};
 use crate::fresh::{FreshError, Freshness};
+use crate::health::ArbiterStatus;
 use crate::phase::Phase;
 use crate::procedure::{CallBatch, CallError, CallRequest, CallResult, RanBatch};
 
@@ -207,6 +208,8 @@ pub enum Input {
         /// True forbids.
         on: bool,
     },
+    /// The answer to an [`Output::AskArbiter`].
+    Arbiter(ArbiterAnswer),
     /// An operator asks for something other than the status.
     Admin {
         /// Identifies the request in its answer; never reused.
@@ -321,6 +324,9 @@ pub enum Output {
         /// Its log index, if it committed.
         committed: Option<Index>,
     },
+    /// Ask the arbiter, concurrently with other work, and answer once with [`Input::Arbiter`], also
+    /// after a failure. Only after [`set_arbiter`](super::Replica::set_arbiter).
+    AskArbiter(ArbiterRequest),
     /// An event for the application or an operator.
     Event(ClusterEvent),
     /// From now on the node belongs to this cluster in this epoch: stamp and check frames with
@@ -354,6 +360,30 @@ pub enum Output {
     Finished(Result<(), ClusterError>),
 }
 
+/// A read of the pair's register, or a compare-and-swap.
+#[derive(Clone, Debug)]
+pub struct ArbiterRequest {
+    /// Identifies the request in its answer.
+    pub token: u64,
+    /// The cluster whose register is meant.
+    pub cluster_id: u128,
+    /// The expected content and the new one. A swap must run at most once.
+    pub swap: Option<(Vec<u8>, Vec<u8>)>,
+}
+
+/// The outcome of an [`ArbiterRequest`].
+#[derive(Clone, Debug)]
+pub struct ArbiterAnswer {
+    /// The token of the request.
+    pub token: u64,
+    /// The register's content after the request, or why that is not known.
+    pub content: Result<Vec<u8>, String>,
+    /// The time of day, which only operators see.
+    pub unix_ms: u64,
+    /// 64 random bits, in case the register needs a new identity.
+    pub random: u64,
+}
+
 /// A node's current view of its cluster.
 #[derive(Clone, Debug)]
 pub struct Status {
@@ -373,6 +403,8 @@ pub struct Status {
     pub waiting_for: Vec<(NodeId, String)>,
     /// The node holds the state as of its current term, has its rank, and can commit.
     pub ready: bool,
+    /// The pair's arbiter, if this node or its configuration has one.
+    pub arbiter: Option<ArbiterStatus>,
 }
 
 /// A node's view of one member, which may be itself.

@@ -8,7 +8,7 @@ use quorate_engine::{CommitError, CommitOptions, Index, TransactionId};
 use super::api::{Input, Output, Submitted};
 use super::pending::RequestKind;
 use super::{Replica, Stage};
-use crate::admin::{AdminAnswer, AdminError, AdminRequest};
+use crate::admin::{AdminError, AdminRequest};
 use crate::fresh::{FreshError, Freshness};
 use crate::procedure::CallRequest;
 use crate::reason::QuorumReason;
@@ -60,11 +60,7 @@ impl Replica {
         let error = match &mut self.stage {
             Stage::Member(_) if request == AdminRequest::Recover => {
                 self.node.settled(id.0, None);
-                let answer = match self.recover(random) {
-                    Ok(recovery) => AdminAnswer::Recovered(recovery),
-                    Err(error) => AdminAnswer::Refused(error),
-                };
-                return self.node.admin_answer(token, answer);
+                return self.begin_recovery(token, random);
             }
             Stage::Member(member) => return member.operator(&mut self.node, token, id, request),
             Stage::Blank(_) | Stage::Joining(_) => AdminError::NotMember,

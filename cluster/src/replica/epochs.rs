@@ -105,9 +105,9 @@ impl Replica {
         self.node.output(Output::Reborn { identity });
     }
 
-    /// Begins a new epoch with this node alone: its state becomes the cluster's.
-    pub(super) fn recover(&mut self, random: u64) -> Result<Recovery, AdminError> {
-        let Stage::Member(member) = &mut self.stage else { return Err(AdminError::NotMember) };
+    /// Whether `recover` may run on this node now.
+    pub(super) fn check_recovery(&self) -> Result<(), AdminError> {
+        let Stage::Member(member) = &self.stage else { return Err(AdminError::NotMember) };
         if self.node.ending != Ending::No {
             return Err(AdminError::Stopped);
         }
@@ -134,6 +134,19 @@ impl Replica {
                         `recover` again in a moment";
             return Err(AdminError::Invalid { what: what.into() });
         }
+        Ok(())
+    }
+
+    /// The epoch that `recover` would begin now.
+    pub(super) fn next_epoch(&self, random: u64) -> Epoch {
+        let bits = random << 32 | u64::from(self.node.applier.applied().0 as u32);
+        Epoch { counter: self.node.epoch.counter + 1, bits }
+    }
+
+    /// Begins `epoch` with this node alone: its state becomes the cluster's. The caller has
+    /// [checked](Self::check_recovery) that.
+    pub(super) fn recover(&mut self, epoch: Epoch) -> Result<Recovery, AdminError> {
+        let Stage::Member(member) = &mut self.stage else { return Err(AdminError::NotMember) };
         let known = self.node.applier.applied();
         member.apply_for_recovery(&mut self.node);
         if let Some(Err(error)) = member.take_end() {
@@ -142,8 +155,6 @@ impl Replica {
             return Err(AdminError::Unsupported { what });
         }
         let survivor_index = self.node.applier.applied();
-        let bits = random << 32 | u64::from(known.0 as u32);
-        let epoch = Epoch { counter: self.node.epoch.counter + 1, bits };
         let (genesis, last, last_term) = member.position();
         let answers = member.take_answers();
         self.give_up_pending(true);
@@ -182,7 +193,7 @@ impl Replica {
             genesis,
             last,
             last_term,
-            config: Config { current: vec![ConfigMember { identity, rank }], next: None },
+            config: Config::of(vec![ConfigMember { identity, rank }]),
             stopped: Vec::new(),
             roster: self.node.roster.clone(),
             holders: Holders::default(), // a new epoch waits out all leases instead

@@ -187,6 +187,19 @@ pub enum PeerMessage {
     },
     /// About read leases. Sent only to peers that understand it.
     Lease(LeaseMessage),
+    /// The sender's view of its arbiter. Sent only to peers that understand it.
+    Pair(PairReport),
+}
+
+/// What one node of a pair tells the other.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PairReport {
+    /// The sender has an arbiter.
+    pub is_set: bool,
+    /// The identity of the register that it has read there.
+    pub register: Option<u64>,
+    /// Its disk stores nothing, so the pair commits only if the receiver goes on alone.
+    pub is_stuck: bool,
 }
 
 /// A message about read leases.

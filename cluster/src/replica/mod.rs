@@ -37,6 +37,7 @@ mod offline;
 mod operator_request;
 mod pending;
 mod preparation;
+mod register;
 pub(crate) mod reserve;
 mod roster;
 mod sample;
@@ -76,7 +77,8 @@ pub use crate::phase::Phase;
 #[cfg(feature = "planted-bugs")]
 pub use crate::planted::ReplicaBug;
 pub use api::{
-    Headway, Input, MemberStatus, Output, ReplicaSettings, Status, Submitted, origin_of,
+    ArbiterAnswer, ArbiterRequest, Headway, Input, MemberStatus, Output, ReplicaSettings, Status,
+    Submitted, origin_of,
 };
 pub use clocks::{CLOCK_FRESH_MS, ClusterTime};
 pub(crate) use founder::HeldBackup;
@@ -87,9 +89,10 @@ pub use member::DIGEST_INTERVAL;
 pub(crate) use member::{ChangeRequest, Progress};
 pub use message::{
     Channel, Claim, DeclineReason, Fitness, Genesis, ImageHead, ImageId, ImagePiece, LeaseMessage,
-    PeerMessage, RefusalReason, Request, Standing,
+    PairReport, PeerMessage, RefusalReason, Request, Standing,
 };
 pub use preparation::{Preparation, Prepared};
+pub use register::{NoRecord, Record};
 pub use roster::{Roster, RosterChange, RosterError, RosterNode};
 pub use stored::{Checkpoint, Persist, Stored, StoredLog};
 pub use witness::{Memory, Provenance, Seen, Testimony, Trust};
@@ -116,7 +119,7 @@ enum Stage {
     Ended,
 }
 
-/// The operating system's message about a disk, made printable and shortened.
+/// A message about a disk or an arbiter, made printable and shortened.
 fn as_text(trouble: &str) -> String {
     const CHARS_MAX: usize = 200;
     printable(trouble).chars().take(CHARS_MAX).collect()
@@ -333,6 +336,7 @@ impl Replica {
         if !is_commit {
             self.node.tell_fitness();
             self.attend_witnesses();
+            self.attend_recovery();
         }
         if let Stage::Blank(blank) = &mut self.stage {
             let next = blank.try_propose(&mut self.node, self.cluster_id_seed);
@@ -461,6 +465,7 @@ impl Replica {
             Input::Stop => self.begin_end(true),
             Input::Detach => self.begin_end(false),
             Input::Veto { on } => self.veto(on),
+            Input::Arbiter(answer) => self.arbiter_answered(answer),
             Input::Admin { token, request, id, low_water, random } => {
                 self.admin(token, (id.sequence, low_water), request, random);
             }
@@ -502,6 +507,7 @@ impl Replica {
             is_diskless: false,
             disk_trouble: None,
             ranks: Default::default(),
+            pair: member::pair::Exchanged::new(self.node.now),
             told_fitness: None,
             clock: Default::default(),
             in_step_since: self.node.now,
@@ -600,7 +606,7 @@ impl Replica {
 
     fn start(&mut self, genesis: Genesis) {
         debug_assert!(matches!(self.stage, Stage::Blank(_)), "started in phase {:?}", self.phase());
-        let config = quorate_consensus::Config { current: genesis.members.clone(), next: None };
+        let config = quorate_consensus::Config::of(genesis.members.clone());
         if config.validate().is_err() {
             return; // no correct node proposes such a genesis
         }
@@ -703,6 +709,7 @@ impl Replica {
             member.end_operator_requests(&mut self.node, &AdminError::Stopped);
         }
         self.stage = Stage::Ended;
+        self.attend_recovery();
         if let Err(error @ ClusterError::Contradicted { .. }) = &result {
             self.contradiction = Some(error.clone());
         }

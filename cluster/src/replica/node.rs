@@ -15,6 +15,7 @@ use super::message::{Fitness, PeerMessage, Standing};
 use super::operator_request::{OperatorRequest, error_of_commit};
 use super::pending::{Pending, RequestKind};
 use super::preparation::Preparations;
+use super::register::Register;
 use super::roster::Roster;
 use super::sample::sample;
 #[cfg(doc)]
@@ -55,6 +56,7 @@ pub(super) struct Link {
     /// Why the peer's disk currently refuses writes.
     pub(super) disk_trouble: Option<String>,
     pub(super) ranks: super::member::ranks::Exchanged,
+    pub(super) pair: super::member::pair::Exchanged,
     pub(super) clock: super::clocks::Exchange,
     /// The fitness that this node reported to the peer last, and when.
     pub(super) told_fitness: Option<(Fitness, Ticks)>,
@@ -106,6 +108,9 @@ pub(super) struct Node {
     /// It begins no cluster for now; see [`Replica::delay_forming`](super::Replica::delay_forming).
     pub(super) delays_forming: bool,
     pub(super) witness: Witness,
+    pub(super) register: Register,
+    /// See [`Replica::await_verdict`](super::Replica::await_verdict).
+    pub(super) awaits_verdict: bool,
     pub(super) pending: Pending,
     /// The newest time given to procedures in the applied log, ms.
     pub(super) logged_time_ms: u64,
@@ -174,6 +179,8 @@ impl Node {
             founds_alone: false,
             delays_forming: false,
             witness,
+            register: Register::default(),
+            awaits_verdict: false,
             pending: Pending::default(),
             logged_time_ms: 0,
             procedures: Arc::default(),

@@ -9,7 +9,7 @@ use super::member::Member;
 use super::message::{Claim, Standing};
 use super::roster::Roster;
 use super::{Replica, Stage};
-use crate::reason::{Nodes, QuorumReason};
+use crate::reason::{Nodes, PAIR_WAITS, QuorumReason};
 use crate::status::SET_ASIDE;
 
 impl Replica {
@@ -37,6 +37,7 @@ impl Replica {
             members: self.member_statuses(member),
             ready,
             waiting_for,
+            arbiter: member.and_then(|member| member.arbiter_status(&self.node)),
         }
     }
 
@@ -290,6 +291,9 @@ impl Replica {
         reasons.extend(risk.map(|risk| (own, format!("a decision: {risk}"))));
         if let reason @ QuorumReason::Disputed { .. } = member.quorum_reason(&self.node) {
             reasons.push((own, format!("an end of the dispute: {reason}")));
+        }
+        if let reason @ QuorumReason::Arbiter { .. } = member.quorum_reason(&self.node) {
+            reasons.push((own, format!("{PAIR_WAITS} {reason}")));
         }
         if self.node.vetoed {
             reasons.push((own, "its quorum callback, which forbids commits".to_string()));

@@ -116,7 +116,9 @@ impl Runtime {
         if checked.params().node_id != self.own.0 {
             return Err(ReloadError::NeedsRestart { what: "the node's id" });
         }
-        self.transport().reload(checked.tls().cloned(), checked.secrets().clone())
+        self.transport().reload(checked.tls().cloned(), checked.secrets().clone())?;
+        self.give_arbiter_credentials(checked);
+        Ok(())
     }
 
     /// The sender of a request; `None` if its connection has ended.

@@ -16,7 +16,7 @@ use tracing::{info, warn};
 
 use super::Runtime;
 use crate::expiry::Expiry;
-use crate::health::{Latency, NodeHealth, StorageState};
+use crate::health::{ArbiterStatus, Latency, NodeHealth, StorageState};
 use crate::params::ClusterParams;
 use crate::progress::Progress;
 use crate::replica::Status;
@@ -217,7 +217,8 @@ impl Runtime {
         };
         let round_trip = Duration::from_micros(self.now_us().saturating_sub(asked_us));
         let now = self.now();
-        if !health.ready && now < self.checkups.linked_at + NEW_LINK_MS {
+        let is_registering = health.arbiter.as_ref().is_some_and(|it| !it.is_ready);
+        if (!health.ready || is_registering) && now < self.checkups.linked_at + NEW_LINK_MS {
             self.checkups.due_at = self.checkups.due_at.min(now + QUICK_MS);
         }
         // A backup of any node is one of the cluster, so a restart does not forget it. A time in
@@ -261,6 +262,10 @@ impl Runtime {
             phase: status.phase,
             role: status.role,
             ready: status.ready,
+            arbiter: status.arbiter.clone().map(|arbiter| ArbiterStatus {
+                address: self.asker.address().map(str::to_owned),
+                ..arbiter
+            }),
             commits_per_second: Some(self.checkups.counted.2),
             latency: self.checkups.latency.clone(),
             leader_changes: self.status_log.leader_changes,

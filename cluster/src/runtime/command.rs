@@ -13,6 +13,7 @@ use crate::procedure::{CallRequest, ClientId, RanBatch, Reply, ServiceRequest};
 use crate::replica::{ChangeRequest, Prepared, Progress, Submitted, Worked};
 use crate::slot::{CommitSlot, FreshSlot, OutcomeSlot, Slot};
 use crate::status::ClusterStatus;
+use crate::tie_breaker::Arbiter;
 use crate::wire::guest::Standing;
 
 /// A command, with the slot for the answer if a thread waits for one.
@@ -57,6 +58,10 @@ pub(super) enum Command {
     AdminDone(u64, AdminAnswer),
     /// The program has read its certificates and secrets again.
     Reload(Box<Checked>, Arc<Slot<Result<(), ReloadError>>>),
+    /// The program gives the node another arbiter, or none.
+    SetArbiter(Option<Arbiter>, Arc<Slot<Result<(), ReloadError>>>),
+    /// The arbiter's register after the request with this token, or why that is not known.
+    Arbiter(u64, Result<Vec<u8>, String>),
     /// Everything that the replica gave to be stored is on disk, up to this sequence.
     Persisted { sequence: u64 },
     /// The newest memory of the replica is on disk, and does not put the node in question.

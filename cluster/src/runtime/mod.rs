@@ -18,6 +18,7 @@
 //! carries out its outputs, and [`waiting`] answers the clients.
 
 mod admin;
+mod arbiter;
 mod audit;
 mod callbacks;
 mod calls;
@@ -68,6 +69,7 @@ use crate::replica::{Input, Output, Replica};
 use crate::sweeper::IS_LISTENER;
 use crate::transport::Transport;
 use admin::AdminRequests;
+use arbiter::Asker;
 use callbacks::Question;
 use calls::Runner;
 use checkups::Checkups;
@@ -147,6 +149,7 @@ pub(crate) struct Runtime {
     /// The nodes that could not read early autoids when they were last connected.
     older_nodes: BTreeSet<NodeId>,
     question: Question,
+    asker: Asker,
     /// When the ticks were 0, by the clock of leases.
     start_ns: u64,
     random: u64,
@@ -254,6 +257,7 @@ impl Runtime {
         self.tick(now);
         self.note_current_readers(now);
         self.decide_on_window();
+        self.replica.await_verdict(self.question.late_at.is_some());
         self.replica.step(now, Input::Flush, &mut self.outputs);
         let answers = self.carry_out();
         self.status_log.log_changes(self.own, &self.replica);

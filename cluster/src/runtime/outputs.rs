@@ -57,6 +57,7 @@ impl Runtime {
                 Output::Settled { id, committed } => {
                     self.shared.doubt_settled(id.sequence, committed);
                 }
+                Output::AskArbiter(request) => self.ask_arbiter(request),
                 Output::Event(event) => self.event(event),
                 Output::Stamp { cluster_id, epoch } => {
                     let cluster = format_args!("{cluster_id:032x}");

@@ -10,6 +10,7 @@ use quorate_schema::Dictionary;
 
 use super::Runtime;
 use super::admin::AdminRequests;
+use super::arbiter::Asker;
 use super::callbacks::{Question, start_delivery};
 use super::calls::Runner;
 use super::checkups::Checkups;
@@ -44,7 +45,8 @@ const CANCELLED_MS: Ticks = 20;
 
 /// How long a node that is ready waits at most for links to all nodes with a rank. Nodes with
 /// higher ids dial this one, and may be about to. If the next node ended before they have, as in a
-/// rolling restart, commits would be refused for a moment although a quorum lives.
+/// rolling restart, commits would be refused for a moment although a quorum lives. A pair waits as
+/// long for its arbiter.
 const LINKED_MS: Ticks = 1_000;
 
 /// How long a node without state goes on dialling after a member said that it is not in the list.
@@ -145,6 +147,7 @@ impl Runtime {
         let folder_of = stored.as_ref().and_then(|stored| folder_of(stored, identity));
         let mut replica = begin(settings, applier.clone(), dictionary, birth, (past, stored));
         replica.take_jobs(STEP_US);
+        replica.set_arbiter(params.arbiter.is_some());
         transport.say_segment(applier.segment_size_bytes());
         Ok(Self {
             delivery: start_delivery(checked, &shared)?,
@@ -179,6 +182,7 @@ impl Runtime {
             connected: BTreeSet::new(),
             older_nodes: BTreeSet::new(),
             question: Question::new(params.quorum_callback_limit_ms),
+            asker: Asker::new(checked),
             start_ns: lease_clock_ns(),
             random: birth.random | 1,
             admin_requests: AdminRequests::new(params.stop_limit_ms),
@@ -251,7 +255,8 @@ impl Runtime {
                 let now = self.now();
                 let pause = self.transport().longest_pause().min(LINKED_MS);
                 let by = *linked_by.get_or_insert((now + pause).min(deadline.at()));
-                if now >= by || status.members.iter().all(|one| one.connected || one.rank == 0) {
+                let is_linked = status.members.iter().all(|one| one.connected || one.rank == 0);
+                if now >= by || is_linked && !self.replica.is_registering() {
                     return Ok(true);
                 }
                 continue;

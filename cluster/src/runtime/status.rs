@@ -14,7 +14,8 @@ impl Runtime {
     pub(crate) fn status(&self) -> ClusterStatus {
         let (status, now) = (self.replica.status(), self.now());
         let health = self.health(&status);
-        let Status { phase, role, term, leader, quorum, members, mut waiting_for, ready } = status;
+        let Status { phase, role, term, leader, quorum, members, mut waiting_for, ready, .. } =
+            status;
         waiting_for.extend(self.replica.peers_set_aside());
         let log_entries = self.replica.core().map_or((0, 0), |core| {
             let (last, _) = core.last();

@@ -218,7 +218,7 @@ mod tests {
         assert_eq!(Label::decode(&[]), None);
         let member = Member { identity: voter, rank: 1 };
         let window = Body::Window { first_index: 3, count: 2, payload: Payload::from(&b"ab"[..]) };
-        let config = Body::Config(Config { current: vec![member], next: None });
+        let config = Body::Config(Config::of(vec![member]));
         for body in [Body::Noop, window, config] {
             let (head, rest) = encode_entry(5, &body);
             let bytes = [&head[..], rest].concat();

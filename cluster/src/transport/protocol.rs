@@ -66,6 +66,7 @@ fn name(message: &PeerMessage) -> &'static str {
         PeerMessage::Holds { .. } => "Holds",
         PeerMessage::Diskless => "Diskless",
         PeerMessage::Lease(_) => "Lease",
+        PeerMessage::Pair(_) => "Pair",
         PeerMessage::Working => "Working",
         PeerMessage::DiskTrouble(_) => "DiskTrouble",
     }

@@ -18,7 +18,7 @@ use crate::leader_locks::Letter;
 use crate::replica::{Channel, LeaseMessage, PeerMessage};
 use crate::wire::{
     Card, Checkup, FrameWriter, Kind, LONG_PAYLOAD_BYTES, PAYLOAD_BYTES_MAX, READS_CLAIMS,
-    READS_COMPRESSED, READS_DISKS, READS_HEALTH, READS_LEASES, READS_NEW_WORDS,
+    READS_COMPRESSED, READS_DISKS, READS_HEALTH, READS_LEASES, READS_NEW_WORDS, READS_PAIRS,
     READS_QUALIFIED_VOTES, READS_WORKING, Stamp, encode_for,
 };
 
@@ -56,6 +56,9 @@ impl Transport {
             return;
         }
         if *message == PeerMessage::Diskless && connection.reads & READS_QUALIFIED_VOTES == 0 {
+            return;
+        }
+        if matches!(message, PeerMessage::Pair(_)) && connection.reads & READS_PAIRS == 0 {
             return;
         }
         let is_question_too = matches!(message, PeerMessage::Lease(LeaseMessage::Ask { .. }));

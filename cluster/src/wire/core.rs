@@ -1,9 +1,11 @@
 //! The bytes of consensus messages; see [`message`](super::message) for the rules.
 
-use quorate_consensus::{Body, Config, Entry, EntryIndex, Member, Message, MessageBody};
+use quorate_consensus::{
+    Arbitration, Body, Config, Entry, EntryIndex, Member, Message, MessageBody,
+};
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
-use crate::codec::{Sink, Wire, decode_list, decode_option, wire_enum, wire_struct};
+use crate::codec::{Sink, Wire, decode_list, wire_enum, wire_struct};
 use crate::limits::{NODES_MAX, WINDOW_BYTES_MAX};
 
 /// The most identities in a list of members: every node in several incarnations.
@@ -13,7 +15,7 @@ const MEMBERS_MAX: usize = 8 * NODES_MAX;
 const ENTRY_BYTES_RECKONED: usize = 32;
 
 /// The most entries in one append. No leader sends more, and the limit bounds the memory that tiny
-/// entries make the receiver allocate: 2^19 entries of 64 bytes are 32 MiB.
+/// entries make the receiver allocate: 2^19 entries of 72 bytes are 36 MiB.
 const ENTRIES_MAX: usize = WINDOW_BYTES_MAX as usize / ENTRY_BYTES_RECKONED;
 
 /// The entries of an append travel without their log indexes, which follow from `previous`.
@@ -76,7 +78,31 @@ wire_enum!(Body, "no such entry", {
     2 => Config(config),
 });
 
-wire_struct!(Config { current: decode_members, next: decode_next_members });
+/// Flags in the byte after a configuration's members. Earlier releases know only the first.
+const IS_JOINT: u8 = 1;
+const HAS_ARBITER: u8 = 2;
+
+impl Wire for Config {
+    fn encode(&self, to: &mut impl Sink) {
+        self.current.encode(to);
+        let flag = |is_set, flag| if is_set { flag } else { 0 };
+        (flag(self.is_joint(), IS_JOINT) | flag(self.arbiter.is_some(), HAS_ARBITER)).encode(to);
+        self.next.iter().for_each(|next| next.encode(to));
+        self.arbiter.iter().for_each(|arbiter| arbiter.encode(to));
+    }
+
+    fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let (current, flags) = (decode_members(reader)?, reader.u8()?);
+        if flags > IS_JOINT | HAS_ARBITER {
+            return Err(reader.malformed("no such kind of configuration"));
+        }
+        let next = (flags & IS_JOINT != 0).then(|| decode_members(reader)).transpose()?;
+        let arbiter = (flags & HAS_ARBITER != 0).then(|| Wire::decode(reader)).transpose()?;
+        Ok(Self { current, next, arbiter: arbiter.map(Box::new) })
+    }
+}
+
+wire_struct!(Arbitration { register, generation, winner });
 wire_struct!(Member { identity, rank });
 
 /// Appends a configuration.
@@ -102,10 +128,6 @@ pub(super) fn decode_members(reader: &mut Reader<'_>) -> Result<Vec<Member>, Mal
     Ok(members)
 }
 
-fn decode_next_members(reader: &mut Reader<'_>) -> Result<Option<Vec<Member>>, Malformed> {
-    decode_option(reader, decode_members)
-}
-
 fn decode_entries(reader: &mut Reader<'_>) -> Result<Vec<Entry>, Malformed> {
     decode_list(reader, ENTRIES_MAX, "more entries than one append can have", Entry::decode)
 }
@@ -129,6 +151,6 @@ mod tests {
         };
         assert_eq!(decoded(1 << 19).unwrap(), 1 << 19);
         decoded((1 << 19) + 1).unwrap_err();
-        assert!(size_of::<Entry>() <= 64);
+        assert!(size_of::<Entry>() <= 72);
     }
 }

@@ -112,6 +112,9 @@ pub(crate) const READS_GUEST_RENEWALS: u64 = 1 << 41;
 /// Capability: the program knows read leases. None is granted while a listed node lacks it.
 pub(crate) const READS_LEASES: u64 = 1 << 48;
 
+/// Capability: the program reads configurations with an arbiter, and the reports of a pair.
+pub(crate) const READS_PAIRS: u64 = 1 << 49;
+
 /// In place of a protocol version: the sender needs [`READS_NEW_WORDS`], and speaks version 1.
 /// Older nodes know no refusal for that, but an unknown version makes them ask for an update.
 pub(crate) const VERSION_NEW_WORDS: u16 = 200;
@@ -128,6 +131,7 @@ pub const READS: u64 = READS_COMPRESSED
     | READS_HEALTH
     | READS_LEASES
     | READS_LOCKS
+    | READS_PAIRS
     | READS_PATCHES
     | READS_QUORUM_CHECKS
     | READS_ROLES

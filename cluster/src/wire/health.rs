@@ -11,7 +11,9 @@ use quorate_schema::bytes::{Malformed, Reader, Writer};
 use super::admin::text;
 use crate::codec::{Sink, Wire, decode_list, decode_option, wire_enum, wire_struct};
 use crate::expiry::Expiry;
-use crate::health::{GuestInfo, Hindrance, Latency, NodeHealth, StorageState, Warning};
+use crate::health::{
+    ArbiterStatus, GuestInfo, Hindrance, Latency, NodeHealth, StorageState, Warning,
+};
 use crate::limits::NODE_IDS_MAX;
 use crate::problem_kind::ProblemKind;
 
@@ -48,6 +50,9 @@ const WARNING_KINDS: [ProblemKind; 6] = [
     ProblemKind::Procedures,
     ProblemKind::Backup,
 ];
+
+/// The byte before the arbiter, which follows the warnings. Earlier releases stop reading here.
+const ARBITER: u8 = 5;
 
 /// The most warnings in a report. They take their room from the guests.
 const WARNINGS_MAX: usize = 8;
@@ -138,6 +143,7 @@ impl Wire for NodeHealth {
             sync_latency: Latency::default(),
             encrypted: None,
             key_fingerprint: None,
+            arbiter: None,
             warnings: Vec::new(),
             disk_free_bytes: None,
             certificates: Vec::new(),
@@ -166,7 +172,7 @@ fn encode_operation(health: &NodeHealth, writer: &mut Writer) {
     if opened_unix_ms.is_none() && certificates.is_empty() && guest_list.is_empty() {
         return;
     }
-    let warnings = encode_warnings(health);
+    let warnings = [encode_warnings(health), encode_arbiter(health)].concat();
     writer.u8(OPERATION);
     opened_unix_ms.encode(writer);
     health.last_backup_unix_ms.encode(writer);
@@ -212,6 +218,33 @@ fn encode_warnings(health: &NodeHealth) -> Vec<u8> {
     writer.finish()
 }
 
+fn encode_arbiter(health: &NodeHealth) -> Vec<u8> {
+    let mut writer = Writer::new();
+    if let Some(arbiter) = &health.arbiter {
+        writer.u8(ARBITER);
+        arbiter.encode(&mut writer);
+    }
+    writer.finish()
+}
+
+wire_struct!(ArbiterStatus {
+    address: (encode_optional_text, decode_optional_text),
+    is_ready,
+    alone,
+    alone_since_unix_ms,
+    trouble: (encode_optional_text, decode_optional_text),
+});
+
+#[expect(clippy::ref_option, reason = "the table passes each field by reference")]
+fn encode_optional_text(text: &Option<String>, writer: &mut Writer) {
+    text.is_some().encode(writer);
+    text.iter().for_each(|text| encode_text(text, writer));
+}
+
+fn decode_optional_text(reader: &mut Reader<'_>) -> Result<Option<String>, Malformed> {
+    decode_option(reader, text)
+}
+
 fn decode_operation(health: &mut NodeHealth, reader: &mut Reader<'_>) -> Result<(), Malformed> {
     health.opened_unix_ms = Wire::decode(reader)?;
     health.last_backup_unix_ms = Wire::decode(reader)?;
@@ -243,6 +276,10 @@ fn decode_operation(health: &mut NodeHealth, reader: &mut Reader<'_>) -> Result<
             let (kind, text) = (WARNING_KINDS.get(usize::from(reader.u8()?)), text(reader)?);
             health.warnings.extend(kind.map(|kind| Warning::new(*kind, text)));
         }
+        tag = reader.u8().ok();
+    }
+    if tag == Some(ARBITER) {
+        health.arbiter = Some(Wire::decode(reader)?);
     }
     Ok(())
 }

@@ -21,8 +21,8 @@ use crate::codec::{Sink, Wire, wire_cases, wire_enum, wire_struct};
 use crate::procedure::CallRequest;
 use crate::replica::{
     Claim, DeclineReason, Fitness, Genesis, Holders, ImageHead, ImageId, ImagePiece, LeaseMessage,
-    Lineage, PeerMessage, RefusalReason, Request, Roster, RosterChange, RosterError, Standing,
-    Testimony,
+    Lineage, PairReport, PeerMessage, RefusalReason, Request, Roster, RosterChange, RosterError,
+    Standing, Testimony,
 };
 use crate::shortfall::Shortfall;
 
@@ -129,7 +129,10 @@ wire_enum!(PeerMessage, "no such message", {
     55 => Diskless,
     70 => Working,
     80 => Lease(said),
+    90 => Pair(report),
 });
+
+wire_struct!(PairReport { is_set, register, is_stuck });
 
 wire_enum!(LeaseMessage, "no such message about leases", {
     1 => Ask { token, run },

@@ -37,7 +37,7 @@ pub use handshake::{
     READS_QUALIFIED_VOTES, READS_ROLES, READS_SECRETS, READS_WORKING, WANTS_BACKUP, Welcome,
     decode_reject, encode_reject,
 };
-pub(crate) use handshake::{READS_GUEST_RENEWALS, READS_LEASES, READS_TURNS};
+pub(crate) use handshake::{READS_GUEST_RENEWALS, READS_LEASES, READS_PAIRS, READS_TURNS};
 pub use message::{decode, encode, encode_for};
 pub use secret::{Offer, PROOFS_MAX, Proof, decode_proofs, encode_proofs};
 

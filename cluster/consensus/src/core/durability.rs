@@ -64,7 +64,8 @@ impl Core {
         self.persisted < self.sequence && self.store_time.max(self.waited()) >= late_after
     }
 
-    pub(super) fn is_disk_overdue(&self) -> bool {
+    /// Whether the disk has left a write unanswered for so long that others should go on.
+    pub fn is_disk_overdue(&self) -> bool {
         !self.pending.is_empty() && self.waited() >= self.storing_patience()
     }
 

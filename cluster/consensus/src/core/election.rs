@@ -24,7 +24,7 @@ use quorate_planted::plant;
 use super::{Campaign, Core, Following, State, mix};
 use crate::output::{Output, Refusal, StepDown};
 use crate::plausible::NUMBER_MAX;
-use crate::types::{EntryIndex, HardState, Identity, MessageBody, Term, Ticks};
+use crate::types::{Body, EntryIndex, HardState, Identity, MessageBody, Term, Ticks};
 
 /// A member's answer to a pre-vote or a vote.
 #[derive(Clone, Copy)]
@@ -258,8 +258,10 @@ impl Core {
         let State::Candidate(campaign) = &self.state else { return };
         // Even if the other votes suffice: a leader that forgot its term in a crash could win it
         // again, and write different entries under the same index and term.
-        if self.is_term_durable() && self.is_won(campaign) {
-            self.become_leader(out);
+        if self.is_term_durable() && (campaign.is_alone || self.is_won(campaign)) {
+            let first =
+                if campaign.is_alone { Body::Config(self.alone_config()) } else { Body::Noop };
+            self.become_leader(first, out);
         }
     }
 
@@ -435,9 +437,18 @@ impl Core {
         self.ask(out);
     }
 
+    /// Enters a new term, and leads it once that is stored.
+    pub(super) fn campaign_alone(&mut self) {
+        let term = Term(self.term().0 + 1);
+        self.enter_term(HardState { term, vote: Some(self.identity) });
+        self.election_at = self.give_up_at();
+        let campaign = Campaign { is_alone: true, ask_at: Ticks::MAX, ..self.new_campaign(false) };
+        self.state = State::Candidate(campaign);
+    }
+
     fn new_campaign(&self, transfer: bool) -> Campaign {
         let [granted, refused, qualified] = Default::default();
-        Campaign { granted, refused, qualified, ask_at: self.now, transfer }
+        Campaign { granted, refused, qualified, ask_at: self.now, transfer, is_alone: false }
     }
 
     fn enter_term(&mut self, hard: HardState) {

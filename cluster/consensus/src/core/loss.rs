@@ -88,7 +88,7 @@ impl Core {
             return newest.clone();
         }
         let (_, previous) = self.log.config_as_of(EntryIndex(index.0 - 1));
-        Config { current: previous.current.clone(), next: Some(newest.current.clone()) }
+        Config { next: Some(newest.current.clone()), ..Config::of(previous.current.clone()) }
     }
 
     /// The members that may have lost entries, if they keep this node from being elected.

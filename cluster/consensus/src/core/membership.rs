@@ -47,7 +47,8 @@ impl Core {
             return;
         }
         if let Some(next) = &config.next {
-            let body = Body::Config(Config { current: next.clone(), next: None });
+            let arbiter = config.arbiter.clone();
+            let body = Body::Config(Config { current: next.clone(), next: None, arbiter });
             let (last, _) = self.log.last();
             if last.0 < NUMBER_MAX {
                 self.append(Entry { index: last.next(), term: self.term(), body }, out);
@@ -177,6 +178,26 @@ impl Core {
     /// The next configuration on the way to these members: the final one if a single step is safe,
     /// else a joint one.
     fn next_config(&self, members: Vec<Member>) -> Result<Config, Refusal> {
+        self.check_may_change()?;
+        let config = Config::new(members).map_err(Refusal::InvalidConfig)?;
+        let old = &self.config().current;
+        if *old == config.current {
+            return Err(Refusal::InvalidConfig(ConfigError::Unchanged));
+        }
+        let in_reach = |who| who == self.identity || self.connected.contains(&who);
+        if !config.is_quorum(in_reach) {
+            return Err(Refusal::InvalidConfig(ConfigError::OutOfReach));
+        }
+        let (arbiter, needs_both) = self.next_arbitration(&config);
+        let in_one_step = !needs_both && rank_difference(old, &config.current) <= 1;
+        plant!(self.settings, ChangeInOneStep, in_one_step = true);
+        if in_one_step {
+            return Ok(Config { arbiter, ..config });
+        }
+        Ok(Config { current: old.clone(), next: Some(config.current), arbiter })
+    }
+
+    pub(super) fn check_may_change(&self) -> Result<(), Refusal> {
         if !matches!(self.state, State::Leader(_)) {
             return Err(if self.vetoed {
                 Refusal::Vetoed
@@ -191,21 +212,7 @@ impl Core {
         if self.pending_config() {
             return Err(Refusal::ConfigPending);
         }
-        let config = Config::new(members).map_err(Refusal::InvalidConfig)?;
-        let old = &self.config().current;
-        if *old == config.current {
-            return Err(Refusal::InvalidConfig(ConfigError::Unchanged));
-        }
-        let in_reach = |who| who == self.identity || self.connected.contains(&who);
-        if !config.is_quorum(in_reach) {
-            return Err(Refusal::InvalidConfig(ConfigError::OutOfReach));
-        }
-        let in_one_step = rank_difference(old, &config.current) <= 1;
-        plant!(self.settings, ChangeInOneStep, in_one_step = true);
-        if in_one_step {
-            return Ok(config);
-        }
-        Ok(Config { current: old.clone(), next: Some(config.current) })
+        Ok(())
     }
 
     /// The best successor: the connected, ranked follower with the longest matching log, then one

@@ -2,10 +2,11 @@
 //!
 //! The rules are split by the state they own: `election` (terms, votes, deadlines), `replication`
 //! (the leader's side of the log), `following` (the follower's side), `membership` (proposals and
-//! configurations), `durability` (staged changes and `Persist`), `loss` (disks that lost entries)
-//! and `patience` (waits that follow the machine). This file owns the dispatch of inputs and the
-//! accessors.
+//! configurations), `durability` (staged changes and `Persist`), `loss` (disks that lost entries),
+//! `arbiter` (pairs) and `patience` (waits that follow the machine). This file owns the dispatch of
+//! inputs and the accessors.
 
+mod arbiter;
 mod canonical;
 mod durability;
 mod election;
@@ -100,6 +101,8 @@ struct Campaign {
     /// When to repeat the request to members that have not answered.
     ask_at: Ticks,
     transfer: bool,
+    /// The arbiter lets this node go on alone, so it asks nobody.
+    is_alone: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -226,6 +229,8 @@ impl Core {
                 self.propose(Body::Window { first_index, count, payload }, out);
             }
             Input::ProposeConfig { members } => self.propose_config(members, out),
+            Input::ProposeArbiter { register } => self.propose_arbiter(register, out),
+            Input::Won { record } => self.won(&record, out),
             Input::Persisted { sequence } => self.persisted(sequence, out),
             Input::PeerUp { peer } => self.peer_up(peer, out),
             Input::PeerDown { peer } => self.peer_down(peer, out),

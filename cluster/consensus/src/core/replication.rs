@@ -20,9 +20,8 @@ use crate::progress::{Pace, Progress};
 use crate::types::{Body, Config, Entry, EntryIndex, Identity, MessageBody, Term};
 
 impl Core {
-    /// Starts leading the current term. The first entry is a no-op; committing it commits all
-    /// earlier entries.
-    pub(super) fn become_leader(&mut self, out: &mut Vec<Output>) {
+    /// Starts leading the current term. Committing the `first` entry commits all earlier ones.
+    pub(super) fn become_leader(&mut self, first: Body, out: &mut Vec<Output>) {
         assert!(self.hard.vote == Some(self.identity), "leads without its own vote");
         assert!(self.persisted >= self.hard_sequence, "leads with a vote it could forget");
         let opening = self.log.last().0.next();
@@ -38,7 +37,7 @@ impl Core {
         });
         self.leaderless_terms = 0;
         self.follow_config();
-        self.append(Entry { index: opening, term: self.term(), body: Body::Noop }, out);
+        self.append(Entry { index: opening, term: self.term(), body: first }, out);
         self.send_appended(out);
     }
 
@@ -472,7 +471,7 @@ pub(super) fn entry_bytes(entry: &Entry) -> usize {
     let content = match &entry.body {
         Body::Noop => 0,
         Body::Window { payload, .. } => payload.len(),
-        Body::Config(Config { current, next }) => {
+        Body::Config(Config { current, next, .. }) => {
             (current.len() + next.as_ref().map_or(0, Vec::len)) * MEMBER_BYTES
         }
     };

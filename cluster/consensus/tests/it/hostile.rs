@@ -25,8 +25,9 @@ fn member() -> impl Strategy<Value = Member> {
 fn config() -> impl Strategy<Value = Config> {
     let list = || prop::collection::vec(member(), 0..4);
     prop_oneof![
-        Just(Config { current: members(&[1, 1, 1]), next: None }),
-        (list(), prop::option::of(list())).prop_map(|(current, next)| Config { current, next }),
+        Just(Config::of(members(&[1, 1, 1]))),
+        (list(), prop::option::of(list()))
+            .prop_map(|(current, next)| Config { next, ..Config::of(current) }),
     ]
 }
 

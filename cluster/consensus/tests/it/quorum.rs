@@ -6,7 +6,7 @@ use quorate_consensus::{Config, ConfigError, Identity, Input, Member, Output, Se
 use crate::world::{id, members};
 
 fn config(current: &[u32], next: Option<&[u32]>) -> Config {
-    Config { current: members(current), next: next.map(members) }
+    Config { next: next.map(members), ..Config::of(members(current)) }
 }
 
 fn holds(mask: u32) -> impl Fn(Identity) -> bool {
@@ -156,7 +156,7 @@ fn members_that_make_no_configuration_are_refused() {
     let both = [member(0, 2, 1), member(0, 1, 1)];
     assert_eq!(new(&both), Err(ConfigError::NodeRankedTwice(lives)));
     assert!(new(&[member(0, 2, 0), member(0, 1, 1)]).is_ok());
-    let unsorted = Config { current: vec![member(1, 1, 1), member(0, 1, 1)], next: None };
+    let unsorted = Config::of(vec![member(1, 1, 1), member(0, 1, 1)]);
     assert_eq!(unsorted.validate(), Err(ConfigError::Unsorted));
 }
 

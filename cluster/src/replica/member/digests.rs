@@ -292,7 +292,7 @@ mod tests {
     fn config(ranks: &[u32]) -> Config {
         let voter =
             |(node, rank): (u32, &u32)| ConfigMember { identity: identity(node), rank: *rank };
-        Config { current: (0..).zip(ranks).map(voter).collect(), next: None }
+        Config::of((0..).zip(ranks).map(voter).collect())
     }
 
     fn own(entry: u64, digest: u128) -> Own {

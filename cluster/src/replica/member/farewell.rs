@@ -141,6 +141,11 @@ impl Farewell {
         self.in_log = stopped.into_iter().collect();
     }
 
+    /// True once the log shows the end of the whole cluster.
+    pub(super) fn is_complete(&self) -> bool {
+        self.complete
+    }
+
     /// True while the log holds no stop or departure.
     pub(super) fn is_quiet(&self) -> bool {
         self.in_log.is_empty()
@@ -499,7 +504,7 @@ mod tests {
             let identity = Identity { node: NodeId(node), incarnation: Incarnation(1) };
             ConfigMember { identity, rank }
         };
-        Config { current: ranks.iter().map(member).collect(), next: None }
+        Config::of(ranks.iter().map(member).collect())
     }
 
     #[test]

@@ -9,7 +9,8 @@
 //! `turns` (the leader's lines at hot records), `arrival` (whether a restarted node has caught up),
 //! `renewal` (schema changes), `admission` (new incarnations), `transfer` (images), `digests`
 //! (comparing states), `work` (long work in another thread), `deferred` (requests that wait for
-//! it), `succession` (nodes without a program) and `farewell` (stop and detach).
+//! it), `succession` (nodes without a program), `pair` (two nodes and an arbiter) and `farewell`
+//! (stop and detach).
 //!
 //! Invariants (`invariants` checks these and the parts' after every step, as far as that is cheap):
 //!
@@ -39,6 +40,7 @@ mod membership;
 mod notice;
 mod operators;
 mod outcomes;
+pub(super) mod pair;
 mod preparing;
 pub(super) mod ranks;
 mod reach;
@@ -84,6 +86,7 @@ use leases::Leases;
 use log::Kept;
 use losers::Losers;
 use operators::Operators;
+use pair::Pairing;
 use reads::Reads;
 use renewal::Renewal;
 use requests::REPEATED_MAX;
@@ -118,6 +121,7 @@ pub(super) struct Member {
     arrival: Arrival,
     bridge: Bridge,
     succession: Succession,
+    pairing: Pairing,
     reads: Reads,
     leases: Leases,
     everywhere: Everywhere,
@@ -217,6 +221,7 @@ impl Member {
             arrival: Arrival::new(has_arrived),
             bridge: Bridge::default(),
             succession: Succession::default(),
+            pairing: Pairing::new(node.now),
             reads: Reads::default(),
             everywhere: Everywhere::default(),
             losers: Losers::default(),
@@ -252,6 +257,8 @@ impl Member {
         if node.vetoed {
             self.drive(node, CoreInput::Veto { on: true });
         }
+        node.register.forget(); // it was judged for another epoch or identity
+        self.look_at_hold(node);
         let peers: Vec<Identity> = node.links.values().map(|link| link.identity).collect();
         for peer in peers {
             self.drive(node, CoreInput::PeerUp { peer });
@@ -273,9 +280,11 @@ impl Member {
         (self.genesis.clone(), self.applied_entry, self.core.term())
     }
 
-    /// True if this node and its connected peers are a quorum that can elect a leader.
+    /// True if this node and its connected peers are a quorum that can elect a leader, or if its
+    /// arbiter is about to let it go on alone.
     pub(super) fn has_quorum(&self, node: &Node) -> bool {
-        self.core.connected_quorum() && self.blocked_by(node).is_none()
+        let connected = self.core.connected_quorum() && self.blocked_by(node).is_none();
+        self.has_quorum_as_pair(node, connected)
     }
 
     pub(super) fn abandoned_windows(&self) -> u64 {
@@ -348,6 +357,7 @@ impl Member {
     pub(super) fn link_broke(&mut self, node: &mut Node, peer: Identity) {
         self.joiners.remove(&peer);
         self.farewell.link_broke(peer);
+        self.pairing.link_broke(peer, node.now);
         self.reads.link_broke(peer);
         self.everywhere.link_broke(peer, node.now);
         self.image_link_broke(node, peer);
@@ -418,6 +428,7 @@ impl Member {
                 self.read_answered(node, token, (index, term), None);
             }
             PeerMessage::Lease(said) => self.hear_of_leases(node, from, said),
+            PeerMessage::Pair(report) => Self::hear_peer(node, from, Some(report)),
             PeerMessage::AskClock { .. } | PeerMessage::Clock { .. } => {
                 node.hear_clock(from, &message)
             }
@@ -434,6 +445,9 @@ impl Member {
     }
 
     fn receive_core(&mut self, node: &mut Node, from: Identity, message: Message) {
+        if node.register.is_set {
+            Self::hear_peer(node, from, None);
+        }
         if !self.has_room_for(node, from, &message) {
             return;
         }
@@ -460,7 +474,8 @@ impl Member {
     }
 
     pub(super) fn veto(&mut self, node: &mut Node, on: bool) {
-        self.drive(node, CoreInput::Veto { on: on || self.is_overdue() });
+        let on = on || self.is_overdue() || self.pairing.is_held();
+        self.drive(node, CoreInput::Veto { on });
     }
 
     /// Runs after a commit was taken. It may have filled a window, which a lone voter has applied.
@@ -482,6 +497,9 @@ impl Member {
         self.look_at_schema(node);
         if let Some(job) = self.make_wanted_images(node) {
             node.start(job);
+        }
+        if is_turn_over {
+            self.attend_pair(node);
         }
         self.take_deferred(node);
         self.refuse_without_quorum(node);
@@ -544,6 +562,7 @@ impl Member {
         let waits = waits.min(self.losers.next_deadline()).min(self.work_deadline(node));
         let turn = self.leading.as_ref().and_then(|leading| leading.turns.next_deadline());
         let waits = waits.min(turn.unwrap_or(NEVER)).min(self.lease_deadline(node));
+        let waits = waits.min(self.pair_deadline(node));
         self.core.next_wakeup().min(window).min(round).min(waits).min(piece)
     }
 

@@ -18,7 +18,10 @@ impl Member {
             return QuorumReason::Vetoed;
         }
         let reach = self.reach(node);
-        if !self.can_store(node) && !matches!(reach, QuorumReason::NotConnected { .. }) {
+        if matches!(reach, QuorumReason::NotConnected { .. } | QuorumReason::Arbiter { .. }) {
+            return reach;
+        }
+        if !self.can_store(node) {
             let troubles = node.disk_troubles().map(|(node, why)| (node, why.clone()));
             let mut troubles: Vec<_> = troubles.collect();
             if node.disk_trouble.is_none() && self.core.is_left_behind() {
@@ -26,10 +29,8 @@ impl Member {
             }
             return QuorumReason::Disks { troubles };
         }
-        match (&reach, self.digests.dispute()) {
-            (QuorumReason::NotConnected { .. }, _) | (_, None) => reach,
-            (_, Some((index, others))) => QuorumReason::Disputed { index, others },
-        }
+        let disputed = |(index, others)| QuorumReason::Disputed { index, others };
+        self.digests.dispute().map_or(reach, disputed)
     }
 
     /// False if too many disks refuse writes for a quorum, or if this node has got as far ahead of
@@ -41,7 +42,7 @@ impl Member {
         if self.core.is_left_behind() {
             return false;
         }
-        if node.disk_troubles().next().is_none() {
+        if node.disk_troubles().next().is_none() || self.could_go_alone(node) {
             return true;
         }
         let stores = |identity: Identity| {
@@ -54,7 +55,8 @@ impl Member {
 
     /// The obstacle between this node and a leader with a quorum.
     pub(super) fn reach(&self, node: &Node) -> QuorumReason {
-        if let Some(lack) = self.lack_by_newer_ranks(node).or_else(|| self.commits_at_risk(node)) {
+        let lack = self.lack_by_newer_ranks(node).or_else(|| self.commits_at_risk(node));
+        if let Some(lack) = self.why_not_alone(node).or(lack) {
             return lack;
         }
         let config = self.core.config();

@@ -382,7 +382,9 @@ impl Member {
         if !self.reads.is_asking() {
             return;
         }
-        if self.core.leader().is_none() && !self.core.connected_quorum() {
+        if self.core.leader().is_none()
+            && !self.has_quorum_as_pair(node, self.core.connected_quorum())
+        {
             let reason = self.reach(node);
             for token in self.reads.take_unconfirmed() {
                 self.tell_reader(node, token, Err(FreshError::NoQuorum { reason: reason.clone() }));

@@ -336,7 +336,9 @@ impl Shared {
                 Command::Status(slot) => slot.fill(status.clone()),
                 Command::Borrow(_, is_lent) => is_lent.fill(false),
                 Command::Change(.., slot) => slot.fill(None),
-                Command::Reload(_, slot) => slot.fill(Err(ReloadError::NotListening)),
+                Command::Reload(_, slot) | Command::SetArbiter(_, slot) => {
+slot.fill(Err(ReloadError::NotListening));
+}
                 Command::End { slot, .. } => slot.fill(result.clone()),
                 Command::Admin(_, AdminReply::Slot(slot)) => {
                     slot.fill(AdminAnswer::Refused(AdminError::Stopped));
@@ -346,6 +348,7 @@ impl Shared {
                 | Command::EndLocks(_)
                 | Command::AdminDone(..)
                 | Command::Verdict { .. }
+                | Command::Arbiter(..)
                 | Command::Ran(_)
                 | Command::Worked(_)
                 | Command::Prepared(_)

@@ -18,6 +18,7 @@ use crate::params::Checked;
 use crate::replica::{ChangeRequest, Progress};
 use crate::slot::{FreshSlot, Slot};
 use crate::status::ClusterStatus;
+use crate::tie_breaker::Arbiter;
 
 impl Shared {
     /// Waits until `deadline` for a listener, hands it a command, and waits for the answer in the
@@ -79,6 +80,12 @@ impl Shared {
     pub(crate) fn reload(&self, checked: Checked) -> Result<(), ReloadError> {
         let deadline = Instant::now() + self.limits.wait;
         let answer = self.ask(deadline, |_, slot| Command::Reload(Box::new(checked), slot));
+        answer.unwrap_or(Err(ReloadError::NotListening))
+    }
+
+    pub(crate) fn set_arbiter(&self, arbiter: Option<Arbiter>) -> Result<(), ReloadError> {
+        let deadline = Instant::now() + self.limits.wait;
+        let answer = self.ask(deadline, |_, slot| Command::SetArbiter(arbiter, slot));
         answer.unwrap_or(Err(ReloadError::NotListening))
     }
 

@@ -69,7 +69,7 @@ fn members() -> Vec<Member> {
 }
 
 fn config() -> Config {
-    Config { current: members(), next: Some(members()[..1].to_vec()) }
+    Config { next: Some(members()[..1].to_vec()), ..Config::of(members()) }
 }
 
 fn consensus() -> Vec<PeerMessage> {

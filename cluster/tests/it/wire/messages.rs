@@ -81,7 +81,8 @@ fn members() -> impl Strategy<Value = Vec<Member>> {
 }
 
 fn config() -> impl Strategy<Value = Config> {
-    (members(), prop::option::of(members())).prop_map(|(current, next)| Config { current, next })
+    (members(), prop::option::of(members()))
+        .prop_map(|(current, next)| Config { next, ..Config::of(current) })
 }
 
 fn genesis() -> impl Strategy<Value = Genesis> {

@@ -47,7 +47,7 @@ fn samples() -> Vec<PeerMessage> {
     let identity = Identity { node: NodeId(1), incarnation: Incarnation(77) };
     let members =
         vec![Member { identity, rank: 1 }, Member { identity: Identity::new(2, 5), rank: 0 }];
-    let config = Config { current: members.clone(), next: Some(members.clone()) };
+    let config = Config { next: Some(members.clone()), ..Config::of(members.clone()) };
     let genesis =
         Genesis { cluster_id: 9, members, addresses: vec!["a:1".into(); 2], dictionary: 3 };
     let payload: Payload = Arc::from([1, 2, 3].as_slice());

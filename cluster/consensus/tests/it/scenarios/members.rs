@@ -48,7 +48,7 @@ fn a_joint_change_needs_both_halves() {
     world.cut.clear();
     world.run(1000);
     let leader = world.leader().unwrap();
-    assert_eq!(world.core(leader).config(), &Config { current: next, next: None });
+    assert_eq!(world.core(leader).config(), &Config::of(next));
     assert!(!world.core(leader).pending_config());
     is_clean(&world);
 }

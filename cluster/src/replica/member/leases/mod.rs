@@ -261,7 +261,7 @@ impl Member {
 
     /// A listed node that is, or may be, of a release without leases. It would stop at the first
     /// grant in its log, and so acknowledge nothing that follows.
-    fn node_without_leases(&self, node: &Node) -> Option<NodeId> {
+    pub(super) fn node_without_leases(&self, node: &Node) -> Option<NodeId> {
         let knows = |id: NodeId| {
             let unmet = id == node.identity().node || self.leases.was_granted;
             node.knows_leases.get(&id).copied().unwrap_or(unmet)

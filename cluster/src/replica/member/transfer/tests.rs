@@ -42,7 +42,7 @@ fn sending(applier: &Applier) -> Sending {
     let head = ImageHead {
         holders: Default::default(),
         last_term: Term(1),
-        config: Config { current: members.clone(), next: None },
+        config: Config::of(members.clone()),
         genesis: Genesis { cluster_id: 1, members, addresses: vec!["a:1".into()], dictionary: 3 },
         epoch: crate::epoch::Epoch::default(),
         stopped: Vec::new(),

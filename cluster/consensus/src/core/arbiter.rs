@@ -1,0 +1,153 @@
+//! A pair of voters with an arbiter: who may go on alone. Must never count an acknowledgement.
+//!
+//! The arbiter is one register with compare-and-swap. It holds an [`Arbitration`], and so does the
+//! pair's configuration. The driver reads the register, asks [`Core::swap_for`] what to write, and
+//! reports a win by [`Input::Won`](crate::Input::Won).
+//!
+//! ```text
+//!   the log                                 the register
+//!   both vote, generation g                 (older, anyone)
+//!     ... is committed          -- arm -->  (g, nobody)
+//!     A misses B                - claim ->  (g, A)
+//!   A votes alone, in a new term
+//!   both vote, generation h, winner A       (g, A): A may still claim, B may not
+//!     ... is committed          -- arm -->  (h, nobody)
+//! ```
+//!
+//! While a configuration of two equal voters is in force, every commit, vote and confirmed read
+//! needs both. So either log has all commits, and once one node stops answering, the other can do
+//! nothing. A win therefore stands in for the peer's vote. Three rules keep it so:
+//!
+//! 1. A generation has one winner: it is armed once, since the register never goes back, and only
+//!    after its configuration is committed.
+//! 2. A win counts only while the node's newest configuration names its generation.
+//! 3. The voters of a pair change only by a claim, or through a joint configuration without an
+//!    arbiter. That needs both nodes to store it, and by rule 2 neither can claim afterwards.
+//!
+//! So an operator's change needs no arbiter, and one that is gone for good can be replaced.
+//!
+//! A winner that gives its peer a vote again may claim before that is committed, since no quorum of
+//! the old or the new configuration lacks it. Otherwise a peer that fails while it returns would
+//! stop the pair.
+
+use quorate_planted::plant;
+
+use super::{Core, State};
+use crate::output::{Output, Refusal, StepDown};
+use crate::plausible::NUMBER_MAX;
+use crate::quorum::ConfigError;
+use crate::types::{Arbitration, Body, Config, LogEnd, Member};
+
+impl Core {
+    /// What this node should swap into a register that holds `found`: its claim if it `claims` and
+    /// may, or else the record that arms the pair.
+    pub fn swap_for(&self, found: &Arbitration, claims: bool) -> Option<Arbitration> {
+        let own = self.config().arbitration().filter(|own| own.register == found.register)?;
+        let committed = self.committed_config().1;
+        let is_committed = committed.arbitration() == Some(own) && committed.pair().is_some();
+        plant!(self.settings, ArmedBeforeCommit, is_committed = self.config().pair().is_some());
+        let me = Some(self.identity);
+        let is_older = found.generation < own.generation;
+        let is_armed = found.generation == own.generation && found.winner.is_none();
+        plant!(self.settings, AnyGenerationClaimed, is_armed = found.winner.is_none());
+        let is_returning = own.winner == me && found.winner == me;
+        let is_free = is_armed || is_older && (is_committed || is_returning);
+        if claims && is_free && self.may_claim() {
+            return Some(Arbitration { winner: me, ..*own });
+        }
+        (is_older && is_committed).then_some(Arbitration { winner: None, ..*own })
+    }
+
+    /// Whether a register that holds `found` lets this node go on alone now.
+    pub fn has_won(&self, found: &Arbitration) -> bool {
+        let own = self.config().arbitration();
+        let is_won = own.is_some_and(|own| *found == self.win_of(own));
+        plant!(self.settings, OldWinCounts, is_won = found.winner == Some(self.identity));
+        is_won && self.may_claim()
+    }
+
+    fn win_of(&self, own: &Arbitration) -> Arbitration {
+        Arbitration { winner: Some(self.identity), ..*own }
+    }
+
+    /// A node that may have lost entries could lack a commit, or the end of its generation.
+    fn may_claim(&self) -> bool {
+        let has_all = self.bound.is_none();
+        plant!(self.settings, CutLogClaims, has_all = true);
+        has_all
+            && !self.vetoed
+            && !self.is_going_alone()
+            && self.term().0 < NUMBER_MAX
+            && self.config().rank_of(self.identity) > 0
+            && self.config().sole_voter().is_none()
+    }
+
+    /// Whether this node has won, and leads as soon as its new term is stored.
+    pub fn is_going_alone(&self) -> bool {
+        matches!(&self.state, State::Candidate(campaign) if campaign.is_alone)
+    }
+
+    pub(super) fn won(&mut self, found: &Arbitration, out: &mut Vec<Output>) {
+        if self.has_won(found) {
+            if matches!(self.state, State::Leader(_)) {
+                self.step_down(StepDown::LostQuorum, out);
+            }
+            self.campaign_alone();
+        }
+    }
+
+    /// The first entry of a winner's term. The peer stays as a learner, so that it is sent the log.
+    pub(super) fn alone_config(&self) -> Config {
+        let config = self.config();
+        let demote = |member: &Member| {
+            let rank = if member.identity == self.identity { member.rank } else { 0 };
+            Member { rank, ..*member }
+        };
+        Config {
+            current: config.next.as_ref().unwrap_or(&config.current).iter().map(demote).collect(),
+            next: None,
+            arbiter: config.arbitration().map(|own| Box::new(self.win_of(own))),
+        }
+    }
+
+    /// Logs the present members with a new generation of this register, or without an arbiter.
+    pub(super) fn propose_arbiter(&mut self, register: Option<u64>, out: &mut Vec<Output>) {
+        let checked = self.check_may_change().and_then(|()| {
+            let is_pair = self.config().pair().is_some();
+            match (register, self.config().arbitration()) {
+                (Some(_), _) if !is_pair => Err(Refusal::InvalidConfig(ConfigError::NoPair)),
+                (None, None) => Err(Refusal::InvalidConfig(ConfigError::Unchanged)),
+                _ => Ok(()),
+            }
+        });
+        if let Err(reason) = checked {
+            return out.push(Output::ProposalRefused { reason });
+        }
+        let generation = self.next_generation();
+        let arbiter =
+            register.map(|register| Box::new(Arbitration { register, generation, winner: None }));
+        self.propose(Body::Config(Config { arbiter, ..self.config().clone() }), out);
+    }
+
+    /// The arbiter of the configuration that leads to `wanted`, and whether that must be joint.
+    pub(super) fn next_arbitration(&self, wanted: &Config) -> (Option<Box<Arbitration>>, bool) {
+        let config = self.config();
+        let Some(own) = config.arbitration() else { return (None, false) };
+        if config.voters().eq(wanted.voters()) {
+            return (config.arbiter.clone(), false);
+        }
+        let Some(winner) = config.sole_voter() else {
+            plant!(self.settings, PairLeftInOneStep, return (None, false));
+            return (None, true);
+        };
+        let is_return = wanted.pair().is_some_and(|pair| pair.contains(&winner));
+        let next = Arbitration { generation: self.next_generation(), winner: Some(winner), ..*own };
+        (is_return.then(|| Box::new(next)), false)
+    }
+
+    /// The position of the next entry. No other log has another entry there, and the positions of
+    /// committed entries only grow.
+    fn next_generation(&self) -> LogEnd {
+        (self.term(), self.log.last().0.next())
+    }
+}

@@ -1,0 +1,121 @@
+//! The thread that asks the arbiter, so that the listener never waits for it.
+//!
+//! It lives as long as the arbiter is the same. Nothing waits for its end, as a program's
+//! tie-breaker may hang.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::{Arc, Weak};
+
+use quorate_forks::Thread;
+
+use super::Runtime;
+use super::command::Command;
+use super::shared::Shared;
+use crate::arbiter::ArbiterClient;
+use crate::error::ReloadError;
+use crate::params::Checked;
+use crate::replica::{ArbiterAnswer, ArbiterRequest, Input};
+use crate::tie_breaker::{Arbiter, TieBreaker};
+use crate::wall_clock::unix_ms;
+
+/// The node's arbiter, and the way to its thread.
+pub(super) struct Asker {
+    /// The node's newest credentials, and its rules for addresses.
+    checked: Checked,
+    arbiter: Option<Arbiter>,
+    requests: Option<Sender<ArbiterRequest>>,
+}
+
+enum Way {
+    Server(Box<ArbiterClient>),
+    Program(Arc<dyn TieBreaker>),
+}
+
+impl Asker {
+    pub(super) fn new(checked: &Checked) -> Self {
+        Self { checked: checked.clone(), arbiter: checked.params().arbiter.clone(), requests: None }
+    }
+
+    pub(super) fn address(&self) -> Option<&str> {
+        self.arbiter.as_ref()?.address()
+    }
+
+    fn start(&mut self, shared: &Arc<Shared>) -> std::io::Result<&Sender<ArbiterRequest>> {
+        if let Some(requests) = self.requests.take() {
+            return Ok(self.requests.insert(requests));
+        }
+        let way = match self.arbiter.as_ref().expect("the replica asks only if there is one") {
+            Arbiter::Address(at) => Way::Server(Box::new(ArbiterClient::new(at, &self.checked))),
+            Arbiter::TieBreaker(register) => Way::Program(Arc::clone(register)),
+        };
+        let ((sender, requests), shared) = (mpsc::channel(), Arc::downgrade(shared));
+        Thread::named("quorate-arbiter").spawn(move || serve(way, &requests, &shared))?;
+        Ok(self.requests.insert(sender))
+    }
+}
+
+impl Runtime {
+    pub(super) fn ask_arbiter(&mut self, request: ArbiterRequest) {
+        let token = request.token;
+        match self.asker.start(&self.shared) {
+            Ok(requests) => drop(requests.send(request)), // the thread lives as long as the sender
+            Err(error) => {
+                self.shared.tell(Command::Arbiter(token, Err(format!("no thread: {error}"))));
+            }
+        }
+    }
+
+    pub(super) fn arbiter_answer(&mut self, token: u64, content: Result<Vec<u8>, String>) -> Input {
+        let (unix_ms, random) = (unix_ms(), self.next_random());
+        Input::Arbiter(ArbiterAnswer { token, content, unix_ms, random })
+    }
+
+    pub(super) fn set_arbiter(&mut self, arbiter: Option<Arbiter>) -> Result<(), ReloadError> {
+        self.asker.checked.params().check_arbiter(arbiter.as_ref())?;
+        self.asker.arbiter = arbiter;
+        self.restart_asker();
+        Ok(())
+    }
+
+    /// The next connection to the arbiter uses these certificates and secrets.
+    pub(super) fn give_arbiter_credentials(&mut self, checked: &Checked) {
+        self.asker.checked = checked.clone();
+        if self.asker.address().is_some() {
+            self.restart_asker();
+        }
+    }
+
+    fn restart_asker(&mut self) {
+        self.asker.requests = None;
+        self.replica.set_arbiter(self.asker.arbiter.is_some());
+    }
+}
+
+fn serve(mut way: Way, requests: &Receiver<ArbiterRequest>, shared: &Weak<Shared>) {
+    for ArbiterRequest { token, cluster_id, swap } in requests {
+        let swap = swap.as_ref().map(|(expected, new)| (&expected[..], &new[..]));
+        let content = match &mut way {
+            Way::Server(client) => client.exchange(cluster_id, swap),
+            Way::Program(register) => catch_unwind(AssertUnwindSafe(|| call(&**register, swap)))
+                .unwrap_or_else(|_| Err("the tie-breaker panicked".to_owned())),
+        };
+        let Some(shared) = shared.upgrade() else { return };
+        shared.tell(Command::Arbiter(token, content));
+    }
+}
+
+/// The register's content after the request.
+fn call(register: &dyn TieBreaker, swap: Option<(&[u8], &[u8])>) -> Result<Vec<u8>, String> {
+    let failed = |error| format!("the tie-breaker failed: {error}");
+    if let Some((expected, new)) = swap
+        && register.compare_and_swap(expected, new).map_err(failed)?
+    {
+        return Ok(new.to_vec());
+    }
+    let content = register.read().map_err(failed)?;
+    if swap.is_some_and(|(expected, _)| content == expected) {
+        return Err("the tie-breaker refused a swap although it holds the expected bytes".into());
+    }
+    Ok(content)
+}
