@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use quorate_consensus::Arbitration;
+
 use crate::network::Packet;
 
 /// One event in a cluster. Nodes are named by their position in the node list.
@@ -33,4 +35,12 @@ pub enum Action {
     Cut(usize),
     /// A node dies and returns without state, as a new incarnation.
     Forget(usize),
+    /// A leader is asked to log this arbiter, or none.
+    Register(usize, Option<u64>),
+    /// A node has read a register, and sends a swap for this content.
+    Ask(usize, Arbitration),
+    /// That swap takes effect.
+    Swap(Arbitration),
+    /// A node learns of a win that it has had, and wants to go on alone.
+    Win(usize, Arbitration),
 }

@@ -204,10 +204,14 @@ impl Truth {
     pub(crate) fn changes(&mut self, core: &Core, index: EntryIndex, compare: bool) {
         // Own copies count once they are durable, so this entry is not committed in this step.
         let mut before = core.committed_config().1;
+        // The first entry of a term is a claim, which follows whatever the winner has in its log.
+        let is_claim = core.term_at(EntryIndex(index.0 - 1)) < Some(core.term());
         for entry in core.entries_from(core.commit().next()) {
             if let Some(uncommitted) = config_of(entry).filter(|_| entry.index < index) {
                 before = uncommitted;
-                self.fail(Wrong::TwoChanges);
+                if !is_claim {
+                    self.fail(Wrong::TwoChanges);
+                }
             }
         }
         let new = core.entry(index).and_then(config_of);
@@ -258,7 +262,7 @@ mod tests {
     fn config(ranks: &[u32]) -> Config {
         let member =
             |(node, &rank): (usize, &u32)| Member { identity: Identity::new(node as u32, 1), rank };
-        Config { current: ranks.iter().enumerate().map(member).collect(), next: None }
+        Config::of(ranks.iter().enumerate().map(member).collect())
     }
 
     #[test]
@@ -267,8 +271,10 @@ mod tests {
         assert!(share_quorums(&config(&[1, 1, 1]), &config(&[2, 1, 1])));
         assert!(!share_quorums(&config(&[1, 1, 1]), &config(&[3, 1, 1])));
         assert!(!share_quorums(&config(&[1, 0, 0]), &config(&[0, 1, 0])));
-        let joint =
-            Config { current: config(&[1, 1, 1]).current, next: Some(config(&[3, 1, 1]).current) };
+        let joint = Config {
+            next: Some(config(&[3, 1, 1]).current),
+            ..Config::of(config(&[1, 1, 1]).current)
+        };
         assert!(share_quorums(&config(&[1, 1, 1]), &joint));
         assert!(share_quorums(&joint, &config(&[3, 1, 1])));
     }
@@ -278,8 +284,10 @@ mod tests {
         let who = |node| Identity::new(node, 1);
         assert!(is_quorum(&config(&[2, 1, 1]), &[who(0), who(1)]));
         assert!(!is_quorum(&config(&[2, 1, 1]), &[who(1), who(2)]));
-        let joint =
-            Config { current: config(&[1, 1, 1]).current, next: Some(config(&[3, 1, 1]).current) };
+        let joint = Config {
+            next: Some(config(&[3, 1, 1]).current),
+            ..Config::of(config(&[1, 1, 1]).current)
+        };
         assert!(!is_quorum(&joint, &[who(1), who(2)]));
         assert!(!is_quorum(&joint, &[who(0)]));
         assert!(is_quorum(&joint, &[who(0), who(2)]));

@@ -50,11 +50,19 @@ pub enum Event {
     Waited,
     /// Only the votes of all members could elect a leader.
     ElectedByAll,
+    /// A node of a pair led by the arbiter's word.
+    WentAlone,
+    /// A register was armed for a new generation.
+    Armed,
+    /// A node claimed while its peer's return was not yet armed.
+    ClaimedInReturn,
+    /// A node was told of a win that no longer counts.
+    OldWinIgnored,
 }
 
 impl Event {
     /// All of them, in the order of the variants.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 26] = [
         Self::LaterLeader,
         Self::EarlyAhead,
         Self::Truncated,
@@ -77,6 +85,10 @@ impl Event {
         Self::DoubtEnded,
         Self::Waited,
         Self::ElectedByAll,
+        Self::WentAlone,
+        Self::Armed,
+        Self::ClaimedInReturn,
+        Self::OldWinIgnored,
     ];
 }
 

@@ -32,6 +32,7 @@
 //! clusters. It also checks that they come back. The simulators check all other liveness.
 
 mod action;
+mod arbiter;
 mod check;
 mod damage;
 mod event;
@@ -49,4 +50,4 @@ pub use crate::network::{Cargo, Packet};
 pub use crate::run::{Exploration, Found, explore, explore_damage};
 #[cfg(feature = "planted-bugs")]
 pub use crate::run::{explore_damage_mistaken, explore_mistaken};
-pub use crate::setup::{FIGURE_8, SETUPS, Setup, Size, Target};
+pub use crate::setup::{FIGURE_8, PAIR_CHANGES, SETUPS, Setup, Size, Target};

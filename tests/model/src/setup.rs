@@ -5,9 +5,10 @@ use quorate_consensus::{Identity, Member, Settings};
 
 use crate::event::Event;
 use crate::event::Event::{
-    Deposed, EarlyAhead, ImageInstalled, JointEntered, JointLeft, LaterLeader, LearnerCommits,
-    LeftByRank, LogCut, LostMemory, LostQuorum, LostWrites, OldLifeHeard, ReadReady, Readmitted,
-    SimpleChange, TransferDone, Truncated,
+    Armed, ClaimedInReturn, Deposed, EarlyAhead, ImageInstalled, JointEntered, JointLeft,
+    LaterLeader, LearnerCommits, LeftByRank, LogCut, LostMemory, LostQuorum, LostWrites,
+    OldLifeHeard, OldWinIgnored, ReadReady, Readmitted, SimpleChange, TransferDone, Truncated,
+    WentAlone,
 };
 
 /// How long a search takes.
@@ -65,6 +66,10 @@ pub struct Setup {
     pub heartbeats: u8,
     /// How often a leader finds that it lost touch with its quorum, in all.
     pub silences: u8,
+    /// Whether the nodes begin as a pair with an armed arbiter.
+    pub has_arbiter: bool,
+    /// How often a leader logs another arbiter, a new generation or no arbiter, in all.
+    pub registrations: u8,
     /// Whether candidates run real pre-votes; otherwise all are assumed to be granted.
     pub pre_votes: bool,
     /// Whether refusals reach candidates, and answers from later terms reach leaders. If not, all
@@ -104,6 +109,8 @@ impl Setup {
         compactions: 0,
         heartbeats: 0,
         silences: 0,
+        has_arbiter: false,
+        registrations: 0,
         pre_votes: false,
         gossip: false,
         one_by_one: false,
@@ -113,6 +120,9 @@ impl Setup {
         compare_configs: true,
         demands: &[],
     };
+
+    /// Two nodes in memory and their arbiter.
+    pub const PAIR: Self = Self { ranks: &[1, 1], has_arbiter: true, terms: 3, ..Self::CALM };
 
     /// The settings of the cores.
     pub(crate) fn settings(&self) -> Settings {
@@ -136,10 +146,10 @@ impl Setup {
         self.ranks.iter().enumerate().map(member).collect()
     }
 
-    /// Whether two nodes are the same but for their names. With real pre-votes all count as
-    /// different: a node can then answer without being touched.
+    /// Whether two nodes are the same but for their names. With real pre-votes or an arbiter all
+    /// count as different: a node can then act without being touched.
     pub(crate) fn are_alike(&self, one: usize, other: usize) -> bool {
-        if self.pre_votes {
+        if self.pre_votes || self.has_arbiter {
             return false;
         }
         let alike = |target: &Target| match target {
@@ -276,6 +286,73 @@ pub const SETUPS: &[Setup] = &[
         ..Setup::CALM
     },
     Setup {
+        name: "pair",
+        terms: 2,
+        reads: 1,
+        gossip: true,
+        demands: &[WentAlone, EarlyAhead, Truncated, ReadReady],
+        ..Setup::PAIR
+    },
+    Setup {
+        name: "pair returns",
+        windows: 0,
+        targets: &[Target::Present],
+        changes: 2,
+        demands: &[WentAlone, Armed, ClaimedInReturn, OldWinIgnored],
+        ..Setup::PAIR
+    },
+    Setup {
+        name: "pair changes",
+        ranks: &[1, 1, 0],
+        terms: 2,
+        windows: 0,
+        targets: PAIR_CHANGES,
+        changes: 1,
+        demands: &[WentAlone, JointLeft, OldWinIgnored],
+        ..Setup::PAIR
+    },
+    Setup {
+        name: "arbiters",
+        terms: 2,
+        windows: 0,
+        registrations: 2,
+        demands: &[WentAlone, Armed, OldWinIgnored],
+        ..Setup::PAIR
+    },
+    Setup {
+        name: "pair on disk",
+        size: Size::Full,
+        writes: 1,
+        windows: 0,
+        crashes: 1,
+        late_disks: true,
+        targets: &[Target::Present],
+        changes: 1,
+        demands: &[WentAlone, LostWrites, ClaimedInReturn],
+        ..Setup::PAIR
+    },
+    Setup {
+        name: "pair cut",
+        writes: 1,
+        crashes: 1,
+        cuts: true,
+        demands: &[WentAlone, LogCut],
+        ..Setup::PAIR
+    },
+    Setup {
+        name: "pair+",
+        size: Size::Full,
+        ranks: &[2, 2],
+        terms: 4,
+        writes: 1,
+        crashes: 1,
+        targets: &[Target::Present, Target::Ranks(&[Some(1), Some(0)])],
+        changes: 2,
+        registrations: 1,
+        demands: &[WentAlone, Armed, ClaimedInReturn, JointLeft, LostWrites],
+        ..Setup::PAIR
+    },
+    Setup {
         name: "three+",
         size: Size::Full,
         terms: 3,
@@ -383,6 +460,13 @@ pub const SETUPS: &[Setup] = &[
 
 /// Three leaders in a row, each known only to its voter, as in figure 8 of the Raft paper.
 pub const FIGURE_8: &[(usize, usize)] = &[(0, 1), (2, 1), (0, 1)];
+
+/// An operator removes a node of a pair, gives one all the rank, or adds a third voter.
+pub const PAIR_CHANGES: &[Target] = &[
+    Target::Ranks(&[Some(1), None, Some(0)]),
+    Target::Ranks(&[Some(0), Some(1), Some(0)]),
+    Target::Ranks(&[Some(1), Some(1), Some(1)]),
+];
 
 const REJOINED: &[Event] =
     &[EarlyAhead, Truncated, LostMemory, OldLifeHeard, JointEntered, JointLeft, Readmitted];

@@ -1,5 +1,6 @@
 //! A state of the whole cluster, and its transitions.
 
+mod pair;
 mod stepping;
 
 use std::hash::{Hash, Hasher};
@@ -12,6 +13,7 @@ use quorate_consensus::{
 use stateright::{Model, Property};
 
 use crate::action::Action;
+use crate::arbiter::{Arbiters, REGISTERS, first_content};
 use crate::check::{Dead, Truth};
 use crate::event::{Event, Tally};
 use crate::network::{Cargo, Network, Packet};
@@ -34,6 +36,7 @@ pub(crate) struct Explored {
 pub(crate) struct World {
     nodes: Vec<Arc<Node>>,
     network: Network,
+    arbiters: Arbiters,
     left: Left,
     pub(crate) truth: Truth,
 }
@@ -49,6 +52,7 @@ struct Left {
     compactions: u8,
     heartbeats: u8,
     silences: u8,
+    registrations: u8,
 }
 
 impl Hash for World {
@@ -57,6 +61,7 @@ impl Hash for World {
             state.write_u64(node.hash());
         }
         self.network.hash(state);
+        self.arbiters.hash(state);
         self.left.hash(state);
         self.truth.hash(state);
     }
@@ -72,7 +77,12 @@ impl Explored {
 
     fn genesis(&self) -> World {
         let members = self.setup.members();
-        let config = Config::new(members.clone()).expect("a setup's ranks are a configuration");
+        let mut config = Config::new(members.clone()).expect("a setup's ranks are a configuration");
+        let mut arbiters = Arbiters::default();
+        if self.setup.has_arbiter {
+            config.arbiter = Some(Box::new(first_content(REGISTERS[0])));
+            arbiters = Arbiters::new();
+        }
         let boot = |member: &Member| {
             let start = Start::genesis(config.clone());
             Arc::new(Node::new(&self.settings, member.identity, start, self.setup.writes > 0))
@@ -86,9 +96,11 @@ impl Explored {
             compactions: self.setup.compactions,
             heartbeats: self.setup.heartbeats,
             silences: self.setup.silences,
+            registrations: self.setup.registrations,
         };
         let nodes = members.iter().map(boot).collect();
-        let mut world = World { nodes, network: Network::default(), left, truth: Truth::default() };
+        let mut world =
+            World { nodes, network: Network::default(), arbiters, left, truth: Truth::default() };
         for place in 0..world.nodes.len() {
             world.connect_all(self, place);
         }
@@ -127,6 +139,7 @@ impl Model for Explored {
                 world.leader_actions(self, place, actions);
             }
         }
+        world.pair_actions(self, actions);
     }
 
     fn next_state(&self, world: &World, action: Action) -> Option<World> {
@@ -174,7 +187,8 @@ impl World {
             actions.push(Action::Sync(place));
         }
         if self.left.crashes > 0 && model.setup.cuts {
-            actions.push(Action::Cut(place));
+            // A node that has gone on alone may hold the only copy of its last entry.
+            actions.extend((!self.arbiters.has_winner()).then_some(Action::Cut(place)));
         } else if self.left.crashes > 0 && model.setup.writes > 0 {
             let counts = 0..=node.writes.len();
             actions.extend(counts.map(|written| Action::Crash(place, written)));
@@ -250,6 +264,10 @@ impl World {
             Action::Crash(place, written) => self.crash(model, place, written),
             Action::Cut(place) => self.cut(model, place),
             Action::Forget(place) => self.forget(model, place),
+            Action::Register(place, register) => self.register(model, place, register),
+            Action::Ask(_, new) => self.arbiters.ask(new),
+            Action::Swap(new) => self.swap(model, new),
+            Action::Win(place, record) => self.win(model, place, record),
         }
     }
 

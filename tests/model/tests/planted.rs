@@ -7,7 +7,8 @@
 
 use quorate_consensus::Bug;
 use quorate_model::{
-    DAMAGES, FIGURE_8, Setup, Target, Wrong, explore, explore_damage_mistaken, explore_mistaken,
+    DAMAGES, FIGURE_8, PAIR_CHANGES, Setup, Target, Wrong, explore, explore_damage_mistaken,
+    explore_mistaken,
 };
 
 struct Planted {
@@ -39,6 +40,11 @@ fn table() -> Vec<Planted> {
         ..calm.clone()
     };
     let unequal = Setup { ranks: &[2, 1, 1], ..calm.clone() };
+    let pair = Setup { windows: 0, ..Setup::PAIR };
+    let arbiters = Setup { registrations: 1, ..pair.clone() };
+    let returning = Setup { targets: &[Target::Present], changes: 1, ..pair.clone() };
+    let changing = Setup { ranks: &[1, 1, 0], targets: PAIR_CHANGES, changes: 1, ..pair.clone() };
+    let cut = Setup { writes: 1, crashes: 1, cuts: true, ..pair };
     let row = |bug, setup: &Setup, wrong| Planted { bug, setup: setup.clone(), wrong };
     vec![
         row(Bug::EarlyCommitWithoutTerm, &figure_8, Wrong::LeaderIncomplete),
@@ -51,6 +57,11 @@ fn table() -> Vec<Planted> {
         row(Bug::VoteTwiceInTerm, &calm, Wrong::VotedTwice),
         row(Bug::ChangeInOneStep, &heavier, Wrong::LeaderIncomplete),
         row(Bug::JointAsksOneHalf, &heavier, Wrong::NotOnQuorum),
+        row(Bug::ArmedBeforeCommit, &arbiters, Wrong::TwoLeaders),
+        row(Bug::AnyGenerationClaimed, &arbiters, Wrong::TwoLeaders),
+        row(Bug::OldWinCounts, &returning, Wrong::TwoLeaders),
+        row(Bug::CutLogClaims, &cut, Wrong::LeaderIncomplete),
+        row(Bug::PairLeftInOneStep, &changing, Wrong::LeaderIncomplete),
     ]
 }
 
