@@ -12,7 +12,6 @@
 //! - A swap runs at most once. One that gets an error may still take effect.
 //! - A record never goes back. It may be lost, and then reads as empty.
 
-#[allow(dead_code, reason = "only tests call it so far")]
 mod client;
 mod connection;
 mod event_loop;
@@ -26,7 +25,6 @@ mod tests;
 mod wire;
 mod writer;
 
-#[allow(unused_imports, reason = "only tests call it so far")]
 pub(crate) use client::ArbiterClient;
 pub use params::{ArbiterError, ArbiterParams};
 pub use register::{ArbiterCounters, ArbiterStatus, PairStatus};

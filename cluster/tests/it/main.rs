@@ -41,6 +41,7 @@ mod members;
 mod membership;
 mod opening;
 mod outcomes;
+mod pairs;
 mod params;
 mod pipelined;
 mod preparing;
