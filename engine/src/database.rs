@@ -48,7 +48,7 @@ pub(crate) struct Shared {
     pub(crate) params: DatabaseParams,
     /// The address space reserved for a copy of the replicated classes.
     pub(crate) reserved_bytes: u64,
-    /// How large the segment may become.
+    /// How large the segment may become, unless the program lets it grow.
     pub(crate) segment_bytes: u64,
     /// The published versions, from which snapshots are taken.
     versions: Arc<Versions<Root>>,
@@ -276,6 +276,18 @@ impl Database {
         statistics
     }
 
+    /// Raises the segment's size to what `wanted` makes of the present one, and returns it. From
+    /// then on it counts as a size that the program gave. It does nothing useful in a worker or a
+    /// guest, and in a cluster the leader's size decides.
+    ///
+    /// # Errors
+    ///
+    /// The bytes by which it can still grow, if that is too little. Nothing is changed.
+    #[doc(hidden)]
+    pub fn grow_segment(&self, wanted: impl FnOnce(u64) -> u64) -> Result<u64, u64> {
+        self.shared.grow_segment(wanted)
+    }
+
     /// Documented as `quorate::Database::check`.
     pub fn check(&self) -> Result<(), Damage> {
         let (version, root) = self.shared.newest_with_digest();
@@ -355,6 +367,12 @@ impl Shared {
             series: AtomicU64::new(1),
             connections: AtomicU64::new(0),
         })
+    }
+
+    pub(crate) fn grow_segment(&self, wanted: impl FnOnce(u64) -> u64) -> Result<u64, u64> {
+        let mut writer = self.writer.lock();
+        let used_bytes = writer.root().used_bytes;
+        writer.room.grow(wanted, used_bytes, self.reserved_bytes)
     }
 
     /// Publishes the working state of `writer`, which is this database's writer.

@@ -19,6 +19,8 @@ pub struct DatabaseParams {
     pub(crate) takes_half_of_memory: bool,
     /// The data stands in memory that workers can map.
     pub(crate) is_shared: bool,
+    /// Addresses are reserved for a segment that grows far beyond its first size.
+    pub(crate) may_grow: bool,
     /// Memory for the history that finds conflicts, in bytes; at least 64 KiB. The default is
     /// 64 MiB, or a sixteenth of the memory in a machine or container with less than 1 GiB.
     ///
@@ -56,6 +58,7 @@ impl Default for DatabaseParams {
             segment_size_bytes: LEAST_BYTES,
             takes_half_of_memory: false,
             is_shared: false,
+            may_grow: false,
             history_bytes: MemoryBudget::of_machine().buffer_bytes(),
             max_connections: 10,
             transaction_limit_ms: 60_000,
@@ -144,6 +147,15 @@ impl DatabaseParams {
     #[must_use]
     pub fn with_shared_memory(mut self, is_shared: bool) -> Self {
         self.is_shared = is_shared;
+        self
+    }
+
+    /// Prepares for [`Database::grow_segment`](crate::Database::grow_segment) up to the machine's
+    /// memory. It changes nothing for shared memory, or under a limit of addresses.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_growth(mut self) -> Self {
+        self.may_grow = true;
         self
     }
 

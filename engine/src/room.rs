@@ -4,6 +4,8 @@
 //! machine or container. The other half is for the rest: a second copy of the data while a node
 //! installs another node's state, old versions, the history and the program.
 //!
+//! A program may raise the limit later, as far as the addresses go that were reserved at the start.
+//!
 //! The databases of a process share that half. In a cluster the leader decides for all nodes, so it
 //! admits only as much data as the smallest node can hold.
 //!
@@ -24,6 +26,9 @@ pub(crate) const MOST_BYTES: u64 = 32 << 30;
 /// The bytes that even empty tables take.
 const TABLES_BYTES: u64 = 4 << 20;
 
+/// Databases that are opened later need addresses, and so does the rest of the program.
+const LEFT_TO_OTHERS: u64 = 8;
+
 /// The memory limits of one database.
 #[derive(Clone, Debug)]
 pub(crate) struct Room {
@@ -32,22 +37,36 @@ pub(crate) struct Room {
     shared_bytes: Option<u64>,
     /// The sizes of the other nodes' segments.
     peers: Vec<u64>,
+    /// The addresses that each region reserves at least, so that the segment can grow.
+    growth_bytes: u64,
     budget: MemoryBudget,
 }
 
 impl Room {
     pub(crate) fn new(params: &DatabaseParams) -> Room {
-        if !params.takes_half_of_memory {
-            let (segment_bytes, budget) = (params.segment_size_bytes, MemoryBudget::of_machine());
-            return Room { segment_bytes, shared_bytes: None, peers: Vec::new(), budget };
+        if params.takes_half_of_memory {
+            return Room::of_half_of_memory();
         }
+        // Shared memory counts as a file, and `mlockall` fills it. Private addresses cost nothing.
+        let grows_freely =
+            params.may_grow && !params.is_shared && quorate_store::address_limit_bytes().is_none();
+        let growth_bytes = grows_freely.then(|| Room::of_half_of_memory().reserved_bytes());
+        let is_spare = |bytes: &u64| quorate_store::has_addresses(LEFT_TO_OTHERS * bytes);
+        Room {
+            segment_bytes: params.segment_size_bytes,
+            shared_bytes: None,
+            peers: Vec::new(),
+            growth_bytes: growth_bytes.filter(is_spare).unwrap_or(0),
+            budget: MemoryBudget::of_machine(),
+        }
+    }
+
+    fn of_half_of_memory() -> Room {
         let memory_bytes = quorate_store::memory_bytes().unwrap_or(0);
         Room::of_share(memory_bytes / 2, quorate_store::has_addresses)
     }
 
     fn of_share(shared_bytes: u64, has_addresses: impl Fn(u64) -> bool) -> Room {
-        /// Databases that are opened later need addresses, and so does the rest of the program.
-        const LEFT_TO_OTHERS: u64 = 8;
         let shared_bytes = shared_bytes.max(LEAST_BYTES);
         let mut segment_bytes = shared_bytes.min(MOST_BYTES);
         while segment_bytes > LEAST_BYTES
@@ -59,13 +78,38 @@ impl Room {
             (LEAST_BYTES..=MOST_BYTES).contains(&segment_bytes),
             "a segment of {segment_bytes} bytes"
         );
-        let budget = MemoryBudget::of_machine();
-        Room { segment_bytes, shared_bytes: Some(shared_bytes), peers: Vec::new(), budget }
+        Room {
+            segment_bytes,
+            shared_bytes: Some(shared_bytes),
+            peers: Vec::new(),
+            growth_bytes: 0,
+            budget: MemoryBudget::of_machine(),
+        }
     }
 
     /// How large this segment may become.
     pub(crate) fn segment_bytes(&self) -> u64 {
         self.segment_bytes
+    }
+
+    /// See [`Database::grow_segment`](crate::Database::grow_segment). Replicated classes use
+    /// `used_bytes`, in a region of `reserved_bytes`.
+    pub(crate) fn grow(
+        &mut self,
+        wanted: impl FnOnce(u64) -> u64,
+        used_bytes: u64,
+        reserved_bytes: u64,
+    ) -> Result<u64, u64> {
+        // A larger leader, or an earlier run, may have admitted more than this segment allows.
+        let present_bytes = self.common_bytes(used_bytes).max(used_bytes.div_ceil(65) * 100);
+        let wanted_bytes = wanted(present_bytes).max(present_bytes);
+        // Old versions need the other half, as under a limit of addresses.
+        let most_bytes = (reserved_bytes / 2).min(MOST_BYTES);
+        if wanted_bytes > most_bytes.max(present_bytes) {
+            return Err(most_bytes.saturating_sub(present_bytes));
+        }
+        (self.segment_bytes, self.shared_bytes) = (wanted_bytes, None);
+        Ok(wanted_bytes)
     }
 
     /// Sets the maximum sizes of the other nodes' segments.
@@ -141,7 +185,7 @@ impl Room {
             Some(_) => reserved_for_share(segment_bytes),
             None => reserved_for(segment_bytes),
         };
-        limited(usual, segment_bytes, quorate_store::address_limit_bytes())
+        limited(usual, segment_bytes, quorate_store::address_limit_bytes()).max(self.growth_bytes)
     }
 }
 
@@ -217,6 +261,16 @@ mod tests {
             Room { budget: MemoryBudget::of(memory), ..room }.ceiling_bytes(LEAST_BYTES)
         };
         assert_eq!([96, 240, 1024].map(|memory| given(memory * MIB) / MIB), [128, 160, 256]);
+    }
+
+    #[test]
+    fn a_segment_grows_from_its_data_up_to_half_of_its_addresses() {
+        let mut room = Room::new(&DatabaseParams::default().with_segment_size_bytes(MIB));
+        assert_eq!(room.grow(|now| now + MIB, 0, 64 * MIB), Ok(2 * MIB));
+        assert_eq!(room.grow(|_| MIB, 0, 64 * MIB), Ok(2 * MIB));
+        assert_eq!(room.grow(|now| now + 31 * MIB, 0, 64 * MIB), Err(30 * MIB));
+        assert_eq!(room.allowed_bytes(0), replicated_part(2 * MIB));
+        assert_eq!(room.grow(|now| now + 1000, 6_500_000, 64 * MIB), Ok(10_001_000));
     }
 
     #[test]

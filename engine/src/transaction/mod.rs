@@ -253,6 +253,13 @@ impl<'c> Transaction<'c> {
         self.snapshot.meta.lineage
     }
 
+    /// [`Database::grow_segment`](crate::Database::grow_segment) for a procedure, which must not
+    /// hold its database. A rollback does not undo it.
+    #[doc(hidden)]
+    pub fn grow_segment(&self, wanted: impl FnOnce(u64) -> u64) -> Result<u64, u64> {
+        self.shared.grow_segment(wanted)
+    }
+
     /// The dictionary that the database had when the transaction began.
     #[inline]
     pub fn dictionary(&self) -> &'c Dictionary {
