@@ -4,7 +4,7 @@ use std::fmt;
 use std::io::{BufReader, Read};
 
 use quorate_engine::{
-    Applier, Database, DatabaseParams, Index, Malformed, WriteSet, dictionary_digest,
+    Applier, Database, DatabaseParams, ImageError, Index, Malformed, WriteSet, dictionary_digest,
 };
 use quorate_log::Key;
 use quorate_schema::Dictionary;
@@ -17,6 +17,8 @@ use super::{BackupInfo, RestoreError};
 /// How many write sets are applied between two publications; the database has no readers yet.
 const PUBLISH_EVERY: u64 = 4096;
 
+const BUFFER_BYTES: usize = 1 << 16;
+
 /// A backup that is to be restored: a full backup and the increments that follow it.
 pub struct Backup<'r> {
     info: BackupInfo,
@@ -25,6 +27,7 @@ pub struct Backup<'r> {
     increments: Vec<Backup<'r>>,
     up_to: Option<Index>,
     is_encrypted: bool,
+    must_fit: bool,
 }
 
 impl<'r> Backup<'r> {
@@ -35,7 +38,7 @@ impl<'r> Backup<'r> {
     ///
     /// [`RestoreError`], if this is not a backup that this program can read.
     pub fn read(from: impl Read + 'r) -> Result<Backup<'r>, RestoreError> {
-        Self::begin(Box::new(from), None)
+        Self::begin(Box::new(from), None, BUFFER_BYTES)
     }
 
     /// As [`Backup::read`], for a backup that may be encrypted. A plain one is read too, so that it
@@ -46,7 +49,25 @@ impl<'r> Backup<'r> {
     ///
     /// [`RestoreError::WrongKey`]; otherwise as [`Backup::read`].
     pub fn read_with_key(from: impl Read + 'r, key: &Key) -> Result<Backup<'r>, RestoreError> {
-        Self::begin(Box::new(from), Some(key))
+        Self::begin(Box::new(from), Some(key), BUFFER_BYTES)
+    }
+
+    /// As [`Backup::read_with_key`], but it takes no byte from `from` that follows the backup.
+    #[doc(hidden)]
+    pub fn read_unbuffered(
+        from: impl Read + 'r,
+        key: Option<&Key>,
+    ) -> Result<Backup<'r>, RestoreError> {
+        Self::begin(Box::new(from), key, 0)
+    }
+
+    /// Restoring fails with [`ImageError::Memory`] if the full backup has more data than commits
+    /// could have put into the new database. Otherwise such a database opens, and is full.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn only_if_it_fits(mut self) -> Backup<'r> {
+        self.must_fit = true;
+        self
     }
 
     /// Whether this backup and all its increments are encrypted.
@@ -54,8 +75,12 @@ impl<'r> Backup<'r> {
         self.is_encrypted && self.increments.iter().all(Backup::is_encrypted)
     }
 
-    fn begin(from: Box<dyn Read + 'r>, key: Option<&Key>) -> Result<Backup<'r>, RestoreError> {
-        let frames_of = |from| FrameReader::begin(BufReader::with_capacity(1 << 16, from));
+    fn begin(
+        from: Box<dyn Read + 'r>,
+        key: Option<&Key>,
+        buffer_bytes: usize,
+    ) -> Result<Backup<'r>, RestoreError> {
+        let frames_of = |from| FrameReader::begin(BufReader::with_capacity(buffer_bytes, from));
         let mut frames = frames_of(from)?;
         let is_encrypted = frames.is_sealed;
         if is_encrypted {
@@ -69,7 +94,15 @@ impl<'r> Backup<'r> {
         };
         let (info, ddl) = head(body).map_err(|error| damaged(error.what))?;
         let dictionary = Dictionary::parse_kept(ddl)?;
-        Ok(Backup { info, dictionary, frames, increments: Vec::new(), up_to: None, is_encrypted })
+        Ok(Backup {
+            info,
+            dictionary,
+            frames,
+            increments: Vec::new(),
+            up_to: None,
+            is_encrypted,
+            must_fit: false,
+        })
     }
 
     /// Adds an increment, to be restored after this backup and the increments added earlier.
@@ -150,12 +183,16 @@ impl<'r> Backup<'r> {
         } else {
             applier.image_builder_of(self.dictionary.as_stored().into_owned().into())
         };
+        let most_bytes = applier.allowed_bytes() + applier.reserve_bytes();
         loop {
             let offset = self.frames.offset();
             match self.frames.next()? {
                 (Kind::Piece, piece) => builder.push(piece)?,
                 (Kind::End, _) => break,
                 _ => return Err(misplaced(offset)),
+            }
+            if self.must_fit && builder.used_bytes() > most_bytes {
+                return Err(ImageError::Memory.into());
             }
         }
         applier.adopt_built(builder)?;
