@@ -5,8 +5,9 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use encoding_rs::UTF_8;
+use quorate::schema::MAX_DDL_BYTES;
 use quorate::{NewFile, SchemaErrors};
-use quorate_schema_compile::{CompileError, File, Language};
+use quorate_schema_compile::{CompileError, File, Files, Language, compile_with_includes};
 
 use crate::{SUCCESS, output};
 
@@ -78,7 +79,8 @@ fn generate(options: &CompileOptions) -> Result<Vec<File>, String> {
     let path = options.file.display().to_string();
     let text = read_text(&options.file)
         .map_err(|error| format!("error: {path}: {error}; nothing was written"))?;
-    quorate_schema_compile::compile(&text, language).map_err(|error| match error {
+    let compiled = compile_with_includes(&options.file, &text, language, &Disk);
+    let compiled = compiled.map_err(|error| match error {
         CompileError::Schema(errors) => {
             errors.render_first(&path, SHOWN_ERRORS) + SchemaErrors::SEE_ALSO
         }
@@ -86,8 +88,35 @@ fn generate(options: &CompileOptions) -> Result<Vec<File>, String> {
             let lines: String = errors.iter().map(|error| format!("{path}:{error}\n")).collect();
             lines + "Nothing was written."
         }
+        CompileError::Located(errors) => {
+            let shown = errors[..errors.len().min(SHOWN_ERRORS)].join("\n");
+            let more = if errors.len() > SHOWN_ERRORS { "There are more errors. " } else { "" };
+            format!("{shown}\n{more}Nothing was written.")
+        }
         other => format!("error: {path}: {other}"),
-    })
+    })?;
+    compiled.warning.inspect(|warning| output::note(warning));
+    Ok(compiled.files)
+}
+
+/// The files of `#include`.
+struct Disk;
+
+impl Files for Disk {
+    fn read(&self, path: &Path) -> io::Result<String> {
+        // A pipe or a device might never end.
+        let file = fs::metadata(path)?;
+        if !file.is_file() || file.len() > MAX_DDL_BYTES as u64 {
+            return Err(io::Error::other(format!(
+                "it is no file of at most {MAX_DDL_BYTES} bytes"
+            )));
+        }
+        read_text(path)
+    }
+
+    fn identity(&self, path: &Path) -> PathBuf {
+        path.canonicalize().unwrap_or_else(|_| path.to_owned())
+    }
 }
 
 /// The text of a schema file: UTF-8, unless a byte order mark says otherwise.

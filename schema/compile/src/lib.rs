@@ -18,12 +18,15 @@ mod extremedb;
 mod literals;
 mod names;
 mod places;
+mod preprocess;
 mod typed;
 
 use quorate_schema::{Dictionary, SchemaErrors};
 
 pub use names::NameError;
 use names::Names;
+#[doc(hidden)]
+pub use preprocess::{Compiled, Files, compile_with_includes};
 
 /// The kind of code to write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,6 +70,10 @@ pub enum CompileError {
     /// The language cannot express these declarations. They are in the order of the text.
     #[error("{}", .0.iter().map(NameError::to_string).collect::<Vec<_>>().join("\n"))]
     Names(Vec<NameError>),
+    /// The errors of a schema that went through the preprocessor, each after its file and line.
+    #[doc(hidden)]
+    #[error("{}", .0.join("\n"))]
+    Located(Vec<String>),
 }
 
 /// The files for the schema in `text`, the header first.
