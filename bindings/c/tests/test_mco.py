@@ -44,6 +44,58 @@ def test_alone(alone, name, tmp_path):
         run(alone, name, cwd=tmp_path, QUORATE_SHARE_DIR=short)
 
 
+@pytest.fixture(scope="module")
+def small(tmp_path_factory):
+    """The programs with small devices, which share the compiled schema."""
+    folder = tmp_path_factory.mktemp("small")
+    generate(folder, SHOP, "extremedb")
+    run("gcc", "-c", f"-I{PREFIX}/include/quorate-mco", "shop.c", cwd=folder)
+    return {
+        name: build(folder, HERE / f"mco/{name}.c", folder / "shop.o", package="quorate-mco")
+        for name in ["images", "detached"]
+    }
+
+
+def warnings_of(*command):
+    with tempfile.TemporaryDirectory() as short:  # for the path of a socket
+        variables = os.environ | {"QUORATE_SHARE_DIR": short}
+        done = subprocess.run(
+            command, cwd=short, env=variables, capture_output=True, text=True, timeout=120
+        )
+    assert done.returncode == 0, done.stderr
+    return done.stderr.splitlines()
+
+
+@pytest.mark.parametrize("name", "snapshot refusals schemas encrypted extend shared".split())
+def test_images_and_extensions(small, name):
+    assert warnings_of(small["images"], name) == []
+
+
+def test_a_refused_option_is_printed_once(small):
+    mask, unknown = warnings_of(small["images"], "options")
+    assert "UNIX_SHM_MASK is not set" in mask and "no runtime option" in unknown
+
+
+@pytest.mark.parametrize("devices", ["memory", "disk", "named"])
+def test_a_cluster_grows_and_detached_writes_are_put_aside(small, devices):
+    (warning,) = warnings_of(small["detached"], devices, free_address(), free_address())
+    assert "are not in the cluster" in warning and warning.endswith("detached.backup")
+
+
+def test_cmake_follows_an_included_file(tmp_path):
+    (tmp_path / "CMakeLists.txt").write_text(
+        "cmake_minimum_required(VERSION 3.16)\nproject(d C)\nfind_package(quorate REQUIRED)\n"
+        "add_library(d OBJECT)\nquorate_compile_schema(d d.mco LANGUAGE extremedb)\n"
+        "target_link_libraries(d quorate::mco)\n"
+    )
+    (tmp_path / "d.mco").write_text('declare database d;\n#include "the sizes.h"\nclass A { F; };')
+    (tmp_path / "the sizes.h").write_text("#define F char<2 * 3> before")
+    run("cmake", "-B", "out", f"-DCMAKE_PREFIX_PATH={PREFIX}", cwd=tmp_path)
+    (tmp_path / "the sizes.h").write_text("#define F char<2 * 3> after")
+    run("cmake", "--build", "out", cwd=tmp_path)
+    assert "A_after_get" in (tmp_path / "out/quorate-schemas/d/d.h").read_text()
+
+
 def test_any_bytes_and_cpp(tmp_path):
     run(program(tmp_path, SHOP, "alone.c", "--bytes", compiler="clang"), "bytes")
     headers = f"-I{PREFIX}/include/quorate-mco", "-include", "mcocluster.h"

@@ -28,6 +28,7 @@ typedef uint4 mco_time;
 typedef uint8 mco_datetime;
 typedef uint4 timer_unit;
 typedef size_t mco_size_t;
+typedef ptrdiff_t mco_size_sig_t;
 typedef size_t mco_offs_t;
 typedef size_t mco_puint;
 typedef size_t mco_counter_t;
@@ -64,6 +65,10 @@ enum { MCO_NO, MCO_YES };
     X(MCO_E_OPENED_SESSIONS, 67) \
     X(MCO_E_SESLIMIT, 68) \
     X(MCO_E_ILLEGAL_PARAM, 69) \
+    X(MCO_E_WRITE_STREAM, 70) \
+    X(MCO_E_READ_STREAM, 71) \
+    X(MCO_E_LOAD_DICT, 72) \
+    X(MCO_E_LOAD_DATA, 73) \
     X(MCO_E_CONFLICT, 87) \
     X(MCO_E_IN_DOUBT, 99) \
     X(MCO_E_DISK, 100) \
@@ -138,6 +143,19 @@ enum {
     MCO_FILE_OPEN_NO_BUFFERING = 4
 };
 enum { MCO_DB_MODE_MVCC_AUTO_VACUUM = 1, MCO_DB_USE_CRC_CHECK = 2 };
+enum {
+    MCO_RT_OPTION_EXTHEAPS,
+    MCO_RT_OPTION_DB_SAVE_CRC,
+    MCO_RT_OPTION_MARK_LAST_OBJ,
+    MCO_RT_CRC_ALGORITHM,
+    MCO_RT_MAX_PATRICIA_DEPTH,
+    MCO_RT_MAX_DYNAMIC_PIPES,
+    MCO_RT_OPTION_CLASS_LOAD_MERGE,
+    MCO_RT_OPTION_DATETIME_PRECISION,
+    MCO_RT_OPTION_UNIX_SHM_MASK,
+    // With 1, a node takes writes after mco_cluster_detach. They never reach the cluster.
+    QUORATE_MCO_DETACHED_WRITES = 1000
+};
 
 #define MCO_MAX_MEMORY_NAME 64
 #define MCO_MAX_FILE_NAME 256
@@ -146,6 +164,10 @@ typedef struct quorate_mco_connection *mco_db_h;
 typedef struct quorate_mco_transaction *mco_trans_h;
 typedef const struct quorate_mco_dictionary *mco_dictionary_h;
 typedef void (*mco_error_handler_f)(MCO_RET);
+// Both run in the calling thread, and return the number of bytes moved, or -1. That may be fewer
+// than `size`; 0 is the end of the input, or a failure of the output.
+typedef mco_size_sig_t (*mco_stream_write)(void *stream, const void *from, mco_size_t size);
+typedef mco_size_sig_t (*mco_stream_read)(void *stream, void *to, mco_size_t size);
 
 typedef struct {
     unsigned type;
@@ -215,7 +237,11 @@ MCO_RET quorate_mco_null(const char *what);
 
 #define mco_error_set_handler quorate_mco_error_set_handler
 #define mco_runtime_stop quorate_mco_runtime_stop
+#define mco_runtime_setoption quorate_mco_runtime_setoption
 #define mco_db_open_dev quorate_mco_db_open_dev
+#define mco_db_extend_dev quorate_mco_db_extend_dev
+#define mco_db_save quorate_mco_db_save
+#define mco_db_load quorate_mco_db_load
 #define mco_db_close quorate_mco_db_close
 #define mco_db_connect quorate_mco_db_connect
 #define mco_db_disconnect quorate_mco_db_disconnect
@@ -238,9 +264,19 @@ MCO_RET quorate_mco_null(const char *what);
 
 void mco_error_set_handler(mco_error_handler_f handler);
 MCO_RET mco_runtime_stop(void);
+// The first refusal of each option is also printed on standard error.
+MCO_RET mco_runtime_setoption(int option, int value);
 
 MCO_RET mco_db_open_dev(const char *name, mco_dictionary_h dictionary, const mco_device_t *devices,
                         mco_size_t count, const mco_db_params_t *params);
+// Only the device's size counts: the library allocates the memory itself.
+MCO_RET mco_db_extend_dev(const char *name, const mco_device_t *device);
+// Writes one snapshot of all classes but local ones, while other connections go on.
+MCO_RET mco_db_save(void *stream, mco_stream_write writer, mco_db_h db);
+// Opens a new database with all data of an image, or none. It reads nothing behind the image.
+MCO_RET mco_db_load(void *stream, mco_stream_read reader, const char *name,
+                    mco_dictionary_h dictionary, const mco_device_t *devices, uint2 count,
+                    const mco_db_params_t *params);
 MCO_RET mco_db_close(const char *name);
 MCO_RET mco_db_connect(const char *name, mco_db_h *db);
 MCO_RET mco_db_disconnect(mco_db_h db);
@@ -291,6 +327,21 @@ static inline MCO_RET mco_db_params_init(mco_db_params_t *params) {
     params->mem_page_size = 128;
     params->db_log_type = REDO_LOG;
     return MCO_S_OK;
+}
+
+// Opens a database in plain memory of this size. `memory` stays untouched.
+static inline MCO_RET mco_db_open(const char *name, mco_dictionary_h dictionary, void *memory,
+                                  mco_size_t size, uint2 page_size) {
+    mco_device_t device;
+    mco_db_params_t params;
+    memset(&device, 0, sizeof device);
+    device.type = MCO_MEMORY_CONV;
+    device.assignment = MCO_MEMORY_ASSIGN_DATABASE;
+    device.size = size;
+    device.dev.conv.ptr = memory;
+    mco_db_params_init(&params);
+    params.mem_page_size = page_size;
+    return mco_db_open_dev(name, dictionary, &device, 1, &params);
 }
 
 // Memory has no pages here, so it is counted in this unit.

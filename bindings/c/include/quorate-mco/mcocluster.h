@@ -85,6 +85,7 @@ MCO_RET mco_cluster_db_open(const char *name, mco_dictionary_h dictionary,
 MCO_RET mco_cluster_listen(mco_db_h db);
 // Blocks until all live nodes have called it.
 MCO_RET mco_cluster_stop(mco_db_h db);
+// Afterwards the node only reads, unless QUORATE_MCO_DETACHED_WRITES is set.
 MCO_RET mco_cluster_detach(mco_db_h db);
 // A null `cluster` stands for the parameters of the last time.
 MCO_RET mco_cluster_attach(mco_db_h db, const mco_cluster_params_t *cluster);

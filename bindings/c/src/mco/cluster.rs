@@ -4,22 +4,24 @@
 //! for the program's thread. `mco_cluster_listen` delivers notifications until the node ends.
 
 use std::ffi::{c_int, c_void};
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Release;
 use std::sync::mpsc::{self, Receiver};
 
 use quorate::forks::locks::Mutex;
 use quorate::{
-    ClusterError, ClusterEvent, Connection, Error, ListenerHandle, NodeInfo, StorageState,
+    ClusterError, ClusterEvent, Connection, Database, Error, ListenerHandle, NodeInfo, StorageState,
 };
 
 use super::codes::{
     E_CLUSTER, E_CLUSTER_BUSY, E_CLUSTER_NOQUORUM, E_CLUSTER_NOT_INITIALIZED, E_CLUSTER_STOPPED,
     S_OK, call, refused,
 };
+use super::detached;
 use super::instances::{GLANCE, Instance, instance_of};
 use super::node_params::{NodeParams, Settings};
-use super::opening::Plan;
+use super::opening::{Plan, not_opened};
+use super::runtime_options::has_detached_writes;
 use super::sessions::Session;
 use crate::border::aside;
 use crate::objects::object;
@@ -47,7 +49,10 @@ pub(super) struct Node {
     /// With its result, once it is joined.
     listener: Mutex<(Option<ListenerHandle>, Answer)>,
     /// A backup of a node in memory that is to attach again. It outlasts a failed attempt.
+    /// Its lock keeps an attach from overtaking the detach that has ended the listener.
     last_state: Mutex<Option<Vec<u8>>>,
+    /// Where the writes of a detached node are put aside.
+    detached_file: PathBuf,
 }
 
 impl Info {
@@ -88,7 +93,21 @@ impl Node {
                 tracing::warn!("a notification is dropped, as mco_cluster_listen takes none");
             }
         }));
-        let database = whole.open(&instance.name, last_state, |_| {})?;
+        let name = &instance.name;
+        let node_id = settings.params.node_id;
+        let mut detached_file = PathBuf::from(format!("{name}-{node_id}.detached.backup"));
+        let database = whole.open(instance, |schema, options| {
+            if let Some(disk) = &options.durability {
+                detached_file = disk.folder.join("detached.backup");
+            }
+            let opened = match last_state {
+                Some(backup) => Database::reopen(name, schema, options, backup),
+                None => Database::open(name, schema, options),
+            };
+            opened.map_err(not_opened)
+        })?;
+        // The program may change its directory later.
+        let detached_file = std::path::absolute(&detached_file).unwrap_or(detached_file);
         let listener = Mutex::new((Some(database.spawn_listener().map_err(failed)?), Ok(S_OK)));
         let mut node = instance.node.lock();
         *node = Some(Arc::new(Node {
@@ -97,9 +116,9 @@ impl Node {
             notices: notices.into(),
             listener,
             last_state: Mutex::default(),
+            detached_file,
         }));
-        *instance.database.lock() = Some(database);
-        instance.opening.fetch_add(1, Release);
+        instance.replace_database(database);
         Ok(S_OK)
     }
 
@@ -108,7 +127,7 @@ impl Node {
         instance.node.lock().clone().ok_or_else(|| refused(E_CLUSTER_NOT_INITIALIZED, text))
     }
 
-    fn has_ended(&self) -> bool {
+    pub(super) fn has_ended(&self) -> bool {
         self.listener.lock().0.as_ref().is_none_or(ListenerHandle::is_finished)
     }
 
@@ -143,27 +162,35 @@ unsafe extern "C" fn quorate_mco_cluster_listen(db: *mut Session) -> c_int {
     })
 }
 
-unsafe fn leave(db: *mut Session, how: fn(&Connection) -> Result<(), ClusterError>) -> c_int {
-    call(|| {
-        // SAFETY: the rules.
-        let instance = unsafe { instance_of(db) }?;
-        aside(|| {
-            how(&instance.database()?.connect_internal().map_err(Error::from)?).map_err(failed)?;
-            Node::of(&instance).map_or(Ok(S_OK), |node| node.join())
-        })
-    })
+fn leave(instance: &Instance, how: fn(&Connection) -> Result<(), ClusterError>) -> Answer {
+    how(&instance.original()?.connect_internal().map_err(Error::from)?).map_err(failed)?;
+    Node::of(instance).map_or(Ok(S_OK), |node| node.join())
 }
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn quorate_mco_cluster_stop(db: *mut Session) -> c_int {
-    // SAFETY: the rules.
-    unsafe { leave(db, Connection::stop) }
+    call(|| {
+        // SAFETY: the rules.
+        let instance = unsafe { instance_of(db) }?;
+        aside(|| leave(&instance, Connection::stop))
+    })
 }
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn quorate_mco_cluster_detach(db: *mut Session) -> c_int {
-    // SAFETY: the rules.
-    unsafe { leave(db, Connection::detach) }
+    call(|| {
+        // SAFETY: the rules.
+        let instance = unsafe { instance_of(db) }?;
+        if !has_detached_writes()? {
+            return aside(|| leave(&instance, Connection::detach));
+        }
+        let node = Node::of(&instance)?;
+        aside(|| {
+            let _no_attach = node.last_state.lock();
+            leave(&instance, Connection::detach)?;
+            detached::begin(&instance, node.detached_file.clone()).map(|()| S_OK)
+        })
+    })
 }
 
 /// Opens the database anew. Each connection moves over at its next transaction.
@@ -183,7 +210,7 @@ unsafe extern "C" fn quorate_mco_cluster_attach(
         db.with(Session::release)?;
         aside(|| {
             let mut last_state = old.last_state.lock();
-            if let Ok(database) = instance.database()
+            if let Ok(database) = instance.original()
                 && database.health().storage == StorageState::Memory
             {
                 let mut backup = Vec::new();
@@ -191,13 +218,15 @@ unsafe extern "C" fn quorate_mco_cluster_attach(
                 *last_state = Some(backup);
             }
             // A folder or a shared name serves one database at a time.
-            if let Ok(database) = instance.database()
+            if let Ok(database) = instance.original()
                 && (old.plan.is_shared || old.plan.options.durability.is_some())
             {
                 database.close().map_err(|why| refused(E_CLUSTER_BUSY, why))?;
-                *instance.database.lock() = None;
+                instance.drop_original();
             }
-            Node::open(&instance, old.plan.clone(), settings, last_state.as_deref())
+            Node::open(&instance, old.plan.clone(), settings, last_state.as_deref())?;
+            detached::end(&instance);
+            Ok(S_OK)
         })
     })
 }

@@ -2,6 +2,7 @@
 
 use std::ffi::c_int;
 use std::fmt::Display;
+use std::io::{self, Write as _};
 
 use quorate::forks::locks::Mutex;
 
@@ -32,6 +33,10 @@ pub(super) const E_NOINSTANCE: c_int = 66;
 pub(super) const E_OPENED_SESSIONS: c_int = 67;
 pub(super) const E_SESLIMIT: c_int = 68;
 pub(super) const E_ILLEGAL_PARAM: c_int = 69;
+pub(super) const E_WRITE_STREAM: c_int = 70;
+pub(super) const E_READ_STREAM: c_int = 71;
+pub(super) const E_LOAD_DICT: c_int = 72;
+pub(super) const E_LOAD_DATA: c_int = 73;
 pub(super) const E_CONFLICT: c_int = 87;
 pub(super) const E_IN_DOUBT: c_int = 99;
 pub(super) const E_DISK: c_int = 100;
@@ -93,4 +98,10 @@ fn translated(result: c_int) -> c_int {
 #[cold]
 pub(super) fn refused(code: c_int, what: impl Display) -> Failure {
     Failure::new(code, format_args!("{what}; nothing was changed"))
+}
+
+/// Logs a warning and prints it, because a program for `mco.h` sets up no log.
+pub(super) fn warn_aloud(text: &str) {
+    tracing::warn!("{text}");
+    let _ = writeln!(io::stderr(), "quorate: {text}");
 }

@@ -5,15 +5,15 @@ use std::ffi::{c_int, c_void};
 use std::ptr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{Acquire, Relaxed};
 use std::time::Instant;
 
 use quorate::forks::locks::{Mutex, RwLock};
 use quorate::schema::EventKind;
-use quorate::{Database, Interest, Subscription};
+use quorate::{Interest, Subscription};
 
 use super::codes::{E_TRANSACT, S_EVENT_RELEASED, S_NOTFOUND, S_OK, call, refused};
-use super::instances::{GLANCE, instance_of};
+use super::instances::{GLANCE, Instance, instance_of};
 use super::sessions::{Obj, Session, Trans};
 use crate::objects::object;
 use crate::pointers::null;
@@ -48,9 +48,15 @@ pub(super) struct Events {
 /// A connection misses neither a commit nor a release between two of its waits.
 pub(super) struct Waits {
     /// Once a release is noticed, with the number of commits to report before it.
-    feeds: HashMap<u32, (Subscription, Option<usize>)>,
+    feeds: HashMap<u32, (Feed, Option<usize>)>,
     /// The releases that it knows of.
     releases: HashMap<u32, u64>,
+}
+
+struct Feed {
+    changes: Subscription,
+    /// The opening of the instance whose database it follows.
+    opening: u64,
 }
 
 impl Waits {
@@ -170,16 +176,19 @@ unsafe extern "C" fn quorate_mco_unregister(
     })
 }
 
-fn subscribe(database: &Database, id: u32) -> Answer<Subscription> {
+fn subscribe(instance: &Instance, id: u32) -> Answer<Feed> {
+    let opening = instance.opening.load(Acquire);
+    let database = instance.database()?;
     for class in database.dictionary().classes() {
         let Some(event) = class.events.iter().find(|it| id_of(&it.name) == id) else { continue };
         let all = Interest::class(&class.name);
-        return Ok(database.subscribe(match event.kind {
+        let changes = database.subscribe(match event.kind {
             EventKind::New => all.inserts(),
             EventKind::Update => all.updates(),
             EventKind::Delete => all.deletes(),
             EventKind::Field(field) => all.updates_of(&[&class.fields[field.0 as usize].name]),
-        })?);
+        })?;
+        return Ok(Feed { changes, opening });
     }
     Err(Failure::value(format_args!("there is no event {id}, so give one of the MCO_EVENT_ names")))
 }
@@ -196,8 +205,8 @@ unsafe extern "C" fn quorate_mco_async_event_wait(db: *mut Session, event: u32) 
             Ok((session.waits.feeds.remove(&event), counts(&session.waits.releases)))
         })?;
         let (mut feed, mut owed) = match feed {
-            Some((feed, owed)) if owed.is_some() || !feed.is_ended() => (feed, owed),
-            _ => (subscribe(&instance.database()?, event)?, None),
+            Some((feed, owed)) if owed.is_some() || !feed.changes.is_ended() => (feed, owed),
+            _ => (subscribe(&instance, event)?, None),
         };
         let mut noticed = None;
         let mut commits = 0;
@@ -211,14 +220,20 @@ unsafe extern "C" fn quorate_mco_async_event_wait(db: *mut Session, event: u32) 
             // Commits may never pause, so a release waits only for those that are under way.
             noticed = noticed.or_else(|| (releases != known).then(Instant::now));
             match feed
+                .changes
                 .next_timeout(noticed.map_or(GLANCE, |at| GLANCE.saturating_sub(at.elapsed())))
             {
                 Some(Ok(change)) => commits += usize::from(change.is_last()),
                 Some(Err(_)) => {
-                    feed = subscribe(&instance.database()?, event)?;
+                    feed = subscribe(&instance, event)?;
                     commits += 1;
                 }
-                None if noticed.is_some() || feed.is_ended() => owed = Some(commits),
+                None if noticed.is_some() || feed.changes.is_ended() => owed = Some(commits),
+                // The node has detached or attached, and the new database may have had the event.
+                None if feed.opening != instance.opening.load(Acquire) => {
+                    feed = subscribe(&instance, event)?;
+                    commits += 1;
+                }
                 None => {}
             }
             if commits > 0 && noticed.is_none() {

@@ -2,21 +2,22 @@
 
 use std::ffi::{c_char, c_int};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering::Release};
 use std::time::Duration;
 
-use quorate::forks::locks::Mutex;
+use quorate::forks::locks::{Mutex, RwLock};
 use quorate::{AttachOptions, Database, forks};
 
 use super::cluster::Node;
 use super::codes::{E_INSTANCE_DUPLICATE, E_NOINSTANCE, E_OPENED_SESSIONS, S_OK, call, refused};
+use super::detached::{self, Detached};
 use super::events::Events;
 use super::sessions::Session;
 use super::turns::Turns;
 use crate::border::aside;
 use crate::objects::object;
 use crate::pointers::{Out, string};
-use crate::results::Answer;
+use crate::results::{Answer, Failure};
 
 /// How often a waiting call looks for its end.
 pub(super) const GLANCE: Duration = Duration::from_millis(20);
@@ -29,8 +30,13 @@ pub(super) struct Instance {
     depth: u32,
     /// None while it opens, and once it is closed.
     pub(super) database: Mutex<Option<Database>>,
-    /// Counts up when `mco_cluster_attach` replaces the database.
+    /// Counts up when `mco_cluster_attach` or `mco_cluster_detach` replaces the database.
     pub(super) opening: AtomicU64,
+    /// Set while the database is the copy of a detached node. Each commit to the copy holds it for
+    /// reading. It is locked before `database`.
+    pub(super) detached: RwLock<Option<Detached>>,
+    /// The segment's size after the last extension by this process; 0 before the first.
+    pub(super) extended_to_bytes: AtomicU64,
     sessions: Mutex<usize>,
     pub(super) turns: Turns,
     pub(super) events: Events,
@@ -49,10 +55,18 @@ impl Instance {
             let text = format_args!("`{name}` is open already, so connect to it");
             return Err(refused(E_INSTANCE_DUPLICATE, text));
         }
-        let (opening, sessions, events, node) = Default::default();
-        let (name, depth, database) = (name.into(), forks::depth(), database.into());
-        let new =
-            Arc::new(Instance { name, depth, database, opening, sessions, turns, events, node });
+        let new = Arc::new(Instance {
+            name: name.into(),
+            depth: forks::depth(),
+            database: database.into(),
+            opening: AtomicU64::new(0),
+            detached: RwLock::new(None),
+            extended_to_bytes: AtomicU64::new(0),
+            sessions: Mutex::new(0),
+            turns,
+            events: Events::default(),
+            node: Mutex::new(None),
+        });
         all.push(Arc::clone(&new));
         Ok(new)
     }
@@ -61,7 +75,7 @@ impl Instance {
         self.name == name && self.depth == forks::depth()
     }
 
-    fn named(name: &str) -> Option<Arc<Instance>> {
+    pub(super) fn named(name: &str) -> Option<Arc<Instance>> {
         ALL.lock().iter().find(|one| one.is_named(name)).cloned()
     }
 
@@ -76,8 +90,38 @@ impl Instance {
     }
 
     pub(super) fn database(&self) -> Answer<Database> {
-        let closed = || refused(E_NOINSTANCE, format_args!("`{}` is not open now", self.name));
-        self.database.lock().clone().ok_or_else(closed)
+        self.database.lock().clone().ok_or_else(|| self.not_open())
+    }
+
+    /// As [`Instance::database`], but never the copy of a detached node.
+    pub(super) fn original(&self) -> Answer<Database> {
+        match &*self.detached.read() {
+            Some(detached) => detached.original.clone().ok_or_else(|| self.not_open()),
+            None => self.database(),
+        }
+    }
+
+    /// Lets go of [`Instance::original`], which is closed.
+    pub(super) fn drop_original(&self) {
+        let _original = match &mut *self.detached.write() {
+            Some(detached) => detached.original.take(),
+            None => self.database.lock().take(),
+        };
+    }
+
+    /// True for the copy of a detached node: any other standalone database has turns.
+    pub(super) fn is_copy(&self, database: &Database) -> bool {
+        database.is_private() && !self.turns.are_taken
+    }
+
+    fn not_open(&self) -> Failure {
+        refused(E_NOINSTANCE, format_args!("`{}` is not open now", self.name))
+    }
+
+    /// Each connection moves over at its next transaction.
+    pub(super) fn replace_database(&self, database: Database) {
+        *self.database.lock() = Some(database);
+        self.opening.fetch_add(1, Release);
     }
 
     pub(super) fn close(&self) -> Answer {
@@ -92,6 +136,7 @@ impl Instance {
                 database.close().map_err(|why| refused(E_OPENED_SESSIONS, why))?;
             }
             *self.database.lock() = None;
+            detached::end(self);
             let node = self.node.lock().take();
             node.inspect(|node| drop(node.join())); // `mco_cluster_listen` reports its result
             Ok(())

@@ -13,11 +13,13 @@ use super::codes::{
     E_DISK, E_ILLEGAL_PARAM, E_INSTANCE_DUPLICATE, E_NOMEM, E_NW, E_UNSUPPORTED, S_OK, call,
     refused,
 };
+use super::growth;
 use super::instances::Instance;
 use super::node_params::NodeParams;
+use super::runtime_options::has_detached_writes;
 use super::turns::Turns;
 use crate::border::aside;
-use crate::pointers::{array, given, string, utf8};
+use crate::pointers::{array, given, null, string, utf8};
 use crate::results::{Answer, Failure};
 
 const NULL: u32 = 0;
@@ -35,9 +37,12 @@ const EXISTING: c_int = 2;
 /// The bits of `mode_mask` that `mco.h` names. They change nothing.
 const HARMLESS_MODES: u32 = 3;
 
+/// The segment has twice the size of the devices, since it also holds versions that are still read.
+pub(super) const SEGMENT_PER_DEVICE: u64 = 2;
+
 /// `mco_device_t`. Programs fill only the members that its type uses.
 #[repr(C)]
-struct Device {
+pub(super) struct Device {
     kind: u32,
     assignment: u32,
     size: usize,
@@ -47,7 +52,7 @@ struct Device {
 
 /// The beginning of `mco_db_params_t`.
 #[repr(C)]
-struct Params {
+pub(super) struct Params {
     max_connections: u32,
     mode_mask: u32,
     disk_max_database_size: usize,
@@ -84,8 +89,24 @@ fn on_disk(file: &str, flags: c_int) -> Answer<Durability> {
     }
 }
 
+impl Device {
+    /// The size of a device that must be memory for the database.
+    pub(super) unsafe fn memory_size(device: *const Device) -> Answer<usize> {
+        if device.is_null() {
+            return Err(null("device"));
+        }
+        // SAFETY: the rules; every type has the first two members, and memory has a size.
+        unsafe {
+            match ((*device).kind, (*device).assignment) {
+                (CONV | NAMED, DATABASE) if (*device).size > 0 => Ok((*device).size),
+                _ => Err(Failure::value("give memory with MCO_MEMORY_ASSIGN_DATABASE and a size")),
+            }
+        }
+    }
+}
+
 impl Plan {
-    unsafe fn new(
+    pub(super) unsafe fn new(
         schema: *const c_char,
         devices: *const Device,
         count: usize,
@@ -127,10 +148,9 @@ impl Plan {
         if size == 0 {
             return Err(Failure::value("no device gives MCO_MEMORY_ASSIGN_DATABASE a size"));
         }
-        // Twice, since the segment also holds versions that are still read.
         let sized = |size: usize| {
-            DatabaseParams::default()
-                .with_segment_size_bytes(2 * (size as u64).clamp(1 << 19, 16 << 30))
+            let bytes = SEGMENT_PER_DEVICE * (size as u64).clamp(1 << 19, 16 << 30);
+            DatabaseParams::default().with_segment_size_bytes(bytes).with_growth()
         };
         options.database = match (&options.durability, params.disk_max_database_size) {
             (None, _) => sized(size),
@@ -143,35 +163,28 @@ impl Plan {
         Ok(Plan { schema, options, is_shared })
     }
 
-    /// `prepare` runs before other processes can connect. `last_state` is a backup of a node
-    /// that attaches again.
+    /// `open` gets the final options. No other process can connect before it has returned.
     pub(super) fn open(
         mut self,
-        name: &str,
-        last_state: Option<&[u8]>,
-        prepare: impl FnOnce(&Database),
+        instance: &Instance,
+        open: impl FnOnce(Dictionary, Options) -> Answer<Database>,
     ) -> Answer<Database> {
         if self.is_shared {
-            self.options = self.options.shared_later(name);
+            self.options = self.options.shared_later(&instance.name);
         }
         let texts = std::env::var_os("QUORATE_OPTIONS").unwrap_or_default();
         let texts = utf8(texts.as_encoded_bytes(), "QUORATE_OPTIONS")?.split_whitespace();
         let options = crate::params::apply(self.options, texts).map_err(|why| {
             Failure::new(E_ILLEGAL_PARAM, format_args!("QUORATE_OPTIONS: {}", why.message()))
         })?;
-        let schema = Dictionary::parse(&self.schema).map_err(Failure::value)?;
-        let opened = match last_state {
-            Some(backup) => Database::reopen(name, schema, options, backup),
-            None => Database::open(name, schema, options),
-        };
-        let database = opened.map_err(not_opened)?;
-        prepare(&database);
+        let database = open(Dictionary::parse(&self.schema).map_err(Failure::value)?, options)?;
+        growth::prepare(instance, &database);
         database.admit_workers().map_err(|why| not_opened(why.into()))?;
         Ok(database)
     }
 }
 
-fn not_opened(error: OpenError) -> Failure {
+pub(super) fn not_opened(error: OpenError) -> Failure {
     let code = match &error {
         OpenError::Database(quorate::EngineOpenError::Memory { .. }) => E_NOMEM,
         OpenError::Share(quorate::ShareError::Taken { .. }) => E_INSTANCE_DUPLICATE,
@@ -195,6 +208,22 @@ fn opening(name: &str, takes_turns: bool, open: impl FnOnce(&Instance) -> Answer
     aside(|| open(&instance)).inspect_err(|_| instance.leave())
 }
 
+/// `open` makes the database of a schema and options.
+pub(super) fn open_standalone(
+    name: &str,
+    mut plan: Plan,
+    open: impl FnOnce(Dictionary, Options) -> Answer<Database> + Send,
+) -> Answer {
+    plan.options.database.transaction_limit_ms = 0;
+    opening(name, true, |instance| {
+        let database = plan.open(instance, |schema, options| {
+            open(schema, options).inspect(|database| instance.turns.offer(database))
+        })?;
+        *instance.database.lock() = Some(database);
+        Ok(S_OK)
+    })
+}
+
 #[unsafe(no_mangle)]
 unsafe extern "C" fn quorate_mco_db_open_dev(
     name: *const c_char,
@@ -205,13 +234,10 @@ unsafe extern "C" fn quorate_mco_db_open_dev(
 ) -> c_int {
     call(|| {
         // SAFETY: the rules.
-        let (name, mut plan) =
+        let (name, plan) =
             unsafe { (string(name, "name")?, Plan::new(schema, devices, count, params)?) };
-        plan.options.database.transaction_limit_ms = 0;
-        opening(name, true, |instance| {
-            let database = plan.open(name, None, |database| instance.turns.offer(database))?;
-            *instance.database.lock() = Some(database);
-            Ok(S_OK)
+        open_standalone(name, plan, |schema, options| {
+            Database::open(name, schema, options).map_err(not_opened)
         })
     })
 }
@@ -235,6 +261,7 @@ unsafe extern "C" fn quorate_mco_cluster_db_open(
             )
         };
         let settings = cluster.settings()?;
+        has_detached_writes()?; // a wrong value shows now, not in the emergency
         opening(name, false, |instance| Node::open(instance, plan, settings, None))
     })
 }

@@ -33,6 +33,8 @@ pub(super) struct Session {
     seat: NonNull<Seat>,
     /// The opening of the instance that the connection belongs to.
     opening: u64,
+    /// The connection is to the copy of a detached node.
+    pub(super) is_on_copy: bool,
     tx: Option<Tx>,
     /// The stamp at the begin of the open transaction; the greatest number if there is none.
     pub(super) first: u64,
@@ -99,13 +101,15 @@ impl Object for Session {
 impl Session {
     pub(super) fn create(instance: &Arc<Instance>) -> Answer<*mut Session> {
         let opening = instance.opening.load(Acquire);
-        let connection = Some(instance.database()?.connect().map_err(Error::from)?);
+        let database = instance.database()?;
+        let connection = Some(database.connect().map_err(Error::from)?);
         let seat = Box::leak(Box::new(Seat { connection, tx: MaybeUninit::uninit() })).into();
         Ok(create(|shell| Session {
             shell,
             instance: Arc::clone(instance),
             seat,
             opening,
+            is_on_copy: instance.is_copy(&database),
             tx: None,
             first: u64::MAX,
             count: 0,
@@ -142,17 +146,25 @@ impl Session {
     fn reconnect(&mut self) -> Answer<()> {
         self.release()?;
         let opening = self.instance.opening.load(Acquire);
-        let connection = self.instance.database()?.connect().map_err(Error::from)?;
+        let database = self.instance.database()?;
+        let connection = database.connect().map_err(Error::from)?;
         // SAFETY: nothing borrows an idle seat.
         unsafe { self.seat.as_mut() }.connection = Some(connection);
         self.opening = opening;
+        self.is_on_copy = self.instance.is_copy(&database);
         Ok(())
+    }
+
+    /// True if the instance has another database than this connection.
+    #[inline(always)]
+    pub(super) fn is_outdated(&self) -> bool {
+        self.opening != self.instance.opening.load(Acquire)
     }
 
     #[inline(always)]
     pub(super) fn begin(&mut self, access: Access, isolation: Isolation) -> Answer<Trans> {
         self.expect_idle()?;
-        if self.opening != self.instance.opening.load(Acquire) {
+        if self.is_outdated() {
             self.reconnect()?;
         }
         if access == Access::ReadWrite {

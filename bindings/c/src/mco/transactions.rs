@@ -1,6 +1,7 @@
 //! `mco_trans_*`.
 
 use std::ffi::c_int;
+use std::sync::Arc;
 
 use quorate::{Access, CommitError, Isolation, Outcome};
 
@@ -79,10 +80,21 @@ impl Session {
     #[inline(never)]
     fn commit(&mut self, t: Trans) -> Answer {
         self.expect_no_handler()?;
-        let result = self.submit(t);
+        let result = if self.is_on_copy { self.submit_to_copy(t) } else { self.submit(t) };
         self.discard();
         self.failed = result.is_err().then_some(t);
         result
+    }
+
+    /// No commit may succeed on a detached node's copy after that was put aside.
+    #[cold]
+    fn submit_to_copy(&mut self, t: Trans) -> Answer {
+        let instance = Arc::clone(&self.instance);
+        let _kept = instance.detached.read();
+        if self.is_outdated() && self.tx(t)?.access() == Access::ReadWrite {
+            return Err(refused(E_CONFLICT, "the node has attached meanwhile, so run it again"));
+        }
+        self.submit(t)
     }
 
     fn submit(&mut self, t: Trans) -> Answer {
@@ -96,7 +108,7 @@ impl Session {
             Ok(_) => {}
             // A program repeats a conflict, so only a certain failure may look like one.
             Err(CommitError::InDoubt(id)) => {
-                match self.instance.database().map(|database| database.outcome(id)) {
+                match self.instance.original().map(|database| database.outcome(id)) {
                     Ok(Ok(Outcome::Committed(_))) => {}
                     Ok(Ok(Outcome::NotCommitted)) => {
                         return Err(refused(E_CONFLICT, "the commit was lost, so run it again"));

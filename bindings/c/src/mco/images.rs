@@ -1,0 +1,126 @@
+//! `mco_db_save` and `mco_db_load`. An image is an ordinary full backup.
+
+use std::ffi::{c_char, c_int, c_void};
+use std::fs;
+
+use quorate::{
+    Backup, BackupError, Database, Dictionary, ImageError, OpenError, Options, RestoreError,
+};
+
+use super::codes::{
+    E_DISK, E_LOAD_DATA, E_LOAD_DICT, E_NOMEM, E_READ_STREAM, E_WRITE_STREAM, S_OK, call, refused,
+};
+use super::instances::instance_of;
+use super::opening::{Device, Params, Plan, not_opened, open_standalone};
+use super::sessions::Session;
+use super::streams::{ReadFunction, Stream, WriteFunction, with_stream};
+use crate::objects::object;
+use crate::pointers::{null, string};
+use crate::results::{Answer, Failure};
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_db_save(
+    handle: *mut c_void,
+    write: Option<WriteFunction>,
+    db: *mut Session,
+) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        let (instance, db) = unsafe { (instance_of(db)?, object(db)?) };
+        let write = write.ok_or_else(|| null("writer"))?;
+        db.with(|session| session.expect_idle())?;
+        // Under one lock, or an attach between the two would leave the copy without its key.
+        let detached = instance.detached.read();
+        let (database, key) =
+            (instance.database()?, detached.as_ref().and_then(|it| it.key.clone()));
+        drop(detached);
+        // SAFETY: the rules.
+        let function =
+            |bytes: &mut [u8]| unsafe { write(handle, bytes.as_ptr().cast(), bytes.len()) };
+        with_stream(function, move |stream| {
+            let saved = match &key {
+                Some(key) => database.backup_with_key(stream, key),
+                None => database.backup(stream),
+            };
+            saved.map(|_| S_OK).map_err(not_saved)
+        })
+    })
+}
+
+fn not_saved(error: BackupError) -> Failure {
+    let why = match error {
+        BackupError::Write(why) => why.to_string(),
+        other => other.to_string(),
+    };
+    let advice = "discard what was written, and save again";
+    Failure::new(E_WRITE_STREAM, format_args!("not saved, as the stream failed: {why}; {advice}"))
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_db_load(
+    handle: *mut c_void,
+    read: Option<ReadFunction>,
+    name: *const c_char,
+    schema: *const c_char,
+    devices: *const Device,
+    count: u16,
+    params: *const Params,
+) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        let (name, plan) =
+            unsafe { (string(name, "name")?, Plan::new(schema, devices, count.into(), params)?) };
+        let read = read.ok_or_else(|| null("reader"))?;
+        // SAFETY: the rules.
+        let function = |to: &mut [u8]| unsafe { read(handle, to.as_mut_ptr().cast(), to.len()) };
+        with_stream(function, |stream| {
+            open_standalone(name, plan, |schema, options| load(name, &schema, options, stream))
+        })
+    })
+}
+
+fn load(name: &str, schema: &Dictionary, options: Options, stream: Stream) -> Answer<Database> {
+    let disk = options.durability.as_ref();
+    let backup = Backup::read_unbuffered(stream, disk.and_then(|disk| disk.key.as_ref()));
+    let backup = backup.map_err(not_loaded)?.only_if_it_fits();
+    expect_schema(backup.dictionary(), schema)?;
+    let new_folder = disk.map(|disk| disk.folder.clone()).filter(|folder| !folder.exists());
+    Database::restore(name, backup, options).map_err(|error| {
+        let OpenError::Restore(error) = error else { return not_opened(error) };
+        // After these errors the folder may be that of another process.
+        if !matches!(error, RestoreError::NotEmpty | RestoreError::Durable(_)) {
+            // Otherwise the next start would take it for an existing, empty database.
+            let _ = new_folder.map(fs::remove_dir_all);
+        }
+        not_loaded(error)
+    })
+}
+
+/// Accepts the data that the program could open on disk without converting it.
+fn expect_schema(saved: &Dictionary, program: &Dictionary) -> Answer<()> {
+    let diff = saved.diff(&saved.for_program(program));
+    if diff.changes().is_empty() && saved.serves(program) {
+        return Ok(());
+    }
+    let text = "not loaded, as the image has another schema; load it with the schema that saved it";
+    Err(Failure::new(E_LOAD_DICT, format!("{text}\n{}", saved.diff(program)).trim_end()))
+}
+
+fn not_loaded(error: RestoreError) -> Failure {
+    let (code, why) = match error {
+        RestoreError::Read(why) => (E_READ_STREAM, format!("the stream failed: {why}")),
+        RestoreError::Cut { .. } => (E_READ_STREAM, error.to_string()),
+        RestoreError::Image(ImageError::Memory) => {
+            (E_NOMEM, "the data does not fit, so give a larger device".to_owned())
+        }
+        RestoreError::KeyNeeded => {
+            let why = "the image is encrypted, so give a persistent device and its cipher_key";
+            (E_LOAD_DATA, why.to_owned())
+        }
+        RestoreError::Schema(_) => (E_LOAD_DICT, error.to_string()),
+        RestoreError::NotEmpty => (E_DISK, error.to_string()),
+        RestoreError::Durable(why) => return Failure::new(E_DISK, format!("not loaded: {why}")),
+        other => (E_LOAD_DATA, other.to_string()),
+    };
+    refused(code, format_args!("not loaded: {why}"))
+}
