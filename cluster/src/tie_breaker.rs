@@ -22,7 +22,7 @@ pub enum Arbiter {
 /// **The register must never go back** to an earlier content, as a cache, a lagging replica or a
 /// restored backup would make it: both nodes could then go on alone. It may lose its content.
 ///
-/// A node calls from one thread of its own, reads once a second, and writes only around failures.
+/// A node calls from one thread of its own, reads once a second, and writes once a minute.
 /// Each pair needs its own register.
 ///
 /// ```

@@ -45,7 +45,8 @@ impl Asker {
         if let Some(requests) = self.requests.take() {
             return Ok(self.requests.insert(requests));
         }
-        let way = match self.arbiter.as_ref().expect("the replica asks only if there is one") {
+        // A request of this turn may be from before the arbiter was dropped.
+        let way = match self.arbiter.as_ref().ok_or(std::io::ErrorKind::NotFound)? {
             Arbiter::Address(at) => Way::Server(Box::new(ArbiterClient::new(at, &self.checked))),
             Arbiter::TieBreaker(register) => Way::Program(Arc::clone(register)),
         };

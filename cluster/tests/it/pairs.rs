@@ -1,16 +1,19 @@
-//! Two nodes and an arbiter, over real sockets. The simulator tries the orders of events; these
-//! tests show what a program and an operator see.
+//! Two nodes and an arbiter. The simulator tries the orders of events; these tests show what a
+//! program and an operator see.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use quorate_cluster::arbiter::{self, ArbiterParams};
+use quorate_cluster::replica::Input;
 use quorate_cluster::{
     AdminError, Arbiter, ClusterParams, ClusterStatus, Database, NodeId, ParamsError, ProblemKind,
     TieBreaker,
 };
+use quorate_engine::DISK_IS_FULL;
 
+use crate::support::mini::{Machine, Mini, ranks};
 use crate::support::{
     Cluster, Node, Relay, add, amount, eventually, free_addresses, open, open_all, params, try_add,
 };
@@ -18,6 +21,19 @@ use crate::support::{
 /// A register in memory, which a test can switch off, read and overwrite.
 #[derive(Clone, Default)]
 struct Register(Arc<(Mutex<Vec<u8>>, AtomicBool)>);
+
+/// A node that may only read the register.
+struct ReadOnly(Register);
+
+impl TieBreaker for ReadOnly {
+    fn read(&self) -> io::Result<Vec<u8>> {
+        self.0.read()
+    }
+
+    fn compare_and_swap(&self, _: &[u8], _: &[u8]) -> io::Result<bool> {
+        Err(io::ErrorKind::PermissionDenied.into())
+    }
+}
 
 impl Register {
     fn set_down(&self, is_down: bool) {
@@ -253,6 +269,42 @@ fn a_register_with_other_data_is_left_alone() {
     await_cover(cluster.live());
 }
 
+#[test]
+fn a_node_that_cannot_write_the_register_says_so_before_its_peer_fails() {
+    let register = Register::default();
+    let cluster = start(register.arbiter());
+    let read_only = Arbiter::tie_breaker(ReadOnly(register));
+    cluster.db(1).cluster().unwrap().set_arbiter(Some(read_only)).unwrap();
+    await_problem(cluster.db(0), ProblemKind::Arbiter, "permission denied");
+    assert_eq!(status(cluster.db(0)).can_lose(), Some(0));
+}
+
+#[test]
+fn a_node_whose_disk_is_full_or_hangs_is_left_behind_until_it_stores_again() {
+    let on_reserve = format!(
+        "{DISK_IS_FULL}, and its reserve is only for deletes, queue consumers and operators"
+    );
+    for (trouble, is_leader) in [(Some(on_reserve), true), (None, true), (None, false)] {
+        let mut mini = Mini::open(&[1, 1], &[Machine::default(), Machine::default()], true);
+        mini.nodes.iter_mut().for_each(|node| node.replica.set_arbiter(true));
+        mini.link_all();
+        let is_covered = |mini: &Mini| {
+            mini.nodes.iter().all(|it| it.replica.status().arbiter.is_some_and(|it| it.is_ready))
+        };
+        mini.run_until("the pair registers", is_covered);
+        let ill = mini.leader().unwrap() ^ usize::from(!is_leader);
+        mini.nodes[ill].stalled = true;
+        mini.step(ill, Input::DiskTrouble(trouble));
+        mini.run(100);
+        mini.commit(1 - ill, "without the other");
+        mini.run(3_000);
+        assert_eq!(ranks(&mini, 1 - ill)[ill], (ill as u32, 0));
+        mini.nodes[ill].stalled = false;
+        assert!(mini.store(ill));
+        mini.run_until("both vote again", is_covered);
+    }
+}
+
 mod slow {
     use quorate_cluster::{AdminAnswer, AdminClient, AdminRequest, Durability, OpenError, Options};
 
@@ -296,5 +348,33 @@ mod slow {
         assert_eq!(amount(&survivor.db, "n"), Some(1));
         survivor.kill();
         assert!(refusal(0, 2_000).contains("`recover` has run on the other node"));
+    }
+
+    #[test]
+    fn an_old_copy_of_a_winner_does_not_commit_beside_the_present_winner() {
+        let (register, folders) = (Register::default(), tempfile::tempdir().unwrap());
+        let (addresses, folder) = (free_addresses(2), |name: &str| folders.path().join(name));
+        let options = |id: u32, name: &str, connect_ms| {
+            let params = patient(params(&addresses, &[1, 1], id)).with_connect(connect_ms, 50);
+            Options::from(params.with_arbiter(register.arbiter()))
+                .durable(Durability::sync(folder(name)))
+        };
+        let both = || open_all(0..2, |id| options(id, &id.to_string(), 20_000));
+        let mut nodes = both();
+        await_cover(nodes.iter());
+        nodes.remove(1).kill();
+        count(&nodes[0].db);
+        eventually("the winner forgets its peer", || !status(&nodes[0].db).members[1].joined);
+        nodes.remove(0).kill();
+        let mut copy = std::process::Command::new("cp");
+        assert!(copy.arg("-r").arg(folder("0")).arg(folder("old")).status().unwrap().success());
+
+        let mut nodes = both();
+        await_cover(nodes.iter());
+        nodes.remove(0).kill();
+        count(&nodes[0].db);
+        nodes.remove(0).kill();
+        let refusal = open(options(0, "old", 1_500)).map(drop).unwrap_err().to_string();
+        assert!(refusal.contains("has newer commits than this node"), "{refusal}");
     }
 }

@@ -139,7 +139,8 @@ impl Member {
         let commit = self.core.commit();
         let target = *self.joiners.entry(joiner).or_default().target.get_or_insert(commit);
         let matched = self.core.progress(joiner).map_or(EntryIndex(0), |p| p.matched);
-        if matched < target || Self::is_stuck_peer(node, joiner) {
+        // A pair would only leave a stuck node behind again.
+        if matched < target || self.is_stuck_peer(node, joiner) {
             return;
         }
         let rank = node.roster.rank(joiner.node).unwrap_or(0);

@@ -258,7 +258,7 @@ impl Member {
             self.drive(node, CoreInput::Veto { on: true });
         }
         node.register.forget(); // it was judged for another epoch or identity
-        self.look_at_hold(node);
+        self.begin_hold(node);
         let peers: Vec<Identity> = node.links.values().map(|link| link.identity).collect();
         for peer in peers {
             self.drive(node, CoreInput::PeerUp { peer });

@@ -24,6 +24,10 @@ pub use record::{NoRecord, Record};
 /// How often a node reads the register, ms.
 const READ_EVERY_MS: Ticks = 1_000;
 
+/// How often a node writes the record unchanged, ms. Otherwise it would find an arbiter that only
+/// reads when its peer has failed.
+const WRITE_EVERY_MS: Ticks = 60_000;
+
 /// The pause after a request that failed or changed nothing, ms.
 const REST_MS: Ticks = 100;
 
@@ -50,7 +54,7 @@ pub(super) struct Register {
     /// This node has an arbiter.
     pub(super) is_set: bool,
     pub(super) found: Found,
-    /// Why the last request failed.
+    /// Why the last request failed, or the last swap.
     pub(super) failure: Option<String>,
     /// The bytes of `found`, which a swap must expect.
     content: Vec<u8>,
@@ -59,6 +63,11 @@ pub(super) struct Register {
     asked_at: Option<Ticks>,
     answered_at: Option<Ticks>,
     rests_until: Ticks,
+    /// The newest request is a swap.
+    is_swap: bool,
+    /// When a swap was last answered; none after one that failed.
+    written_at: Option<Ticks>,
+    has_swap_failed: bool,
     /// The newest round that this process has seen.
     newest: Option<Arbitration>,
     /// The identity of a register that went back.
@@ -85,6 +94,10 @@ impl Register {
         self.answered_at.is_none_or(|at| now >= at + READ_EVERY_MS)
     }
 
+    pub(super) fn is_write_due(&self, now: Ticks) -> bool {
+        self.written_at.is_none_or(|at| now >= at + WRITE_EVERY_MS)
+    }
+
     pub(super) fn is_overruling(&self) -> bool {
         self.overruling.is_some()
     }
@@ -101,7 +114,7 @@ impl Register {
     /// Makes the node read the register again before it relies on it.
     pub(super) fn forget(&mut self) {
         (self.found, self.answered_at, self.rests_until) = (Found::Unknown, None, 0);
-        self.failure = None;
+        (self.failure, self.written_at, self.has_swap_failed) = (None, None, false);
     }
 
     pub(super) fn note_lateness(&mut self, now: Ticks) {
@@ -122,7 +135,7 @@ impl Node {
         debug_assert!(register.is_idle(self.now), "a second request to the arbiter");
         debug_assert!(new.is_none() || register.found != Found::Unknown, "a blind swap");
         register.token += 1;
-        register.asked_at = Some(self.now);
+        (register.asked_at, register.is_swap) = (Some(self.now), new.is_some());
         let swap = new.map(|new| (register.content.clone(), new.to_bytes()));
         let request = ArbiterRequest { token: register.token, cluster_id, swap };
         self.output(Output::AskArbiter(request));
@@ -134,9 +147,11 @@ impl Node {
         if content != register.content || register.found == Found::Unknown {
             register.rests_until = 0; // the next step may follow at once
         }
-        // After a failure the swap that caused it would follow the next read, and fail again.
-        if register.failure.take().is_some() {
+        // A read does not show that swaps work again, and the next one may fail too.
+        if register.has_swap_failed {
             register.rests_until = self.now + REST_MS;
+        } else {
+            register.failure = None;
         }
         register.content = content;
         match found {
@@ -191,15 +206,18 @@ impl Node {
 
 impl Replica {
     /// Says whether this node has an arbiter from now on. It may be another one than before, so a
-    /// request that is under way needs no answer.
+    /// request that is under way needs no answer. The first call must come before the first step.
     pub fn set_arbiter(&mut self, is_set: bool) {
         let register = &mut self.node.register;
+        let is_first = register.token == 0;
         register.is_set = is_set;
         register.token += 1;
         register.asked_at = None;
         register.forget();
-        if let Stage::Member(member) = &mut self.stage {
-            member.look_at_hold(&mut self.node);
+        match &mut self.stage {
+            Stage::Member(member) if is_first => member.begin_hold(&mut self.node),
+            Stage::Member(member) => member.look_at_hold(&mut self.node),
+            _ => {}
         }
     }
 
@@ -221,6 +239,10 @@ impl Replica {
         register.answered_at = Some(now);
         register.rests_until = now + REST_MS;
         register.random = answer.random;
+        if register.is_swap {
+            register.has_swap_failed = answer.content.is_err();
+            register.written_at = answer.content.is_ok().then_some(now);
+        }
         register.unix_base_ms = answer.unix_ms.checked_sub(now);
         match (answer.content, &self.stage) {
             (Ok(content), Stage::Member(member)) => {

@@ -7,16 +7,16 @@
 //!   logging a new generation, when both name the same register and the configuration does not, or
 //!   when a win was left unused. When both have no arbiter, it logs that.
 //! * The peer returns like any learner (`admission`).
-//! * A node that is alone is **held** after a restart until the arbiter or its peer shows that
-//!   nobody has used `recover` meanwhile.
+//! * A node that is alone is **held** after a restart until it knows that the other node has not
+//!   taken over meanwhile (`hold`).
 //!
 //! Read leases need no rule of their own. The winner has every grant in its log, and every renewal
 //! needed its answer, so it waits them out as any new leader does.
 
+mod hold;
 mod status;
 
 use quorate_consensus::{Identity, Input as CoreInput, Ticks};
-use quorate_planted::plant;
 use tracing::info;
 
 use super::super::api::NEVER;
@@ -24,6 +24,7 @@ use super::super::message::{PairReport, PeerMessage};
 use super::super::node::{Ending, Node};
 use super::super::register::{Found, Record};
 use super::{Member, ROUND_MS};
+use hold::Hold;
 use status::Shown;
 
 /// How long a node that has just started waits for its peer, ms.
@@ -48,10 +49,7 @@ pub(super) struct Pairing {
     leaderless_since: Option<Ticks>,
     /// The peer whose link broke last, and when.
     broke: Option<(Identity, Ticks)>,
-    /// Since its start this node has learned that its epoch is the newest.
-    is_confirmed: bool,
-    /// It is the only voter, and must not lead for now.
-    is_held: bool,
+    hold: Option<Hold>,
     shown: Shown,
 }
 
@@ -80,7 +78,7 @@ impl Pairing {
     }
 
     pub(super) fn is_held(&self) -> bool {
-        self.is_held
+        self.hold.is_some()
     }
 }
 
@@ -153,32 +151,18 @@ impl Member {
         }
         if connected {
             let has_lost = self.winner_elsewhere(node).is_some() && self.misses_peer(node);
-            return !self.pairing.is_held && !has_lost;
+            return !self.pairing.is_held() && !has_lost;
         }
         self.core.is_going_alone() || self.could_go_alone(node)
     }
 
-    /// A learner that cannot store would only be left behind again.
-    pub(super) fn is_stuck_peer(node: &Node, peer: Identity) -> bool {
-        report_of(node, peer).is_some_and(|report| report.is_stuck)
-    }
-
-    /// Holds the only voter back while another node may have recovered the cluster.
-    pub(in super::super) fn look_at_hold(&mut self, node: &mut Node) {
-        let config = self.core.config();
-        let has_rank = |id| node.roster.rank(id).is_some_and(|rank| rank > 0);
-        // Nodes of different epochs are never linked.
-        let meets_peer = node.links.keys().copied().any(has_rank);
-        let is_cleared = node.register.own().is_some_and(|record| !record.is_asked);
-        let is_alone = config.sole_voter() == Some(node.identity());
-        let pairing = &mut self.pairing;
-        pairing.is_confirmed |= meets_peer || is_cleared || config.arbiter.is_none();
-        pairing.is_confirmed &= meets_peer || !matches!(node.register.found, Found::Later(_));
-        let is_held = is_alone && node.register.is_set && !pairing.is_confirmed;
-        plant!(node.settings, WinnerNeverHeld, is_held = false);
-        if std::mem::replace(&mut pairing.is_held, is_held) != is_held {
-            self.veto(node, node.vetoed || node.witness.is_in_question());
-        }
+    /// Whether the pair commits only without this peer: its disk stores nothing, or is full while
+    /// this node's has room.
+    pub(super) fn is_stuck_peer(&self, node: &Node, peer: Identity) -> bool {
+        let is_full = |id| node.disk_reserves().any(|(full, _)| full == id);
+        let lacks_room = || is_full(peer.node) && !is_full(node.identity().node);
+        self.core.config().arbiter.is_some()
+            && report_of(node, peer).is_some_and(|report| report.is_stuck || lacks_room())
     }
 
     /// The other voter, also in a change that gives it a rank.
@@ -193,7 +177,9 @@ impl Member {
     fn winner_elsewhere(&self, node: &Node) -> Option<Identity> {
         let found = node.register.own().filter(|_| self.core.leader().is_none())?.round;
         let logged = self.core.committed_config().1.arbitration();
-        let is_news = logged.is_none_or(|logged| logged.generation <= found.generation);
+        let is_news = logged.is_some_and(|logged| {
+            logged.register == found.register && logged.generation <= found.generation
+        });
         found.winner.filter(|winner| is_news && *winner != node.identity())
     }
 
@@ -215,7 +201,8 @@ impl Member {
     pub(super) fn could_go_alone(&self, node: &Node) -> bool {
         let Some(Record { round, .. }) = node.register.own() else { return false };
         let is_free = || self.core.swap_for(round, true).is_some_and(|new| new.winner.is_some());
-        self.may_go_alone(node) && (self.core.has_won(round) || is_free())
+        let is_writable = node.register.failure.is_none();
+        self.may_go_alone(node) && (self.core.has_won(round) || is_writable && is_free())
     }
 
     fn is_stuck(&self, node: &Node) -> bool {
@@ -226,7 +213,7 @@ impl Member {
     /// Whether the pair has been without its other node for long enough to claim.
     fn misses_peer(&self, node: &Node) -> bool {
         let Some(peer) = self.peer() else { return false };
-        if Self::is_stuck_peer(node, peer) {
+        if self.is_stuck_peer(node, peer) {
             return true;
         }
         if self.core.leader().is_some() {
@@ -316,12 +303,15 @@ impl Member {
         let is_ahead = config.arbitration().is_some_and(|logged| {
             logged.register == record.round.register && logged.generation < record.round.generation
         });
-        (is_ahead && is_whole()).then_some(fresh)
+        if is_ahead && is_whole() {
+            return Some(fresh);
+        }
+        register.is_write_due(node.now).then_some(record)
     }
 
     /// Besides the regular reads, a node reads often while it waits for the arbiter to return.
     fn wants_to_read(&self, node: &Node, claims: bool) -> bool {
-        let waits = (claims || self.pairing.is_held) && node.register.failure.is_some();
+        let waits = (claims || self.pairing.is_held()) && node.register.failure.is_some();
         waits || node.register.is_read_due(node.now)
     }
 

@@ -7,6 +7,7 @@ use tracing::{info, warn};
 use super::super::super::node::Node;
 use super::super::super::register::Found;
 use super::super::Member;
+use super::hold::Hold;
 use super::report_of;
 use crate::health::ArbiterStatus;
 use crate::reason::QuorumReason;
@@ -74,17 +75,22 @@ impl Member {
     /// The reason for a node of a pair that has no quorum, if it concerns the arbiter.
     pub(in super::super) fn why_not_alone(&self, node: &Node) -> Option<QuorumReason> {
         let register = &node.register;
-        let is_involved = self.core.config().arbiter.is_some() || self.pairing.is_held;
+        let is_involved = self.core.config().arbiter.is_some() || self.pairing.is_held();
         if !is_involved || self.has_quorum(node) || self.core.connected_quorum() && !register.is_set
         {
             return None;
         }
         let failure = register.failure.as_deref().unwrap_or("no answer yet");
-        let why = if matches!(register.found, Found::Later(_)) {
+        let hold = self.pairing.hold;
+        let why = if matches!(register.found, Found::Later(_)) || hold == Some(Hold::Recovered) {
             "`recover` has run on the other node, so this node's data is outdated; start that node \
              or repair the network, and this one rejoins it"
                 .to_owned()
-        } else if self.pairing.is_held {
+        } else if hold == Some(Hold::Outdated) {
+            "the arbiter shows that the pair has newer commits than this node, whose folder may be \
+             an old copy; start the other node, or if it is lost for good, use `recover`"
+                .to_owned()
+        } else if hold.is_some() {
             format!(
                 "this node was alone before its restart, and has reached neither the other node \
                  nor the arbiter since ({failure}); start either of them"
@@ -98,7 +104,7 @@ impl Member {
         } else {
             let peer = self.peer().filter(|_| !self.core.connected_quorum())?.node;
             let logged = self.core.config().arbitration()?.register;
-            let (cause, step) = match register.own() {
+            let (cause, step) = match register.own().filter(|_| register.failure.is_none()) {
                 _ if !register.is_set => ("this node has no `arbiter` setting".into(), "set it"),
                 None => (format!("the arbiter cannot be asked ({failure})"), "the arbiter"),
                 Some(record) if record.round.register == logged => return None,

@@ -7,7 +7,9 @@ mod node;
 use std::collections::VecDeque;
 
 use quorate_cluster::AdminRequest;
-use quorate_cluster::replica::{Input, Output, PeerMessage, ReplicaSettings, Standing};
+use quorate_cluster::replica::{
+    ArbiterAnswer, ArbiterRequest, Input, Output, PeerMessage, ReplicaSettings, Standing,
+};
 use quorate_cluster::storage::Storage;
 use quorate_consensus::{Identity, Message, MessageBody, NodeId, Role, Settings};
 
@@ -33,6 +35,8 @@ pub struct Mini {
     pub hold_batches: bool,
     /// How long a message takes, ms.
     pub delay_ms: u64,
+    /// The arbiter's record, for nodes that have one.
+    register: Vec<u8>,
     now: u64,
     outputs: Vec<Output>,
 }
@@ -141,6 +145,7 @@ impl Mini {
             hold: None,
             hold_batches: false,
             delay_ms: 0,
+            register: Vec::new(),
             now: 0,
             outputs: Vec::new(),
         }
@@ -203,6 +208,7 @@ impl Mini {
             hold: None,
             hold_batches: false,
             delay_ms: 0,
+            register: Vec::new(),
             now: 0,
             outputs: Vec::new(),
         };
@@ -376,6 +382,7 @@ impl Mini {
     pub fn step(&mut self, node: usize, input: Input) {
         let mut outputs = std::mem::take(&mut self.outputs);
         self.nodes[node].replica.step(self.now, input, &mut outputs);
+        let mut request = None;
         for output in outputs.drain(..) {
             let this = &mut self.nodes[node];
             match output {
@@ -410,6 +417,7 @@ impl Mini {
                     let before = this.fresh.insert(token, result);
                     assert!(before.is_none(), "reader {token} was answered twice");
                 }
+                Output::AskArbiter(asked) => request = Some(asked),
                 Output::Event(event) => this.events.push(event),
                 Output::Relink => this.wants_links = true,
                 Output::Nodes(nodes) => this.listed = nodes,
@@ -430,6 +438,19 @@ impl Mini {
             }
         }
         self.outputs = outputs;
+        self.finish_step(node, request);
+    }
+
+    /// Does at once what other threads would do after a step.
+    fn finish_step(&mut self, node: usize, request: Option<ArbiterRequest>) {
+        if let Some(ArbiterRequest { token, swap, .. }) = request {
+            if let Some((_, new)) = swap.filter(|(expected, _)| *expected == self.register) {
+                self.register = new;
+            }
+            let (content, now) = (Ok(self.register.clone()), self.now);
+            let answer = ArbiterAnswer { token, content, unix_ms: now, random: now + token };
+            self.step(node, Input::Arbiter(answer));
+        }
         while !self.hold_batches && self.run_batch(node) {}
         if !self.nodes[node].holds_preparations {
             self.finish_preparation(node);
