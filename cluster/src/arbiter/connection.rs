@@ -62,6 +62,18 @@ impl Connection {
         matches!(self.state, State::Idle | State::Swapping)
     }
 
+    /// Takes requests from now on. After an error the connection must be closed.
+    pub(super) fn admit(&mut self) -> io::Result<()> {
+        self.session = self.session.take().map(Session::reduce).transpose()?;
+        self.state = State::Idle;
+        Ok(())
+    }
+
+    /// Whether the node has to connect again once it has its answer.
+    pub(super) fn is_spent(&self) -> bool {
+        self.is_outdated || self.session.as_ref().is_some_and(|session| session.is_worn())
+    }
+
     /// Reads once. False if nothing was there.
     pub(super) fn read(&mut self, scratch: &mut [u8]) -> io::Result<bool> {
         let Some(count) = self.stream.read(scratch)? else { return Ok(false) };

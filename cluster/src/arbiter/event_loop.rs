@@ -37,6 +37,8 @@ const READS_PER_TURN: usize = 4;
 
 const READ_BYTES: usize = 4_096;
 
+const SPENT: &str = "it needs a new handshake";
+
 /// What other threads send to the event loop.
 pub(super) enum Message {
     Answers(Vec<(Token, Answer)>),
@@ -202,7 +204,7 @@ impl EventLoop {
         let why = match verdict {
             Verdict::Welcome => {
                 debug!(from = whence, "a node has connected");
-                connection.state = State::Idle;
+                connection.admit()?;
                 self.strangers.remove(&token);
                 self.register.lock().callers.insert(token, (None, whence.into()));
                 return Ok(());
@@ -252,7 +254,7 @@ impl EventLoop {
             let sent = connection.send(Kind::AdminAnswer, &wire::encode_answer(&answer));
             match sent.and_then(|()| connection.flush()) {
                 Err(error) => self.fail(token, &error),
-                Ok(()) if connection.is_outdated => self.close(token, "new credentials"),
+                Ok(()) if connection.is_spent() => self.close(token, SPENT),
                 Ok(()) => {}
             }
         }
@@ -267,6 +269,7 @@ impl EventLoop {
                 self.outdate_all();
             }
         }
+        self.close_spent();
         let Limits { handshake, silence, .. } = self.limits;
         let now = Instant::now();
         self.close_all("it was silent for too long", |connection| {
@@ -277,7 +280,11 @@ impl EventLoop {
     /// Makes all nodes connect again, and so prove that the new credentials admit them.
     fn outdate_all(&mut self) {
         self.connections.values_mut().for_each(|connection| connection.is_outdated = true);
-        self.close_all("new credentials", |connection| matches!(connection.state, State::Idle));
+        self.close_spent();
+    }
+
+    fn close_spent(&mut self) {
+        self.close_all(SPENT, |it| matches!(it.state, State::Idle) && it.is_spent());
     }
 
     fn close_all(&mut self, why: &str, is_due: impl Fn(&Connection) -> bool) {

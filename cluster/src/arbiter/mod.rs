@@ -4,7 +4,7 @@
 //! ```text
 //!   client --wire--> event_loop --reads------------------> register
 //!                    connection --swaps--> writer --store--^
-//!                    session               (syncs first)
+//!                    session, traffic      (syncs first)
 //! ```
 //!
 //! Invariants:
@@ -22,6 +22,7 @@ mod session;
 mod store;
 #[cfg(test)]
 mod tests;
+mod traffic;
 mod wire;
 mod writer;
 

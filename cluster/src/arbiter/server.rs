@@ -63,10 +63,11 @@ impl Arbiter {
             };
             ArbiterError::Folder { folder: params.folder.clone(), why }
         })?;
-        if params.insecure && params.tls.is_none() {
-            warn!("insecure: the network can change the records, and so split a pair");
+        if params.tls.is_none() && (params.insecure || params.secret_optional) {
+            warn!("insecure: strangers may be able to change the records, and so split a pair");
         }
-        info!(%address, pairs = records.len(), connections_max = limits.nodes, "the arbiter serves");
+        let connections_max = limits.nodes;
+        info!(%address, pairs = records.len(), connections_max, "the arbiter serves");
         let register = Arc::new(Mutex::new(Register::new(records)));
         let ((messages, inbox), (to_writer, swaps)) = (unbounded(), unbounded());
         let mailbox = Mailbox { messages, waker };

@@ -251,6 +251,7 @@ fn read(params: &TlsParams, own: Who, now: UnixTime) -> Result<Configs, ParamsEr
     let mut server = server.with_single_cert(chain.clone(), key).map_err(unfit)?;
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
+    server.enable_secret_extraction = own == Who::Arbiter; // it keeps only a session's keys
     Ok(Configs {
         server: Some(Arc::new(server)),
         client: Arc::new(client),
