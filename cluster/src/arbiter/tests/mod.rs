@@ -1,11 +1,17 @@
 //! Tests of the arbiter through its client, and their helpers.
 #![allow(clippy::unwrap_used)]
 
+mod admission;
+mod disks;
+mod limits;
+
+use quorate_kit::certificates::Ca;
 use tempfile::TempDir;
 
+use super::params::Limits;
+use super::store::Store;
 use super::{Arbiter, ArbiterClient, ArbiterParams};
 use crate::{ClusterNodeParams, ClusterParams, TlsParams};
-use quorate_kit::certificates::Ca;
 
 const SECRET: &str = "the secret of the nodes";
 
@@ -25,6 +31,10 @@ impl Site {
 
     fn start(&self) -> Arbiter {
         Arbiter::start(&self.params).unwrap()
+    }
+
+    fn start_within(&self, limits: Limits) -> Arbiter {
+        Arbiter::start_with(&self.params, limits, || Store::open(&self.params.folder)).unwrap()
     }
 
     fn client(&self) -> ArbiterClient {
@@ -59,16 +69,22 @@ fn swap(client: &mut ArbiterClient, pair: u128, old: &str, new: &str) -> Result<
 #[test]
 fn a_swap_needs_the_present_record_and_survives_a_restart_over_any_transport() {
     let ca = Ca::new();
-    for way in ["secret", "name", "unix", "tls"] {
+    let ciphers = [
+        "TLS_AES_256_GCM_SHA384",
+        "TLS_CHACHA20_POLY1305_SHA256",
+        "TLS_AES_128_GCM_SHA256",
+        "ECDHE-ECDSA-AES256-GCM-SHA384",
+    ];
+    for way in ["secret", "name", "unix"].into_iter().chain(ciphers) {
         let (mut site, mut params) = (Site::new(), node().with_secret(SECRET));
         match way {
             "name" => site.params.listen = site.params.listen.replace("127.0.0.1", "localhost"),
             "unix" => site.params.listen = format!("unix:{}/socket", site.place.path().display()),
-            "tls" => {
-                site.params.tls = Some(issue(&ca, "arbiter"));
-                params = params.with_tls(issue(&ca, "node-0"));
+            "secret" => {}
+            cipher => {
+                site.params.tls = Some(issue(&ca, "arbiter").with_cipher_list(cipher));
+                params = params.with_tls(issue(&ca, "node-0").with_cipher_list(cipher));
             }
-            _ => {}
         }
         let client = &mut site.client_of(&params);
         assert!(read(client, 1).unwrap_err().contains("check that it runs"), "{way}");
