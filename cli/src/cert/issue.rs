@@ -28,6 +28,7 @@ const BEGUN: Duration = Duration::from_secs(3_600);
 pub(super) struct Owner {
     pub(super) name: String,
     pub(super) nodes: Vec<NodeId>,
+    pub(super) is_arbiter: bool,
     pub(super) role: Option<UserRole>,
     /// Empty for all.
     pub(super) classes: Vec<String>,
@@ -69,7 +70,9 @@ impl<'f> Authority<'f> {
         replaces: bool,
     ) -> Result<(), Box<dyn Error>> {
         let nodes = owner.nodes.iter().map(|node| format!("node-{node}.quorate"));
-        let hosts: Vec<_> = nodes.chain(owner.role.map(|role| format!("{role}.quorate"))).collect();
+        let role = owner.role.map(|role| format!("{role}.quorate"));
+        let arbiter = owner.is_arbiter.then(|| "arbiter.quorate".to_owned());
+        let hosts: Vec<_> = nodes.chain(role).chain(arbiter).collect();
         let mut params = CertificateParams::new(hosts)?;
         for class in &owner.classes {
             let uri = CertificateInfo::class_uri(class);
@@ -77,7 +80,7 @@ impl<'f> Authority<'f> {
         }
         params.distinguished_name = named(&owner.name);
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        if !owner.nodes.is_empty() {
+        if !owner.nodes.is_empty() || owner.is_arbiter {
             params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
         }
         params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);

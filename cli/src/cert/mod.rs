@@ -51,6 +51,13 @@ pub(crate) enum CertAction {
         #[command(flatten)]
         life: Life,
     },
+    /// Make the certificate for quorate arbiter
+    Arbiter {
+        /// The folder of the CA
+        folder: PathBuf,
+        #[command(flatten)]
+        life: Life,
+    },
     /// Make the certificate for quorate status, member and recover
     Operator {
         /// The folder of the CA
@@ -111,6 +118,7 @@ pub(crate) fn run(options: &CertOptions) -> u8 {
     let done = match &options.action {
         CertAction::Ca { folder, days } => make_ca(folder, *days),
         CertAction::Node { folder, ids, life } => make_nodes(folder, ids, life.days),
+        CertAction::Arbiter { folder, life } => make_arbiter(folder, life.days),
         CertAction::Operator { folder, life } => {
             make_user(folder, "operator", UserRole::Operator, &[], life.days)
         }
@@ -159,12 +167,25 @@ fn make_nodes(folder: &Path, ids: &[u32], days: u64) -> Done {
     Ok(lines.join("\n"))
 }
 
+fn make_arbiter(folder: &Path, days: u64) -> Done {
+    let authority = Authority::read(folder)?;
+    let owner = Owner { name: "arbiter".into(), is_arbiter: true, ..Owner::default() };
+    issue::refuse_old(folder, std::slice::from_ref(&owner.name))?;
+    authority.issue(&owner.name, &owner, days, false)?;
+    let shown = folder.display();
+    Ok(format!(
+        "Made, for {days} days: {shown}/arbiter.pem and arbiter.key\n\n\
+         Next: copy both, and ca.pem, into a folder on the arbiter's machine, and run\n  \
+         quorate arbiter --listen 0.0.0.0:7100 --folder DIR --tls FOLDER"
+    ))
+}
+
 fn make_user(folder: &Path, name: &str, role: UserRole, classes: &[String], days: u64) -> Done {
     expect_classes(role, classes).map_err(|why| format!("{why}; nothing was made"))?;
     let authority = Authority::read(folder)?;
     issue::refuse_old(folder, &[name.to_owned()])?;
     let owner =
-        Owner { name: name.into(), nodes: vec![], role: Some(role), classes: classes.into() };
+        Owner { name: name.into(), role: Some(role), classes: classes.into(), ..Owner::default() };
     authority.issue(name, &owner, days, false)?;
     let shown = folder.display();
     Ok(format!(
@@ -207,7 +228,7 @@ fn renew(folder: &Path, names: &[String], days: u64) -> Done {
     let files: Vec<_> = names.iter().map(|it| it.strip_suffix(".pem").unwrap_or(it)).collect();
     let read = |file: &&str| -> Result<CertificateInfo, Box<dyn Error>> {
         let old = CertificateInfo::read(folder.join(format!("{file}.pem")))?;
-        if old.nodes.is_empty() && old.role.is_none() {
+        if old.nodes.is_empty() && old.role.is_none() && !old.is_arbiter {
             return Err(format!("{file}.pem is neither a node's nor a user's certificate").into());
         }
         Ok(old)
@@ -216,8 +237,8 @@ fn renew(folder: &Path, names: &[String], days: u64) -> Done {
     let olds = olds.map_err(|why| format!("{why}; nothing was renewed"))?;
     let mut text = format!("Renewed, for {days} days:\n");
     for (file, old) in files.iter().zip(olds) {
-        let CertificateInfo { name, nodes, role, classes, serial, .. } = old;
-        let owner = Owner { name, nodes, role, classes: classes.unwrap_or_default() };
+        let CertificateInfo { name, nodes, is_arbiter, role, classes, serial, .. } = old;
+        let owner = Owner { name, nodes, is_arbiter, role, classes: classes.unwrap_or_default() };
         let issued = authority.issue(file, &owner, days, true);
         issued.map_err(|why| format!("{why}; those before {file} are renewed, run it again"))?;
         let shown = folder.display();
@@ -232,11 +253,12 @@ fn renew(folder: &Path, names: &[String], days: u64) -> Done {
 fn show(files: &[PathBuf]) -> Done {
     let mut parts = Vec::new();
     for file in files {
-        let CertificateInfo { name, nodes, role, classes, serial, ends_unix_s, .. } =
+        let CertificateInfo { name, nodes, is_arbiter, role, classes, serial, ends_unix_s, .. } =
             CertificateInfo::read(file)?;
         let of = classes.map(|classes| format!(" of {}", classes.join(", "))).unwrap_or_default();
         let nodes = nodes.iter().map(|node| format!("node {node}"));
-        let rights: Vec<_> = nodes.chain(role.map(|role| format!("{role}{of}"))).collect();
+        let servers = nodes.chain(is_arbiter.then(|| "arbiter".to_owned()));
+        let rights: Vec<_> = servers.chain(role.map(|role| format!("{role}{of}"))).collect();
         let rights = if rights.is_empty() { "none".to_owned() } else { rights.join(", ") };
         let last = date_text((ends_unix_s / 86_400) as i32);
         parts.push(format!("name    {name}\nrole    {rights}\nserial  {serial}\nuntil   {last}"));

@@ -14,7 +14,7 @@ use x509_cert::der::asn1::ObjectIdentifier;
 use x509_cert::der::{AnyRef, Decode as _, Reader as _, SliceReader, Tag, Tagged as _};
 
 use super::pem;
-use super::who::{DOMAIN, dates, node_named};
+use super::who::{DOMAIN, Who, dates, node_named};
 use crate::rights::{ISSUER_DIGITS, NAME_BYTES_MAX, UserRole, normal_serial};
 use crate::text::printable;
 
@@ -34,6 +34,8 @@ pub struct CertificateInfo {
     pub name: String,
     /// The nodes that may show it: usually one, and none for a user.
     pub nodes: Vec<NodeId>,
+    /// Whether the arbiter of pairs may show it.
+    pub is_arbiter: bool,
     /// The highest role that it names; `None` for a node or a CA.
     pub role: Option<UserRole>,
     /// The only classes that a reader may read; `None` for all.
@@ -104,6 +106,7 @@ impl CertificateInfo {
         Ok(Self {
             name,
             nodes: end.valid_dns_names().filter_map(node_named).collect(),
+            is_arbiter: Who::Arbiter.is_named_by(certificate),
             role,
             classes: Some(classes).filter(|classes| !classes.is_empty()),
             serial: normal_serial(&digits),
