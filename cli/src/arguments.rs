@@ -16,7 +16,7 @@ use crate::operator::{MemberOptions, RecoverOptions, RevokeOptions, StatusOption
 use crate::schema::SchemaOptions;
 use crate::shell::options as data;
 use crate::transfer::commands as transfer;
-use crate::{help, key, lock, serve, sqlite, zookeeper};
+use crate::{arbiter, help, key, lock, serve, sqlite, zookeeper};
 
 /// Quorate: an embedded, replicated, in-memory database engine.
 #[derive(Debug, Parser)]
@@ -46,6 +46,9 @@ pub(crate) enum Subcommand {
     /// Run a node of a cluster, or a few for a try
     #[command(after_help = serve::HELP)]
     Serve(serve::ServeOptions),
+    /// Decide which node of a pair goes on when the two lose each other
+    #[command(after_help = arbiter::HELP)]
+    Arbiter(arbiter::ArbiterOptions),
     /// Type SQL for a running cluster, a folder, a backup or an empty database
     #[command(after_help = data::SHELL_HELP)]
     Shell(data::ShellOptions),

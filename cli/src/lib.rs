@@ -4,6 +4,7 @@
 //! Parsing and dispatch only. Each subcommand has its own module and returns an exit status. It
 //! never ends the process itself, so that its resources (child processes above all) are dropped.
 
+mod arbiter;
 mod arguments;
 mod backup;
 mod cert;
@@ -63,6 +64,7 @@ fn obey(subcommand: Subcommand, program: &[OsString]) -> u8 {
     match subcommand {
         Subcommand::Demo(options) => demo::run(&options, program),
         Subcommand::Serve(options) => serve::run(&options, program),
+        Subcommand::Arbiter(options) => arbiter::run(&options),
         Subcommand::Shell(options) => shell::shell(&options),
         Subcommand::Query(options) => shell::query(&options),
         Subcommand::Import(options) => transfer::commands::import(&options),

@@ -28,6 +28,7 @@
 //! *sampler* asks the database and never waits for a socket. So a slow reader cannot delay a
 //! commit, and a node that hangs is reported instead of hanging its health check too.
 
+mod arbiter;
 mod document;
 mod facts;
 #[doc(hidden)]
@@ -50,6 +51,8 @@ use std::{fmt, io, process};
 use quorate::forks::Thread;
 use quorate::{Database, Progress};
 
+#[doc(hidden)]
+pub use crate::arbiter::ArbiterMonitor;
 use crate::http::{Hosts, Server, Signal};
 use crate::net::Listener;
 use crate::sampler::End;

@@ -16,7 +16,7 @@ use crate::metrics::{self, Format};
 use crate::source::Source;
 use crate::{document, page};
 
-const UNAVAILABLE: &str = "503 Service Unavailable";
+pub(crate) const UNAVAILABLE: &str = "503 Service Unavailable";
 const NO_FRAMES: &str = "; frame-ancestors 'none'";
 
 /// Facts of this age still answer a request.
@@ -130,14 +130,14 @@ fn answer(question: Question, facts: Option<&Facts>) -> Reply {
     }
 }
 
-fn refusal(status: &'static str, reason: &str) -> Reply {
+pub(crate) fn refusal(status: &'static str, reason: &str) -> Reply {
     reply(status, "text/plain; charset=utf-8", format!("{reason}\n"))
 }
 
-fn json(status: &'static str, value: &Value) -> Reply {
+pub(crate) fn json(status: &'static str, value: &Value) -> Reply {
     Reply { policy: NO_FRAMES.into(), ..Reply::json(status, &value.to_string()) }
 }
 
-fn reply(status: &'static str, content_type: &'static str, body: String) -> Reply {
+pub(crate) fn reply(status: &'static str, content_type: &'static str, body: String) -> Reply {
     Reply { status, content_type, policy: NO_FRAMES.into(), body }
 }

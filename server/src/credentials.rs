@@ -111,6 +111,6 @@ fn tls(settings: &Settings, id: u32) -> Result<Option<TlsParams>, Error> {
 }
 
 /// The bytes as they are, since clients read the same file. The library ignores a final newline.
-fn secret(settings: &Settings, key: &Setting) -> Result<Option<Vec<u8>>, Error> {
+pub(crate) fn secret(settings: &Settings, key: &Setting) -> Result<Option<Vec<u8>>, Error> {
     settings.path(key).map(read_secret).transpose().map_err(|why| settings.refuse(key.name, why))
 }

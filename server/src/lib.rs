@@ -20,6 +20,7 @@
 //!
 //! This crate catches no signal and sets up no log; both belong to the program.
 
+mod arbiter;
 mod backups;
 mod check;
 mod credentials;
@@ -41,6 +42,8 @@ mod steward;
 
 use std::path::Path;
 
+#[doc(hidden)]
+pub use arbiter::ArbiterSettings;
 pub use check::{Finding, check};
 pub use error::Error;
 #[doc(hidden)]

@@ -16,6 +16,8 @@ from servers import quorate_command
 class Node:
     """One process. A change of an attribute counts from the next `start`."""
 
+    command = "serve"
+
     def __init__(self, site: "Site", myid: int, host: str) -> None:
         self.site, self.myid, self.host = site, myid, host
         self.address, self.status = f"{host}:{free_port()}", f"{host}:{free_port()}"
@@ -28,7 +30,7 @@ class Node:
 
     def start(self, *more: Word) -> None:
         """Starts the process and does not wait. The kernel ends it with the calling thread."""
-        words = [*self.wrapper, quorate_command(), "serve", *self.arguments, *more]
+        words = [*self.wrapper, quorate_command(), self.command, *self.arguments, *more]
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(
                 ["setpriv", "--pdeathsig", "KILL", *map(str, words)],

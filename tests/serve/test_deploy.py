@@ -11,12 +11,14 @@ import shlex
 import shutil
 import socket
 import tomllib
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
 
+from arbiters import Caller
 from containers import PROGRAM, USER, Container, on_a_network, publish, volume
 from kit import LIMIT, run, until, when
 from nodes import Site
@@ -57,9 +59,10 @@ def make_certificates(site: Site) -> Path:
     return site.folder / "certs"
 
 
-def test_systemd_accepts_the_unit(tmp_path: Path) -> None:
-    unit = tmp_path / "quorate.service"
-    unit.write_text(UNIT.replace(PROGRAM, quorate_command()))
+@pytest.mark.parametrize("name", ["quorate.service", "quorate-arbiter.service"])
+def test_systemd_accepts_the_unit(tmp_path: Path, name: str) -> None:
+    unit = tmp_path / name
+    unit.write_text((DEPLOY / name).read_text().replace(PROGRAM, quorate_command()))
     verified = run(tool("systemd-analyze"), "verify", unit)
     # An unknown key is only a warning.
     assert verified.returncode == 0 and unit.name not in verified.stderr, verified
@@ -102,6 +105,42 @@ def test_the_unit_starts_reloads_and_stops(site: Site) -> None:
         (first.mounts["/etc/quorate"][0] / "node.toml").write_text("foldr = 1")
         first.start()
         assert str(first.ended()) in service["RestartPreventExitStatus"].split()
+
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
+        systemd.settimeout(LIMIT)
+        systemd.bind(str(volume(site, "run") / "notify"))
+        os.chmod(systemd.getsockname(), 0o777)
+        on_a_network(site, replay)
+
+
+@needs_root
+def test_the_unit_of_the_arbiter_starts_reloads_and_stops(site: Site) -> None:
+    unit = configparser.ConfigParser()
+    unit.read(DEPLOY / "quorate-arbiter.service")
+    service, certs, machine = unit["Service"], make_certificates(site), Container(site, "third")
+    site.quorate("cert", "arbiter", "certs")
+    etc = volume(site, "etc", owner=0)
+    own = [certs / "ca.pem", *certs.glob("arbiter.*")]
+    run("install", "-D", "-o", USER, "-m", "400", "-t", etc / "certs", *own, check=True)
+    machine.mounts["/etc/quorate"] = etc, True
+    machine.mounts[f"/var/lib/{service['StateDirectory']}"] = volume(site, "state"), False
+    machine.mounts["/run"] = volume(site, "run"), True
+    machine.environment["NOTIFY_SOCKET"] = "/run/notify"
+    machine.arguments += shlex.split(service["ExecStart"])
+
+    def replay() -> None:
+        machine.start()
+        assert b"READY=1" in systemd.recv(4096) and machine.process
+        with closing(Caller(f"{machine.host}:7100", certs=certs)) as node:
+            assert node.swap(1, "", "a record") == "a record"
+        reload = service["ExecReload"].replace("$MAINPID", str(machine.process.pid))
+        machine.execute(*reload.split())
+        until(lambda: "read again" in machine.logged(), "the reload")
+        machine.stop()
+        assert b"STOPPING=1" in systemd.recv(4096)
+        (etc / "certs/arbiter.key").unlink()
+        machine.start()
+        assert str(machine.ended()) == service["RestartPreventExitStatus"]
 
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
         systemd.settimeout(LIMIT)

@@ -50,7 +50,7 @@ const CLI: Layers = &[
     &["compile"],
     &["demo", "doctor", "lock", "operator", "schema", "zookeeper"],
     &["cert", "serve", "source"],
-    &["backup", "transfer"],
+    &["arbiter", "backup", "transfer"],
     &["sqlite"],
     &["shell"],
     // The grammar of all subcommands, and the program.

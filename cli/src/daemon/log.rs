@@ -17,8 +17,8 @@ use tracing_subscriber::EnvFilter;
 use crate::output;
 
 /// What is shown unless the operator says otherwise.
-pub(crate) const USUAL_FILTER: &str =
-    "warn,quorate::audit=info,quorate_cli=info,quorate_coordination=info,quorate_server=info";
+pub(crate) const USUAL_FILTER: &str = "warn,quorate::audit=info,quorate_cli=info,\
+    quorate_cluster::arbiter=info,quorate_coordination=info,quorate_server=info";
 
 /// How many bytes may wait for the reader: some thousand lines.
 const QUEUE_BYTES_MAX: usize = 1 << 20;

@@ -14,7 +14,7 @@ use std::io::{self, IsTerminal as _};
 
 use quorate_server::{Error, Program, Settings};
 
-pub(crate) use self::options::{HELP, ServeOptions};
+pub(crate) use self::options::{HELP, ServeOptions, flag};
 use crate::daemon::log::{self, Format, USUAL_FILTER};
 use crate::daemon::{self, Request, Signals};
 use crate::failure::USAGE;
@@ -96,7 +96,7 @@ fn check(settings: &Settings) -> Result<(), Error> {
 }
 
 /// Catches the signals. A terminal that closes sends SIGHUP too, and that asks for the end.
-fn catch_signals(mut obey: impl FnMut(Request) + Send + 'static) -> io::Result<Signals> {
+pub(crate) fn catch_signals(mut obey: impl FnMut(Request) + Send + 'static) -> io::Result<Signals> {
     let had_terminal = io::stderr().is_terminal();
     Signals::catch(move |request| {
         obey(if had_terminal && !io::stderr().is_terminal() { Request::Stop } else { request });

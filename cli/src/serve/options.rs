@@ -80,7 +80,7 @@ impl clap::FromArgMatches for Flags {
     }
 }
 
-fn flag(key: &'static Key) -> Arg {
+pub(crate) fn flag(key: &'static Key) -> Arg {
     let flag = Arg::new(key.name).long(&*key.flag().leak()).value_name(key.placeholder);
     let flag = flag.action(ArgAction::Set).help(key.flag_help()).help_heading(key.topic());
     match key.placeholder {

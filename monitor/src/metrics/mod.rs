@@ -6,8 +6,7 @@ mod text;
 
 use quorate::{ClusterMember, ClusterStatus, NodeId, Phase, ProblemKind, Role, StorageState};
 
-pub(crate) use self::text::Format;
-use self::text::Text;
+pub(crate) use self::text::{Format, Text};
 use crate::document::{STATES, state};
 use crate::facts::{Absence, Facts};
 

@@ -27,7 +27,7 @@ impl Format {
 }
 
 /// An exposition that is being written. Names are given without the prefix `quorate_`.
-pub(super) struct Text {
+pub(crate) struct Text {
     format: Format,
     out: String,
     /// The name of the samples of the family that was begun last.
@@ -35,16 +35,16 @@ pub(super) struct Text {
 }
 
 impl Text {
-    pub(super) fn new(format: Format) -> Self {
+    pub(crate) fn new(format: Format) -> Self {
         Self { format, out: String::with_capacity(16 << 10), name: "" }
     }
 
-    pub(super) fn gauge(&mut self, name: &'static str, help: &str) -> &mut Self {
+    pub(crate) fn gauge(&mut self, name: &'static str, help: &str) -> &mut Self {
         self.family(name, name, "gauge", help)
     }
 
     /// The name ends in `_total`.
-    pub(super) fn counter(&mut self, name: &'static str, help: &str) -> &mut Self {
+    pub(crate) fn counter(&mut self, name: &'static str, help: &str) -> &mut Self {
         let family = match self.format {
             Format::OpenMetrics => name.trim_end_matches("_total"),
             Format::Prometheus => name,
@@ -52,7 +52,7 @@ impl Text {
         self.family(family, name, "counter", help)
     }
 
-    pub(super) fn histogram(&mut self, name: &'static str, help: &str, latency: &Latency) {
+    pub(crate) fn histogram(&mut self, name: &'static str, help: &str, latency: &Latency) {
         self.family(name, name, "histogram", help);
         // Bounds are spelled as OpenMetrics wants them: `1.0` and `5e-05`.
         let bounds = Latency::BOUNDS_US.iter().map(|us| format!("{:?}", *us as f64 / 1e6));
@@ -71,26 +71,26 @@ impl Text {
         self
     }
 
-    pub(super) fn value(&mut self, value: impl Display) -> &mut Self {
+    pub(crate) fn value(&mut self, value: impl Display) -> &mut Self {
         self.sample("", &[], value)
     }
 
     /// A value that is not known has no sample: a zero would be taken for a measurement.
-    pub(super) fn known(&mut self, value: Option<impl Display>) {
+    pub(crate) fn known(&mut self, value: Option<impl Display>) {
         if let Some(value) = value {
             self.value(value);
         }
     }
 
-    pub(super) fn flag(&mut self, is_set: bool) -> &mut Self {
+    pub(crate) fn flag(&mut self, is_set: bool) -> &mut Self {
         self.value(u8::from(is_set))
     }
 
-    pub(super) fn labelled(&mut self, label: &str, text: &str, value: impl Display) -> &mut Self {
+    pub(crate) fn labelled(&mut self, label: &str, text: &str, value: impl Display) -> &mut Self {
         self.sample("", &[(label, text)], value)
     }
 
-    pub(super) fn sample(
+    pub(crate) fn sample(
         &mut self,
         suffix: &str,
         labels: &[(&str, &str)],
@@ -113,7 +113,7 @@ impl Text {
         self
     }
 
-    pub(super) fn finish(mut self) -> String {
+    pub(crate) fn finish(mut self) -> String {
         if self.format == Format::OpenMetrics {
             self.out.push_str("# EOF\n");
         }

@@ -104,7 +104,7 @@ pub(super) fn named(name: &str) -> Option<&'static Key> {
 }
 
 /// The first key of a setting that a file may have.
-pub(super) fn of(setting: &Setting) -> &'static Key {
+pub(crate) fn of(setting: &Setting) -> &'static Key {
     named(setting.name).expect("the server names only settings of a file")
 }
 

@@ -175,6 +175,12 @@ impl Settings {
         }
     }
 
+    /// For an arbiter, which must not take the variables of a node on its machine.
+    pub(crate) fn of_flags(flags: Vec<(&'static Key, String)>) -> Result<Self, Error> {
+        let current = path::absolute(".").unwrap_or_default();
+        Self::of(Sources { current, file: None, variables: Vec::new(), flags })
+    }
+
     fn of(sources: Sources) -> Result<Self, Error> {
         let Sources { current, file, variables, flags } = &sources;
         let mut given = Entries::new();
