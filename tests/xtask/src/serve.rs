@@ -20,15 +20,15 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     if !args.is_empty() {
         return tested;
     }
-    tested.and(suite.style(&[".", "../../benches/serve.py"]))
+    tested.and(suite.style(&[".", "../../benches/serve.py", "../../benches/arbiter.py"]))
 }
 
-/// The arguments are those of `benches/serve.py`.
-pub(crate) fn bench(args: &[String]) -> Result<(), String> {
+/// The arguments are those of `benches/NAME.py`.
+pub(crate) fn bench(name: &str, args: &[String]) -> Result<(), String> {
     let helpers = ["tests/serve", "tests/zookeeper", "bindings/python/tests"];
     let path = env::join_paths(helpers.map(|folder| process::root().join(folder)));
     let mut measure = Command::new("python3");
-    measure.arg(process::root().join("benches/serve.py")).args(args);
+    measure.arg(process::root().join(format!("benches/{name}.py"))).args(args);
     measure.env("PYTHONPATH", path.map_err(|error| error.to_string())?);
     process::run(measure.env("QUORATE_BIN", command("shipped")?))
 }
