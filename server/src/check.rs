@@ -15,8 +15,8 @@ use crate::place::{Evidence, Source};
 use crate::program::Program;
 use crate::settings::Settings;
 use crate::settings::keys::{
-    BACKUP_FOLDER, DURABILITY, FOLDER, INSECURE, JOIN, KEY_FILE, LISTEN, MEMORY, NODE_ID, RESTORE,
-    SCHEMA, SECRET_FILE, STATUS, TLS, ZOOKEEPER,
+    ARBITER, BACKUP_FOLDER, DURABILITY, FOLDER, INSECURE, JOIN, KEY_FILE, LISTEN, MEMORY, NODE_ID,
+    RESTORE, SCHEMA, SECRET_FILE, STATUS, TLS, ZOOKEEPER,
 };
 use crate::{credentials, options};
 
@@ -38,6 +38,7 @@ pub fn check(settings: &Settings, program: &Program) -> Result<Vec<Finding>, Err
         if has_data { "has this node's data" } else { "has not served with a settings file yet" };
     let mut found = vec![("folder", format!("{}, which {state}", folder.display()))];
     let id = place(settings, &evidence, &mut found)?;
+    found.extend(settings.text(ARBITER).map(|address| (ARBITER.name, address.to_owned())));
     admission(settings, id.or(evidence.any_certificate()), &mut found);
     let schema =
         settings.path(SCHEMA).map_or("no schema file".into(), |it| it.display().to_string());

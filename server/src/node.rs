@@ -1,4 +1,4 @@
-//! A node that runs: its threads and ports, the reload of its credentials, and its orderly end.
+//! A node that runs: its threads and ports, the reload of its settings, and its orderly end.
 
 use std::fmt;
 use std::sync::mpsc::{self, Receiver, Sender};
@@ -18,7 +18,7 @@ use crate::identity::{FILE, Identity};
 use crate::opening::Plan;
 use crate::program::Program;
 use crate::settings::Settings;
-use crate::settings::keys::{RESTORE, TLS, ZOOKEEPER};
+use crate::settings::keys::{ARBITER, RESTORE, TLS, ZOOKEEPER};
 use crate::steward::{Notice, Steward};
 use crate::{credentials, options, ports};
 
@@ -198,7 +198,8 @@ impl Node {
     }
 
     /// Reads the settings, the certificates and the secrets again, and closes the connections that
-    /// they refuse. Returns the keys that have changed and count only after a restart.
+    /// they refuse. Takes a new, changed or removed `arbiter`. Returns the keys that have changed
+    /// and count only after a restart.
     ///
     /// # Errors
     ///
@@ -206,8 +207,8 @@ impl Node {
     pub fn reload(&mut self) -> Result<Vec<&'static str>, Error> {
         let (mut settings, newer) = (self.settings.clone(), self.settings.read_again()?);
         let switches_tls = newer.has(TLS) != settings.has(TLS);
-        let keys = if switches_tls { &[] } else { credentials::RELOADED };
-        let waiting = settings.adopt(&newer, keys);
+        let keys = [credentials::RELOADED, &[ARBITER]].concat();
+        let waiting = settings.adopt(&newer, if switches_tls { &[] } else { &keys });
         let params = options::cluster(&settings, &self.identity)?;
         let params = credentials::with_user_secret(&settings, params);
         let cluster = self.database.cluster().ok_or(ClusterError::Alone)?;
@@ -215,6 +216,12 @@ impl Node {
             ReloadError::Params(error) => options::explain(&settings, &error),
             other => Error::io("certificates and secrets were not taken")(other),
         })?;
+        // While the key stays as it is, so does an arbiter that the program has set.
+        if settings.text(ARBITER) != self.settings.text(ARBITER) {
+            cluster.set_arbiter(params.arbiter).map_err(Error::io("the arbiter was not taken"))?;
+            let address = settings.text(ARBITER).unwrap_or("none");
+            info!(address, "the arbiter is changed; give the other node the same");
+        }
         self.settings = settings;
         let _ = self.notices.send(Notice::Reloaded); // the steward may never have run
         Ok(waiting)

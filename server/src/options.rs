@@ -15,8 +15,8 @@ use crate::identity::Identity;
 use crate::settings::Settings;
 use crate::settings::file::read_text;
 use crate::settings::keys::{
-    ADDRESS, ELECTION_TIMEOUT, FOLDER, FORMER_KEY_FILE, JOIN, JOURNAL_BYTES, KEY_FILE, LISTEN,
-    MAX_SESSIONS, MEMORY, NAME, NODE_ID, NODES, RESTORE, SCHEMA, SECRET_FILE, SHARE, TLS,
+    ADDRESS, ARBITER, ELECTION_TIMEOUT, FOLDER, FORMER_KEY_FILE, JOIN, JOURNAL_BYTES, KEY_FILE,
+    LISTEN, MAX_SESSIONS, MEMORY, NAME, NODE_ID, NODES, RESTORE, SCHEMA, SECRET_FILE, SHARE, TLS,
 };
 
 /// As in the library's defaults: 300 ms and 50 ms.
@@ -207,6 +207,10 @@ pub(crate) fn explain(settings: &Settings, error: &ParamsError) -> Error {
             (LISTEN, format!("{addr} {PLAIN}"))
         }
         ParamsError::Listen { addr, why } => (LISTEN, format!("{addr:?}: {why}")),
+        ParamsError::Arbiter { addr, why } if why.contains("beyond loopback") => {
+            (ARBITER, format!("{addr} {PLAIN}"))
+        }
+        ParamsError::Arbiter { addr, why } => (ARBITER, format!("{addr:?}: {why}")),
         ParamsError::MalformedAddress { addr, why, .. } => (list, format!("{addr:?}: {why}")),
         ParamsError::DuplicateAddress { addr, first, second } => {
             (list, format!("nodes {first} and {second} both have the address {addr}"))

@@ -195,6 +195,12 @@ table! {
         JOIN = row("join", Addresses, FILE)
             .help("Nodes of a running cluster, which a node without data asks for its id and the \
                    list");
+        ARBITER = row("arbiter", Address, NODE)
+            .sets(Cluster(|params, address| params.with_arbiter(address.text())))
+            .help("The address of a quorate arbiter, with which either of two nodes goes on when \
+                   the other fails")
+            .advice("Give both nodes of a [pair](../operating/pairs.md) the same. Python also \
+                     takes a tie-breaker.");
         NW_TYPE = row("nw_type", Word(&["tcp", "mpi"]), NODE_IN_CODE)
             .default("tcp")
             .sets(Cluster(|params, word| match word.text() {

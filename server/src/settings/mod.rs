@@ -22,8 +22,8 @@ use quorate::SettingError;
 use quorate::settings::{Given, Interface, Preset, Setting, Value};
 
 use self::keys::{
-    ADDRESS, BACKUP_FOLDER, BACKUP_INTERVAL, BACKUP_KEEP, COORDINATION, FOLDER, FORMER_KEY_FILE,
-    FORMER_SECRET_FILE, JOIN, KEY_FILE, KEYS, Key, LISTEN, LOG_FORMAT, LOG_LEVEL,
+    ADDRESS, ARBITER, BACKUP_FOLDER, BACKUP_INTERVAL, BACKUP_KEEP, COORDINATION, FOLDER,
+    FORMER_KEY_FILE, FORMER_SECRET_FILE, JOIN, KEY_FILE, KEYS, Key, LISTEN, LOG_FORMAT, LOG_LEVEL,
     MONITOR_SECRET_FILE, NODE_ID, NODES, OPERATOR_SECRET_FILE, PREFIX, READER_SECRET_FILE, RESTORE,
     SECRET_FILE, SECRET_OPTIONAL, SETTINGS, SHARE, STATUS, STATUS_HOSTS, TLS, WRITER_SECRET_FILE,
     ZOOKEEPER, ZOOKEEPER_TLS,
@@ -225,12 +225,16 @@ impl Settings {
                 return Err(self.refuse(key.name, why));
             }
         }
+        if let Some(address) = self.text(ARBITER).filter(|address| is_wildcard(address)) {
+            let why = format!("{address} only suits listen; give the arbiter's name or IP address");
+            return Err(self.refuse(ARBITER.name, why));
+        }
         let is_unix = |key: &&Setting| self.text(key).is_some_and(|text| text.starts_with("unix:"));
         if let Some(key) = [STATUS, ZOOKEEPER].into_iter().find(is_unix) {
             return Err(self.refuse(key.name, "it takes HOST:PORT, not a unix socket"));
         }
         let mut taken: Vec<_> = self.list(NODES).iter().map(String::as_str).collect();
-        taken.extend([LISTEN, ADDRESS].into_iter().filter_map(|key| self.text(key)));
+        taken.extend([LISTEN, ADDRESS, ARBITER].into_iter().filter_map(|key| self.text(key)));
         for key in [STATUS, ZOOKEEPER] {
             let Some(address) = self.text(key).filter(|it| !it.ends_with(":0")) else { continue };
             if taken.contains(&address) {
