@@ -387,6 +387,18 @@ typedef struct quorate_rect {
     double y1;
 } quorate_rect;
 
+// Copies a tie-breaker's content to `buffer`, whose `room` is at least 4096 bytes. Returns the
+// content's size, which is 0 if it was never written, or a negative errno.
+typedef int (*quorate_read_callback)(void *buffer, size_t room, void *context);
+
+// Replaces the content by `wanted` if it equals `expected`, in one atomic step for both machines.
+// Returns 1 once `wanted` is durable, 0 if the content was another, or a negative errno.
+typedef int (*quorate_swap_callback)(const void *expected,
+                                     size_t expected_size,
+                                     const void *wanted,
+                                     size_t wanted_size,
+                                     void *context);
+
 // An event of the cluster, valid during the callback. Later releases may add kinds.
 typedef struct quorate_event {
     uint32_t kind;
@@ -740,6 +752,25 @@ int quorate_nearest(struct quorate_con *con,
 
 // The distance in the plane of the last record that a cursor of `quorate_nearest` gave.
 int quorate_cursor_distance(const struct quorate_cursor *cursor, double *distance);
+
+// Gives a pair the program's own tie-breaker in place of the option "arbiter": one register that
+// both machines reach, and that never goes back to an earlier content. A thread of the library
+// reads it once a second, and writes at most 256 bytes around failures. See operating/pairs.md.
+int quorate_options_tie_breaker(struct quorate_options *options,
+                                quorate_read_callback read,
+                                quorate_swap_callback swap,
+                                void *context);
+
+// Gives a running node the arbiter at `address`, or none for null, until it is closed. The pair
+// changes over once both nodes have the same; `quorate_status` shows that.
+int quorate_set_arbiter(struct quorate_db *db, const char *address);
+
+// As `quorate_set_arbiter`, with a tie-breaker. Every tie-breaker's `context` must stay valid
+// until `quorate_close`, also after its replacement.
+int quorate_set_tie_breaker(struct quorate_db *db,
+                            quorate_read_callback read,
+                            quorate_swap_callback swap,
+                            void *context);
 
 // Writes a backup to a new file, whole or not at all, while the database is in use. `index` may be
 // null, and gets the backup's log index. `since` is 0, or on disk the index of an earlier backup,

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Mutex;
 
-use quorate::settings::table::COORDINATION;
+use quorate::settings::table::{ARBITER, COORDINATION};
 use quorate::settings::{Given, Way};
 use quorate::{Database, DatabaseParams, Dictionary};
 use quorate_coordination::{Coordination, TreeOptions};
@@ -39,6 +39,10 @@ pub(crate) fn open_node(
     settings.expect_none_of(given)?;
     if let Some(key) = ["log_level", "log_format"].into_iter().find(|key| settings.is_given(key)) {
         return Err(settings.refuse(key, "a C program calls quorate_on_log instead").into());
+    }
+    if plan.tie_breaker.is_some() && settings.is_given(ARBITER.name) {
+        let why = "give this or call quorate_options_tie_breaker, not both";
+        return Err(settings.refuse(ARBITER.name, why).into());
     }
     let (own_plan, own_gate) = (plan.clone(), gate.clone());
     let mut program = schema

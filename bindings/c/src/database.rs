@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate::forks::Thread;
 use quorate::settings::Way;
-use quorate::settings::table::{COORDINATION, SHARE, STATUS, STATUS_INSECURE};
+use quorate::settings::table::{ARBITER, COORDINATION, SHARE, STATUS, STATUS_INSECURE};
 use quorate::{ClusterError, Connection, Database, Dictionary, Error, ListenerHandle, Progress};
 use quorate_monitor::MonitorOptions;
 
@@ -31,7 +31,7 @@ pub struct Db {
     pub(crate) services: Vec<Service>,
     pub(crate) files: Registered,
     pub(crate) database: Database,
-    gate: Gate,
+    pub(crate) gate: Gate,
     /// After `database`, whose end tells the listener to end.
     listener: Listener,
 }
@@ -63,6 +63,9 @@ impl Db {
     ) -> Answer<Db> {
         let given = &plan.params.given;
         let mut options = plan.params.of_owner()?;
+        if plan.tie_breaker.is_some() {
+            given.expect_no(ARBITER, "give this or call quorate_options_tie_breaker, not both")?;
+        }
         let of_monitor = MonitorOptions::default().with_insecure(given.is_on(STATUS_INSECURE));
         let monitor = given.text(STATUS).map(|port| quorate_monitor::open(port, of_monitor));
         let monitor = monitor.transpose().map_err(not_opened)?;

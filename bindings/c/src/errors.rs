@@ -16,6 +16,7 @@ const WORDS: &[(&str, &str)] = &[
     ("open it with ClusterParams", "open it with quorate_options_node"),
     ("drop them first", "call quorate_disconnect or quorate_sql_close first"),
     ("ClusterParams::with_listen, listen= in Python", "the option listen"),
+    ("give ClusterParams.tls, or set ClusterParams.insecure", "give the option tls, or insecure"),
     ("Durability::fields_by_name()", "the option fields_by_name"),
     ("CallOptions::run_limit", "limit_ms"),
     (" as Local", " without quorate_fresh, and with QUORATE_LOCAL"),

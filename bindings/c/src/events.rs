@@ -114,6 +114,9 @@ impl Plan {
                     .is_some_and(|said| said != 0)
             });
         }
+        if let Some(callbacks) = self.tie_breaker {
+            params = params.with_arbiter(callbacks.behind(gate));
+        }
         params
     }
 }

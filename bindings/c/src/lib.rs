@@ -59,6 +59,7 @@ pub mod writes;
 pub mod cursors;
 pub mod searches;
 
+pub mod arbiters;
 pub mod backups;
 pub mod commits;
 pub mod events;

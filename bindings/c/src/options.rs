@@ -7,6 +7,7 @@ use std::sync::Mutex;
 use quorate::settings::Way;
 use quorate::{Canceller, ClusterNodeParams};
 
+use crate::arbiters::Callbacks;
 use crate::border::{border, lock};
 use crate::events::{OnEvent, OnQuorum};
 use crate::gate::Context;
@@ -26,6 +27,7 @@ pub(crate) struct Plan {
     pub(crate) canceller: Canceller,
     pub(crate) on_event: Option<(OnEvent, Context)>,
     pub(crate) on_quorum: Option<(OnQuorum, Context)>,
+    pub(crate) tie_breaker: Option<Callbacks>,
     pub(crate) procedures: BTreeMap<String, (Procedure, Context)>,
 }
 

@@ -324,7 +324,7 @@ pub(crate) fn at(path: &Path, error: &io::Error) -> PyErr {
 
 /// Rewords the names of parameters in a message. The library's parameter types are not classes in
 /// Python, and `quorate` and `quorate.exdb` name the parameters differently.
-fn in_python(message: &str) -> String {
+pub(crate) fn in_python(message: &str) -> String {
     let message = message.replace("ClusterParams::with_", "cluster parameter ");
     let message = message.replace("ClusterParams.", "cluster parameter ");
     let message = message.replace("with a smaller one", "with a smaller segment_size_bytes");

@@ -10,6 +10,7 @@
 //! All decisions about data are the engine's.
 
 mod ahead;
+mod arbiters;
 mod arrow;
 mod awaited;
 mod backups;
@@ -77,6 +78,8 @@ mod _native {
     #[pymodule_export]
     const VERSION: &str = env!("CARGO_PKG_VERSION");
 
+    #[pymodule_export]
+    use super::arbiters::set_arbiter;
     #[pymodule_export]
     use super::arrow::{Columns, number_column, plain_column, result_columns};
     #[pymodule_export]

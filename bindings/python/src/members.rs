@@ -83,6 +83,12 @@ fn ask<T: Send + 'static>(
     database: &Database,
     question: impl FnOnce(&Cluster) -> Result<T, AdminError> + Send + 'static,
 ) -> PyResult<T> {
+    let cluster = cluster_of(py, database)?;
+    patiently(py, move || question(&cluster))?.or_raise(py)
+}
+
+/// The cluster of a node, for a call that changes it.
+pub(crate) fn cluster_of(py: Python<'_>, database: &Database) -> PyResult<Cluster> {
     let inner = database.get(py)?;
     let Some(cluster) = inner.cluster() else {
         let message = match inner.is_guest() {
@@ -94,8 +100,7 @@ fn ask<T: Send + 'static>(
         };
         return Err(error(py, "UsageError", message));
     };
-    drop(inner);
-    patiently(py, move || question(&cluster))?.or_raise(py)
+    Ok(cluster)
 }
 
 impl Raise for AdminError {

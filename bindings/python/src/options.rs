@@ -17,7 +17,7 @@ use quorate::{ClusterNodeParams, ClusterParams, DatabaseParams, Options, Setting
 
 use crate::errors::{OrRaise, Raise, error};
 use crate::waiting::{PyCanceller, limit_of};
-use crate::{callbacks, keys};
+use crate::{arbiters, callbacks, keys};
 
 /// The call, or the dict, in which a keyword stands.
 #[derive(Clone, Copy, PartialEq)]
@@ -59,7 +59,8 @@ pub(crate) fn read(given: &mut Given, place: Place, keywords: &Bound<'_, PyDict>
             // Read by `zookeeper::tree_options`, `parse`, `nodes` and `with_callbacks`.
             (Place::Open | Place::OpenNode, "coordination")
             | (Place::Open, "cluster")
-            | (Place::Cluster, "nodes" | "notify_callback" | "quorum_callback" | "canceller") => {}
+            | (Place::Cluster, "nodes" | "arbiter" | "canceller")
+            | (Place::Cluster, "notify_callback" | "quorum_callback") => {}
             (Place::Open, "durable") => durable(given, &value)?,
             (Place::Cluster, "role_secrets") => role_secrets(given, &value)?,
             (Place::Cluster | Place::Visit, "tls") => tls(given, place, &value)?,
@@ -296,6 +297,9 @@ fn with_callbacks(
     if let Some(callback) = get("quorum_callback")? {
         let limit_ms = params.quorum_callback_limit_ms;
         params = callbacks::quorum(params, limit_ms, callback.unbind());
+    }
+    if let Some(value) = get("arbiter")? {
+        params.arbiter = arbiters::parse(&value)?;
     }
     if let Some(value) = get("canceller")? {
         let wrong =

@@ -30,12 +30,12 @@ pub(crate) fn own_attribute<'py>(
 /// calls never unwind, so the process aborts if one is inlined into code with destructors.
 pub(crate) fn call_unwinding<'py>(
     function: &Bound<'py, PyAny>,
-    arguments: impl IntoPyObject<'py, Output = Bound<'py, PyTuple>, Error = PyErr>,
+    arguments: impl IntoPyObject<'py, Output = Bound<'py, PyTuple>, Error: Into<PyErr>>,
 ) -> PyResult<Bound<'py, PyAny>> {
     type Object = *mut ffi::PyObject;
     type Declared = unsafe extern "C" fn(Object, Object) -> Object;
     type Unwinding = unsafe extern "C-unwind" fn(Object, Object) -> Object;
-    let arguments = arguments.into_pyobject(function.py())?;
+    let arguments = arguments.into_pyobject(function.py()).map_err(Into::into)?;
     // SAFETY: both types pass arguments alike. The objects are alive, and the result is a new
     // reference, or null with an error.
     unsafe {

@@ -66,7 +66,7 @@ def samples(hint: Any) -> list[Any]:
         return [samples(parts[0])]
     if origin is dict and get_origin(parts[0]) is Literal:
         return [dict.fromkeys(samples(parts[0]), value) for value in samples(parts[1])]
-    if is_typeddict(hint):
+    if is_typeddict(hint) or hint is options.TieBreaker:
         return []
     plain: dict[Any, Any] = {
         int: 1,

@@ -29,6 +29,7 @@ from .options import (
     OpenOptions,
     ServerOptions,
     SessionOptions,
+    TieBreaker,
     TlsOptions,
     TreeOptions,
 )
@@ -424,6 +425,12 @@ class Database:
         """Makes another node the leader."""
         _native.transfer_leadership(self._native, to)
 
+    def set_arbiter(self, arbiter: str | TieBreaker | None) -> None:
+        """Gives this node another ``arbiter``, or none, until it is closed. The pair changes over
+        once both nodes have the same, and ``status`` shows that. The old arbiter need not answer.
+        After ``ParameterError`` the node keeps the one that it had."""
+        _native.set_arbiter(self._native, arbiter)
+
     def recover(self) -> Recovery:
         """Forms the cluster again from this node alone, because the majority is lost for good.
 
@@ -433,9 +440,9 @@ class Database:
         return _native.recover(self._native)
 
     def reload(self) -> list[str]:
-        """For a database of ``open_node``: reads the certificates and secrets of its settings file
-        again, and closes the connections that they refuse. Returns the other keys that have
-        changed, which count after a restart. After ``ParameterError`` all is as before."""
+        """For a database of ``open_node``: reads the certificates, secrets and ``arbiter`` of its
+        settings file again, and closes the connections that they refuse. Returns the other changed
+        keys, which count after a restart. After ``ParameterError`` all is as before."""
         return self._native.reload()
 
     def stop(self) -> None:

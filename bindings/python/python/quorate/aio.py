@@ -49,6 +49,7 @@ from .options import (
     OpenOptions,
     ServerOptions,
     SessionOptions,
+    TieBreaker,
     TreeOptions,
     VisitOptions,
 )
@@ -289,6 +290,10 @@ class Database:
         """As ``quorate.Database.transfer_leadership``."""
         await here().call(_patient, self.blocking.transfer_leadership, to)
 
+    async def set_arbiter(self, arbiter: str | TieBreaker | None) -> None:
+        """As ``quorate.Database.set_arbiter``. A tie-breaker's methods are not ``async``."""
+        await here().call(_patient, self.blocking.set_arbiter, arbiter)
+
     async def recover(self) -> Recovery:
         """As ``quorate.Database.recover``."""
         return await here().call(_patient, self.blocking.recover)
@@ -298,7 +303,7 @@ class Database:
         await here().call(_patient, self.blocking.stop)
 
     async def reload(self) -> list[str]:
-        """Reads the certificates and secrets of the settings file again."""
+        """Reads the certificates, secrets and arbiter of the settings file again."""
         return await here().call(_patient, self.blocking.reload)
 
     async def detach(self) -> None:

@@ -13,12 +13,32 @@ import inspect
 import os
 import textwrap
 from collections.abc import Callable, Iterable, Sequence
-from typing import Literal, Required, TypeAlias, TypedDict, is_typeddict
+from typing import Literal, Protocol, Required, TypeAlias, TypedDict, is_typeddict
 
 from ._freshness import Freshness
 from ._native import Canceller
 
 _File: TypeAlias = str | os.PathLike[str]
+
+
+class TieBreaker(Protocol):
+    """A program's own ``arbiter``: one register that both machines of a pair reach, such as a file
+    on a shared disk or an object with conditional writes. Each pair needs its own.
+
+    **The register must never go back** to an earlier content, as a cache or a restored backup
+    would make it: both nodes could then go on alone. It may lose its content.
+
+    A thread of the library reads it once a second, and writes at most 256 bytes around failures.
+    The status shows an exception or a result of another type, and the node asks again. The node
+    keeps the object until it is closed, and ``close`` does not wait for a call that is under way.
+    """
+
+    def read(self) -> bytes:
+        """The content, which is empty if it was never written."""
+
+    def compare_and_swap(self, expected: bytes, new: bytes, /) -> bool:
+        """Replaces the content by ``new`` if it equals ``expected``, in one atomic step for both
+        machines. Returns True once ``new`` is durable, and False if the content was another."""
 
 
 class MemoryOptions(TypedDict, total=False):
@@ -96,6 +116,8 @@ class ClusterTuning(TypedDict, total=False):
     """Also admits peers without a secret, while the first one is introduced."""
     max_guests: int
     """How many guests the node serves at once; 16."""
+    arbiter: str | TieBreaker | None
+    """Lets either of two nodes go on alone: a ``quorate arbiter``'s address, or a tie-breaker."""
 
     notify_callback: Callable[[str, str, tuple[int, str, int]], object] | None
     """Called for every cluster event with its name, details, and ``(node id, address, rank)``."""

@@ -47,6 +47,7 @@ _NETWORK = {
     "secret": "secret",
     "formerSecret": "former_secret",
     "secretOptional": "secret_optional",
+    "arbiter": "arbiter",
 }
 
 #: There is one level of compression, which pays for messages from this size on.
