@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use quorate::{
-    ClusterMember, Expiry, GuestInfo, Latency, NodeHealth, Problem, Role, StorageState, WorkerInfo,
+    ArbiterStatus, ClusterMember, Expiry, GuestInfo, Latency, NodeHealth, Problem, Role,
+    StorageState, WorkerInfo,
 };
 use serde_json::{Value, json};
 
@@ -59,6 +60,7 @@ pub(crate) fn whole(facts: &Facts) -> Value {
     document["taken_seconds"] = facts.taken.as_secs_f64().into();
     document["leader"] = cluster.as_ref().and_then(|it| it.leader).map(|it| it.0).into();
     document["term"] = cluster.as_ref().map(|it| it.term).into();
+    document["arbiter"] = own.arbiter.as_ref().map(arbiter).into();
     document["own"] = node(own);
     document["latency"] = json!({"bounds_us": Latency::BOUNDS_US, "counts": own.latency.counts});
     document["members"] = cluster.iter().flat_map(|it| &it.members).map(member).collect();
@@ -127,6 +129,17 @@ fn node(health: &NodeHealth) -> Value {
         "guest_list": health.guest_list.iter().map(guest).collect::<Value>(),
         "workers": health.workers,
         "worker_list": health.worker_list.iter().map(worker).collect::<Value>(),
+        "arbiter": health.arbiter.as_ref().map(arbiter),
+    })
+}
+
+fn arbiter(it: &ArbiterStatus) -> Value {
+    json!({
+        "address": it.address,
+        "ready": it.is_ready,
+        "alone": it.alone.map(|node| node.0),
+        "alone_since_unix_ms": it.alone_since_unix_ms,
+        "trouble": it.trouble,
     })
 }
 

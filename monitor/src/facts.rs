@@ -153,6 +153,10 @@ fn clean_health(health: &mut NodeHealth) {
     health.version = printable(&health.version).to_string();
     health.misplaced_at.iter_mut().for_each(clean_address);
     health.warnings.iter_mut().for_each(|warning| hide_paths(&mut warning.text));
+    if let Some(arbiter) = &mut health.arbiter {
+        arbiter.address.iter_mut().for_each(clean_address);
+        arbiter.trouble.iter_mut().for_each(hide_paths);
+    }
     if !health.storage.has_lost_files()
         && let StorageState::Stuck { reason, .. } = &mut health.storage
     {

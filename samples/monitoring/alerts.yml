@@ -37,6 +37,20 @@ groups:
         annotations:
           summary: "The next failure of a node can stop {{ $labels.job }}."
 
+      - alert: QuorateNodeAlone
+        expr: max by (job) (quorate_problems{kind="alone"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "One node of {{ $labels.job }} goes on alone, so no further failure is survived."
+
+      - alert: QuorateArbiterUnusable
+        expr: max by (job) (quorate_problems{kind="arbiter"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node of {{ $labels.job }} cannot use its arbiter to go on alone."
+
       - alert: QuorateUnresponsive
         expr: quorate_responsive == 0
         for: 30s

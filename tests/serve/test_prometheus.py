@@ -67,6 +67,8 @@ CASES: list[tuple[list[Series], str]] = [
     ([{"has_quorum": None}], ""),  # a database alone
     ([{"has_quorum": 0, "writable": 0}, {}], "NotWritable"),
     ([{'peer_up{peer="1"}': 0, "can_lose": 0}], "MemberDown CannotLoseAnotherNode!"),
+    ([{'problems{kind="alone"}': 1}], "NodeAlone!"),
+    ([{'problems{kind="arbiter"}': 1}], "ArbiterUnusable"),
     ([GONE | {"up": 1, "responsive": 0}], "Unresponsive!"),
     ([{"storage_stuck": 1, "storage_full": 1}], "DiskFull!"),
     ([{"storage_stuck": 1}], "DiskFailing!"),

@@ -9,8 +9,8 @@ use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use quorate::forks::locks::Mutex;
 use quorate::{
-    ClusterMember, ClusterStatus, Expiry, GuestInfo, Latency, NodeHealth, NodeId, Problem, Role,
-    StorageState,
+    ArbiterStatus, ClusterMember, ClusterStatus, Expiry, GuestInfo, Latency, NodeHealth, NodeId,
+    Problem, Role, StorageState,
 };
 use quorate_monitor::{Monitor, MonitorOptions};
 
@@ -106,6 +106,7 @@ pub(crate) fn status<'py>(py: Python<'py>, status: &ClusterStatus) -> PyResult<B
     told.set_item("ready", status.ready)?;
     told.set_item("phase", format!("{:?}", status.phase).to_lowercase())?;
     told.set_item("can_lose", status.can_lose())?;
+    told.set_item("arbiter", status.arbiter().map(|it| arbiter(py, it)).transpose()?)?;
     told.set_item("problems", problems(py, &status.problems())?)?;
     let members = status.members.iter().map(|one| member(py, one));
     told.set_item("members", members.collect::<PyResult<Vec<_>>>()?)?;
@@ -176,6 +177,7 @@ pub(crate) fn health<'py>(py: Python<'py>, health: &NodeHealth) -> PyResult<Boun
     let ends = Latency::BOUNDS_US.iter().map(|us| Some(*us as f64 / 1e6)).chain([None]);
     told.set_item("latency", ends.zip(health.latency.counts).collect::<Vec<_>>())?;
     told.set_item("problems", problems(py, &health.problems())?)?;
+    told.set_item("arbiter", health.arbiter.as_ref().map(|it| arbiter(py, it)).transpose()?)?;
     told.set_item("encrypted", health.encrypted)?;
     told.set_item("key_fingerprint", &health.key_fingerprint)?;
     told.set_item("disk_free_bytes", health.disk_free_bytes)?;
@@ -187,6 +189,17 @@ pub(crate) fn health<'py>(py: Python<'py>, health: &NodeHealth) -> PyResult<Boun
     told.set_item("worker_list", workers.collect::<PyResult<Vec<_>>>()?)?;
     let certificates = health.certificates.iter().map(|one| certificate(py, one));
     told.set_item("certificates", certificates.collect::<PyResult<Vec<_>>>()?)?;
+    Ok(told)
+}
+
+fn arbiter<'py>(py: Python<'py>, arbiter: &ArbiterStatus) -> PyResult<Bound<'py, PyDict>> {
+    let since = arbiter.alone_since_unix_ms.and_then(|ms| datetime_of_ms(py, ms).ok());
+    let told = PyDict::new(py);
+    told.set_item("addr", &arbiter.address)?;
+    told.set_item("ready", arbiter.is_ready)?;
+    told.set_item("alone", arbiter.alone.map(|node| node.0))?;
+    told.set_item("alone_since", since)?;
+    told.set_item("trouble", &arbiter.trouble)?;
     Ok(told)
 }
 

@@ -11,7 +11,7 @@ use crate::document::{STATES, state};
 use crate::facts::{Absence, Facts};
 
 /// These kinds are served with a count of 0 too, so that a graph of them has no gaps.
-const KINDS: [ProblemKind; 15] = [
+const KINDS: [ProblemKind; 17] = [
     ProblemKind::NoQuorum,
     ProblemKind::Storage,
     ProblemKind::WrongAddress,
@@ -27,6 +27,8 @@ const KINDS: [ProblemKind; 15] = [
     ProblemKind::SetAside,
     ProblemKind::Clock,
     ProblemKind::Backup,
+    ProblemKind::Alone,
+    ProblemKind::Arbiter,
 ];
 
 /// The body of `/metrics`. Without facts it only says that the node does not answer.
@@ -41,6 +43,7 @@ pub(crate) fn exposition(facts: Option<&Facts>, format: Format) -> String {
         if let Some(cluster) = &facts.cluster {
             consensus(&mut text, facts, cluster);
             peers(&mut text, cluster);
+            pair(&mut text, cluster);
             let help = "The duration of this node's commits and calls.";
             text.histogram("commit_latency_seconds", help, &facts.health.latency);
             resources::node(&mut text, &facts.health);
@@ -166,6 +169,21 @@ fn consensus(text: &mut Text, facts: &Facts, cluster: &ClusterStatus) {
     for (name, count) in cluster.counters.named().into_iter().chain(panics) {
         text.labelled("event", name, count);
     }
+}
+
+/// These have samples only with an arbiter.
+fn pair(text: &mut Text, cluster: &ClusterStatus) {
+    let arbiter = cluster.arbiter();
+    text.gauge("pair_arbiter_ready", "Whether this node would go on if the other one failed.");
+    text.known(arbiter.map(|it| u8::from(it.is_ready)));
+    text.gauge("pair_alone", "Whether a node of the pair goes on alone.");
+    if let Some(arbiter) = arbiter {
+        for node in cluster.members.iter().map(|member| member.info.node_id) {
+            text.labelled("peer", &node.to_string(), u8::from(arbiter.alone == Some(node)));
+        }
+    }
+    text.gauge("pair_alone_since_timestamp_seconds", "Since when one node goes on alone.");
+    text.known(arbiter.and_then(|it| it.alone_since_unix_ms).map(|unix_ms| unix_ms as f64 / 1e3));
 }
 
 fn peers(text: &mut Text, cluster: &ClusterStatus) {

@@ -65,7 +65,23 @@ function showVerdict(status, headline, detail, problems) {
   fill(byId("problems"), ...problems.map(sentence));
 }
 
+/** The sentence about a pair's arbiter, with a space before it. */
+function arbitration({ arbiter }) {
+  if (arbiter == null) return "";
+  const { address, ready, alone, alone_since_unix_ms: since } = arbiter;
+  if (alone != null) {
+    const time = since == null ? "" : ` since ${clock(since)}`;
+    return ` Node ${alone} has gone on alone${time}, so no further failure is survived.`;
+  }
+  return ` The arbiter${address == null ? "" : ` at ${address}`} is ${ready ? "" : "not "}ready.`;
+}
+
 function verdict(facts) {
+  const [headline, detail] = condition(facts);
+  return [headline, detail + arbitration(facts)];
+}
+
+function condition(facts) {
   const subject = facts.node == null ? "The database" : "This node";
   if (facts.status === "down") {
     return ["Cannot commit", `${subject} commits nothing: ${facts.reason}.`];

@@ -15,6 +15,20 @@ class Problem(TypedDict):
     text: str
 
 
+class Arbiter(TypedDict):
+    """The arbiter of a pair, as one node sees it."""
+
+    addr: str | None
+    """None for a tie-breaker, and if only the other node has the setting."""
+    ready: bool
+    """Whether this node would go on if the other one failed now."""
+    alone: int | None
+    """The node that goes on alone. No further failure is survived meanwhile."""
+    alone_since: datetime | None
+    trouble: str | None
+    """Why this node cannot use the arbiter."""
+
+
 class Certificate(TypedDict):
     """The end of a certificate that a node needs for new connections."""
 
@@ -76,6 +90,7 @@ class Health(TypedDict):
     latency: list[tuple[float | None, int]]
     """A histogram of the commits in a cluster: each bucket's upper end, and its count."""
     problems: list[Problem]
+    arbiter: Arbiter | None
     encrypted: bool | None
     """Whether its data directory is encrypted; None without one, and from an earlier release."""
     key_fingerprint: str | None
@@ -119,6 +134,8 @@ class Status(TypedDict):
     phase: str
     can_lose: int | None
     """How many more nodes may fail; None if commits cannot go on now."""
+    arbiter: Arbiter | None
+    """None if neither this node nor its cluster has one."""
     problems: list[Problem]
     """All that is wrong, the gravest first."""
     members: list[Member]

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use quorate::{
-    ClusterMember, ClusterStatus, Expiry, GuestInfo, NodeHealth, NodeId, Problem, StorageState,
-    WorkerInfo,
+    ArbiterStatus, ClusterMember, ClusterStatus, Expiry, GuestInfo, NodeHealth, NodeId, Problem,
+    StorageState, WorkerInfo,
 };
 use serde::Serialize;
 
@@ -34,6 +34,16 @@ pub(super) struct Shown<'a> {
     can_lose: Option<u32>,
     problems: Vec<ShownProblem>,
     guests: Vec<ShownGuest<'a>>,
+    arbiter: Option<ShownArbiter<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct ShownArbiter<'a> {
+    address: Option<&'a str>,
+    ready: bool,
+    alone: Option<u32>,
+    alone_since_unix_ms: Option<u64>,
+    trouble: Option<&'a str>,
 }
 
 #[derive(Debug, Serialize)]
@@ -100,6 +110,7 @@ struct ShownHealth<'a> {
     certificates: Vec<ShownCertificate>,
     workers: u32,
     worker_list: Vec<ShownWorker>,
+    arbiter: Option<ShownArbiter<'a>>,
 }
 
 #[derive(Debug, Serialize)]
@@ -165,6 +176,7 @@ impl<'a> From<&'a ClusterStatus> for Shown<'a> {
             can_lose: status.can_lose(),
             problems: status.problems().into_iter().map(problem).collect(),
             guests: status.guest_list().into_iter().map(guest).collect(),
+            arbiter: status.arbiter().map(arbiter),
         }
     }
 }
@@ -234,6 +246,17 @@ fn health(health: &NodeHealth) -> ShownHealth<'_> {
         certificates: health.certificates.iter().map(certificate).collect(),
         workers: health.workers,
         worker_list: health.worker_list.iter().map(worker).collect(),
+        arbiter: health.arbiter.as_ref().map(arbiter),
+    }
+}
+
+fn arbiter(it: &ArbiterStatus) -> ShownArbiter<'_> {
+    ShownArbiter {
+        address: it.address.as_deref(),
+        ready: it.is_ready,
+        alone: it.alone.map(|node| node.0),
+        alone_since_unix_ms: it.alone_since_unix_ms,
+        trouble: it.trouble.as_deref(),
     }
 }
 

@@ -30,6 +30,7 @@ Print one JSON object. Besides the keys at the end of this help it has:
   can_lose  how many more nodes may fail; null without a quorum
   problems  for each: kind, node, text
   guests    for each: node, name, role, address, serial, since_unix_ms
+  arbiter   null without one: address, ready, alone (a node), alone_since_unix_ms, trouble
 Each of its members also has lag (in transactions), behind_seconds, round_trip_seconds, \
 silent_seconds and health, which is that node's last report or null: version, phase, role, ready, \
 index, storage (ok, memory, full or failing), storage_since_unix_ms, storage_error, used_bytes, \
@@ -37,8 +38,8 @@ allowed_bytes, memory_bytes, commits_per_second, commits, conflicts, failures, l
 misplaced_at (its own address, if the list has another), unreachable (the nodes that it lacks), \
 encrypted (null without a disk, or from an earlier release), key_fingerprint, \
 disk_free_bytes, last_backup_unix_ms, guests (their number), certificates (for each: kind, \
-which is node or ca, ends_unix_s and days_left), workers (their number) and worker_list (for \
-each: process and oldest_snapshot).";
+which is node or ca, ends_unix_s and days_left), workers (their number), worker_list (for \
+each: process and oldest_snapshot) and arbiter.";
 
 /// Options of `quorate status`.
 #[derive(clap::Args, Clone, Debug)]

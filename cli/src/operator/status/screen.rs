@@ -1,8 +1,8 @@
 //! The status for people: the verdict and the problems first, then the table of the nodes.
 
-use quorate::{ClusterStatus, NodeHealth, NodeId, Role, StorageState};
+use quorate::{ArbiterStatus, ClusterStatus, NodeHealth, NodeId, Role, StorageState};
 
-use super::words::{ago, now_unix_ms, wrap};
+use super::words::{ago, now_unix_ms, since, wrap};
 use super::{cluster_id, log_entries, table};
 
 pub(super) fn screen(status: &ClusterStatus, width: usize) -> String {
@@ -54,10 +54,27 @@ fn heading(status: &ClusterStatus) -> Vec<String> {
         Some(1) => "can lose: 1 more node".to_owned(),
         Some(nodes) => format!("can lose: {nodes} more nodes"),
     });
+    lines.extend(status.arbiter().map(arbiter));
     if status.insecure {
         lines.push("INSECURE: only the network keeps strangers out of this node".to_owned());
     }
     lines
+}
+
+fn arbiter(arbiter: &ArbiterStatus) -> String {
+    let state = match arbiter.alone {
+        Some(node) => {
+            let time = arbiter.alone_since_unix_ms.map(|at| since(at, now_unix_ms()));
+            let time = time.map(|time| format!(" {time}")).unwrap_or_default();
+            format!("node {node} is ALONE{time}; no further failure is survived")
+        }
+        None if arbiter.is_ready => "ready; this node goes on if the other one fails".to_owned(),
+        None => "NOT READY; this node cannot go on alone".to_owned(),
+    };
+    match &arbiter.address {
+        Some(address) => format!("arbiter {address}: {state}"),
+        None => format!("arbiter: {state}"),
+    }
 }
 
 /// The reports of the connected nodes.
