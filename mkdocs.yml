@@ -116,6 +116,7 @@ nav:
       - Starting and stopping: operating/nodes.md
       - quorate serve: operating/serve.md
       - Deploying: operating/deploying.md
+      - Two nodes and an arbiter: operating/pairs.md
       - Upgrading: operating/upgrading.md
       - Backups and failures: operating/failures.md
       - Monitoring: operating/monitoring.md

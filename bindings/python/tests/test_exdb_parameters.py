@@ -152,3 +152,9 @@ def test_a_certificate_of_version_1_is_refused_by_its_own_name(tmp_path: Path) -
 def test_verification_is_off_only_on_request(files: Path, caplog: pytest.LogCaptureFixture) -> None:
     form(*(ssl(files, name, verify_mode=0) for name in "ab"))
     assert "no node proves its identity" in caplog.text
+
+
+def test_the_arbiter_is_a_key_of_nwparams() -> None:
+    addresses = free_addresses(1)
+    with pytest.raises(quorate.ParameterError, match="the arbiter's address .* a node has this"):
+        opened(params(addresses, nwparams={"arbiter": addresses[0]}))

@@ -2,6 +2,7 @@
 
 #include "common.h"
 
+#include <errno.h>
 #include <sys/epoll.h>
 
 static const char *here, *there;
@@ -456,6 +457,83 @@ static void veto(void) {
     OK(quorate_close(db));
 }
 
+static pthread_mutex_t register_lock = PTHREAD_MUTEX_INITIALIZER;
+static char register_content[256];
+static size_t register_size;
+
+// With a context it fails.
+static int read_register(void *buffer, size_t room, void *result) {
+    if (result) return *(int *)result;
+    CHECK(room >= sizeof register_content);
+    OK(pthread_mutex_lock(&register_lock));
+    int size = (int)register_size;
+    memcpy(buffer, register_content, register_size);
+    OK(pthread_mutex_unlock(&register_lock));
+    return size;
+}
+
+static int swap_register(const void *expected, size_t expected_size, const void *wanted,
+                         size_t wanted_size, void *unused) {
+    CHECK(!unused && wanted_size <= sizeof register_content);
+    OK(pthread_mutex_lock(&register_lock));
+    int same = expected_size == register_size && !memcmp(expected, register_content, register_size);
+    if (same) memcpy(register_content, wanted, register_size = wanted_size);
+    OK(pthread_mutex_unlock(&register_lock));
+    return same;
+}
+
+static int status_has(const char *words) {
+    char *json;
+    OK(quorate_status(db, &json));
+    int has = strstr(json, words) != NULL;
+    free(json);
+    return has;
+}
+
+static quorate_options *of_pair(const char *id) {
+    quorate_options *options = OPTIONS("node", here, "node", there, "node_id", id);
+    OK(quorate_options_tie_breaker(options, read_register, swap_register, NULL));
+    return options;
+}
+
+static void *open_second(void *unused) { return unused ? unused : opened(of_pair("1")); }
+
+static void tie_breaker(void) {
+    quorate_options *both = of_pair("0");
+    MISUSE(quorate_options_tie_breaker(both, read_register, NULL, NULL));
+    OK(quorate_options_set(both, "arbiter", there));
+    FAILS(refused(both), QUORATE_BAD_OPTION, "not both");
+    FAILS(refused(OPTIONS(NODE, "arbiter", here)), QUORATE_BAD_OPTION, "a node has this address");
+
+    pthread_t thread;
+    void *second;
+    int results[] = {-EIO, 1 << 20};
+    OK(pthread_create(&thread, NULL, open_second, NULL));
+    db = opened(of_pair("0"));
+    OK(pthread_join(thread, &second));
+    OK(quorate_set_tie_breaker(db, read_register, swap_register, &results[0]));
+    UNTIL(status_has("read returned -5: "));
+    OK(quorate_set_tie_breaker(db, read_register, swap_register, &results[1]));
+    UNTIL(status_has("it may return at most 4096"));
+    FAILS(quorate_set_arbiter(db, there), QUORATE_BAD_OPTION, "keeps its previous arbiter");
+    char absent[200];
+    snprintf(absent, sizeof absent, "unix:%s/nowhere", getenv("HOME"));
+    OK(quorate_set_arbiter(db, absent));
+    UNTIL(status_has("unix:(hidden)") && status_has("cannot use its arbiter"));
+    CHECK(!status_has("nowhere"));
+    OK(quorate_set_arbiter(db, NULL));
+    UNTIL(!status_has("unix:(hidden)"));
+    OK(quorate_set_tie_breaker(db, read_register, swap_register, NULL));
+    UNTIL(status_has("\"can_lose\":1"));
+    OK(quorate_close(second));
+    UNTIL(status_has("\"alone\":0"));
+    OK(store(db, 1, "alone"));
+    OK(quorate_close(db));
+    db = opened(NULL);
+    EQUAL(quorate_set_arbiter(db, here), QUORATE_UNSUPPORTED);
+    OK(quorate_close(db));
+}
+
 static int store_seven(quorate_con *con, void *runs) {
     if (++*(int *)runs == 1) OK(store(db, 7, "first"));
     return *(int *)runs == 1 ? insert(con, 7, "lost") : insert(con, 8, "second");
@@ -520,6 +598,7 @@ int main(int argc, char **argv) {
     CASE(statements);
     CASE(callbacks);
     CASE(veto);
+    CASE(tie_breaker);
     CASE(freshness);
     return 2;
 }
