@@ -9,7 +9,7 @@ use quorate_engine::Index;
 pub(crate) const AT_RISK: &str = "acknowledged commits after log index";
 
 /// The words before the text of [`QuorumReason::Arbiter`] in a status.
-pub(crate) const PAIR_WAITS: &str = "its pair:";
+pub(crate) const PAIR_WAITS: &str = "the other node of its pair, as";
 
 /// Why this node is, or is not, part of a quorum now. The text of a refusal names the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -73,7 +73,10 @@ pub enum BeginError {
     #[error("the database is closed; open it again")]
     Closed,
     /// The node does not listen yet, so nothing could be committed.
-    #[error("the node is not listening; nothing was begun, start its listener first")]
+    #[error(
+        "nothing was begun, as the node is still opening or is not listening; see its status, or \
+         start its listener"
+    )]
     NotListening,
     /// The node was stopped. Its data can still be read.
     #[error(
@@ -246,7 +249,10 @@ pub enum CommitError {
     )]
     Stopped,
     /// The node does not listen yet.
-    #[error("the node is not listening; nothing was written, start its listener first")]
+    #[error(
+        "nothing was written, as the node is still opening or is not listening; see its status, or \
+         start its listener"
+    )]
     NotListening,
     /// The database is a guest that was opened for reading only.
     #[error(

@@ -755,7 +755,7 @@ int quorate_cursor_distance(const struct quorate_cursor *cursor, double *distanc
 
 // Gives a pair the program's own tie-breaker in place of the option "arbiter": one register that
 // both machines reach, and that never goes back to an earlier content. A thread of the library
-// reads it once a second, and writes at most 256 bytes around failures. See operating/pairs.md.
+// reads it once a second, and writes at most 256 bytes once a minute. See operating/pairs.md.
 int quorate_options_tie_breaker(struct quorate_options *options,
                                 quorate_read_callback read,
                                 quorate_swap_callback swap,

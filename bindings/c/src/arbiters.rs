@@ -99,7 +99,7 @@ fn judge(name: &str, result: Option<c_int>, most: usize) -> io::Result<usize> {
 
 /// Gives a pair the program's own tie-breaker in place of the option "arbiter": one register that
 /// both machines reach, and that never goes back to an earlier content. A thread of the library
-/// reads it once a second, and writes at most 256 bytes around failures. See operating/pairs.md.
+/// reads it once a second, and writes at most 256 bytes once a minute. See operating/pairs.md.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_options_tie_breaker(
     options: *mut Options,

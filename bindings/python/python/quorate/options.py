@@ -28,7 +28,7 @@ class TieBreaker(Protocol):
     **The register must never go back** to an earlier content, as a cache or a restored backup
     would make it: both nodes could then go on alone. It may lose its content.
 
-    A thread of the library reads it once a second, and writes at most 256 bytes around failures.
+    A thread of the library reads it once a second, and writes at most 256 bytes once a minute.
     The status shows an exception or a result of another type, and the node asks again. The node
     keeps the object until it is closed, and ``close`` does not wait for a call that is under way.
     """

@@ -24,6 +24,7 @@ use super::super::message::{PairReport, PeerMessage};
 use super::super::node::{Ending, Node};
 use super::super::register::{Found, Record};
 use super::{Member, ROUND_MS};
+use crate::rights::AUDIT;
 use hold::Hold;
 use status::Shown;
 
@@ -120,7 +121,7 @@ impl Member {
     /// The peers must not go on believing this node's last report.
     fn end_pairing(&mut self, node: &mut Node) {
         if std::mem::take(&mut self.pairing.was_paired) {
-            info!(node = node.identity().node.0, "this node has no arbiter any more");
+            info!(target: AUDIT, node = node.identity().node.0, "this node has no arbiter any more");
             node.broadcast(&PeerMessage::Pair(PairReport::default()));
             self.pairing.shown = Shown::default();
             self.pairing.leaderless_since = None;

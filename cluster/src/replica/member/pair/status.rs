@@ -11,6 +11,7 @@ use super::hold::Hold;
 use super::report_of;
 use crate::health::ArbiterStatus;
 use crate::reason::QuorumReason;
+use crate::rights::AUDIT;
 
 /// A state that passes by itself is shown only once it has lasted this long, ms.
 const LASTING_MS: Ticks = 3_000;
@@ -60,7 +61,9 @@ impl Member {
             is_ready: self.is_covered(node),
             alone: shown.alone.map(|(alone, _)| alone),
             alone_since_unix_ms: shown.alone.and_then(since_unix_ms),
-            trouble: shown.lasting_trouble(node.now).map(|trouble| describe(node, trouble)),
+            trouble: shown
+                .lasting_trouble(node.now)
+                .map(|trouble| describe(node, trouble, shown.alone.is_some())),
         })
     }
 
@@ -138,11 +141,12 @@ impl Member {
         }
         let lasting = shown.lasting_trouble(now);
         if let Some(trouble) = lasting.filter(|_| shown.logged != lasting) {
-            warn!(node = own, "this node {}", describe(node, trouble));
+            warn!(node = own, "this node {}", describe(node, trouble, shown.alone.is_some()));
             shown.logged = lasting;
         }
         if is_ready && !shown.was_ready {
-            info!(node = own, "the arbiter is ready: this node goes on if the other one fails");
+            let text = "the arbiter is ready: this node goes on if the other one fails";
+            info!(target: AUDIT, node = own, "{text}");
             shown.logged = None;
         }
         shown.was_ready = is_ready;
@@ -183,12 +187,13 @@ impl Member {
 }
 
 /// The rest of a sentence whose subject is this node.
-fn describe(node: &Node, trouble: Trouble) -> String {
+fn describe(node: &Node, trouble: Trouble, is_alone: bool) -> String {
     const STOPS: &str = "would stop if the other node failed";
     match trouble {
         Trouble::Unreachable => {
             let why = node.register.failure.as_deref().unwrap_or("no answer yet");
-            format!("cannot use its arbiter, and {STOPS}: {why}")
+            let result = if is_alone { "could not restart by itself" } else { STOPS };
+            format!("cannot use its arbiter, and {result}: {why}")
         }
         Trouble::NotSet => format!(
             "has no `arbiter` setting although its pair has an arbiter, and {STOPS}; give it the \
