@@ -102,6 +102,22 @@ pub struct Control {
     pub rest: AtomicBool,
     /// The start time of the newest acknowledged operation of any client, by the node's clock.
     pub acknowledged_ns: AtomicU64,
+    /// The same for the clients of [`Load::Own`], whose operations are all commits.
+    pub committed_ns: AtomicU64,
+    /// The same for the clients of [`Load::Leased`].
+    pub leased_ns: AtomicU64,
+}
+
+impl Control {
+    fn note_acknowledged(&self, load: Load, begun_ns: u64) {
+        self.acknowledged_ns.fetch_max(begun_ns, Ordering::Relaxed);
+        let newest_ns = match load {
+            Load::Own => &self.committed_ns,
+            Load::Leased => &self.leased_ns,
+            _ => return,
+        };
+        newest_ns.fetch_max(begun_ns, Ordering::Relaxed);
+    }
 }
 
 /// One client.
@@ -156,11 +172,13 @@ impl Client {
     pub fn run(&mut self, control: &Control) -> Result<()> {
         while !control.rest.load(Ordering::Relaxed) {
             let begun_ns = now_ns();
+            if self.load == Load::Leased && !self.connection.has_lease() {
+                thread::sleep(REFUSED_PAUSE);
+                continue;
+            }
             let (steps, promise) = self.next();
             match self.operate(steps, promise)? {
-                End::Ok => {
-                    control.acknowledged_ns.fetch_max(begun_ns, Ordering::Relaxed);
-                }
+                End::Ok => control.note_acknowledged(self.load, begun_ns),
                 End::Failed => thread::sleep(REFUSED_PAUSE),
                 End::Unknown => {}
             }
@@ -176,7 +194,7 @@ impl Client {
     /// An error that no injected fault explains.
     pub fn audit(&mut self, lists: &[u64]) -> Result<()> {
         let steps = match self.load {
-            Load::Own => Vec::new(),
+            Load::Own | Load::Current | Load::Leased => Vec::new(),
             Load::Registers => (0..self.work.keys).map(|key| vec![Step::Read(key, None)]).collect(),
             Load::Serializable | Load::Snapshot => {
                 vec![lists.iter().map(|key| Step::List(*key, None)).collect()]
@@ -196,6 +214,7 @@ impl Client {
         let number = self.writer.call(&steps, promise).map_err(Trouble::doing("history"))?;
         let answer = match &self.sqlite {
             Some(sqlite) => sqlite.attempt(steps, promise, &mut self.random)?,
+            None if promise == Promise::Current => self.read_current()?,
             None => self.attempt(steps, promise)?,
         };
         let end = answer.end;
@@ -220,6 +239,7 @@ impl Client {
             Load::Registers => vec![self.register_step()],
             Load::Serializable | Load::Snapshot => self.list_steps(),
             Load::Bank => vec![self.bank_step()],
+            Load::Current | Load::Leased => return (Vec::new(), Promise::Current),
         };
         let reads = |step: &Step| matches!(step, Step::Read(..) | Step::List(..));
         let promise = match self.load {
@@ -266,6 +286,19 @@ impl Client {
         match self.random.below(4) {
             0 => Step::Balances(None),
             _ => Step::Move(from, to, 1 + self.random.below(40), None),
+        }
+    }
+
+    /// The answer is the snapshot's log index, which stands for all that could be read in it.
+    fn read_current(&mut self) -> Result<Answer> {
+        let is_stale = self.flaw == Some(Flaw::StaleReads);
+        let freshness = if is_stale { Freshness::Local } else { Freshness::Current };
+        match self.connection.begin_fresh(Access::ReadOnly, Isolation::Snapshot, freshness) {
+            Ok(read) => Ok(Answer { index: read.snapshot().0, ..Answer::without(End::Ok, false) }),
+            Err(FreshError::NoQuorum { .. } | FreshError::TimedOut { .. }) => {
+                Ok(Answer::without(End::Failed, false))
+            }
+            Err(error) => Err(Trouble::new(format!("a read ended with: {error}"))),
         }
     }
 

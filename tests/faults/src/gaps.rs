@@ -164,6 +164,7 @@ pub fn measure(
         flaw: None,
         clocks_apart: false,
         has_workers: false,
+        pair: None,
     };
     let mut rows = ALL.map(|fault| Row { fault, gaps_us: Vec::new(), stall_us: 0, terms: 0 });
     let metronome = Metronome::start();

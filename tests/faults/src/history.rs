@@ -45,6 +45,8 @@ pub enum Promise {
     Ordered,
     /// A linearizable read: it sees every commit acknowledged before it began, and writes nothing.
     Fresh,
+    /// It sees every commit acknowledged before it began, but maybe less than an earlier read saw.
+    Current,
 }
 
 /// The outcome of an operation.

@@ -6,6 +6,7 @@
 //! * money is neither made nor lost: every total of all accounts is the same, and each final
 //!   balance follows from the acknowledged moves, give or take those of unknown outcome;
 //! * log indexes respect real time: an operation acknowledged before another began comes first;
+//! * a current read sees every commit that was acknowledged before it began;
 //! * a node that is cut off from a quorum acknowledges nothing.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -38,6 +39,8 @@ pub enum Judge {
     Outside,
     /// Log indexes follow real time.
     Indexes,
+    /// Current reads are not stale.
+    Current,
     /// Nodes without a quorum acknowledge nothing.
     Minorities,
     /// Appends are present or absent as their outcomes say.
@@ -109,7 +112,7 @@ impl fmt::Display for Judged {
     }
 }
 
-/// Judges a history that ends with an audit.
+/// Judges a history that is in the order of its calls, and ends with an audit.
 ///
 /// # Errors
 ///
@@ -153,6 +156,7 @@ pub fn judge(
     };
     let rest = [
         (Judge::Indexes, indexes_respect_time(operations)),
+        (Judge::Current, current_reads_see_commits(operations)),
         (Judge::Minorities, minorities_acknowledge_nothing(operations, cut_off)),
         (Judge::Appends, appends_are_there(operations)),
     ];
@@ -214,6 +218,25 @@ fn indexes_respect_time(operations: &[Operation]) -> Result<(), String> {
     Ok(())
 }
 
+fn current_reads_see_commits(operations: &[Operation]) -> Result<(), String> {
+    let acknowledged = || operations.iter().filter(|operation| operation.end == End::Ok);
+    let commits = acknowledged().filter(|operation| is_ordered(operation));
+    let mut commits: Vec<(u64, u64)> =
+        commits.filter_map(|commit| Some((commit.ended_ns?, commit.index))).collect();
+    commits.sort_unstable();
+    let mut commits = commits.into_iter().peekable();
+    let mut newest = 0;
+    for read in acknowledged().filter(|operation| operation.promise == Promise::Current) {
+        while let Some((_, index)) = commits.next_if(|(ended_ns, _)| *ended_ns < read.called_ns) {
+            newest = newest.max(index);
+        }
+        if read.index < newest {
+            return Err(format!("index {newest} was acknowledged before this read: {read:?}"));
+        }
+    }
+    Ok(())
+}
+
 fn minorities_acknowledge_nothing(
     operations: &[Operation],
     cut_off: &[CutOff],
@@ -259,7 +282,7 @@ fn history(operations: &[Operation], wanted: impl Fn(Load) -> bool) -> histories
                 End::Unknown => histories::Outcome::Unknown,
             },
             isolation: match operation.promise {
-                Promise::Snapshot => histories::Isolation::Snapshot,
+                Promise::Snapshot | Promise::Current => histories::Isolation::Snapshot,
                 Promise::Ordered | Promise::Fresh => histories::Isolation::Serializable,
             },
             fresh: operation.promise != Promise::Snapshot,
@@ -530,6 +553,22 @@ mod tests {
         late[1].ended_ns = None;
         late[1].end = End::Unknown;
         assert_eq!(broken(&late, &[]), []);
+    }
+
+    #[test]
+    fn a_current_read_may_miss_only_what_was_not_acknowledged_before_it() {
+        let mut history = operations(vec![
+            (Load::Own, End::Ok, vec![Step::Write(7, 1)]),
+            (Load::Current, End::Ok, vec![]),
+            (Load::Leased, End::Ok, vec![]),
+        ]);
+        (history[1].promise, history[2].promise) = (Promise::Current, Promise::Current);
+        history[2].index = 1;
+        assert_eq!(broken(&history, &[]), [], "it may see less than an earlier read");
+        history[2].index = 0;
+        assert_eq!(broken(&history, &[]), [Judge::Current]);
+        history[0].ended_ns = Some(history[2].called_ns + 1);
+        assert_eq!(broken(&history, &[]), []);
     }
 
     #[test]

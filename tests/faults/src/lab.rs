@@ -136,8 +136,10 @@ impl Lab {
     ///
     /// If `tc` fails.
     pub fn part(&mut self, one: usize, other: usize) -> Result<()> {
-        self.deafen(one, other)?;
-        self.deafen(other, one)
+        assert!(one != other, "node {one} parted from itself");
+        self.deaf[one].insert(other);
+        self.deaf[other].insert(one);
+        self.filter_all()
     }
 
     /// Drops all packets to and from the node.

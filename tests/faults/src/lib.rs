@@ -23,6 +23,7 @@ pub mod judge;
 pub mod lab;
 pub mod nemesis;
 pub mod node;
+pub mod pair;
 pub mod processes;
 pub mod protocol;
 pub mod relay;

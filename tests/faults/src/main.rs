@@ -1,15 +1,16 @@
-//! The command line of the fault tests. The program starts itself with `node`, `worker` and
-//! `relay`.
+//! The command line of the fault tests. The program starts itself with `node`, `worker`,
+//! `arbiter` and `relay`.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::{Parser, Subcommand};
+use quorate_faults::cluster::Storage;
 use quorate_faults::current::{self, Verdict};
 use quorate_faults::protocol::Flaw;
 use quorate_faults::scenarios::{self, Run, Scenario};
-use quorate_faults::{Trouble, gaps, history, lab, node, relay};
+use quorate_faults::{Trouble, gaps, history, lab, node, pair, relay};
 use quorate_kit::skip;
 
 /// Real node processes on networks of their own, under real faults. Needs root.
@@ -66,6 +67,8 @@ enum Command {
         #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
         repeats: u64,
     },
+    /// Judge a pair with an arbiter through kills and cuts, and measure how soon a node goes on.
+    Pair(PairArguments),
     /// Run nodes that break promises: each must be found, by the judge of that promise.
     Prove,
     /// Name the scenarios.
@@ -76,6 +79,9 @@ enum Command {
     /// The worker of a node.
     #[command(hide = true)]
     Worker,
+    /// The arbiter of a pair.
+    #[command(hide = true)]
+    Arbiter,
     /// Print the monotonic clock.
     #[command(hide = true)]
     Clock,
@@ -84,11 +90,36 @@ enum Command {
     Relay { one: String, other: String, delay_us: u64 },
 }
 
+#[derive(clap::Args)]
+struct PairArguments {
+    /// Only the faults whose names contain one of these.
+    faults: Vec<String>,
+    /// How many faults, each followed by the pair's return.
+    #[arg(long, default_value_t = 12, value_parser = clap::value_parser!(u32).range(1..))]
+    cycles: u32,
+    /// How many pairs run side by side.
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=64))]
+    labs: u32,
+    /// The seed of all random choices.
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// The nodes have no disks.
+    #[arg(long)]
+    memory: bool,
+    /// Keep the files of good runs too.
+    #[arg(long)]
+    keep: bool,
+    /// A fault of the nodes themselves, which must be found.
+    #[arg(long)]
+    flaw: Option<Flaw>,
+}
+
 fn main() -> ExitCode {
     let command = Arguments::parse().command;
     match command {
         Command::Node => return node::run(),
         Command::Worker => return node::run_worker(),
+        Command::Arbiter => return node::run_arbiter(),
         Command::Relay { one, other, delay_us } => {
             return relay::run(&one, &other, Duration::from_micros(delay_us));
         }
@@ -102,7 +133,11 @@ fn main() -> ExitCode {
             }
             return ExitCode::SUCCESS;
         }
-        Command::Gaps { .. } | Command::Run { .. } | Command::Current { .. } | Command::Prove => {}
+        Command::Gaps { .. }
+        | Command::Run { .. }
+        | Command::Current { .. }
+        | Command::Pair(_)
+        | Command::Prove => {}
     }
     if let Some(why) = lab::unavailable() {
         println!("SKIPPED, nothing was tested: {why}");
@@ -126,9 +161,11 @@ fn main() -> ExitCode {
             })
         }
         Command::Current { seed, repeats } => Ok(read_current(seed, repeats)),
+        Command::Pair(arguments) => run_pairs(arguments),
         Command::Prove => Ok(prove() & prove_current()),
         Command::Node
         | Command::Worker
+        | Command::Arbiter
         | Command::Relay { .. }
         | Command::Clock
         | Command::List => {
@@ -238,6 +275,18 @@ fn read_current(first_seed: u64, repeats: u64) -> bool {
         print!("\n{}", current::table(&waits));
     }
     good
+}
+
+/// True if all runs are good.
+fn run_pairs(arguments: PairArguments) -> Result<bool, Trouble> {
+    let PairArguments { faults, cycles, labs, seed, memory, keep, flaw } = arguments;
+    let storage = if memory { Storage::Memory } else { Storage::Disk };
+    let (cycles, labs) = (cycles as usize, labs as usize);
+    let plan = pair::Plan { faults, cycles, labs, seed, storage, keeps_files: keep, flaw };
+    let measured = pair::run(&plan, |line| println!("{line}"))?;
+    print!("\n{}", pair::table(&measured));
+    println!("{} of {cycles} cycles were judged good", measured.len());
+    Ok(measured.len() == cycles)
 }
 
 fn run_one(scenario: &Scenario, run: &Run) -> bool {

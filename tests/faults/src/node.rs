@@ -1,4 +1,5 @@
 //! A node: a process that opens the database, runs clients, and reports. A worker attaches instead.
+//! A pair's arbiter is started and ended in the same way.
 //!
 //! It ends with its conductor: the kernel kills it when that is gone, stopped or not.
 
@@ -9,15 +10,16 @@ use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use quorate::arbiter::{Arbiter, ArbiterParams};
 use quorate::{
     AdminError, AttachOptions, ClusterNodeParams, ClusterParams, Database, DatabaseParams,
-    ListenerHandle, NodeId, Options,
+    Durability, ListenerHandle, NodeId, Options, ProblemKind,
 };
 use quorate_kit::process::end_with_parent;
 
 use crate::client::{self, Client, Control};
 use crate::history::{Writer, now_ns};
-use crate::protocol::{Command, Errand, Load, Report, Setup, Work};
+use crate::protocol::{Command, Errand, Load, PairView, Report, Setup, Work};
 use crate::{Result, Trouble, current};
 
 /// The variable that selects a node's log output on standard error, as in `quorate_cluster=debug`.
@@ -63,6 +65,19 @@ pub fn run_worker() -> ExitCode {
     })
 }
 
+/// Runs a pair's arbiter in the same way. It takes no commands.
+pub fn run_arbiter() -> ExitCode {
+    serve(|setup, lines| {
+        let address = setup.arbiter.ok_or_else(|| Trouble::new("an arbiter needs an address"))?;
+        let mut params = ArbiterParams::new(address, setup.directory.join("arbiter"));
+        params.insecure = true;
+        let _arbiter = Arbiter::start(&params).map_err(Trouble::doing("starting"))?;
+        say(&Report::Ready);
+        lines.map_while(io::Result::ok).for_each(drop);
+        Ok(())
+    })
+}
+
 fn serve(body: fn(Setup, Lines<StdinLock<'_>>) -> Result<()>) -> ExitCode {
     quorate_kit::sigpipe::restore_default();
     if let Err(error) = end_with_parent() {
@@ -103,22 +118,36 @@ impl Node {
             return Err(Trouble::new("its clock is not ahead as told: no time namespaces here"));
         }
         let nodes = setup.addresses.iter().map(ClusterNodeParams::new).collect();
-        let params = ClusterParams::new(setup.node as u32, nodes)
+        let mut params = ClusterParams::new(setup.node as u32, nodes)
             .with_insecure(true)
             .with_commit_limit(setup.commit_limit_ms)
             .with_connect(setup.connect_timeout_ms, 200);
+        if let Some(address) = &setup.arbiter {
+            params = params.with_arbiter(address.as_str());
+        }
         let data = DatabaseParams::default().with_segment_size_bytes(SEGMENT_SIZE_BYTES);
         let mut options = Options::default().database(data).cluster(params);
+        if let Some(folder) = &setup.folder {
+            options = options.durable(Durability::sync(folder));
+        }
         if setup.has_worker {
             options = options.shared(&shared_name(setup.node));
         }
         let database = Database::open("faults", client::dictionary()?, options)
             .map_err(Trouble::doing("opening"))?;
         let listener = database.spawn_listener().map_err(Trouble::doing("listening"))?;
-        let watched = database.clone();
-        thread::spawn(move || report_status(&watched));
-        let (control, clients) = (Arc::default(), Vec::new());
-        Ok(Self { setup, database, listener, control, clients, numbered: 0, work: None })
+        let control = Arc::<Control>::default();
+        let (watched, progress) = (database.clone(), Arc::clone(&control));
+        thread::spawn(move || report_status(&watched, &progress));
+        Ok(Self {
+            setup,
+            database,
+            listener,
+            control,
+            clients: Vec::new(),
+            numbered: 0,
+            work: None,
+        })
     }
 
     fn obey(&mut self, command: Command) -> Result<()> {
@@ -200,7 +229,7 @@ impl Node {
 
     fn start(&mut self, work: &Work) -> Result<()> {
         self.work = Some(work.clone());
-        self.control = Arc::default();
+        self.control.rest.store(false, Ordering::Relaxed);
         for load in &work.loads {
             let mut client = self.client(*load, work)?;
             let control = Arc::clone(&self.control);
@@ -244,12 +273,32 @@ fn shared_name(node: usize) -> String {
     format!("node{node}")
 }
 
-fn report_status(database: &Database) {
+fn report_status(database: &Database, control: &Control) {
     let mut last = None;
-    while let Some(status) = database.cluster_status() {
+    let mut view = PairView::default();
+    loop {
+        let at_ns = now_ns();
+        let Some(status) = database.cluster_status() else { return };
         let now = (status.leader.map(|node| node.0 as usize), status.term);
         if last.replace(now) != Some(now) {
             say(&Report::Status { leader: now.0, term: now.1 });
+        }
+        if let Some(arbiter) = status.arbiter() {
+            let alone = arbiter.alone.map(|node| node.0 as usize);
+            let took_over = arbiter.alone == Some(status.node_id) && alone != view.alone;
+            let problems = status.problems();
+            view = PairView {
+                at_ns,
+                committed_ns: control.committed_ns.load(Ordering::Relaxed),
+                leased_ns: control.leased_ns.load(Ordering::Relaxed),
+                is_linked: status.members.iter().all(|member| member.connected),
+                voters: status.members.iter().filter(|member| member.rank > 0).count(),
+                can_lose: status.can_lose(),
+                alone,
+                warns_of_arbiter: problems.iter().any(|it| it.kind == ProblemKind::Arbiter),
+                takeovers: view.takeovers + usize::from(took_over),
+            };
+            say(&Report::Pair(view));
         }
         thread::sleep(STATUS_INTERVAL);
     }

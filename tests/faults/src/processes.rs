@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_kit::process::{Process, Signal};
 use serde::Serialize;
 
-use crate::protocol::{Command, Report, Setup};
+use crate::protocol::{Command, PairView, Report, Setup};
 use crate::{Result, Trouble};
 
 /// A process that is killed and reaped when this is dropped.
@@ -22,6 +22,7 @@ pub struct NodeProcess {
 #[derive(Debug, Default)]
 struct Heard {
     status: Option<(Option<usize>, u64)>,
+    pair: Option<PairView>,
     failed: Option<String>,
 }
 
@@ -39,6 +40,7 @@ impl NodeProcess {
                 .unwrap_or_else(|_| Report::Failed { reason: format!("it said `{line}`") });
             match report {
                 Report::Status { leader, term } => lock(&shared).status = Some((leader, term)),
+                Report::Pair(view) => lock(&shared).pair = Some(view),
                 Report::Failed { reason } => lock(&shared).failed = Some(reason),
                 answer => return Some(answer),
             }
@@ -80,6 +82,11 @@ impl NodeProcess {
     /// The leader and the term that the process reported last.
     pub fn status(&self) -> Option<(Option<usize>, u64)> {
         lock(&self.heard).status
+    }
+
+    /// The last report of a node of a pair.
+    pub fn pair_view(&self) -> Option<PairView> {
+        lock(&self.heard).pair
     }
 
     /// Takes the oldest unread answer.

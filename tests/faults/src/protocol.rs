@@ -29,6 +29,10 @@ pub struct Setup {
     pub flaw: Option<Flaw>,
     /// Whether the node shares its database with a worker.
     pub has_worker: bool,
+    /// The arbiter's address, if the nodes are a pair.
+    pub arbiter: Option<String>,
+    /// The node's data directory; none for a node in memory.
+    pub folder: Option<PathBuf>,
 }
 
 /// A fault of the node itself, for the judges to find.
@@ -72,6 +76,10 @@ pub enum Load {
     Snapshot,
     /// Transfers between accounts, and totals of all.
     Bank,
+    /// Current reads, which wait for the cluster while the node has no lease.
+    Current,
+    /// Current reads under a lease only, so that a wrong lease meets a reader at once.
+    Leased,
 }
 
 /// An operator's request to a node.
@@ -132,6 +140,8 @@ pub enum Report {
         /// Its term.
         term: u64,
     },
+    /// The state of a node of a pair, at regular times.
+    Pair(PairView),
     /// The command is done.
     Done {
         /// The newest visible log index.
@@ -149,4 +159,27 @@ pub enum Report {
         /// Why.
         reason: String,
     },
+}
+
+/// What a node of a pair says of itself. Times are those of the monotonic clock.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PairView {
+    /// The status was read after this time.
+    pub at_ns: u64,
+    /// When the newest acknowledged commit of [`Load::Own`] began.
+    pub committed_ns: u64,
+    /// When the newest read of [`Load::Leased`] began.
+    pub leased_ns: u64,
+    /// Whether it is connected to the other node.
+    pub is_linked: bool,
+    /// How many nodes have a rank.
+    pub voters: usize,
+    /// How many nodes may fail; none without a quorum.
+    pub can_lose: Option<u32>,
+    /// The node that goes on alone.
+    pub alone: Option<usize>,
+    /// Whether the status names a problem with the arbiter.
+    pub warns_of_arbiter: bool,
+    /// How often this process was seen to go on alone.
+    pub takeovers: usize,
 }

@@ -135,6 +135,7 @@ impl Scenario {
             flaw: run.flaw,
             clocks_apart: self.clocks_apart,
             has_workers: false,
+            pair: None,
         };
         let cluster = Cluster::start(options)?;
         let mut stage = Stage {
@@ -185,12 +186,9 @@ impl Stage {
         while work.sqlite && self.cluster.history()?.len() < 3 * ACKNOWLEDGED_MIN {
             self.hold(&self.all_but(&[]))?;
         }
-        self.cluster.rest()?;
-        let lists = judge::lists(&self.cluster.history()?);
-        self.cluster.audit(&lists)?;
-        self.cluster.rest()?;
+        let history = self.cluster.finish()?;
         let terms = self.cluster.term() - term;
-        let verdict = judge::judge(&self.cluster.history()?, work.keys, &self.cut_off);
+        let verdict = judge::judge(&history, work.keys, &self.cut_off);
         let Ok(judged) = verdict else { return Ok(verdict) };
         let judged = Judged { terms, ..judged };
         let enough = judged.acknowledged >= ACKNOWLEDGED_MIN

@@ -78,7 +78,7 @@ impl Sqlite {
     ) -> Result<Answer> {
         // A fresh read has two ways: a parameter of the connection, and a writer's turn.
         let (connection, begin) = match promise {
-            Promise::Snapshot => (&self.local, "BEGIN"),
+            Promise::Snapshot | Promise::Current => (&self.local, "BEGIN"),
             Promise::Fresh if random.one_in(2) => (&self.fresh, "BEGIN"),
             Promise::Fresh | Promise::Ordered => (&self.local, "BEGIN IMMEDIATE"),
         };

@@ -174,7 +174,7 @@ fn sim(args: &[String]) -> Result<(), String> {
 fn faults(args: &[String]) -> Result<(), String> {
     tools::IPROUTE2.want();
     let mut command = optimised("quorate-faults")?;
-    let own = ["run", "current", "prove", "gaps", "list", "help", "--help"];
+    let own = ["run", "current", "pair", "prove", "gaps", "list", "help", "--help"];
     if args.first().is_none_or(|first| !own.contains(&first.as_str())) {
         command.arg("run");
     }

@@ -122,6 +122,7 @@ impl Cluster {
     /// If a node does not come back.
     pub fn heal(&mut self) -> Result<()> {
         self.lab.heal()?;
+        self.start_arbiter()?;
         for node in 0..self.size() {
             self.undelay(node)?;
             if self.nodes[node].stopped {

@@ -1,5 +1,6 @@
 //! A cluster of node processes on a lab network. Scenarios are written against this type.
 
+mod arbiter;
 mod faults;
 mod operators;
 mod workers;
@@ -18,7 +19,7 @@ use crate::history::{self, Operation};
 use crate::lab::{self, Lab};
 use crate::processes::NodeProcess;
 use crate::protocol::{Command, Flaw, Report, Setup, Work};
-use crate::{Result, Trouble};
+use crate::{Result, Trouble, judge};
 
 /// The port that all nodes listen at.
 const PORT: u16 = 7_400;
@@ -44,6 +45,17 @@ pub struct Options {
     pub clocks_apart: bool,
     /// Whether each node shares its database, for [`Cluster::read_current`].
     pub has_workers: bool,
+    /// Makes two nodes a pair with an arbiter. Other clusters are in memory.
+    pub pair: Option<Storage>,
+}
+
+/// Where nodes keep their data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Storage {
+    /// A node that is killed comes back empty.
+    Memory,
+    /// Each commit is synced.
+    Disk,
 }
 
 /// Running nodes, and their current faults.
@@ -58,6 +70,8 @@ pub struct Cluster {
     ousted: Option<NodeProcess>,
     /// By node; empty until [`Cluster::read_current`].
     workers: Vec<NodeProcess>,
+    /// Of a pair, unless it was killed.
+    arbiter: Option<NodeProcess>,
     relays: Vec<Option<Process>>,
     lab: Lab,
     options: Options,
@@ -94,12 +108,13 @@ impl Cluster {
             .prefix("quorate-faults-")
             .tempdir()
             .map_err(Trouble::doing("making a directory"))?;
-        let lab = Lab::build(options.nodes + 1)?; // a place for a twin
+        let lab = Lab::build(options.nodes + 1)?; // a place for a twin or an arbiter
         let mut cluster = Self {
             nodes: (0..options.nodes).map(|_| Place::default()).collect(),
             twin: None,
             ousted: None,
             workers: Vec::new(),
+            arbiter: None,
             relays: (0..options.nodes).map(|_| None).collect(),
             lab,
             options,
@@ -108,6 +123,7 @@ impl Cluster {
         };
         let made = DirBuilder::new().mode(0o700).create(cluster.share_folder());
         made.map_err(Trouble::doing("making a directory"))?;
+        cluster.start_arbiter()?;
         for node in 0..cluster.size() {
             cluster.launch(node)?;
         }
@@ -177,16 +193,20 @@ impl Cluster {
         nodes.iter().try_for_each(|node| self.await_done(*node).map(|_| ()))
     }
 
-    /// Lets one more client on each node read all data. The other clients must be resting.
+    /// Lets the clients rest, and one more on each node read all data. Returns the whole history.
     ///
     /// # Errors
     ///
-    /// If a node cannot.
-    pub fn audit(&mut self, lists: &[u64]) -> Result<()> {
+    /// If a node cannot, or the states differ.
+    pub fn finish(&mut self) -> Result<Vec<Operation>> {
+        self.rest()?;
+        let lists = judge::lists(&self.history()?);
         for node in 0..self.size() {
-            self.send(node, &Command::Audit { lists: lists.to_vec() })?;
+            self.send(node, &Command::Audit { lists: lists.clone() })?;
         }
-        (0..self.size()).try_for_each(|node| self.await_done(node).map(|_| ()))
+        (0..self.size()).try_for_each(|node| self.await_done(node).map(|_| ()))?;
+        self.rest()?;
+        self.history()
     }
 
     /// Lets all clients finish and waits until all nodes hold the same state. A process that its
@@ -314,6 +334,7 @@ impl Cluster {
                 self.send(node, &Command::ReadCurrent)?;
             }
         }
+        self.check_arbiter()?;
         self.check_workers()
     }
 
@@ -352,6 +373,7 @@ impl Cluster {
 
     fn setup(&self, node: usize, life: usize, ahead_s: usize) -> Setup {
         let addresses = (0..self.size()).map(|node| format!("{}:{PORT}", lab::address(node)));
+        let has_disk = self.options.pair == Some(Storage::Disk);
         Setup {
             node,
             life,
@@ -363,6 +385,8 @@ impl Cluster {
             conductor_ns: history::now_ns(),
             flaw: self.options.flaw,
             has_worker: self.options.has_workers,
+            arbiter: self.options.pair.map(|_| format!("{}:{PORT}", lab::address(self.size()))),
+            folder: has_disk.then(|| self.directory.path().join(format!("{node}-data"))),
         }
     }
 

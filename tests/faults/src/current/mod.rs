@@ -86,6 +86,7 @@ pub fn run(seed: u64, flaw: Option<Flaw>) -> Result<Verdict> {
         flaw,
         clocks_apart: false,
         has_workers: true,
+        pair: None,
     };
     let cluster = Cluster::start(options)?;
     let mut stage = Stage {
