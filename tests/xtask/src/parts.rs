@@ -153,8 +153,10 @@ pub(crate) const LONG: &[Part] = &[
         budget_minutes: 7,
         system: &[tools::IPROUTE2],
         commands: &[
-            &["xtask", "faults", "run"],
+            &["xtask", "faults", "run", "--nodes=3"],
+            &["xtask", "faults", "run", "--nodes=5", "partition", "recovery", "mix"],
             &["xtask", "faults", "current"],
+            &["xtask", "faults", "pair"],
             &["xtask", "faults", "prove"],
             &["xtask", "faults", "--sqlite", "--nodes=3", "kill-leader", "stop", "partition"],
         ],
