@@ -44,6 +44,8 @@ STEPS = {
         " --clients 1,64 --rounds 7 --turn-ms 400"
         for step, apart in (("leases", ""), ("leases-apart", " apart 1"))
     },
+    "pair": "bench cluster --only quorate,quorate-pair,quorate-pair-no-arbiter --workload write"
+    " --clients 1,64 --rounds 5 --turn-ms 400",
     "calls": "bench calls",
     "contention": "bench contention",
     "python": "python bench",

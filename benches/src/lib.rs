@@ -129,6 +129,7 @@ fn the_documented_command_lines_are_understood() {
         "rejoin --beside --quick",
         "scrape 12",
         "cluster --only quorate,redis-wait1 --workload write,txn10,read-local --clients 1,64",
+        "cluster --only quorate,quorate-pair,quorate-pair-no-arbiter --workload write",
         "cluster apart 10 --quick --clients 256",
         "cluster scale --rounds 5 --turn-ms 400",
         "disk cluster recovery --quick",

@@ -10,6 +10,7 @@ pub(crate) mod load;
 pub(crate) mod node;
 pub(crate) mod nodes;
 pub(crate) mod orders;
+pub(crate) mod pair;
 pub(crate) mod place;
 pub(crate) mod records;
 pub(crate) mod redis;

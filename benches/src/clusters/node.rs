@@ -147,13 +147,14 @@ pub(crate) fn open(
     disk: Option<(&Path, u64)>,
     cluster: Option<(u32, &[String])>,
 ) -> Result<Database, AnyError> {
-    open_with(disk, cluster, None)
+    open_with(disk, cluster, None, None)
 }
 
 fn open_with(
     disk: Option<(&Path, u64)>,
     cluster: Option<(u32, &[String])>,
     tls: Option<TlsParams>,
+    arbiter: Option<&str>,
 ) -> Result<Database, AnyError> {
     // Each commit under way counts as a connection.
     let commits = CLIENTS_MAX as u32 * UNDER_WAY as u32;
@@ -170,6 +171,9 @@ fn open_with(
         let mut cluster = cluster.with_conn_pool_factor(100);
         if let Some(tls) = tls {
             cluster = cluster.with_tls(tls);
+        }
+        if let Some(arbiter) = arbiter {
+            cluster = cluster.with_arbiter(arbiter);
         }
         options = options.cluster(cluster);
     }
@@ -192,6 +196,9 @@ pub(crate) struct Arguments {
     /// Keep a read lease.
     #[arg(long)]
     current: bool,
+    /// The address of a pair's arbiter.
+    #[arg(long)]
+    arbiter: Option<String>,
 }
 
 /// The current reads of [`probe`] since its first lease, and those that had to ask the leader.
@@ -210,12 +217,17 @@ fn probe(connection: &Connection) {
     }
 }
 
+/// A node's answer to `margin`.
+pub(crate) fn margin(voters: usize, can_lose: Option<u32>) -> String {
+    can_lose.map_or_else(|| "no quorum".to_owned(), |it| format!("{voters} voters, can lose {it}"))
+}
+
 pub(crate) fn run(arguments: &Arguments) -> Result<(), AnyError> {
     end_with_parent()?;
-    let Arguments { node, addresses, folder, checkpoint_bytes, tls, current } = arguments;
+    let Arguments { node, addresses, folder, checkpoint_bytes, tls, current, arbiter } = arguments;
     let disk = folder.as_deref().zip(*checkpoint_bytes);
     let tls = tls.as_ref().map(|files| TlsParams::new(&files[0], &files[1], &files[2]));
-    let database = open_with(disk, Some((*node, addresses)), tls)?;
+    let database = open_with(disk, Some((*node, addresses)), tls, arbiter.as_deref())?;
     let listener = database.spawn_listener()?;
     if *current {
         let connection = database.connect()?;
@@ -240,6 +252,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), AnyError> {
             ["leader"] => {
                 let leader = database.cluster_status().and_then(|status| status.leader);
                 Ok(leader.map_or_else(String::new, |leader| leader.0.to_string()))
+            }
+            ["margin"] => {
+                let status = database.cluster_status().ok_or("no node")?;
+                let voters = status.members.iter().filter(|member| member.rank > 0).count();
+                Ok(margin(voters, status.can_lose()))
             }
             ["probes"] => {
                 let [misses, all] = [&MISSES, &PROBES].map(|count| count.load(Ordering::Relaxed));

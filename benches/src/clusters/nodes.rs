@@ -23,6 +23,8 @@ pub(crate) enum Setup<'f> {
     Current,
     /// In memory, with TLS between the nodes.
     Tls,
+    /// In memory, with the arbiter at this address.
+    Arbiter(&'f str),
     /// In this folder, with this many bytes of log between two checkpoints.
     Disk(&'f Path, u64),
 }
@@ -53,7 +55,7 @@ impl Nodes {
         nodes: Range<usize>,
     ) -> Result<(Nodes, Vec<String>), AnyError> {
         let (name, kind) = match setup {
-            Setup::Memory | Setup::Disk(..) => ("quorate", BLOCKING),
+            Setup::Memory | Setup::Arbiter(_) | Setup::Disk(..) => ("quorate", BLOCKING),
             Setup::Pipelined => ("quorate-async", PIPELINED),
             Setup::Current => ("quorate-current", CURRENT),
             Setup::Tls => ("quorate-tls", BLOCKING),
@@ -67,6 +69,9 @@ impl Nodes {
             if let Some(tls) = ca.as_ref().map(|ca| ca.node(node as u32)) {
                 command.arg("--tls").args([tls.cert_file_pem, tls.pkey_file_pem, tls.ca_file_pem]);
             }
+            if let Setup::Arbiter(address) = setup {
+                command.args(["--arbiter", address]);
+            }
             if let Setup::Disk(folder, bytes) = setup {
                 command.arg("--folder").arg(folder.join(node.to_string()));
                 command.args(["--checkpoint-bytes", &bytes.to_string()]);
@@ -75,6 +80,11 @@ impl Nodes {
         };
         let nodes = nodes.map(start).collect::<Result<_, _>>()?;
         Ok((Nodes { nodes, name, kind, _ca: ca }, addresses))
+    }
+
+    /// The answers of all nodes to a command.
+    pub(crate) fn ask_all(&mut self, command: &str) -> Result<Vec<String>, AnyError> {
+        self.nodes.iter_mut().map(|node| Ok(node.ask(command, PATIENCE)?)).collect()
     }
 }
 
@@ -92,8 +102,7 @@ impl Cluster for Nodes {
         if self.kind != CURRENT {
             return Ok(None);
         }
-        let counts = self.nodes.iter_mut().map(|node| node.ask("probes", PATIENCE));
-        let counts = counts.collect::<Result<Vec<_>, _>>()?.join(", ");
+        let counts = self.ask_all("probes")?.join(", ");
         Ok(Some(format!("current reads that found no lease, by node: {counts}")))
     }
 

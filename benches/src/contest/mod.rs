@@ -10,6 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use clap::ValueEnum as _;
+use clap::builder::PossibleValuesParser;
 use quorate_bench_report::Row;
 
 use crate::clusters::load::CLIENTS_MAX;
@@ -18,7 +19,7 @@ use crate::clusters::place::Place;
 use crate::clusters::{Cluster, Workload};
 use crate::machine::resident_mb;
 use crate::{AnyError, Length};
-use contenders::NAMES;
+use contenders::{NAMES, PAIRS};
 use turns::Plan;
 
 /// If anything hangs, this process ends after this time, and with it all its children.
@@ -37,7 +38,8 @@ pub(crate) struct Arguments {
     #[command(subcommand)]
     variant: Option<Variant>,
     /// Only these contenders.
-    #[arg(long, global = true, value_delimiter = ',', value_parser = NAMES)]
+    #[arg(long, global = true, value_delimiter = ',')]
+    #[arg(value_parser = PossibleValuesParser::new(NAMES.into_iter().chain(PAIRS)))]
     only: Option<Vec<String>>,
     /// Only these workloads.
     #[arg(long, global = true, value_delimiter = ',')]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_bench_report::Row;
 
+use super::contenders::PAIRS;
 use super::meter::{Usage, idle_packets_per_s};
 use crate::AnyError;
 use crate::clusters::load::Load;
@@ -87,7 +88,8 @@ fn cases(
             continue;
         }
         let is_ours = matches!(cluster.name(), "quorate" | "quorate-current")
-            && cluster.processes().len() > 1;
+            && cluster.processes().len() > 1
+            || PAIRS.contains(&cluster.name());
         let froms: &[From] = match (is_ours && plan.moves_clients, clients) {
             (true, 1) => &[From::Leader, From::Follower],
             (true, _) => &[From::Spread, From::Leader, From::Follower],
