@@ -225,7 +225,8 @@ impl Member {
         let missed_at = match (heard_at(node, peer), broke) {
             (Some(heard_at), _) => {
                 let in_vain_at = leaderless_since.unwrap_or(node.now) + LEADERLESS_MS;
-                heard_at.min(in_vain_at) + election
+                // Reports wait for no disk, so a slow one prolongs only the time for an election.
+                (heard_at + node.settings.core.election_timeout).min(in_vain_at + election)
             }
             // A link that merely broke is back within a heartbeat.
             (None, Some((who, at))) if who == peer => at + node.settings.core.heartbeat_interval,
