@@ -1,6 +1,7 @@
 //! The thread that runs swaps, so that no read waits for the disk. All swaps that wait share one
 //! commit. Only this thread changes a record.
 
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -150,8 +151,8 @@ impl Batch {
                     limits.records
                 ));
             };
-            if !self.changes.contains_key(&pair) {
-                self.changes.insert(pair, Vec::new());
+            if let Entry::Vacant(unchanged) = self.changes.entry(pair) {
+                unchanged.insert(Vec::new());
                 self.evicted.push(pair);
                 self.count -= 1;
             }

@@ -22,6 +22,22 @@ use crate::wire::{
     READS_QUALIFIED_VOTES, READS_WORKING, Stamp, encode_for,
 };
 
+/// The capability without which a peer is not sent this message; 0 if all read it.
+fn capability_for(message: &PeerMessage) -> u64 {
+    match message {
+        PeerMessage::DiskTrouble(_) => READS_DISKS,
+        PeerMessage::Working | PeerMessage::Ranks { .. } => READS_WORKING,
+        PeerMessage::AskClock { .. } => READS_NEW_WORDS,
+        PeerMessage::Stay(_) => crate::wire::READS_QUORUM_CHECKS,
+        PeerMessage::Fitness(_) => READS_CLAIMS,
+        PeerMessage::Diskless => READS_QUALIFIED_VOTES,
+        PeerMessage::Pair(_) => READS_PAIRS,
+        PeerMessage::Lease(LeaseMessage::Ask { .. }) => 0, // others get it as a plain question
+        PeerMessage::Lease(_) => READS_LEASES,
+        _ => 0,
+    }
+}
+
 impl Transport {
     /// Queues a message, if the link to exactly this process is up; else it is lost, as it could be
     /// on any network.
@@ -35,35 +51,7 @@ impl Transport {
         }
         let Some(token) = way.filter(|_| linked) else { return };
         let connection = &self.connections[&token];
-        if matches!(message, PeerMessage::DiskTrouble(_)) && connection.reads & READS_DISKS == 0 {
-            return;
-        }
-        let is_new = matches!(message, PeerMessage::Working | PeerMessage::Ranks { .. });
-        if is_new && connection.reads & READS_WORKING == 0 {
-            return;
-        }
-        if matches!(message, PeerMessage::AskClock { .. })
-            && connection.reads & READS_NEW_WORDS == 0
-        {
-            return;
-        }
-        if matches!(message, PeerMessage::Stay(_))
-            && connection.reads & crate::wire::READS_QUORUM_CHECKS == 0
-        {
-            return;
-        }
-        if matches!(message, PeerMessage::Fitness(_)) && connection.reads & READS_CLAIMS == 0 {
-            return;
-        }
-        if *message == PeerMessage::Diskless && connection.reads & READS_QUALIFIED_VOTES == 0 {
-            return;
-        }
-        if matches!(message, PeerMessage::Pair(_)) && connection.reads & READS_PAIRS == 0 {
-            return;
-        }
-        let is_question_too = matches!(message, PeerMessage::Lease(LeaseMessage::Ask { .. }));
-        let is_of_leases = matches!(message, PeerMessage::Lease(_)) && !is_question_too;
-        if is_of_leases && connection.reads & READS_LEASES == 0 {
+        if capability_for(message) & !connection.reads != 0 {
             return;
         }
         // While entries still wait here, there is no need to ask whether they have arrived.
