@@ -13,6 +13,9 @@ use crate::{SUCCESS, output};
 /// The word that the user must type, too long to be typed by accident.
 const CONFIRMATION: &str = "recover";
 
+const WITHOUT_ARBITER: &str = "warning: this node cannot ask an arbiter about the other node of \
+                               its pair. If that one runs, both will commit: switch it off.";
+
 /// How long a node that is thought to be lost has for each step of showing that it is not.
 const ASK_SECONDS: u64 = 2;
 
@@ -60,6 +63,9 @@ fn run(options: &RecoverOptions) -> Result<String, Failure> {
     }
     let status = ask_status(&mut dial(&options.from, &options.reach)?)?;
     refuse_if_removed(&status, &options.reach)?;
+    if status.arbiter().is_some_and(|arbiter| arbiter.trouble.is_some()) {
+        output::note(WITHOUT_ARBITER);
+    }
     if !options.yes {
         output::note(&warning(&status, &options.from));
         confirm()?;

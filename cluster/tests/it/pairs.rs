@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 use quorate_cluster::arbiter::{self, ArbiterParams};
 use quorate_cluster::replica::Input;
 use quorate_cluster::{
-    AdminError, Arbiter, ClusterParams, ClusterStatus, Database, NodeId, ParamsError, ProblemKind,
-    TieBreaker,
+    AdminAnswer, AdminError, AdminRequest, Arbiter, ClusterParams, ClusterStatus, Database, NodeId,
+    ParamsError, ProblemKind, TieBreaker,
 };
 use quorate_engine::DISK_IS_FULL;
 
@@ -279,19 +279,39 @@ fn a_node_that_cannot_write_the_register_says_so_before_its_peer_fails() {
     assert_eq!(status(cluster.db(0)).can_lose(), Some(0));
 }
 
+fn is_covered(mini: &Mini) -> bool {
+    mini.nodes.iter().all(|it| it.replica.status().arbiter.is_some_and(|it| it.is_ready))
+}
+
+fn mini_pair() -> Mini {
+    let mut mini = Mini::open(&[1, 1], &[Machine::default(), Machine::default()], true);
+    mini.nodes.iter_mut().for_each(|node| node.replica.set_arbiter(true));
+    mini.link_all();
+    mini.run_until("the pair registers", is_covered);
+    mini
+}
+
+#[test]
+fn recover_goes_through_while_the_link_to_a_frozen_winner_looks_alive() {
+    let mut mini = mini_pair();
+    mini.hold(|_, _, _| true);
+    mini.run(1_000);
+    let loser = 1 - mini.leader().unwrap();
+    assert!(!mini.nodes[loser].replica.status().quorum);
+    let token = mini.operate(loser, AdminRequest::Recover);
+    mini.nodes[1 - loser].replica.set_arbiter(false); // so it does not object
+    mini.run(5_000);
+    let answer = &mini.nodes[loser].answers[&token];
+    assert!(matches!(answer, AdminAnswer::Recovered(_)), "{answer:?}");
+}
+
 #[test]
 fn a_node_whose_disk_is_full_or_hangs_is_left_behind_until_it_stores_again() {
     let on_reserve = format!(
         "{DISK_IS_FULL}, and its reserve is only for deletes, queue consumers and operators"
     );
     for (trouble, is_leader) in [(Some(on_reserve), true), (None, true), (None, false)] {
-        let mut mini = Mini::open(&[1, 1], &[Machine::default(), Machine::default()], true);
-        mini.nodes.iter_mut().for_each(|node| node.replica.set_arbiter(true));
-        mini.link_all();
-        let is_covered = |mini: &Mini| {
-            mini.nodes.iter().all(|it| it.replica.status().arbiter.is_some_and(|it| it.is_ready))
-        };
-        mini.run_until("the pair registers", is_covered);
+        let mut mini = mini_pair();
         let ill = mini.leader().unwrap() ^ usize::from(!is_leader);
         mini.nodes[ill].stalled = true;
         mini.step(ill, Input::DiskTrouble(trouble));
@@ -306,7 +326,7 @@ fn a_node_whose_disk_is_full_or_hangs_is_left_behind_until_it_stores_again() {
 }
 
 mod slow {
-    use quorate_cluster::{AdminAnswer, AdminClient, AdminRequest, Durability, OpenError, Options};
+    use quorate_cluster::{AdminClient, Durability, OpenError, Options};
 
     use super::*;
     use crate::support::PATIENCE;

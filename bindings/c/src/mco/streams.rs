@@ -16,6 +16,10 @@ use crate::results::Answer;
 /// The most bytes of one call of the program's function.
 const CALL_BYTES_MAX: usize = 1 << 20;
 
+/// A function that keeps returning 1 counts items, not bytes. It would write each buffer again
+/// and again, a byte shorter each time.
+const SINGLE_BYTES_MAX: u32 = 4;
+
 /// `mco_stream_write`.
 pub(super) type WriteFunction = unsafe extern "C" fn(*mut c_void, *const c_void, usize) -> isize;
 /// `mco_stream_read`.
@@ -26,6 +30,8 @@ pub(super) struct Stream {
     buffers: Sender<Vec<u8>>,
     /// Each buffer comes back with the function's result.
     results: Receiver<(Vec<u8>, isize)>,
+    /// How many writes in a row have taken one byte of many.
+    single_bytes: u32,
 }
 
 /// Runs `work` in a thread of ours, and meanwhile `function` here, for each read or write.
@@ -36,7 +42,7 @@ pub(super) fn with_stream<T: Send>(
     prepare();
     let (buffers, requests) = mpsc::channel::<Vec<u8>>();
     let (answers, results) = mpsc::channel();
-    let work = move || work(Stream { buffers, results });
+    let work = move || work(Stream { buffers, results, single_bytes: 0 });
     thread::scope(|scope| {
         let thread = Thread::named("quorate-aside").spawn_scoped(scope, work).map_err(no_thread)?;
         let mut failure = None;
@@ -83,8 +89,14 @@ impl Write for Stream {
         if from.is_empty() {
             return Ok(0);
         }
-        match self.call(from[..from.len().min(CALL_BYTES_MAX)].to_vec())?.len() {
+        let written = self.call(from[..from.len().min(CALL_BYTES_MAX)].to_vec())?.len();
+        self.single_bytes = if written == 1 && from.len() > 1 { self.single_bytes + 1 } else { 0 };
+        match written {
             0 => Err(io::Error::other("it wrote no byte")),
+            _ if self.single_bytes >= SINGLE_BYTES_MAX => Err(io::Error::other(
+                "it keeps returning 1; return the number of bytes, as fwrite(from, 1, size, file) \
+                 does",
+            )),
             written => Ok(written),
         }
     }

@@ -106,6 +106,8 @@ impl Replica {
                 self.node.ask_arbiter(cluster_id, Some(new));
                 Some(Step::Take(epoch))
             }
+            // The other node stops for this record, so nothing that passes may end the request.
+            Step::Take(_) if self.node.applier.is_lent() => Some(step),
             Step::Take(epoch) if record.epoch == epoch => {
                 self.check_recovery()?;
                 self.answer_recovery(token, epoch);

@@ -114,6 +114,10 @@ impl<'f> Reader<'f> {
             }
             "elif" | "elifdef" | "elifndef" | "else" => {
                 let condition = open.last_mut().ok_or_else(stray)?;
+                if name.is("else") && rest.first().is_some_and(|word| word.is("if")) {
+                    self.has_new_directives = true;
+                    return Err(Fault::at(name, "`#else` takes no condition; write `#elif`"));
+                }
                 if std::mem::replace(&mut condition.has_else, name.is("else")) {
                     return Err(Fault::at(name, "only `#endif` can follow `#else`"));
                 }

@@ -144,17 +144,24 @@ impl Member {
         }
     }
 
-    /// Whether this node has a quorum, given that it is or is not `connected` to one. It has one
-    /// while it expects to win, and none once it knows that its silent peer has.
+    /// Whether this node has a quorum, given that it is or is not `connected` to one. Without its
+    /// peer it has one only while it expects to win.
     pub(super) fn has_quorum_as_pair(&self, node: &Node, connected: bool) -> bool {
         if !node.register.is_set {
             return connected;
         }
-        if connected {
-            let has_lost = self.winner_elsewhere(node).is_some() && self.misses_peer(node);
-            return !self.pairing.is_held() && !has_lost;
+        if connected && !self.has_silent_peer(node) {
+            return !self.pairing.is_held();
         }
         self.core.is_going_alone() || self.could_go_alone(node)
+    }
+
+    /// The link of a peer that has fallen silent stays up for seconds.
+    fn has_silent_peer(&self, node: &Node) -> bool {
+        let heard_at = self.peer().and_then(|peer| heard_at(node, peer));
+        self.core.leader().is_none()
+            && self.core.config().arbiter.is_some()
+            && heard_at.is_some_and(|at| node.now >= at + node.settings.core.election_timeout)
     }
 
     /// Whether the pair commits only without this peer: its disk stores nothing, or is full while

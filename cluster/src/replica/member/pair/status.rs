@@ -105,7 +105,10 @@ impl Member {
                  which gives up those commits"
             )
         } else {
-            let peer = self.peer().filter(|_| !self.core.connected_quorum())?.node;
+            let peer = self
+                .peer()
+                .filter(|_| !self.core.connected_quorum() || self.has_silent_peer(node))?
+                .node;
             let logged = self.core.config().arbitration()?.register;
             let (cause, step) = match register.own().filter(|_| register.failure.is_none()) {
                 _ if !register.is_set => ("this node has no `arbiter` setting".into(), "set it"),
@@ -205,8 +208,8 @@ fn describe(node: &Node, trouble: Trouble, is_alone: bool) -> String {
         Trouble::OtherAt(peer) => format!(
             "{STOPS}, as node {peer} reaches another arbiter; give both nodes the same `arbiter`"
         ),
-        Trouble::NoPair => "does not use its arbiter, which needs exactly two voters of equal \
-                            rank; change the ranks, or remove the `arbiter` setting"
+        Trouble::NoPair => "does not use its arbiter, which serves exactly two voters of equal \
+                            rank; three voters need none, so remove the `arbiter` setting"
             .to_owned(),
         Trouble::Older(older) => format!(
             "does not use its arbiter yet, as node {older} is of an older release or has not been \
