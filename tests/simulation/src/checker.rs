@@ -1,6 +1,7 @@
 //! The properties that must hold after every event, and for the whole history at the end.
 //!
-//! * *Election safety*: at most one vote of a node and one leader a term, elected by a quorum.
+//! * *Election safety*: at most one vote of a node and one leader a term, elected by a quorum
+//!   or let go on alone by an arbiter.
 //! * *Committed never changes*: an entry that any node took for committed is the entry that every
 //!   node takes for committed at that position (which is log matching, where it matters).
 //! * *Committed is held by a quorum*, by rank, at the moment the first node takes it for committed,
@@ -14,7 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_consensus::{
-    Body, Config, Core, Entry, EntryIndex, Identity, Message, MessageBody, Role, Term,
+    Arbitration, Body, Config, Core, Entry, EntryIndex, Identity, Message, MessageBody, Role, Term,
 };
 use quorate_engine::Index;
 
@@ -29,6 +30,8 @@ pub struct Checker {
     cast: BTreeSet<(Term, Identity, Identity)>,
     /// Leaders with votes already counted.
     elected: BTreeSet<(Term, Identity)>,
+    /// The wins that arbiters have stored.
+    wins: Vec<Arbitration>,
     /// Committed entries, as the first node saw them.
     truth: BTreeMap<EntryIndex, (Term, Body)>,
     /// The newest entry that any node took for committed.
@@ -57,6 +60,13 @@ impl Checker {
         if !is_same {
             self.votes.retain(|(_, voter), _| *voter != identity);
         }
+    }
+
+    /// An arbiter has stored this win. True if it is new.
+    pub fn won(&mut self, round: Arbitration) -> bool {
+        let is_new = !self.wins.contains(&round);
+        self.wins.extend(is_new.then_some(round));
+        is_new
     }
 
     /// The orderly end begins: quorums of holders and voters are not checked any more.
@@ -135,7 +145,11 @@ impl Checker {
             return Ok(()); // a vote cast in the last step of a node is not observed
         }
         let voted = |voter| self.cast.contains(&(hard.term, voter, identity));
-        if electors(core).is_quorum(voted) {
+        let is_won = |config: &Config| {
+            let win = config.arbitration().map(|it| Arbitration { winner: Some(identity), ..*it });
+            win.is_some_and(|win| self.wins.contains(&win))
+        };
+        if electors(core).is_quorum(voted) || is_won(electors(core)) {
             return Ok(());
         }
         Err(format!("{identity:?} leads {:?} without the votes of a quorum", hard.term))

@@ -192,6 +192,8 @@ impl History {
         for (id, fate) in &self.operations {
             let is_held = held.contains_key(id);
             match fate {
+                // An earlier recovery has given it up.
+                _ if !is_held && self.decided.get(id) == Some(&false) => {}
                 Fate::Acknowledged(index) if !is_held && *index <= known => {
                     return Err(format!(
                         "{id:?} was acknowledged at {index:?}, and lost by a node at {known:?}"
@@ -228,6 +230,17 @@ impl History {
                 *fate = Fate::Unknown;
             }
         }
+    }
+
+    /// How many operations have begun.
+    pub(crate) fn count(&self) -> usize {
+        self.submitted.len()
+    }
+
+    /// Whether an operation is acknowledged that began after the `first` ones.
+    pub(crate) fn has_acknowledged_from(&self, first: usize) -> bool {
+        let mut later = self.submitted[first..].iter();
+        later.any(|id| matches!(self.fate(*id), Some(Fate::Acknowledged(_))))
     }
 
     /// How many operations of a node are not answered.

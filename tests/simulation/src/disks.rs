@@ -363,6 +363,15 @@ impl World {
         Ok(())
     }
 
+    /// The log of this node refuses all writes until it is healed.
+    pub(crate) fn refuse_writes(&mut self, slot: usize) {
+        self.mix.disk_trouble = self.mix.disk_trouble.max(1);
+        let (error, chance) = (Passing::ALL[0], Random::for_disk(self.rng.bits()));
+        let machine = &mut self.machines[slot];
+        machine.full_until = 0;
+        machine.log.begin_trouble(Trouble { error, after: 0, lasts: u64::MAX, chance });
+    }
+
     /// A disk may fail now, or be full for a while. True if it has been in trouble.
     fn trouble_disk(&mut self, slot: usize) -> bool {
         let (node, now) = (self.node_of(slot), self.now);

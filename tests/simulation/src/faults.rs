@@ -170,6 +170,10 @@ impl World {
     }
 
     pub(crate) fn can_lose(&self, victim: usize) -> bool {
+        self.is_quorum_without(victim) || self.can_pair_lose(victim)
+    }
+
+    fn is_quorum_without(&self, victim: usize) -> bool {
         // A leaving node may be gone at any moment, with the entries that it holds.
         let stays = |process: &Process| process.replica.phase() == Phase::Member;
         // A node whose disk was put back may have lost entries. A node that cannot tell
@@ -249,6 +253,7 @@ impl World {
         self.report.leader_crashes += u64::from(leads);
         let leader = if leads { ", the leader" } else { "" };
         self.note(|| format!("crash of {identity:?}{leader}, {loss:?}"));
+        self.note_loss(slot, loss);
         self.lose_disk(slot, loss);
         self.bury(slot);
         let wait = self.rng.between(1, 1_500);

@@ -28,6 +28,7 @@ mod node;
 mod operators;
 pub mod options;
 mod outputs;
+mod pair;
 mod preparing;
 mod put_back;
 mod ranks;

@@ -42,6 +42,9 @@ struct Arguments {
     /// Give every seed current readers, and not only a third.
     #[arg(long)]
     leases: bool,
+    /// Run two equal voters with an arbiter.
+    #[arg(long)]
+    pair: bool,
     /// Switch this planted bug on.
     #[arg(long, value_parser = |name: &str| Planted::by_name(name).ok_or("no such planted bug"))]
     bug: Option<Planted>,
@@ -49,8 +52,8 @@ struct Arguments {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let Arguments { trace, disks, expiry, indexes, leases, bug, .. } = arguments;
-    let options = Options { trace, disks, expiry, indexes, leases, bug };
+    let Arguments { trace, disks, expiry, indexes, leases, pair, bug, .. } = arguments;
+    let options = Options { trace, disks, expiry, indexes, leases, pair, bug };
     let Arguments { seeds, first, replay: seed, planted, .. } = arguments;
     let good = if planted {
         find_planted()
@@ -69,10 +72,11 @@ fn many(seeds: std::ops::Range<u64>, options: &Options) -> bool {
     let expiry = if options.expiry { " --expiry" } else { "" };
     let indexes = if options.indexes { " --indexes" } else { "" };
     let leases = if options.leases { " --leases" } else { "" };
+    let pair = if options.pair { " --pair" } else { "" };
     let bug = options.bug.map(|bug| format!(" --bug {}", bug.name())).unwrap_or_default();
     for failure in outcome.failures.iter().take(SHOWN_MAX) {
-        let again =
-            format!("--replay {} --trace{disks}{expiry}{indexes}{leases}{bug}", failure.seed);
+        let seed = failure.seed;
+        let again = format!("--replay {seed} --trace{disks}{expiry}{indexes}{leases}{pair}{bug}");
         println!("FAILED {failure}\n       again with its trace: {again}");
     }
     let shortfalls = outcome.report.shortfalls();
@@ -141,8 +145,8 @@ fn find_planted() -> bool {
     // Many of them are found by a panic of the code under test; its text is in the failure.
     std::panic::set_hook(Box::new(|_| {}));
     for (bug, budget) in Planted::ALL {
-        let (disks, expiry) = (bug.needs_disks(), bug.needs_expiry());
-        let options = Options { bug: Some(bug), disks, expiry, ..Options::default() };
+        let (disks, expiry, pair) = (bug.needs_disks(), bug.needs_expiry(), bug.needs_pair());
+        let options = Options { bug: Some(bug), disks, expiry, pair, ..Options::default() };
         let found = (1..=budget).find_map(|seed| run(seed, &options).1);
         match found {
             Some(failure) => println!("found    {:26} {failure}", bug.name()),

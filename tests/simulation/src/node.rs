@@ -22,6 +22,7 @@ use crate::leases::Reading;
 use crate::losers::Submitted;
 use crate::operators::Listed;
 use crate::options::Mix;
+use crate::pair::Asking;
 use crate::transport::End;
 
 /// The schema of every simulated database.
@@ -49,6 +50,7 @@ pub(crate) struct Process {
     pub(crate) procedures: Arc<Procedures>,
     pub(crate) submitted: Submitted,
     pub(crate) reading: Reading,
+    pub(crate) asking: Asking,
     pub(crate) sweeper: Option<Sweeper>,
     pub(crate) claimant: Option<Claimant>,
     /// The links that it believes to be up, by node.
@@ -131,6 +133,7 @@ impl Process {
             procedures,
             submitted: Submitted::default(),
             reading: Reading::default(),
+            asking: Asking::default(),
             sweeper: None,
             claimant: None,
             up: BTreeMap::new(),
@@ -229,6 +232,11 @@ fn plant(mut settings: ReplicaSettings, bug: Option<Planted>) -> ReplicaSettings
         Some(Planted::LostEntriesIgnored) => Some(Bug::LostEntriesIgnored),
         Some(Planted::QualifiedVoteCounts) => Some(Bug::QualifiedVoteCounts),
         Some(Planted::ResentOnTimer) => Some(Bug::ResentOnTimer),
+        Some(Planted::ArmedBeforeCommit) => Some(Bug::ArmedBeforeCommit),
+        Some(Planted::AnyGenerationClaimed) => Some(Bug::AnyGenerationClaimed),
+        Some(Planted::OldWinCounts) => Some(Bug::OldWinCounts),
+        Some(Planted::CutLogClaims) => Some(Bug::CutLogClaims),
+        Some(Planted::PairLeftInOneStep) => Some(Bug::PairLeftInOneStep),
         _ => None,
     };
     settings.bug = match bug {
@@ -260,6 +268,9 @@ fn plant(mut settings: ReplicaSettings, bug: Option<Planted>) -> ReplicaSettings
         Some(Planted::RestartedHolderCounts) => Some(ReplicaBug::RestartedHolderCounts),
         Some(Planted::HoldersLostInImage) => Some(ReplicaBug::HoldersLostInImage),
         Some(Planted::RecoveryIgnoresLeases) => Some(ReplicaBug::RecoveryIgnoresLeases),
+        Some(Planted::RecoveryBypassesArbiter) => Some(ReplicaBug::RecoveryBypassesArbiter),
+        Some(Planted::WinnerNeverHeld) => Some(ReplicaBug::WinnerNeverHeld),
+        Some(Planted::RestoredArbiterTrusted) => Some(ReplicaBug::RestoredArbiterTrusted),
         _ => None,
     };
     settings

@@ -293,7 +293,7 @@ impl World {
         self.ask_as(slot, request, false)
     }
 
-    fn ask_as(
+    pub(crate) fn ask_as(
         &mut self,
         slot: usize,
         request: AdminRequest,
@@ -381,7 +381,9 @@ impl World {
         let rank = self.rng.below(4) as u32;
         let safety = self.mix.core.is_empty();
         // If the majority is lost, the simulation cannot tell which additions and removals survive.
-        let moves = safety && !self.mix.recovers;
+        // Nor can it tell which disks belong to the cluster.
+        let may_add = !self.mix.recovers && !self.mix.disks;
+        let fewest = if self.pair.is_some() { 1 } else { 2 };
         let request = match self.rng.below(10) {
             0..=2 if safety => AdminRequest::SetRank { node, rank },
             // During a handover a leader refuses a request that it would accept a moment later in
@@ -390,11 +392,12 @@ impl World {
             3..=4 if !self.mix.harsh && (safety || self.in_core(anybody)) => {
                 AdminRequest::TransferLeadership { to: node }
             }
-            5..=6 if self.operators.adds() < ADDED_MAX && !self.mix.recovers => {
+            5..=6 if self.operators.adds() < ADDED_MAX && may_add => {
                 AdminRequest::AddNode { addr, rank: if safety { rank } else { 0 } }
             }
-            // The storm goes on with at least two.
-            7..=8 if moves && listed.len() > 2 => AdminRequest::RemoveNode { node },
+            7..=8 if safety && may_add && listed.len() > fewest => {
+                AdminRequest::RemoveNode { node }
+            }
             9 => AdminRequest::SetAddress { node, addr },
             _ => return None,
         };
@@ -431,6 +434,9 @@ impl World {
             _ => Fate::Done,
         };
         let request = asked.request.clone();
+        if request == AdminRequest::Recover && self.pair.is_some() {
+            return self.overruling_answered(slot, answer);
+        }
         if request == AdminRequest::Recover {
             return self.recovery_answered(slot, answer);
         }

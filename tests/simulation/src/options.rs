@@ -18,6 +18,8 @@ pub struct Options {
     pub indexes: bool,
     /// Every seed has current readers, and not only a third.
     pub leases: bool,
+    /// The cluster is two equal voters with an arbiter.
+    pub pair: bool,
     /// A fault in the code under test, which the run should find.
     pub bug: Option<Planted>,
 }

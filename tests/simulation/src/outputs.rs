@@ -11,7 +11,7 @@ use crate::world::{Event, World};
 impl World {
     pub(crate) fn obey(&mut self, slot: usize, output: Output) -> Result<(), String> {
         match output {
-            Output::AskArbiter(_) => unreachable!("no node has an arbiter"),
+            Output::AskArbiter(request) => self.ask_arbiter(slot, request),
             Output::Send { to, message } => {
                 self.check_sent_once(slot, to, &message)?;
                 self.send(slot, to, &message);

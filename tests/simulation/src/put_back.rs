@@ -94,6 +94,7 @@ impl World {
         self.report.disks.put_back_unseen += u64::from(!is_seen);
         self.crash(slot, Loss::Killed);
         self.machines[slot].be_put_back(disk);
+        self.note_bereft(slot, true);
         self.copies.put_back = Some(slot);
         self.copies.starts_left = (!is_seen).then(|| self.lives[slot] - life);
     }

@@ -15,7 +15,7 @@
 //! * Within an epoch everything holds that holds without a recovery (see `checker`).
 
 use quorate_cluster::replica::Phase;
-use quorate_cluster::{AdminAnswer, AdminError, AdminRequest, Epoch};
+use quorate_cluster::{AdminAnswer, AdminError, AdminRequest, Epoch, Recovery};
 use quorate_consensus::{Config, Identity};
 use quorate_engine::Index;
 
@@ -128,10 +128,16 @@ impl World {
             self.after(ASK_AGAIN_MS, Event::Recover);
             return Ok(());
         }
-        self.recoveries.known = process.replica.applied();
-        self.judge_lists(false)?;
+        self.note_survivor(slot)?;
         self.history.lists.begin_anew();
         self.ask(slot, AdminRequest::Recover)
+    }
+
+    /// This node is about to be asked for `recover`. Judges the history until now.
+    pub(crate) fn note_survivor(&mut self, slot: usize) -> Result<(), String> {
+        let process = self.nodes[slot].as_ref().ok_or("a dead node is to recover")?;
+        self.recoveries.known = process.replica.applied();
+        self.judge_lists(false)
     }
 
     /// The operator is answered.
@@ -172,6 +178,12 @@ impl World {
             self.after(wait, Event::EndApart);
             return Ok(());
         }
+        self.begin_epoch(slot, recovery)?;
+        self.recover_apart()
+    }
+
+    /// The survivor in this slot has begun the epoch that counts from now on.
+    pub(crate) fn begin_epoch(&mut self, slot: usize, recovery: &Recovery) -> Result<(), String> {
         let known = self.recoveries.known;
         if recovery.survivor_index < known || recovery.index <= recovery.survivor_index {
             return Err(format!("{recovery:?} of a node that had applied {known:?}"));
@@ -186,7 +198,7 @@ impl World {
         self.operators.recovered();
         self.recoveries.epoch = recovery.epoch;
         self.recoveries.survivor = None;
-        self.recover_apart()
+        Ok(())
     }
 
     /// A second operator, unaware of the first, forms the cluster again from another survivor.

@@ -97,6 +97,39 @@ pub struct Leases {
     pub seen_ended: u64,
 }
 
+/// Counts of runs with a pair.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Pairs {
+    /// Runs with a pair.
+    pub with_pair: u64,
+    /// Claims that an arbiter stored.
+    pub wins: u64,
+    /// Requests to an arbiter that ended with an error.
+    pub requests_failed: u64,
+    /// Swaps that took effect although their node got an error.
+    pub swaps_after_error: u64,
+    /// Arbiters that were down for a while.
+    pub arbiter_crashes: u64,
+    /// Nodes that could not reach their arbiter.
+    pub arbiter_cuts: u64,
+    /// Records that an arbiter lost.
+    pub records_lost: u64,
+    /// Records that were restored from a copy.
+    pub records_restored: u64,
+    /// Running nodes that got another arbiter, or none.
+    pub settings_changed: u64,
+    /// Single faults after which a node committed in time.
+    pub failovers: u64,
+    /// Those after which that took more than half a second.
+    pub over_half_a_second: u64,
+    /// Those that struck a node while it got its rank back.
+    pub failed_at_return: u64,
+    /// Requests of operators around the moment at which the link failed.
+    pub requests_at_cut: u64,
+    /// Uses of `recover` that were refused, as the other node may work.
+    pub recoveries_refused: u64,
+}
+
 /// How often each thing that makes schedules hard happened, over one seed or many.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Report {
@@ -242,6 +275,8 @@ pub struct Report {
     pub disks: Disks,
     /// Counts of runs with current readers.
     pub leases: Leases,
+    /// Counts of runs with a pair.
+    pub pairs: Pairs,
     /// Runs in liveness mode.
     pub liveness: u64,
     /// Changes of the leader that the core saw in liveness mode.
@@ -318,6 +353,7 @@ impl Report {
         }
         let has_disks = self.disks.with_disks == self.seeds;
         let minimum = |name: &str| match name {
+            name if self.pairs.with_pair > 0 => Pairs::minimum(name),
             "stored" if has_disks => 10_000,
             "checkpoints" | "power_cuts" | "blackouts" | "came_back_same" if has_disks => 50,
             "damaged" | "came_back_new" | "failed_disks" | "full" if has_disks => 5,
@@ -389,7 +425,7 @@ impl Report {
             operators_refused reborn liveness core_elections expired site_writes longest_gap_ms
         };
         fields.extend(self.epochs.fields_mut().into_iter().chain(self.disks.fields_mut()));
-        fields.extend(self.leases.fields_mut());
+        fields.extend(self.leases.fields_mut().into_iter().chain(self.pairs.fields_mut()));
         fields
     }
 }
@@ -422,6 +458,41 @@ impl Leases {
             ("answers_held", &mut self.held_briefly),
             ("leases_waited_out", &mut self.waited_out),
             ("nodes_without_grants", &mut self.seen_ended),
+        ]
+    }
+}
+
+impl Pairs {
+    /// What a hundred runs with a pair must count. The other runs answer for the other counts.
+    fn minimum(name: &str) -> u64 {
+        match name {
+            "acknowledged" => 5_000,
+            "wins" | "requests_failed" => 200,
+            "failovers" | "crashes" | "partitions" => 100,
+            "arbiter_crashes" | "arbiter_cuts" | "settings_changed" => 50,
+            "records_lost" | "requests_at_cut" => 20,
+            "swaps_after_error" | "records_restored" | "failed_at_return" => 10,
+            "recoveries" | "recoveries_refused" => 5,
+            _ => 0,
+        }
+    }
+
+    fn fields_mut(&mut self) -> Vec<(&'static str, &mut u64)> {
+        vec![
+            ("with_pair", &mut self.with_pair),
+            ("wins", &mut self.wins),
+            ("requests_failed", &mut self.requests_failed),
+            ("swaps_after_error", &mut self.swaps_after_error),
+            ("arbiter_crashes", &mut self.arbiter_crashes),
+            ("arbiter_cuts", &mut self.arbiter_cuts),
+            ("records_lost", &mut self.records_lost),
+            ("records_restored", &mut self.records_restored),
+            ("settings_changed", &mut self.settings_changed),
+            ("failovers", &mut self.failovers),
+            ("over_half_a_second", &mut self.over_half_a_second),
+            ("failed_at_return", &mut self.failed_at_return),
+            ("requests_at_cut", &mut self.requests_at_cut),
+            ("recoveries_refused", &mut self.recoveries_refused),
         ]
     }
 }

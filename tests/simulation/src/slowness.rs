@@ -34,7 +34,8 @@ impl World {
 
     /// Whether the disk of this process gives no answer now.
     pub(crate) fn hangs(&self, slot: usize) -> bool {
-        !self.calm && self.now < self.machines[self.node_of(slot)].hangs_until
+        let may_hang = !self.calm || self.is_on_trial();
+        may_hang && self.now < self.machines[self.node_of(slot)].hangs_until
     }
 
     /// One disk hangs for a while or until the storm is over, or all disks hang for a while.

@@ -32,6 +32,7 @@ impl World {
         let waits = self.report.disks.losses_accepted == 0;
         if rng.below(ONE_IN) > 0
             || !waits
+            || self.pair.is_some()
             || !are_all_synced
             || damaged == dead
             || !self.can_lose(damaged)

@@ -28,6 +28,7 @@ use crate::network::{LinkId, Network, Path};
 use crate::node::Process;
 use crate::operators::{ADDED_MAX, Operators};
 use crate::options::{Mix, Options};
+use crate::pair::{Pair, PairEvent};
 use crate::put_back::Copies;
 use crate::recovery::Recoveries;
 use crate::report::Report;
@@ -72,6 +73,7 @@ pub(crate) enum Event {
     Recover,
     EndApart,
     Heal,
+    Pair(PairEvent),
 }
 
 /// A cluster and everything around it.
@@ -86,6 +88,8 @@ pub(crate) struct World {
     pub(crate) wall_clocks: Option<WallClocks>,
     /// The current readers, in some runs.
     pub(crate) leases: Option<Leases>,
+    /// The arbiters, in runs with a pair.
+    pub(crate) pair: Option<Pair>,
     /// How often the program was changed so far; none if it stays as it is.
     releases: Option<usize>,
     /// Calls are spread over several queues.
@@ -143,6 +147,7 @@ impl World {
         if options.disks {
             mix.give_disks(&mut seeded(seed.rotate_left(32)));
         }
+        let pair = Pair::of(seed, &mut mix, options);
         let leases = Leases::of(seed, &mut mix, options);
         let count = mix.ranks.len() + ADDED_MAX;
         let operators = Operators::new(&mix.ranks);
@@ -150,6 +155,7 @@ impl World {
         Self {
             operators,
             leases,
+            pair,
             wall_clocks: WallClocks::of(seed, &mix, options),
             rng,
             mix,
@@ -283,6 +289,7 @@ impl World {
             Event::LoseMajority => self.lose_majority(),
             Event::Recover => self.recover()?,
             Event::EndApart => self.end_apart(),
+            Event::Pair(event) => self.happen_to_pair(event)?,
         }
         Ok(())
     }

@@ -27,6 +27,7 @@ pub fn run(seed: u64, options: &Options) -> (Report, Option<Failure>) {
     world.report.seeds = 1;
     world.report.disks.with_disks = u64::from(options.disks);
     world.report.leases.with_readers = u64::from(world.leases.is_some());
+    world.report.pairs.with_pair = u64::from(options.pair);
     world.report.liveness = u64::from(!world.mix.core.is_empty());
     world.report.early_commits_ahead =
         world.checkers.values().map(|checker| checker.early_ahead).sum();
@@ -55,6 +56,7 @@ impl World {
         for fault in Fault::ALL {
             self.plan_fault(fault);
         }
+        self.plan_mishaps();
         if mix.recovers {
             let wait = self.rng.between(1_000, self.mix.storm_ms - 2_000);
             self.after(wait, Event::LoseMajority);
@@ -72,6 +74,7 @@ impl World {
         self.become_whole()?;
         self.prove_leases()?;
         self.expire_all()?;
+        self.try_pair()?;
         self.restart_in_turn(seed)?;
         self.become_whole()?;
         if self.strike_twice(seed)? {
@@ -106,6 +109,7 @@ impl World {
         self.mix.half_open = 0;
         self.network.speed_up();
         self.keep_readers();
+        self.heal_arbiters();
         self.machines.iter().for_each(Machine::heal);
         for process in self.nodes.iter_mut().flatten() {
             process.paused_until = 0;
@@ -119,7 +123,7 @@ impl World {
 
     /// Waits until the cluster is whole. Some images have one object in each piece; when several
     /// nodes want one from the same leader, that takes longer than anything else may.
-    fn become_whole(&mut self) -> Result<(), String> {
+    pub(crate) fn become_whole(&mut self) -> Result<(), String> {
         const IMAGES_TAKE: usize = 4;
         let received = |world: &World| -> u64 {
             let processes = world.nodes.iter().flatten();

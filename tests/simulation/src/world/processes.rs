@@ -105,6 +105,7 @@ impl World {
             self.after(1, Event::Reader { slot, life: self.lives[slot] });
         }
         self.nodes[slot] = Some(process);
+        self.start_asking(slot);
         self.checkers.values_mut().for_each(|checker| checker.started(identity, is_same));
         self.note(|| format!("start of {identity:?} in slot {slot}"));
         let life = self.lives[slot];

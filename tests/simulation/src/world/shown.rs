@@ -2,7 +2,7 @@
 
 use quorate_cluster::Epoch;
 use quorate_cluster::replica::{Output, PeerMessage};
-use quorate_consensus::{EntryIndex, MessageBody, Role};
+use quorate_consensus::{Arbitration, EntryIndex, MessageBody, Role};
 
 use super::{Event, World};
 use crate::node::Process;
@@ -37,6 +37,11 @@ impl World {
         Ok(())
     }
 
+    /// An arbiter has stored this win. True if it is new.
+    pub(crate) fn note_win(&mut self, epoch: Epoch, round: Arbitration) -> bool {
+        self.checkers.entry((epoch.counter, epoch.bits)).or_default().won(round)
+    }
+
     /// Lets the checker inspect the process's current state.
     pub(super) fn look(&mut self, slot: usize) -> Result<(), String> {
         let Some(process) = &mut self.nodes[slot] else { return Ok(()) };
@@ -58,6 +63,7 @@ impl World {
         process.was_joint = joint;
         if is_new {
             self.copies.is_ready(slot);
+            self.note_bereft(slot, false);
             self.check_arrival(slot)?;
             self.report.rejoins += u64::from(self.lives[slot] > 1);
             self.note_formed();

@@ -1,0 +1,88 @@
+//! When a node of a pair may lose its data: while the other one is sure to go on without it.
+//! Otherwise even a correct pair waits for `recover`. Must never ask a node whether it would go on.
+
+use quorate_cluster::replica::{Phase, Roster};
+use quorate_consensus::{Core, LogEnd};
+
+use crate::disks::Loss;
+use crate::node::Process;
+use crate::world::World;
+
+impl World {
+    /// Whether an arbiter lets another node go on without this one, whatever is under way.
+    pub(crate) fn can_pair_lose(&self, victim: usize) -> bool {
+        // A leaving node may have asked for a change of voters, which needs both.
+        let is_leaving = |process: &Process| process.replica.phase() == Phase::Stopping;
+        self.pair.is_some()
+            && !self.nodes.iter().flatten().any(is_leaving)
+            && self.operators.ranks_asked(self.now).is_empty()
+            && (0..self.nodes.len()).any(|slot| slot != victim && self.is_sure_to_win(slot))
+    }
+
+    /// A process ends in this way.
+    pub(crate) fn note_loss(&mut self, slot: usize, loss: Loss) {
+        let is_kept = loss == Loss::Killed || loss == Loss::Power && self.mix.is_sync;
+        if !is_kept || !self.has_disk(slot) {
+            self.note_bereft(slot, true);
+        }
+    }
+
+    /// A node has lost data, or is ready again.
+    pub(crate) fn note_bereft(&mut self, slot: usize, is_bereft: bool) {
+        match &mut self.pair {
+            Some(pair) if is_bereft => drop(pair.bereft.insert(slot)),
+            Some(pair) => drop(pair.bereft.remove(&slot)),
+            None => {}
+        }
+    }
+
+    fn is_sure_to_win(&self, slot: usize) -> bool {
+        let Some(process) = &self.nodes[slot] else { return false };
+        let (Some(core), Some(roster)) = (process.replica.core(), process.replica.roster()) else {
+            return false;
+        };
+        let agrees = |other: &Process| {
+            let is_behind = |it: &Core| end_of(it) <= end_of(core) || it.config() == core.config();
+            other.replica.core().is_none_or(is_behind)
+                && other.replica.roster().is_none_or(|it| it == roster)
+        };
+        let mut ways = self.pair().ways.iter().enumerate();
+        !self.copies.needs_witnesses(slot)
+            && !self.pair().bereft.contains(&slot)
+            && core.bound().is_none()
+            && stays_pair(core, roster)
+            && self.nodes.iter().flatten().all(agrees)
+            && ways.all(|(other, way)| other == slot || way.swaps == 0)
+            && self.is_record_open_to(slot, core)
+    }
+
+    /// Whether the record is armed for this node's configuration, or shows that it is alone.
+    fn is_record_open_to(&self, slot: usize, core: &Core) -> bool {
+        let (pair, config, own) = (self.pair(), core.config(), Some(core.identity()));
+        let arbiter = pair.ways[slot].arbiter.map(|at| &pair.arbiters[at]);
+        let record = arbiter.filter(|it| !it.is_restored()).and_then(|it| it.record());
+        let (Some(record), Some(logged)) = (record, config.arbitration()) else { return false };
+        let found = record.round;
+        let is_armed = found.generation == logged.generation && found.winner.is_none();
+        let is_left_alone = config.sole_voter() == own || found.generation < logged.generation;
+        found.register == logged.register
+            && (is_armed || found.winner == own && logged.winner == own && is_left_alone)
+    }
+}
+
+/// Whether the roster has two equal voters, and the configuration has this node as one of them.
+fn stays_pair(core: &Core, roster: &Roster) -> bool {
+    let (config, own) = (core.config(), core.identity());
+    let rank = config.rank_of(own);
+    let ranks: Vec<u32> = roster.iter().map(|(_, it)| it.rank).filter(|rank| *rank > 0).collect();
+    let mut voters = config.current.iter().filter(|member| member.rank > 0);
+    ranks == [rank, rank]
+        && roster.rank(own.node) == Some(rank)
+        && voters.all(|voter| roster.rank(voter.identity.node) == Some(voter.rank))
+        && !config.is_joint()
+}
+
+fn end_of(core: &Core) -> LogEnd {
+    let (last, last_term) = core.last();
+    (last_term, last)
+}
