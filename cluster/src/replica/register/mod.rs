@@ -191,7 +191,8 @@ impl Node {
         let register = &mut self.register;
         let age = |round: &Arbitration| (round.generation, round.winner.is_some());
         let newest = register.newest.filter(|newest| newest.register == round.register);
-        if newest.is_some_and(|newest| age(&round) < age(&newest))
+        // A generation has one winner. Another one has claimed a record that went back.
+        if newest.is_some_and(|newest| round != newest && age(&round) <= age(&newest))
             && register.went_back.replace(round.register) != Some(round.register)
         {
             warn!(
