@@ -227,6 +227,10 @@ impl Member {
         if self.core.leader().is_some() {
             return false;
         }
+        // The peer cannot claim any more, and being heard does not show that it hears this node.
+        if node.register.own().is_some_and(|record| self.core.has_won(&record.round)) {
+            return true;
+        }
         let Pairing { started_at, leaderless_since, broke, .. } = self.pairing;
         let election = self.core.election_time();
         let missed_at = match (heard_at(node, peer), broke) {
