@@ -107,6 +107,7 @@ impl Core {
             self.send_appended(out); // the disk may have become late
             self.heartbeat_all(out);
             self.ask_about_unanswered(out);
+            self.answer_reads(out); // no answer may come if this node has become a quorum alone
         } else {
             // Check-quorum: this leader cannot commit, and its heartbeats would keep the followers
             // that still hear them from electing another.

@@ -29,6 +29,17 @@ fn a_fresh_read_waits_for_a_quorum_that_answers_after_it() {
 }
 
 #[test]
+fn a_read_does_not_wait_for_a_voter_that_was_taken_out() {
+    let mut world = led_by_first(&[1, 1]);
+    world.settle();
+    let members = world.core(0).config().current[..1].to_vec();
+    world.step(0, Input::ReadIndex { token: 7 });
+    world.step(0, Input::ProposeConfig { members });
+    world.run(200);
+    assert!(saw(&world, 0, |o| matches!(o, Output::ReadReady { token: 7, .. })));
+}
+
+#[test]
 fn a_read_covers_entries_that_a_follower_committed_before_its_leader() {
     let mut world = led_by_first(&[1, 1, 1]);
     world.propose(0);
