@@ -93,8 +93,10 @@ pub(crate) const LONG: &[Part] = &[
         budget_minutes: 5,
         only_computes: true,
         commands: &[
-            &["xtask", "sim", "--seeds", "500"],
-            &["xtask", "sim", "--seeds", "500", "--disks"],
+            &["xtask", "sim", "--seeds", "420"],
+            &["xtask", "sim", "--seeds", "420", "--disks"],
+            &["xtask", "sim", "--seeds", "50", "--pair"],
+            &["xtask", "sim", "--seeds", "50", "--pair", "--disks"],
             &["xtask", "sim", "--seeds", "200", "--expiry"],
             &["xtask", "sim", "--seeds", "30", "--indexes"],
         ],
