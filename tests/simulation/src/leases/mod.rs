@@ -122,8 +122,17 @@ impl World {
     /// A cluster without current readers pays nothing, except for the wait of a new epoch.
     fn check_no_lease(&self, slot: usize, out: &[Output]) -> Result<(), String> {
         let Some(process) = &self.nodes[slot] else { return Ok(()) };
+        // A survivor that restarts from its epoch's first checkpoint waits again, under any leader.
+        let may_wait = process.stamp.epoch != Epoch::default() && self.mix.disks;
+        let is_wait = |said: &LeaseMessage| {
+            matches!(
+                said,
+                LeaseMessage::Report { is_waiting: true, .. } | LeaseMessage::Covered { .. }
+            )
+        };
         let is_of_leases = |output: &&Output| match output {
-            Output::Lease { .. } | Output::Send { message: PeerMessage::Lease(_), .. } => true,
+            Output::Send { message: PeerMessage::Lease(said), .. } => !(may_wait && is_wait(said)),
+            Output::Lease { .. } => true,
             Output::Checkpoint(checkpoint) => !checkpoint.head.holders.is_empty(),
             _ => false,
         };
