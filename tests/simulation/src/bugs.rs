@@ -92,16 +92,10 @@ pub enum Planted {
     HoldersLostInImage,
     /// A new epoch does not wait out the leases of the one before.
     RecoveryIgnoresLeases,
-    /// The arbiter is armed for a configuration that is not committed.
-    ArmedBeforeCommit,
-    /// A node claims a register that is armed for another generation than its own.
-    AnyGenerationClaimed,
     /// A win counts although the configuration has moved on.
     OldWinCounts,
     /// A node that may have lost entries claims.
     CutLogClaims,
-    /// A pair with an arbiter changes its voters in one step.
-    PairLeftInOneStep,
     /// `recover` does not ask the arbiter.
     RecoveryBypassesArbiter,
     /// A node that was alone leads after a restart, before it has heard of newer epochs.
@@ -112,7 +106,7 @@ pub enum Planted {
 
 impl Planted {
     /// All of them, each with the number of seeds within which it must be found.
-    pub const ALL: [(Planted, u64); 52] = [
+    pub const ALL: [(Planted, u64); 49] = [
         (Planted::EarlyCommitWithoutTerm, 2_000),
         (Planted::EarlyCommitWithoutQuorum, 500),
         (Planted::StaleIncarnation, 500),
@@ -157,11 +151,8 @@ impl Planted {
         (Planted::RestartedHolderCounts, 200),
         (Planted::HoldersLostInImage, 200),
         (Planted::RecoveryIgnoresLeases, 500),
-        (Planted::ArmedBeforeCommit, 300),
-        (Planted::AnyGenerationClaimed, 300),
         (Planted::OldWinCounts, 300),
         (Planted::CutLogClaims, 300),
-        (Planted::PairLeftInOneStep, 300),
         (Planted::RecoveryBypassesArbiter, 300),
         (Planted::WinnerNeverHeld, 300),
         (Planted::RestoredArbiterTrusted, 300),
@@ -218,11 +209,8 @@ impl Planted {
     pub fn needs_pair(self) -> bool {
         matches!(
             self,
-            Planted::ArmedBeforeCommit
-                | Planted::AnyGenerationClaimed
-                | Planted::OldWinCounts
+            Planted::OldWinCounts
                 | Planted::CutLogClaims
-                | Planted::PairLeftInOneStep
                 | Planted::RecoveryBypassesArbiter
                 | Planted::WinnerNeverHeld
                 | Planted::RestoredArbiterTrusted

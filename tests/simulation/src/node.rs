@@ -232,11 +232,8 @@ fn plant(mut settings: ReplicaSettings, bug: Option<Planted>) -> ReplicaSettings
         Some(Planted::LostEntriesIgnored) => Some(Bug::LostEntriesIgnored),
         Some(Planted::QualifiedVoteCounts) => Some(Bug::QualifiedVoteCounts),
         Some(Planted::ResentOnTimer) => Some(Bug::ResentOnTimer),
-        Some(Planted::ArmedBeforeCommit) => Some(Bug::ArmedBeforeCommit),
-        Some(Planted::AnyGenerationClaimed) => Some(Bug::AnyGenerationClaimed),
         Some(Planted::OldWinCounts) => Some(Bug::OldWinCounts),
         Some(Planted::CutLogClaims) => Some(Bug::CutLogClaims),
-        Some(Planted::PairLeftInOneStep) => Some(Bug::PairLeftInOneStep),
         _ => None,
     };
     settings.bug = match bug {

@@ -206,7 +206,9 @@ impl World {
         let commits = cores.map(|core| core.commit().0);
         let (least, most) =
             commits.fold((u64::MAX, 0), |(least, most), at| (least.min(at), most.max(at)));
-        least.saturating_add(LAG_MAX) < most || self.report.acknowledged >= self.rolling.enough
+        // The winner of a pair has to commit however far the loser falls behind.
+        let is_outrun = least.saturating_add(LAG_MAX) < most && !self.is_on_trial();
+        is_outrun || self.report.acknowledged >= self.rolling.enough
     }
 
     /// The node's rank in the leader's roster.
