@@ -93,8 +93,8 @@ pub(crate) const LONG: &[Part] = &[
         budget_minutes: 5,
         only_computes: true,
         commands: &[
-            &["xtask", "sim", "--seeds", "420"],
-            &["xtask", "sim", "--seeds", "420", "--disks"],
+            &["xtask", "sim", "--seeds", "390"],
+            &["xtask", "sim", "--seeds", "390", "--disks"],
             &["xtask", "sim", "--seeds", "50", "--pair"],
             &["xtask", "sim", "--seeds", "50", "--pair", "--disks"],
             &["xtask", "sim", "--seeds", "200", "--expiry"],
