@@ -57,6 +57,8 @@ pub enum Bug {
     CutLogClaims,
     /// A pair with an arbiter changes its voters in one step.
     PairLeftInOneStep,
+    /// A node claims during a change after which the others are a quorum without it.
+    LeaverClaims,
 }
 
 impl Config {

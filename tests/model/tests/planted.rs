@@ -61,6 +61,7 @@ fn table() -> Vec<Planted> {
         row(Bug::AnyGenerationClaimed, &arbiters, Wrong::TwoLeaders),
         row(Bug::OldWinCounts, &returning, Wrong::TwoLeaders),
         row(Bug::CutLogClaims, &cut, Wrong::LeaderIncomplete),
+        row(Bug::LeaverClaims, &changing, Wrong::LeaderIncomplete),
         row(Bug::PairLeftInOneStep, &changing, Wrong::LeaderIncomplete),
     ]
 }

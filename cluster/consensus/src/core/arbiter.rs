@@ -21,8 +21,9 @@
 //! 1. A generation has one winner: it is armed once, since the register never goes back, and only
 //!    after its configuration is committed.
 //! 2. A win counts only while the node's newest configuration names its generation.
-//! 3. The voters of a pair change only by a claim, or through a joint configuration without an
-//!    arbiter. That needs both nodes to store it, and by rule 2 neither can claim afterwards.
+//! 3. The voters of a pair change only by a claim, or through a joint configuration, which both
+//!    nodes must store. Under it a node claims only if the new voters are no quorum without it, and
+//!    the configuration after it has no arbiter.
 //!
 //! So an operator's change needs no arbiter, and one that is gone for good can be replaced.
 //!
@@ -74,7 +75,12 @@ impl Core {
     fn may_claim(&self) -> bool {
         let has_all = self.bound.is_none();
         plant!(self.settings, CutLogClaims, has_all = true);
+        let others =
+            |next: &Vec<Member>| Config::of(next.clone()).is_quorum(|who| who != self.identity);
+        let is_needed = !self.config().next.as_ref().is_some_and(others);
+        plant!(self.settings, LeaverClaims, is_needed = true);
         has_all
+            && is_needed
             && !self.vetoed
             && !self.is_going_alone()
             && self.term().0 < NUMBER_MAX
@@ -138,11 +144,16 @@ impl Core {
         }
         let Some(winner) = config.sole_voter() else {
             plant!(self.settings, PairLeftInOneStep, return (None, false));
-            return (None, true);
+            return (config.arbiter.clone(), true);
         };
         let is_return = wanted.pair().is_some_and(|pair| pair.contains(&winner));
         let next = Arbitration { generation: self.next_generation(), winner: Some(winner), ..*own };
         (is_return.then(|| Box::new(next)), false)
+    }
+
+    /// The arbiter of the configuration that follows a joint one: only a return keeps it.
+    pub(super) fn arbitration_after(joint: &Config) -> Option<Box<Arbitration>> {
+        joint.arbiter.clone().filter(|_| joint.voters().count() == 1)
     }
 
     /// The position of the next entry. No other log has another entry there, and the positions of

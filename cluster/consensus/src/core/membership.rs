@@ -47,7 +47,7 @@ impl Core {
             return;
         }
         if let Some(next) = &config.next {
-            let arbiter = config.arbiter.clone();
+            let arbiter = Self::arbitration_after(config);
             let body = Body::Config(Config { current: next.clone(), next: None, arbiter });
             let (last, _) = self.log.last();
             if last.0 < NUMBER_MAX {

@@ -99,6 +99,7 @@ fn errors_name_file_and_line() {
         ("#include \"x\"", "files nest deeper than 32"),
         ("#if 1", "no `#endif`"),
         ("#endif", "no `#if`"),
+        ("#if 0\n#else if 1\n#endif", "write `#elif`"),
         ("#if", "condition is missing"),
         ("#if 1 2\n#endif", "`2` follows"),
         ("#if defined(\n#endif", "name is missing"),

@@ -173,10 +173,10 @@ impl Member {
             && report_of(node, peer).is_some_and(|report| report.is_stuck || lacks_room())
     }
 
-    /// The other voter, also in a change that gives it a rank.
+    /// The other voter, also in a change that gives or takes its rank.
     fn peer(&self) -> Option<Identity> {
         let config = self.core.config();
-        let members = config.next.as_ref().unwrap_or(&config.current).iter();
+        let members = config.current.iter().chain(config.next.iter().flatten());
         let mut voters = members.filter(|member| member.rank > 0).map(|member| member.identity);
         voters.find(|voter| *voter != self.core.identity())
     }
