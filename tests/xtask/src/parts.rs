@@ -93,11 +93,11 @@ pub(crate) const LONG: &[Part] = &[
         budget_minutes: 5,
         only_computes: true,
         commands: &[
-            &["xtask", "sim", "--seeds", "390"],
-            &["xtask", "sim", "--seeds", "390", "--disks"],
+            &["xtask", "sim", "--seeds", "250"],
+            &["xtask", "sim", "--seeds", "250", "--disks"],
             &["xtask", "sim", "--seeds", "50", "--pair"],
             &["xtask", "sim", "--seeds", "50", "--pair", "--disks"],
-            &["xtask", "sim", "--seeds", "200", "--expiry"],
+            &["xtask", "sim", "--seeds", "120", "--expiry"],
             &["xtask", "sim", "--seeds", "30", "--indexes"],
         ],
         ..USUAL

@@ -24,6 +24,11 @@ static mco_size_sig_t write_part(void *stream, const void *from, mco_size_t size
     return (mco_size_sig_t)size;
 }
 
+// As fwrite(from, size, 1, file) would.
+static mco_size_sig_t write_items(void *stream, const void *from, mco_size_t size) {
+    return write_part(stream, from, size) < 0 ? -1 : 1;
+}
+
 static mco_size_sig_t read_part(void *stream, void *to, mco_size_t size) {
     CHECK(stream == &image);
     if (image.at >= image.failure) return -1;
@@ -105,6 +110,8 @@ static void snapshot(void) {
     COMMIT();
     image.size = 0, image.failure = 1;
     FAILS(mco_db_save(&image, write_part, db), MCO_E_WRITE_STREAM, "returned -1");
+    image.size = 0, image.failure = SIZE_MAX;
+    FAILS(mco_db_save(&image, write_items, db), MCO_E_WRITE_STREAM, "keeps returning 1");
     EQUAL(mco_db_save(&image, NULL, db), MCO_E_INVALID_HANDLE);
 }
 

@@ -99,7 +99,6 @@ fn errors_name_file_and_line() {
         ("#include \"x\"", "files nest deeper than 32"),
         ("#if 1", "no `#endif`"),
         ("#endif", "no `#if`"),
-        ("#if 0\n#else if 1\n#endif", "write `#elif`"),
         ("#if", "condition is missing"),
         ("#if 1 2\n#endif", "`2` follows"),
         ("#if defined(\n#endif", "name is missing"),
@@ -117,6 +116,8 @@ fn errors_name_file_and_line() {
         let error = refusal("#include \"x\"", &[("in/x", &format!("/*\n*/\n{text}"))]);
         assert!(error.starts_with("in/x:3: error: ") && error.contains(words), "{text}: {error}");
     }
+    let error = refusal("#if 0\n#else if 1\n#endif", &[]);
+    assert!(error.contains(":2: error: `#else` takes no condition"), "{error}");
 }
 
 #[test]
