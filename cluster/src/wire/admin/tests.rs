@@ -89,6 +89,13 @@ fn health() -> impl Strategy<Value = NodeHealth> {
                     crate::ProblemKind::Clock,
                     "is late".to_owned(),
                 )],
+                arbiter: ready.then(|| crate::ArbiterStatus {
+                    address: misplaced_at.clone(),
+                    is_ready: false,
+                    alone: Some(node),
+                    alone_since_unix_ms: commits_per_second,
+                    trouble: Some(name.clone()),
+                }),
                 disk_free_bytes: Some(n[3]),
                 certificates: vec![crate::Expiry {
                     is_ca: ready,

@@ -123,6 +123,7 @@ fn health(phase: Phase, role: Role, storage: StorageState) -> NodeHealth {
         sync_latency: Latency::default(),
         encrypted: None,
         key_fingerprint: None,
+        arbiter: None,
         warnings: Vec::new(),
         disk_free_bytes: None,
         certificates: Vec::new(),

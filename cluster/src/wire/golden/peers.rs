@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use quorate_consensus::{
-    Body, Config, Entry, EntryIndex, Identity, Member, Message, MessageBody, NodeId, Term,
+    Arbitration, Body, Config, Entry, EntryIndex, Identity, Member, Message, MessageBody, NodeId,
+    Term,
 };
 use quorate_engine::{Index, TransactionId};
 use quorate_schema::Dictionary;
@@ -14,9 +15,9 @@ use crate::epoch::Epoch;
 use crate::error::RejectReason;
 use crate::procedure::CallRequest;
 use crate::replica::{
-    Channel, DeclineReason, Genesis, ImageHead, ImageId, ImagePiece, Lineage, PeerMessage,
-    Provenance, RefusalReason, Request, Roster, RosterChange, RosterError, Standing, Testimony,
-    Trust,
+    Channel, DeclineReason, Genesis, ImageHead, ImageId, ImagePiece, Lineage, PairReport,
+    PeerMessage, Provenance, RefusalReason, Request, Roster, RosterChange, RosterError, Standing,
+    Testimony, Trust,
 };
 use crate::wire::{self, Card, FrameWriter, Hello, Incoming, Kind, Offer, Stamp, Welcome};
 
@@ -37,6 +38,7 @@ pub(super) fn add(lines: &mut Lines) {
     lines.add("submit", &submissions(), encode, wire::decode);
     lines.add("refused", &refusals(), encode, wire::decode);
     lines.add("peer", &others(), encode, wire::decode);
+    lines.add("pair", &of_pairs(), encode, wire::decode);
     lines.add_part("reject", &rejections(), wire::encode_reject, wire::decode_reject);
     add_handshakes(lines);
     add_frames(lines);
@@ -70,6 +72,16 @@ fn members() -> Vec<Member> {
 
 fn config() -> Config {
     Config { next: Some(members()[..1].to_vec()), ..Config::of(members()) }
+}
+
+fn of_pairs() -> [PeerMessage; 2] {
+    let winner = Some(Identity::new(1, 10));
+    let round = Arbitration { register: 3, generation: (Term(4), EntryIndex(5)), winner };
+    let config = Config { arbiter: Some(Box::new(round)), ..config() };
+    [
+        PeerMessage::Pair(PairReport { is_set: true, register: Some(3), is_stuck: false }),
+        PeerMessage::Ranks { last: EntryIndex(6), term: Term(7), config },
+    ]
 }
 
 fn consensus() -> Vec<PeerMessage> {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use quorate_cluster::replica::{
     Claim, DeclineReason, Fitness, Genesis, Holder, Holders, ImageHead, ImageId, ImagePiece,
-    LeaseMessage, PeerMessage, Provenance, RefusalReason, Request, Roster, RosterChange,
-    RosterError, Standing, Testimony, Trust,
+    LeaseMessage, PairReport, PeerMessage, Provenance, RefusalReason, Request, Roster,
+    RosterChange, RosterError, Standing, Testimony, Trust,
 };
 use quorate_cluster::wire::Card;
 use quorate_cluster::{CallRequest, Epoch, RejectReason};
@@ -272,6 +272,9 @@ pub(crate) fn message() -> impl Strategy<Value = PeerMessage> {
             .prop_map(|(image, pieces)| PeerMessage::Received { image, pieces }),
         1 => entry_index().prop_map(|last| PeerMessage::Installed { last }),
         1 => Just(PeerMessage::Goodbye),
+        1 => any::<(bool, Option<u64>, bool)>().prop_map(|(is_set, register, is_stuck)| {
+            PeerMessage::Pair(PairReport { is_set, register, is_stuck })
+        }),
         2 => of_leases().prop_map(PeerMessage::Lease),
         1 => any::<u64>().prop_map(|token| PeerMessage::AskRead { token }),
         1 => any::<u64>().prop_map(|index| PeerMessage::AskApplied { index: Index(index) }),
