@@ -117,7 +117,7 @@ fn errors_name_file_and_line() {
         assert!(error.starts_with("in/x:3: error: ") && error.contains(words), "{text}: {error}");
     }
     let error = refusal("#if 0\n#else if 1\n#endif", &[]);
-    assert!(error.contains(":2: error: `#else` takes no condition"), "{error}");
+    assert!(error.contains(":3: error: `#else` takes no condition"), "{error}");
 }
 
 #[test]
