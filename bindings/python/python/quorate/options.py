@@ -35,10 +35,12 @@ class TieBreaker(Protocol):
 
     def read(self) -> bytes:
         """The content, which is empty if it was never written."""
+        ...
 
     def compare_and_swap(self, expected: bytes, new: bytes, /) -> bool:
         """Replaces the content by ``new`` if it equals ``expected``, in one atomic step for both
         machines. Returns True once ``new`` is durable, and False if the content was another."""
+        ...
 
 
 class MemoryOptions(TypedDict, total=False):
