@@ -44,7 +44,9 @@ fn table() -> Vec<Planted> {
     let arbiters = Setup { registrations: 1, ..pair.clone() };
     let returning = Setup { targets: &[Target::Present], changes: 1, ..pair.clone() };
     let changing = Setup { ranks: &[1, 1, 0], targets: PAIR_CHANGES, changes: 1, ..pair.clone() };
-    let cut = Setup { writes: 1, crashes: 1, cuts: true, ..pair };
+    let leaving =
+        Setup { terms: 2, targets: &[Target::Ranks(&[Some(1), None])], changes: 1, ..pair.clone() };
+    let cut = Setup { terms: 2, writes: 1, crashes: 1, cuts: true, ..pair };
     let row = |bug, setup: &Setup, wrong| Planted { bug, setup: setup.clone(), wrong };
     vec![
         row(Bug::EarlyCommitWithoutTerm, &figure_8, Wrong::LeaderIncomplete),
@@ -59,9 +61,9 @@ fn table() -> Vec<Planted> {
         row(Bug::JointAsksOneHalf, &heavier, Wrong::NotOnQuorum),
         row(Bug::ArmedBeforeCommit, &arbiters, Wrong::TwoLeaders),
         row(Bug::AnyGenerationClaimed, &arbiters, Wrong::TwoLeaders),
-        row(Bug::OldWinCounts, &returning, Wrong::TwoLeaders),
+        row(Bug::OldWinCounts, &returning, Wrong::LogsDiffer),
         row(Bug::CutLogClaims, &cut, Wrong::LeaderIncomplete),
-        row(Bug::LeaverClaims, &changing, Wrong::LeaderIncomplete),
+        row(Bug::LeaverClaims, &leaving, Wrong::LeaderIncomplete),
         row(Bug::PairLeftInOneStep, &changing, Wrong::LeaderIncomplete),
     ]
 }
