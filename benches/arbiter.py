@@ -4,6 +4,7 @@ Each node has a connection and reads once a second. One pair in ten has a lone n
 """
 
 import argparse
+import os
 import resource
 import statistics
 import tempfile
@@ -28,7 +29,16 @@ def read_all(nodes: list[Caller]) -> None:
         assert node.read(number // 2)
 
 
+def evict_executable() -> None:
+    """As after a reboot. The kernel maps a file that was just written in large pieces, and counts
+    them as resident whether they are used or not."""
+    with open(os.environ["QUORATE_BIN"], "rb") as file:
+        os.fsync(file.fileno())
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
 def measure(site: Site, way: str, pairs: int, seconds: int) -> None:
+    evict_executable()
     arbiter = Arbiter(site)
     arbiter.start(*(["--tls", "certs"] if way == "TLS" else ["--secret-file", "secret"]))
     arbiter.wait_until_ready()

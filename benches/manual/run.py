@@ -46,6 +46,8 @@ STEPS = {
     },
     "pair": "bench cluster --only quorate,quorate-pair,quorate-pair-no-arbiter --workload write"
     " --clients 1,64 --rounds 5 --turn-ms 400",
+    "pair-faults": "faults pair --cycles 60 --labs 1",
+    "arbiter": "bench arbiter",
     "calls": "bench calls",
     "contention": "bench contention",
     "python": "python bench",
@@ -133,8 +135,10 @@ def measure(step: str) -> str:
             return printed("cargo", "xtask", "bench", "sqlite")
         case ["bench", "zookeeper", *rest]:
             return printed(python, "benches/zookeeper/measure.py", "--bench", BENCH, *rest)
-        case ["bench", "serve", *rest]:
-            return printed(python, "benches/serve.py", *rest)
+        case ["bench", "arbiter" | "serve" as name, *rest]:
+            return printed(python, f"benches/{name}.py", *rest)
+        case ["faults", *rest]:
+            return printed("target/release/quorate-faults", *rest)
         case ["bench", "failover", *rest]:
             return printed("target/release/quorate-faults", "gaps", *rest)
         case ["bench", "stalls", *rest]:

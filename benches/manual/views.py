@@ -188,6 +188,24 @@ def leases(*results: Result) -> Tables:
     yield table
 
 
+def pair(result: Result) -> Tables:
+    head = ["commits a second", "three nodes", "a pair", "÷ three", "arbiter down", "÷ three"]
+    table = [head]
+    for three in result.rows(contender="quorate"):
+        clients, at = three["threads"], three["at"]
+        place = {"leader": "at the leader", "follower": "at a follower"}.get(at, "on all nodes")
+        table.append([f"{clients}, {place}", _spread(three)])
+        for contender in "quorate-pair", "quorate-pair-no-arbiter":
+            [two] = result.rows(contender=contender, threads=clients, at=at)
+            table[-1] += [_spread(two), _ratio(two, three)]
+    yield table
+
+
+def takeover(result: Result) -> Tables:
+    found = _found(r"^(\S.*?) +\d+ +(\d+) +(\d+)(?: +\d+){6}$", result.text)
+    yield [["until the next commit", "median ms", "longest"], *found]
+
+
 def calls(result: Result) -> Tables:
     yield _columns(result.rows(), workload="procedure", threads="callers", spread="calls a second")
 
