@@ -19,7 +19,7 @@ use crate::transport::ARBITER_GREETING;
 use crate::wire::{AdminHello, FrameWriter, Kind, Offer, Stamp};
 
 /// The longest record.
-pub(super) const RECORD_BYTES_MAX: usize = 256;
+pub(super) const RECORD_BYTES_MAX: usize = crate::tie_breaker::Arbiter::BYTES_MAX;
 
 /// The longest payload: a swap has two records.
 pub(super) const PAYLOAD_BYTES_MAX: usize = 1_024;
