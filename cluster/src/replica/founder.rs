@@ -112,10 +112,12 @@ impl Node {
 
     pub(super) fn await_voters(&mut self, nodes: Vec<NodeId>) {
         (self.founds_alone, self.awaited_voters) = (!nodes.is_empty(), nodes);
+        self.founded_at = self.now;
     }
 
     /// Stops waiting for the nodes that have a rank in the `committed` configuration. Once those
-    /// are a majority, a node that went away is not waited for either.
+    /// are a majority, a node that stays away is not waited for either. It gets some time, since a
+    /// node with a backup closes its links when it meets the founder, and then comes back to join.
     pub(super) fn note_voters(&mut self, committed: &Config) {
         if self.awaited_voters.is_empty() || committed.is_joint() {
             return;
@@ -125,8 +127,9 @@ impl Node {
         let ids = || self.roster.iter().map(|(id, _)| id);
         let held: u64 = ids().filter(|id| votes(*id)).map(wanted).sum();
         let is_majority = 2 * held > ids().map(wanted).sum();
+        let gives_up = is_majority && self.now >= self.founded_at + self.settings.departed_after_ms;
         self.awaited_voters.retain(|id| {
-            wanted(*id) > 0 && !votes(*id) && (!is_majority || self.links.contains_key(id))
+            wanted(*id) > 0 && !votes(*id) && (!gives_up || self.links.contains_key(id))
         });
         self.founds_alone &= !is_majority && self.is_only_voter(committed);
     }

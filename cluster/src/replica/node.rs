@@ -105,6 +105,8 @@ pub(super) struct Node {
     pub(super) awaited_voters: Vec<NodeId>,
     /// None of them has had a rank so far, so a commit would be on this node alone.
     pub(super) founds_alone: bool,
+    /// When it began to wait for them.
+    pub(super) founded_at: Ticks,
     /// It begins no cluster for now; see [`Replica::delay_forming`](super::Replica::delay_forming).
     pub(super) delays_forming: bool,
     pub(super) witness: Witness,
@@ -177,6 +179,7 @@ impl Node {
             backup: None,
             awaited_voters: Vec::new(),
             founds_alone: false,
+            founded_at: 0,
             delays_forming: false,
             witness,
             register: Register::default(),

@@ -169,6 +169,27 @@ fn a_founder_is_not_ready_before_the_others_vote() {
     assert_eq!(ranks(&mini, 1), [(0, 1), (1, 1), (2, 1)]);
 }
 
+/// A node that holds a backup closes its links when it meets the founder, and comes back to join.
+/// Programs with little work would else have ended the cluster by then.
+#[test]
+fn a_founder_waits_a_while_for_a_node_that_went_away() {
+    for comes_back in [true, false] {
+        let mut mini = blank(&[0]);
+        mini.hold(|_, to, message| to == 2 && matches!(message, PeerMessage::Image(_)));
+        mini.link_all();
+        mini.run_until("the cluster is founded", |mini| mini.leader() == Some(1));
+        cut_off(&mut mini, 2);
+        mini.release();
+        mini.run(500);
+        assert!(ranks(&mini, 1).starts_with(&[(0, 1), (1, 1)]) && !ready(&mini, 1));
+        if comes_back {
+            link(&mut mini, 2);
+        }
+        mini.run_until("the founder is ready", |mini| ready(mini, 1));
+        assert_eq!(ranks(&mini, 1).contains(&(2, 1)), comes_back);
+    }
+}
+
 /// Such a list may be outdated, and the cluster may live on in nodes that were added later.
 #[test]
 fn a_list_with_removed_nodes_founds_no_empty_cluster() {
