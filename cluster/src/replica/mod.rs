@@ -97,6 +97,9 @@ pub use roster::{Roster, RosterChange, RosterError, RosterNode};
 pub use stored::{Checkpoint, Persist, Stored, StoredLog};
 pub use witness::{Memory, Provenance, Seen, Testimony, Trust};
 
+/// How often a node whose disk has once refused writes repeats whether it does now, ms.
+const DISK_REPEAT_MS: Ticks = 1_000;
+
 /// One node of a cluster. See the module.
 ///
 /// Invariants: only messages about disks go to a peer that is not linked; a blank or joining node
@@ -379,7 +382,7 @@ impl Replica {
             Stage::Joining(joining) => joining.next_request(),
             Stage::Member(member) => {
                 let question = self.next_question().unwrap_or(api::NEVER);
-                member.next_wakeup(&self.node).min(question)
+                member.next_wakeup(&self.node).min(question).min(self.node.disk_due_at)
             }
         }
     }
@@ -477,9 +480,14 @@ impl Replica {
     fn disk_trouble(&mut self, trouble: Option<String>) {
         let trouble = trouble.as_deref().map(as_text);
         if self.node.disk_trouble != trouble {
-            self.node.broadcast(&PeerMessage::DiskTrouble(trouble.clone()));
             self.node.disk_trouble = trouble;
+            self.tell_of_disk();
         }
+    }
+
+    fn tell_of_disk(&mut self) {
+        self.node.broadcast(&PeerMessage::DiskTrouble(self.node.disk_trouble.clone()));
+        self.node.disk_due_at = self.node.now + DISK_REPEAT_MS;
     }
 
     fn persisted(&mut self, sequence: u64) {
@@ -490,6 +498,10 @@ impl Replica {
     }
 
     fn tick(&mut self, random: u64) {
+        // A peer that has missed the end of a trouble would refuse commits for ever.
+        if self.node.now >= self.node.disk_due_at {
+            self.tell_of_disk();
+        }
         match &mut self.stage {
             Stage::Blank(blank) => blank.repeat(&mut self.node),
             Stage::Member(member) => member.tick(&mut self.node, random),

@@ -143,6 +143,8 @@ pub(super) struct Node {
     pub(super) persisted: u64,
     /// Why the disk currently refuses writes.
     pub(super) disk_trouble: Option<String>,
+    /// When the peers are told of that again; never while the disk has always worked.
+    pub(super) disk_due_at: Ticks,
     /// The node list that was last given to the runtime.
     pub(super) told_nodes: Vec<Option<NodeInfo>>,
     outbox: Vec<Output>,
@@ -200,6 +202,7 @@ impl Node {
             persisting: 0,
             persisted: 0,
             disk_trouble: None,
+            disk_due_at: super::api::NEVER,
             told_nodes: Vec::new(),
             outbox: Vec::new(),
         }

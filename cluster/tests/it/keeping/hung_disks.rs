@@ -1,6 +1,6 @@
 //! One disk of three takes nothing. Its node goes on committing, up to a bound in bytes.
 
-use quorate_cluster::replica::Input;
+use quorate_cluster::replica::{Input, PeerMessage};
 use quorate_engine::CommitError;
 use quorate_kit::Random;
 
@@ -41,6 +41,23 @@ fn all_nodes_commit_at_once_while_any_one_disk_takes_nothing() {
         let mini = formed_again(&disks);
         assert!(mini.nodes.iter().all(|node| node.knows("149")));
     }
+}
+
+#[test]
+fn commits_go_on_if_the_end_of_a_trouble_is_overtaken_by_its_report() {
+    let mut mini = Mini::start(&[1, 1]);
+    let leader = mini.leader().unwrap();
+    let (ill, full) = (1 - leader, Some("full".to_owned()));
+    for trouble in [full.clone(), None] {
+        mini.step(ill, Input::DiskTrouble(trouble));
+        mini.settle();
+    }
+    let (from, message) = (mini.nodes[ill].identity, PeerMessage::DiskTrouble(full));
+    mini.step(leader, Input::Receive { from, message });
+    assert!(!mini.nodes[leader].replica.status().waiting_for.is_empty());
+    mini.run(1_500);
+    assert_eq!(mini.nodes[leader].replica.status().waiting_for, []);
+    mini.commit(leader, "after");
 }
 
 fn formed_again(machines: &[Machine]) -> Mini {
