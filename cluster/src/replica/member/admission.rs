@@ -12,18 +12,45 @@
 //! A joining node always gets an image, even if the leader's log reaches back far enough. It holds
 //! no state, so the log would have to be whole, and one path is easier to test than two.
 
-use quorate_consensus::{EntryIndex, Identity, Input as CoreInput, Member as ConfigMember, Term};
+use quorate_consensus::{
+    EntryIndex, Identity, Input as CoreInput, Member as ConfigMember, Term, Ticks,
+};
 
 use super::super::message::{DeclineReason, PeerMessage, Standing};
 use super::super::node::{Ending, Node};
 use super::Member;
 
+/// A joiner that needed no longer for its last round gets its rank, ms.
+const SHORT_ROUND_MS: Ticks = 100;
+
 /// An incarnation that asked to be admitted, or to get its rank.
+///
+/// Once it votes, commits may have to wait for all that it still lacks; in a pair they always do.
+/// So it catches up in rounds, each to the commit index at which the round began.
 #[derive(Debug, Default)]
 pub(super) struct Joiner {
-    /// The commit index when the joiner was first seen to hold state. The joiner has caught up once
-    /// it matches that entry, however fast the log grows.
-    target: Option<EntryIndex>,
+    /// The last entry of this round, and when the round began.
+    round: Option<(EntryIndex, Ticks)>,
+    last_round_ms: Option<Ticks>,
+}
+
+impl Joiner {
+    /// True after a short round, and after one that was hardly shorter than the last: the log then
+    /// grows as fast as the joiner follows, and waiting would not help.
+    fn catch_up(&mut self, matched: EntryIndex, commit: EntryIndex, now: Ticks) -> bool {
+        let (target, began_at) = *self.round.get_or_insert((commit, now));
+        if matched < target {
+            return false;
+        }
+        let took_ms = now - began_at;
+        let is_gaining = self.last_round_ms.is_none_or(|last| 4 * took_ms <= 3 * last);
+        if matched >= commit || took_ms <= SHORT_ROUND_MS || !is_gaining {
+            return true;
+        }
+        self.round = Some((commit, now));
+        self.last_round_ms = Some(took_ms);
+        false
+    }
 }
 
 impl Member {
@@ -137,10 +164,11 @@ impl Member {
             return;
         }
         let commit = self.core.commit();
-        let target = *self.joiners.entry(joiner).or_default().target.get_or_insert(commit);
         let matched = self.core.progress(joiner).map_or(EntryIndex(0), |p| p.matched);
+        let has_caught_up =
+            self.joiners.entry(joiner).or_default().catch_up(matched, commit, node.now);
         // A pair would only leave a stuck node behind again.
-        if matched < target || self.is_stuck_peer(node, joiner) {
+        if !has_caught_up || self.is_stuck_peer(node, joiner) {
             return;
         }
         let rank = node.roster.rank(joiner.node).unwrap_or(0);
@@ -197,5 +225,31 @@ impl Member {
             let out_as_of = self.farewell.out_as_of.unwrap_or_default().max(own);
             node.broadcast(&PeerMessage::Join { out_as_of });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// When a joiner that lacks 10 000 entries and takes 10 each ms gets its rank, and how many
+    /// entries it lacks then.
+    fn promoted(commits_per_ms: u64) -> (Ticks, u64) {
+        let mut joiner = Joiner::default();
+        let at = |now: Ticks| (EntryIndex(10 * now), EntryIndex(10_000 + commits_per_ms * now));
+        let now = (0..).find(|now| joiner.catch_up(at(*now).0, at(*now).1, *now)).unwrap();
+        (now, at(now).1.0.saturating_sub(at(now).0.0))
+    }
+
+    #[test]
+    fn a_joiner_under_load_gets_its_rank_when_commits_need_not_wait_long_for_it() {
+        assert_eq!(promoted(0), (1_000, 0));
+        let (_, lacking) = promoted(5);
+        assert!(lacking <= 10 * SHORT_ROUND_MS, "it lacks {lacking} entries");
+    }
+
+    #[test]
+    fn a_joiner_that_cannot_gain_on_the_log_gets_its_rank_all_the_same() {
+        assert_eq!(promoted(10), (2_000, 10_000));
     }
 }
