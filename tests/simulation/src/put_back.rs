@@ -6,7 +6,7 @@
 //! whole. Then only nodes that met this node since the copy can detect it, and the simulation
 //! requires that all have. They detect it by its count of starts, so the node must hear from one of
 //! them before it has made up for the lost starts; if it does not, its files become copies after
-//! all.
+//! all. A node that was a quorum by itself hears nobody first, so only an arbiter can detect it.
 //!
 //! Only one node is put back at a time, and only one that the others can do without: entries held
 //! only by nodes that are put back together are lost.
@@ -21,6 +21,8 @@ struct Copy {
     disk: Machine,
     /// How often a process was started in its slot by then.
     life: u64,
+    /// Its node needed no other for a commit, so it would not wait for a witness.
+    was_quorum: bool,
 }
 
 /// Copies of disks, and the node that was put back.
@@ -76,7 +78,10 @@ impl World {
                 return; // an older one lacks more
             }
             let (disk, life) = (self.machines[slot].copy(), self.lives[slot]);
-            self.copies.by_slot.insert(slot, Copy { disk, life });
+            let core = self.nodes[slot].as_ref().and_then(|process| process.replica.core());
+            let was_quorum =
+                core.is_some_and(|core| core.config().is_quorum(|who| who == core.identity()));
+            self.copies.by_slot.insert(slot, Copy { disk, life, was_quorum });
             self.note(|| format!("the disk of {slot} is copied"));
             // Only a copy from an earlier process can be put back without a trace in its files.
             if self.formed && self.mix.disk_trouble == 0 && self.rng.below(2) == 0 {
@@ -84,8 +89,11 @@ impl World {
             }
             return;
         };
-        let Copy { disk, life } = self.copies.by_slot.remove(&slot).expect("looked for just now");
-        let is_seen = !self.knows_everybody(slot, life) || self.rng.below(4) == 0;
+        let Copy { disk, life, was_quorum } =
+            self.copies.by_slot.remove(&slot).expect("looked for just now");
+        let is_seen = !self.knows_everybody(slot, life)
+            || self.rng.below(4) == 0
+            || was_quorum && !self.can_pair_lose(slot);
         if is_seen {
             disk.copy_files();
         }

@@ -28,6 +28,7 @@ impl World {
         self.check_progress(slot)?;
         let who = (slot as u64, life);
         let is_held = self.rolling.is_on && self.clients_wait();
+        let may_call = self.may_call(who);
         let Some(process) = &mut self.nodes[slot] else { return Ok(()) };
         let ready = !process.ended && process.replica.core().is_some() && !is_held;
         if !ready || process.paused_until > self.now || self.history.open(who) >= OPEN_MAX {
@@ -52,7 +53,7 @@ impl World {
                 let question = self.waits.ask(&mut self.rng, &self.history, id);
                 return question.map_or(Ok(()), |question| self.step(slot, question));
             }
-            2 => return self.call(slot, who),
+            2 if may_call => return self.call(slot, who),
             _ => {}
         }
         let connection = &mut process.connection;
@@ -69,6 +70,12 @@ impl World {
             }
             None => Ok(()),
         }
+    }
+
+    /// Calls wait while no node with a program runs. A pair on trial must be offered transactions
+    /// even then, so calls leave them one place.
+    fn may_call(&self, who: (u64, u64)) -> bool {
+        !self.is_on_trial() || self.history.open(who) + 1 < OPEN_MAX
     }
 
     /// In liveness mode clients of the core must keep committing, despite all faults elsewhere.

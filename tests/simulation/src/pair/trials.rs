@@ -28,6 +28,9 @@ const HOPS: u64 = 8;
 /// How long a disk may give no answer before its node counts as stuck, ms.
 const OVERDUE_MS: u64 = 2_000;
 
+/// The same at most, for a disk that has just been as slow: three times its last write, ms.
+const OVERDUE_AGAIN_MS: u64 = 9_000;
+
 /// How long a node that has started waits for the other one, ms.
 const START_MS: u64 = 1_000;
 
@@ -55,6 +58,8 @@ pub(super) enum Blow {
     FullDisk,
     /// Its disk gives no answer.
     HungDisk,
+    /// The same, right after its last hang.
+    HungAgain,
 }
 
 const OF_LINKS: [Blow; 3] = [Blow::Cut, Blow::Silence, Blow::OneWay];
@@ -127,8 +132,9 @@ impl World {
         }
         self.run_for(0, 4 * self.mix.delay_ms)?;
         self.report.pairs.failed_at_return += 1;
-        let blow = self.choose_blow([loser, winner]);
-        self.survive(blow, [loser, winner])
+        let second = self.choose_blow([loser, winner]);
+        let hangs_again = [blow, second] == [Blow::HungDisk; 2];
+        self.survive(if hangs_again { Blow::HungAgain } else { second }, [loser, winner])
     }
 
     fn choose_blow(&mut self, [victim, other]: [usize; 2]) -> Blow {
@@ -147,7 +153,9 @@ impl World {
     pub(super) fn survive(&mut self, blow: Blow, voters: [usize; 2]) -> Result<(), String> {
         let own_ms = match blow {
             Blow::HungDisk => FAILOVER_MS + OVERDUE_MS,
+            Blow::HungAgain => FAILOVER_MS + OVERDUE_AGAIN_MS,
             Blow::Blackout => FAILOVER_MS + START_MS,
+            Blow::Restart => FAILOVER_MS + self.backlog_ms(voters),
             _ => FAILOVER_MS,
         };
         let delays_ms = HOPS * (self.mix.delay_ms + self.mix.sync_ms);
@@ -158,6 +166,15 @@ impl World {
         counts.failovers += 1;
         counts.over_half_a_second += u64::from(took_ms > 500);
         Ok(())
+    }
+
+    /// How long the link may take for the entries that the first voter lacks. A voter that is back
+    /// at once stays in the pair, and commits wait for those as they would have without its fault.
+    fn backlog_ms(&self, voters: [usize; 2]) -> u64 {
+        let [own, other] = voters.map(|slot| self.core_at(slot).map_or(0, |core| core.last().0.0));
+        let round_trip_ms = 2 * self.mix.delay_ms + self.mix.sync_ms;
+        let is_narrow = self.mix.append_bytes == 1; // one entry for each round trip
+        if is_narrow { other.saturating_sub(own) * round_trip_ms } else { 0 }
     }
 
     fn deal(
@@ -186,7 +203,7 @@ impl World {
             }
             Blow::Pause => self.pause_for(victim, length_ms),
             Blow::FullDisk => self.refuse_writes(victim),
-            Blow::HungDisk => self.machines[victim].hangs_until = u64::MAX,
+            Blow::HungDisk | Blow::HungAgain => self.machines[victim].hangs_until = u64::MAX,
             Blow::Cut | Blow::Silence | Blow::OneWay => {
                 self.network.wall(victim, other);
                 if blow != Blow::OneWay {
