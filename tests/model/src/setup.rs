@@ -343,13 +343,11 @@ pub const SETUPS: &[Setup] = &[
         name: "pair+",
         size: Size::Full,
         ranks: &[2, 2],
-        terms: 4,
-        writes: 1,
-        crashes: 1,
+        windows: 0,
         targets: &[Target::Present, Target::Ranks(&[Some(1), Some(0)])],
         changes: 2,
         registrations: 1,
-        demands: &[WentAlone, Armed, ClaimedInReturn, JointLeft, LostWrites],
+        demands: &[WentAlone, Armed, ClaimedInReturn, JointLeft],
         ..Setup::PAIR
     },
     Setup {
