@@ -102,25 +102,6 @@ pub(crate) const LONG: &[Part] = &[
         ],
         ..USUAL
     },
-    Part {
-        name: "model",
-        what: "every order of events of small clusters, and that planted bugs show there",
-        budget_minutes: 3,
-        only_computes: true,
-        commands: &[
-            &["xtask", "model"],
-            &[
-                "test",
-                "--release",
-                "--package=quorate-model",
-                "--package=quorate-cli", // for its features, as in the first command
-                "--features=quorate-model/planted-bugs",
-                "--locked",
-                "--test=planted",
-            ],
-        ],
-        ..USUAL
-    },
     // These two lock `target/debug`, so they come when the other parts hardly need it any more.
     Part {
         name: "clippy",
@@ -244,6 +225,25 @@ pub(crate) const EXTRA: &[Part] = &[
         budget_minutes: 2,
         only_computes: true,
         commands: &[&["xtask", "sim", "--planted"]],
+        ..USUAL
+    },
+    Part {
+        name: "model",
+        what: "every order of events of small clusters, and that planted bugs show there",
+        budget_minutes: 3,
+        only_computes: true,
+        commands: &[
+            &["xtask", "model"],
+            &[
+                "test",
+                "--release",
+                "--package=quorate-model",
+                "--package=quorate-cli", // for its features, as in the first command
+                "--features=quorate-model/planted-bugs",
+                "--locked",
+                "--test=planted",
+            ],
+        ],
         ..USUAL
     },
     Part {
