@@ -9,9 +9,9 @@ use std::fmt::Write as _;
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::Command;
-use std::sync::{Mutex, mpsc};
+use std::sync::mpsc;
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{iter, thread};
 
 use crate::parts::{self, EXTRA, LONG, Part, SHORT, SHORT_BUDGET_MINUTES, TOTAL_BUDGET_MINUTES};
 use crate::process::{self, Scratch};
@@ -21,9 +21,6 @@ use crate::{building, skipped};
 /// A command that takes this many times its part's budget is killed as hanging. A shared machine
 /// can be three times as slow as on another day.
 const KILL_FACTOR: u64 = 5;
-
-/// One part often keeps only one processor busy, with one large crate or under valgrind.
-const IDLE_PARTS_AT_ONCE: usize = 2;
 
 /// Nothing is looked at in a debugger here. These variables save a fifth of the compilers' work.
 const LEAN_BUILDS: [(&str, &str); 4] = [
@@ -168,16 +165,13 @@ fn run_side_by_side(
 ) -> Vec<Report> {
     let announce = |part: &Part| println!("\n==== {}: {} ====", part.name, part.what);
     let log = |part: &Part| process::target().join(format!("{}.log", part.name));
-    let waiting = Mutex::new(beside.iter());
-    let next = || waiting.lock().ok()?.next();
     thread::scope(|scope| {
         let (done, idle_reports) = mpsc::channel();
-        for done in iter::repeat_n(done, IDLE_PARTS_AT_ONCE) {
-            scope.spawn(move || {
-                iter::from_fn(next)
-                    .try_for_each(|part| done.send(run_part(part, Some(&log(part)), may_install)))
-            });
-        }
+        // One at a time, so that those which lock `target/debug` come late.
+        scope.spawn(move || {
+            let run = |part| run_part(part, Some(&log(part)), may_install);
+            beside.iter().copied().map(run).try_for_each(|report| done.send(report))
+        });
         let ahead = ahead.iter().map(|part| {
             announce(part);
             run_part(part, None, may_install)
