@@ -280,7 +280,7 @@ impl Applier {
     /// Sets the maximum segment sizes of the cluster's other nodes, in bytes. As a leader this node
     /// admits only as much data as all of them can hold, unless its program set a size.
     pub fn meet_segments(&self, sizes_bytes: Vec<u64>) {
-        self.database.shared.writer.lock().room.meet(sizes_bytes);
+        self.database.shared.change_room(|writer| writer.room.meet(sizes_bytes));
     }
 
     /// The database that this applier changes.

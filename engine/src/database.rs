@@ -1,5 +1,6 @@
 //! The database: the state that all connections share, opening and closing.
 
+use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -7,7 +8,7 @@ use std::time::Duration;
 use quorate_forks::locks::Mutex;
 use quorate_planted::plant;
 use quorate_schema::Dictionary;
-use quorate_store::{Reading, Versions};
+use quorate_store::{Reading, Region, Versions};
 
 use crate::blocks::Blocks;
 use crate::connection::User;
@@ -46,8 +47,12 @@ pub(crate) struct Shared {
     pub(crate) dictionaries: Arc<Dictionaries>,
     pub(crate) chosen: Chosen,
     pub(crate) params: DatabaseParams,
-    /// The address space reserved for a copy of the replicated classes.
-    pub(crate) reserved_bytes: u64,
+    /// The addresses for a copy of the replicated classes. It and the next two repeat the writer's
+    /// [`Room`], for threads that must not wait for its lock.
+    reserved_bytes: AtomicU64,
+    growth_bytes: u64,
+    /// See [`Room::largest_bytes`].
+    pub(crate) largest_segment_bytes: AtomicU64,
     /// How large the segment may become, unless the program lets it grow.
     pub(crate) segment_bytes: u64,
     /// The published versions, from which snapshots are taken.
@@ -277,8 +282,8 @@ impl Database {
     }
 
     /// Raises the segment's size to what `wanted` makes of the present one, and returns it. From
-    /// then on it counts as a size that the program gave. It does nothing useful in a worker or a
-    /// guest, and in a cluster the leader's size decides.
+    /// then on it counts as a size that the program gave. It may copy the data. It does nothing
+    /// useful in a worker or a guest, and in a cluster the leader's size decides.
     ///
     /// # Errors
     ///
@@ -333,6 +338,7 @@ impl Shared {
         let dictionary = Arc::new(dictionary);
         let room = Room::new(&params);
         let (reserved_bytes, segment_bytes) = (room.reserved_bytes(), room.segment_bytes());
+        let growth_bytes = room.growth_bytes();
         let is_alone = commit_path.as_ref().is_none_or(|path| path.is_alone());
         let writer = Writer::new(&dictionary, params.clone(), room, is_alone);
         let writer = writer.map_err(|error| OpenError::Memory { problem: error.to_string() })?;
@@ -353,7 +359,9 @@ impl Shared {
             chosen: Chosen::default(),
             pool: Pool::new(params.max_connections),
             params,
-            reserved_bytes,
+            reserved_bytes: reserved_bytes.into(),
+            growth_bytes,
+            largest_segment_bytes: segment_bytes.into(),
             segment_bytes,
             commit_path,
             key_points,
@@ -370,9 +378,22 @@ impl Shared {
     }
 
     pub(crate) fn grow_segment(&self, wanted: impl FnOnce(u64) -> u64) -> Result<u64, u64> {
+        self.change_room(|writer| writer.grow_segment(wanted))
+    }
+
+    /// Runs anything that changes the writer's [`Room`].
+    pub(crate) fn change_room<R>(&self, change: impl FnOnce(&mut Writer) -> R) -> R {
         let mut writer = self.writer.lock();
-        let used_bytes = writer.root().used_bytes;
-        writer.room.grow(wanted, used_bytes, self.reserved_bytes)
+        let result = change(&mut writer);
+        self.reserved_bytes.store(writer.room.reserved_bytes(), Ordering::Relaxed);
+        self.largest_segment_bytes.store(writer.room.largest_bytes(), Ordering::Relaxed);
+        result
+    }
+
+    /// Empty tables for a copy of the replicated classes.
+    pub(crate) fn empty_region(&self, dictionary: &Dictionary) -> io::Result<Region> {
+        let reserved_bytes = self.reserved_bytes.load(Ordering::Relaxed);
+        store::empty_region(dictionary, (reserved_bytes, self.growth_bytes), self.params.is_shared)
     }
 
     /// Publishes the working state of `writer`, which is this database's writer.

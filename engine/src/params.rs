@@ -19,7 +19,7 @@ pub struct DatabaseParams {
     pub(crate) takes_half_of_memory: bool,
     /// The data stands in memory that workers can map.
     pub(crate) is_shared: bool,
-    /// Addresses are reserved for a segment that grows far beyond its first size.
+    /// The data may grow far beyond the segment's first size.
     pub(crate) may_grow: bool,
     /// Memory for the history that finds conflicts, in bytes; at least 64 KiB. The default is
     /// 64 MiB, or a sixteenth of the memory in a machine or container with less than 1 GiB.
@@ -151,7 +151,7 @@ impl DatabaseParams {
     }
 
     /// Prepares for [`Database::grow_segment`](crate::Database::grow_segment) up to the machine's
-    /// memory. It changes nothing for shared memory, or under a limit of addresses.
+    /// memory, here or in the process that leads. Addresses are taken only when they are needed.
     #[doc(hidden)]
     #[must_use]
     pub fn with_growth(mut self) -> Self {

@@ -4,7 +4,7 @@
 //! machine or container. The other half is for the rest: a second copy of the data while a node
 //! installs another node's state, old versions, the history and the program.
 //!
-//! A program may raise the limit later, as far as the addresses go that were reserved at the start.
+//! A program may raise the limit later, as far as the addresses go that its regions may take.
 //!
 //! The databases of a process share that half. In a cluster the leader decides for all nodes, so it
 //! admits only as much data as the smallest node can hold.
@@ -37,26 +37,37 @@ pub(crate) struct Room {
     shared_bytes: Option<u64>,
     /// The sizes of the other nodes' segments.
     peers: Vec<u64>,
-    /// The addresses that each region reserves at least, so that the segment can grow.
+    /// The addresses that each region may move to, so that the segment can grow.
     growth_bytes: u64,
+    /// The most addresses that the process may use, if it has a limit.
+    address_limit_bytes: Option<u64>,
     budget: MemoryBudget,
 }
 
 impl Room {
     pub(crate) fn new(params: &DatabaseParams) -> Room {
-        if params.takes_half_of_memory {
-            return Room::of_half_of_memory();
-        }
-        // Shared memory counts as a file, and `mlockall` fills it. Private addresses cost nothing.
-        let grows_freely =
-            params.may_grow && !params.is_shared && quorate_store::address_limit_bytes().is_none();
-        let growth_bytes = grows_freely.then(|| Room::of_half_of_memory().reserved_bytes());
-        let is_spare = |bytes: &u64| quorate_store::has_addresses(LEFT_TO_OTHERS * bytes);
+        let room = match params.takes_half_of_memory {
+            true => Room::of_half_of_memory(),
+            false => Room::of_size(params.segment_size_bytes),
+        };
+        let wanted_bytes = if params.may_grow { room.machines_addresses() } else { 0 };
+        Room { growth_bytes: wanted_bytes.max(room.reserved_bytes()), ..room }
+    }
+
+    /// The addresses for a segment that may take the whole machine.
+    fn machines_addresses(&self) -> u64 {
+        let half_bytes = self.budget.memory_bytes().unwrap_or(0) / 2;
+        let spare_bytes = self.address_limit_bytes.map_or(u64::MAX, |limit| limit / 2);
+        reserved_for_share(half_bytes.clamp(LEAST_BYTES, MOST_BYTES)).min(spare_bytes)
+    }
+
+    fn of_size(segment_bytes: u64) -> Room {
         Room {
-            segment_bytes: params.segment_size_bytes,
+            segment_bytes,
             shared_bytes: None,
             peers: Vec::new(),
-            growth_bytes: growth_bytes.filter(is_spare).unwrap_or(0),
+            growth_bytes: 0,
+            address_limit_bytes: quorate_store::address_limit_bytes(),
             budget: MemoryBudget::of_machine(),
         }
     }
@@ -78,13 +89,7 @@ impl Room {
             (LEAST_BYTES..=MOST_BYTES).contains(&segment_bytes),
             "a segment of {segment_bytes} bytes"
         );
-        Room {
-            segment_bytes,
-            shared_bytes: Some(shared_bytes),
-            peers: Vec::new(),
-            growth_bytes: 0,
-            budget: MemoryBudget::of_machine(),
-        }
+        Room { shared_bytes: Some(shared_bytes), ..Room::of_size(segment_bytes) }
     }
 
     /// How large this segment may become.
@@ -92,19 +97,28 @@ impl Room {
         self.segment_bytes
     }
 
+    /// The addresses that a region may move to if it outgrows its own.
+    pub(crate) fn growth_bytes(&self) -> u64 {
+        self.growth_bytes
+    }
+
+    /// The largest segment of any node that may lead, as far as this one knows.
+    pub(crate) fn largest_bytes(&self) -> u64 {
+        self.peers.last().map_or(0, |peer| *peer).max(self.segment_bytes)
+    }
+
     /// See [`Database::grow_segment`](crate::Database::grow_segment). Replicated classes use
-    /// `used_bytes`, in a region of `reserved_bytes`.
+    /// `used_bytes`.
     pub(crate) fn grow(
         &mut self,
         wanted: impl FnOnce(u64) -> u64,
         used_bytes: u64,
-        reserved_bytes: u64,
     ) -> Result<u64, u64> {
         // A larger leader, or an earlier run, may have admitted more than this segment allows.
         let present_bytes = self.common_bytes(used_bytes).max(used_bytes.div_ceil(65) * 100);
         let wanted_bytes = wanted(present_bytes).max(present_bytes);
         // Old versions need the other half, as under a limit of addresses.
-        let most_bytes = (reserved_bytes / 2).min(MOST_BYTES);
+        let most_bytes = (self.growth_bytes / 2).min(MOST_BYTES);
         if wanted_bytes > most_bytes.max(present_bytes) {
             return Err(most_bytes.saturating_sub(present_bytes));
         }
@@ -163,16 +177,16 @@ impl Room {
         memory_bytes + memory_bytes.min(shared_bytes / 4)
     }
 
-    /// The address space reserved for replicated classes. Reserving is free, so it is much more
-    /// than the segment may hold by the logical formula. It must also hold versions that are still
-    /// read, and in a cluster only the leader can refuse a write for lack of room. And a write set
-    /// is applied only with room for its worst case, up to 1 KiB for each new index entry, most of
-    /// which it never takes.
+    /// The addresses for replicated classes; a small region takes them as it needs them. They are
+    /// many more than the segment may hold by the logical formula. They must also hold versions
+    /// that are still read, and in a cluster only the leader can refuse a write for lack of room.
+    /// And a write set is applied only with room for its worst case, up to 1 KiB for each new index
+    /// entry, most of which it never takes.
     pub(crate) fn reserved_bytes(&self) -> u64 {
         self.reserved(self.segment_bytes)
     }
 
-    /// The address space reserved for local classes.
+    /// The addresses for local classes.
     pub(crate) fn reserved_local_bytes(&self) -> u64 {
         match self.shared_bytes {
             Some(_) => self.reserved((self.segment_bytes / 4).max(LEAST_BYTES)),
@@ -185,7 +199,7 @@ impl Room {
             Some(_) => reserved_for_share(segment_bytes),
             None => reserved_for(segment_bytes),
         };
-        limited(usual, segment_bytes, quorate_store::address_limit_bytes()).max(self.growth_bytes)
+        limited(usual, segment_bytes, self.address_limit_bytes)
     }
 }
 
@@ -207,11 +221,11 @@ fn limited(usual: u64, segment_bytes: u64, address_limit_bytes: Option<u64>) -> 
     address_limit_bytes.map_or(usual, limited).max(FEWEST_BYTES)
 }
 
-fn replicated_part(segment_bytes: u64) -> u64 {
+pub(crate) fn replicated_part(segment_bytes: u64) -> u64 {
     segment_bytes / 100 * 65
 }
 
-fn local_part(segment_bytes: u64) -> u64 {
+pub(crate) fn local_part(segment_bytes: u64) -> u64 {
     segment_bytes / 100 * 10
 }
 
@@ -265,12 +279,13 @@ mod tests {
 
     #[test]
     fn a_segment_grows_from_its_data_up_to_half_of_its_addresses() {
-        let mut room = Room::new(&DatabaseParams::default().with_segment_size_bytes(MIB));
-        assert_eq!(room.grow(|now| now + MIB, 0, 64 * MIB), Ok(2 * MIB));
-        assert_eq!(room.grow(|_| MIB, 0, 64 * MIB), Ok(2 * MIB));
-        assert_eq!(room.grow(|now| now + 31 * MIB, 0, 64 * MIB), Err(30 * MIB));
+        let room = Room::new(&DatabaseParams::default().with_segment_size_bytes(MIB));
+        let mut room = Room { growth_bytes: 64 * MIB, ..room };
+        assert_eq!(room.grow(|now| now + MIB, 0), Ok(2 * MIB));
+        assert_eq!(room.grow(|_| MIB, 0), Ok(2 * MIB));
+        assert_eq!(room.grow(|now| now + 31 * MIB, 0), Err(30 * MIB));
         assert_eq!(room.allowed_bytes(0), replicated_part(2 * MIB));
-        assert_eq!(room.grow(|now| now + 1000, 6_500_000, 64 * MIB), Ok(10_001_000));
+        assert_eq!(room.grow(|now| now + 1000, 6_500_000), Ok(10_001_000));
     }
 
     #[test]

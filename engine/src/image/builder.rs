@@ -94,8 +94,7 @@ impl ImageBuilder {
     pub(crate) fn new(dictionary: Arc<Dictionary>, shared: &Shared) -> ImageBuilder {
         // Only the program's own view of a dictionary says which classes are clustered.
         let seen = shared.dictionaries.seen(&dictionary);
-        let region =
-            store::empty_region(&seen, shared.reserved_bytes, shared.params.is_shared).ok();
+        let region = shared.empty_region(&seen).ok();
         let clustering = |class| store::clustering_position(region.as_ref()?.reader(), class);
         ImageBuilder {
             root: Root::default(),

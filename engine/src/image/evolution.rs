@@ -40,11 +40,7 @@ pub(crate) fn evolve(
         return Err(EvolveError::Refused(diff));
     }
     // Only the program's own view of a dictionary says which classes are clustered.
-    let region = store::empty_region(
-        &shared.dictionaries.seen(dictionary),
-        shared.reserved_bytes,
-        shared.params.is_shared,
-    );
+    let region = shared.empty_region(&shared.dictionaries.seen(dictionary));
     let region = region.map_err(|_| EvolveError::Memory)?;
     let mut tables = Tables { dictionary, region, sums: Sums::default(), allowed_bytes };
     let mut tallies = Tallies::default();

@@ -93,15 +93,17 @@ pub(crate) fn class_in<'s>(version: &'s Version<Root>, class: &ClassDef) -> Clas
 }
 
 /// Empty tables for all classes of a dictionary, in at most `reserved_bytes` of address space.
+/// If they outgrow that, they may move to `growth_bytes`.
 pub(crate) fn empty_region(
     dictionary: &Dictionary,
-    reserved_bytes: u64,
+    (reserved_bytes, growth_bytes): (u64, u64),
     is_shared: bool,
 ) -> io::Result<Region> {
     let shapes = |class: &ClassDef| index_shapes(dictionary, class);
     let tables: Vec<Vec<IndexShape>> = dictionary.classes().iter().map(shapes).collect();
     let new = if is_shared { Region::shared } else { Region::new };
     let mut region = new(&tables, reserved_bytes, random())?;
+    region.raise_limit(growth_bytes);
     for index in dictionary.classes().iter().filter_map(|class| dictionary.clustered_by(class.id)) {
         region.cluster(index.class.0 as usize, crate::keys::position(dictionary, index));
     }

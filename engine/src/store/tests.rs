@@ -126,7 +126,7 @@ struct World<'d> {
 impl<'d> World<'d> {
     fn new(dictionary: &'d Dictionary, entries_max: usize) -> World<'d> {
         let region = || {
-            let mut region = empty_region(dictionary, 64 << 20, false).unwrap();
+            let mut region = empty_region(dictionary, (64 << 20, 0), false).unwrap();
             region.limit_entries(entries_max);
             region
         };

@@ -87,10 +87,12 @@ impl Writer {
         room: Room,
         is_alone: bool,
     ) -> io::Result<Writer> {
-        let mut replicated =
-            store::empty_region(dictionary, room.reserved_bytes(), params.is_shared)?;
+        let region = |reserved_bytes| {
+            store::empty_region(dictionary, (reserved_bytes, room.growth_bytes()), params.is_shared)
+        };
+        let mut replicated = region(room.reserved_bytes())?;
         store::pass_over_local(&mut replicated, dictionary);
-        let local = store::empty_region(dictionary, room.reserved_local_bytes(), params.is_shared)?;
+        let local = region(room.reserved_local_bytes())?;
         let root = Root { lineage: store::random(), ..Root::default() };
         let mut store = quorate_store::Writer::new([replicated, local], root);
         if params.is_shared {
@@ -108,7 +110,7 @@ impl Writer {
             base,
             #[cfg(feature = "planted-bugs")]
             params,
-            readers: Readers::new(&room, is_alone),
+            readers: Readers::new(is_alone),
             room,
             remedies: Remedies::default(),
             large: LargeDigests::default(),
@@ -322,6 +324,17 @@ impl Writer {
         plant!(self.params, AddersForgotten, base = &base.without_adders());
         plant!(self.params, AddersForgotten, tail = &tail.without_adders());
         certify::certify(base, tail, Request { footprint, reads, ..request }, self.budget())
+    }
+
+    /// See [`Database::grow_segment`](crate::Database::grow_segment).
+    pub(crate) fn grow_segment(&mut self, wanted: impl FnOnce(u64) -> u64) -> Result<u64, u64> {
+        let before = self.room.segment_bytes();
+        let bytes = self.room.grow(wanted, self.root.used_bytes)?;
+        // Local classes have a tenth of the segment, so they seldom outgrow their addresses.
+        if bytes > before {
+            self.store.region_mut(REPLICATED).take_addresses();
+        }
+        Ok(bytes)
     }
 
     /// How much replicated classes may use now.

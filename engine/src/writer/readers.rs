@@ -13,7 +13,6 @@
 //! against the limit, but it alone ends no transaction.
 
 use super::Writer;
-use crate::room::Room;
 
 /// The limit is never below this, so a commit usually pays for one comparison.
 const FEW_BYTES: u64 = 2 << 20;
@@ -22,7 +21,6 @@ const FEW_BYTES: u64 = 2 << 20;
 pub(super) struct Readers {
     /// The database orders its own commits, so it can refuse them instead of ending readers.
     is_alone: bool,
-    reserved_bytes: u64,
     /// The readers of the versions up to this number were asked to end.
     ended: u64,
     /// The last result of [`Writer::weigh_readers`], while old versions exceed their limit.
@@ -37,8 +35,8 @@ struct Weighed {
 }
 
 impl Readers {
-    pub(super) fn new(room: &Room, is_alone: bool) -> Readers {
-        Readers { is_alone, reserved_bytes: room.reserved_bytes(), ended: 0, weighed: None }
+    pub(super) fn new(is_alone: bool) -> Readers {
+        Readers { is_alone, ended: 0, weighed: None }
     }
 }
 
@@ -82,7 +80,7 @@ impl Writer {
             return ceiling_bytes.max(live_bytes);
         }
         // Under a limit of addresses the reserve is small, and a write set needs room in it too.
-        let ceiling_bytes = ceiling_bytes.min(self.readers.reserved_bytes / 2);
+        let ceiling_bytes = ceiling_bytes.min(self.room.reserved_bytes() / 2);
         ceiling_bytes.saturating_sub(live_bytes).max(live_bytes)
     }
 

@@ -2,6 +2,8 @@
 //!
 //! The system frees it when the last process has unmapped and closed it, however they end. A forked
 //! child keeps neither the mapping nor the descriptor.
+//!
+//! Only the part in use is accessible, since `mlockall` gives memory to all that is.
 #![allow(unsafe_code)]
 
 use std::ffi::c_void;
@@ -9,9 +11,10 @@ use std::io;
 use std::num::NonZeroUsize;
 use std::ops::Range;
 use std::ptr::NonNull;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard};
 
-use nix::sys::mman::{MapFlags, ProtFlags, mmap, mmap_anonymous};
+use nix::sys::mman::{MapFlags, ProtFlags, mmap, mmap_anonymous, mprotect};
 use nix::sys::resource::{Resource, getrlimit};
 use nix::sys::uio::{pread, pwrite};
 use quorate_forks::{Descriptor, UnsharedMemory};
@@ -37,6 +40,9 @@ pub(crate) enum Others {
 pub(crate) struct Mapping {
     start: NonNull<c_void>,
     bytes: NonZeroUsize,
+    /// What this process may do with the accessible part.
+    rights: ProtFlags,
+    accessible_bytes: AtomicUsize,
     /// Only its creator keeps it open.
     file: Option<Mutex<Descriptor>>,
     _unshared: UnsharedMemory,
@@ -50,28 +56,46 @@ unsafe impl Send for Mapping {}
 unsafe impl Sync for Mapping {}
 
 impl Mapping {
-    /// New memory of zeros, which this process can write. Pages come with their first use.
+    /// New memory of zeros, which this process can write after [`Mapping::allow`]. Pages come with
+    /// their first use.
     pub(crate) fn create(bytes: usize, others: Others) -> io::Result<Mapping> {
-        let (mut mapping, file) = (Mapping::reserve(bytes, others)?, new_file(bytes)?);
+        let (mut mapping, file) = (Mapping::reserve(bytes, others, WRITABLE)?, new_file(bytes)?);
         // SAFETY: the addresses were reserved just now.
-        unsafe { mapping.map(&file, WRITABLE) }?;
+        unsafe { mapping.map(&file) }?;
         system::seal(&file, others)?;
         mapping.file = Some(Mutex::new(file));
         Ok(mapping)
     }
 
-    /// The memory of another process's [`Mapping::create`].
+    /// The memory of another process's [`Mapping::create`], to be used after [`Mapping::allow`].
     pub(crate) fn open(file: &Descriptor, others: Others) -> io::Result<Mapping> {
         system::expect_sealed(file)?; // else it could shrink, and a read would raise SIGBUS
         let bytes = usize::try_from(nix::sys::stat::fstat(file)?.st_size);
-        let mapping = Mapping::reserve(bytes.map_err(io::Error::other)?, others)?;
         let rights = if others == Others::Write { WRITABLE } else { ProtFlags::PROT_READ };
+        let mapping = Mapping::reserve(bytes.map_err(io::Error::other)?, others, rights)?;
         // SAFETY: the addresses were reserved just now.
-        unsafe { mapping.map(file, rights) }?;
+        unsafe { mapping.map(file) }?;
         Ok(mapping)
     }
 
-    fn reserve(bytes: usize, others: Others) -> io::Result<Mapping> {
+    /// Makes the first `bytes` accessible, or all if it has fewer.
+    #[inline]
+    pub(crate) fn allow(&self, bytes: usize) -> io::Result<()> {
+        let bytes = bytes.min(self.bytes.get());
+        if bytes > self.accessible_bytes.load(Ordering::Acquire) {
+            // SAFETY: inside of the mapping, and it takes no rights away.
+            unsafe { mprotect(self.start, bytes, self.rights) }?;
+            self.accessible_bytes.fetch_max(bytes, Ordering::Release);
+        }
+        Ok(())
+    }
+
+    /// Makes all of it accessible.
+    pub(crate) fn allow_all(self) -> io::Result<Mapping> {
+        self.allow(usize::MAX).map(|()| self)
+    }
+
+    fn reserve(bytes: usize, others: Others, rights: ProtFlags) -> io::Result<Mapping> {
         let bytes = NonZeroUsize::new(bytes).ok_or(io::ErrorKind::InvalidInput)?;
         // Each commit reads the first page of every worker's slots. If those were aligned too, they
         // would all compete for one set of the processor's address cache.
@@ -82,16 +106,31 @@ impl Mapping {
         let start = unsafe { pages.start().add(pages.start().align_offset(slack)) }.cast();
         // SAFETY: the guard is dropped before the pages. Users of a mapping refuse forked children.
         let unshared = unsafe { UnsharedMemory::new(start, bytes.get()) };
-        Ok(Mapping { start, bytes, file: None, _unshared: unshared, _pages: pages })
+        Ok(Mapping {
+            start,
+            bytes,
+            rights,
+            accessible_bytes: AtomicUsize::new(0),
+            file: None,
+            _unshared: unshared,
+            _pages: pages,
+        })
     }
 
     /// # Safety
     ///
     /// The file has the content that any reference into the mapping relies on.
-    unsafe fn map(&self, file: &Descriptor, rights: ProtFlags) -> io::Result<()> {
+    unsafe fn map(&self, file: &Descriptor) -> io::Result<()> {
         let flags = MapFlags::MAP_SHARED | MapFlags::MAP_FIXED;
-        // SAFETY: it replaces only our own addresses.
-        unsafe { mmap(Some(self.start.addr()), self.bytes, rights, flags, file, 0) }?;
+        // A segment is accessible up to a huge page or to its end, so the second part is aligned.
+        let border = self.accessible_bytes.load(Ordering::Acquire);
+        let parts = [(0..border, self.rights), (border..self.bytes.get(), ProtFlags::PROT_NONE)];
+        for (part, rights) in parts {
+            let Some(bytes) = NonZeroUsize::new(part.len()) else { continue };
+            let start = self.start.addr().saturating_add(part.start);
+            // SAFETY: it replaces only our own addresses.
+            unsafe { mmap(Some(start), bytes, rights, flags, file, part.start as _) }?;
+        }
         self.advise(0..self.bytes.get(), system::NO_DUMP); // a dump would touch every page
         Ok(())
     }
@@ -150,10 +189,7 @@ impl Mapping {
             done += pwrite(&new, &buffer[..count], done as _)?;
         }
         // SAFETY: the copy has the same bytes, and readers see one file or the other.
-        if unsafe { self.map(&new, WRITABLE) }
-            .and_then(|()| system::seal(&new, Others::Read))
-            .is_err()
-        {
+        if unsafe { self.map(&new) }.and_then(|()| system::seal(&new, Others::Read)).is_err() {
             #[allow(clippy::disallowed_methods, reason = "other threads read these addresses")]
             std::process::abort(); // the kernel is out of memory, and the addresses may be a hole
         }
@@ -177,15 +213,20 @@ impl Mapping {
     }
 }
 
-fn new_file(bytes: usize) -> io::Result<Descriptor> {
-    // Beyond this limit the system would end the process with SIGXFSZ.
+/// Refuses a size beyond the limit for files, at which the system would end the process by SIGXFSZ.
+pub(crate) fn expect_file_size(bytes: u64) -> io::Result<()> {
     let (limit, _) = getrlimit(Resource::RLIMIT_FSIZE)?;
-    if limit < bytes as u64 {
+    if limit < bytes {
         let text = format!(
             "shared memory counts as a file of {bytes} bytes, so raise `ulimit -f` from {limit}"
         );
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
     }
+    Ok(())
+}
+
+fn new_file(bytes: usize) -> io::Result<Descriptor> {
+    expect_file_size(bytes as u64)?;
     let file = system::create()?;
     nix::unistd::ftruncate(&file, bytes.try_into().map_err(io::Error::other)?)?;
     Ok(file)

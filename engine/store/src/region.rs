@@ -223,6 +223,17 @@ impl Region {
         region
     }
 
+    /// From now on its segment may have up to `bytes`, if that is more than before.
+    pub fn raise_limit(&mut self, bytes: u64) {
+        self.space.raise_limit(bytes);
+    }
+
+    /// Moves to all the addresses that its limit allows, unless it has few. That copies it, which
+    /// [`Region::ensure`] would else do when it has more data.
+    pub fn take_addresses(&mut self) {
+        self.space.take_addresses();
+    }
+
     /// Says which tables stay empty until the next [`Region::assemble`]. Publishing passes over
     /// them, and versions show no records in them.
     pub fn set_vacant(&mut self, is_vacant: impl Fn(usize) -> bool) {

@@ -1,4 +1,5 @@
-//! The memory of a region: one range of addresses, reserved at once, used from its start on.
+//! The memory of a region: one range of addresses, reserved at once, used from its start on. A
+//! region that outgrows it moves to a larger one: see `space`.
 //!
 //! Objects are named by their [`Address`], a `u32` in units of 16 bytes: half of a pointer, valid
 //! wherever the segment is mapped, and never turned back from an integer into a pointer (base and
@@ -111,6 +112,10 @@ impl Segment {
         }
     }
 
+    pub(crate) fn is_shared(&self) -> bool {
+        matches!(self.backing, Backing::Shared(_))
+    }
+
     /// How much of it can be used.
     pub(crate) fn opened_bytes(&self) -> u64 {
         self.opened_bytes.load(Ordering::Relaxed)
@@ -132,7 +137,7 @@ impl Segment {
                 }
                 Backing::Shared(mapping) => {
                     let end = wanted.next_multiple_of(HUGE_BYTES).min(most);
-                    mapping.promise(before..end).map(|()| end)
+                    mapping.promise(before..end).and_then(|()| mapping.allow(end)).map(|()| end)
                 }
             };
             opened.ok().map(|end| (end / UNIT_BYTES) as u32)
@@ -145,6 +150,22 @@ impl Segment {
         OPENED_BYTES.fetch_add(more, Ordering::Relaxed);
         self.close(Address(opened), now - opened);
         Some(now)
+    }
+
+    /// Copies the first `units` of another segment, as far as those are opened there.
+    ///
+    /// # Safety
+    ///
+    /// Nothing writes to either segment meanwhile, and nothing refers into this one.
+    pub(crate) unsafe fn copy_start_of(&self, other: &Segment, units: u32) {
+        let bytes = (units as usize * UNIT_BYTES).min(other.opened_bytes() as usize);
+        assert!(bytes as u64 <= self.opened_bytes(), "{bytes} bytes are not opened");
+        // Free places are copied too.
+        for segment in [self, other] {
+            segment.open(Address::NONE, units);
+        }
+        // SAFETY: two segments never overlap, and both are opened that far.
+        unsafe { self.base.copy_from_nonoverlapping(other.base, bytes) };
     }
 
     /// Asks the system for the memory of these opened bytes now. No byte changes.

@@ -18,6 +18,11 @@
 //! That is constant work for each object and snapshot. (Dead lists: the snapshots of ZFS; exact
 //! bounds: Ben-David et al., SPAA 2021, "Space and time bounded multiversion garbage collection".)
 //!
+//! A space *moves* to a larger segment if it needs more addresses and its limit allows them.
+//! Addresses are offsets, so that is one copy. The old segment never changes again, and stays as
+//! long as a version shows it. A small private space begins with few addresses. A shared one does
+//! not, since its move needs a file descriptor, which the program may have used up.
+//!
 //! Invariants:
 //! 1. no byte of an object changes once a version that can see it is frozen;
 //! 2. an object is freed once, when no live snapshot can see it;
@@ -30,9 +35,23 @@ use std::sync::Arc;
 
 use quorate_planted::plant;
 
-use crate::mapping::HUGE_BYTES;
+use crate::mapping::{HUGE_BYTES, expect_file_size};
+use crate::pages::has_addresses;
 use crate::segment::{Address, Object, SEGMENT_MAX_BYTES, Segment, UNIT_BYTES};
 use crate::slab::{Slab, taken_by};
+
+/// The addresses with which a small space begins.
+const FIRST_BYTES: u64 = 2 << 20;
+
+/// Up to this size a space doubles its addresses as needed, since moving it takes milliseconds. A
+/// larger one takes all that it may ever need.
+const SMALL_BYTES: u64 = 64 << 20;
+
+/// The least size of a segment that is halved for lack of addresses.
+const STEP_BYTES: u64 = 1 << 20;
+
+/// Addresses to leave for the rest of the program: half as many as are taken, within these bounds.
+const SPARE_BYTES: (u64, u64) = (4 << 20, 64 << 20);
 
 /// Numbers of a region's memory, bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -58,6 +77,10 @@ struct Dead {
 #[derive(Debug)]
 pub(crate) struct Space {
     segment: Arc<Segment>,
+    /// The size of the largest segment that it may move to.
+    most_units: u32,
+    /// The version in which it moved last.
+    moved_in: Option<u64>,
     slab: Slab,
     /// In shared memory, objects that end beyond this unit need more huge pages first.
     huge_units: u32,
@@ -83,19 +106,19 @@ pub(crate) struct Space {
 impl Space {
     /// An empty one of at most `bytes`; less if the system gives less.
     pub(crate) fn new(bytes: u64, is_shared: bool) -> io::Result<Space> {
-        let mut bytes = bytes.min(SEGMENT_MAX_BYTES);
-        let segment = loop {
-            match Segment::reserve(bytes, is_shared) {
-                Ok(segment) => break segment,
-                Err(error) if error.kind() == io::ErrorKind::FileTooLarge => return Err(error),
-                Err(_) if bytes > 1 << 20 => bytes /= 2,
-                Err(error) => return Err(error),
-            }
-        };
+        let most_bytes = bytes.min(SEGMENT_MAX_BYTES);
+        let is_small = most_bytes <= SMALL_BYTES && !is_shared;
+        let first_bytes = if is_small { FIRST_BYTES.min(most_bytes) } else { most_bytes };
+        if is_shared {
+            expect_file_size(first_bytes)?; // with half as much it would fail later
+        }
+        let segment = reserve(STEP_BYTES, first_bytes, is_shared)?;
         Ok(Space {
-            slab: Slab::new(segment.units()),
+            slab: Slab::new(if is_small { units_in(most_bytes) } else { segment.units() }),
             segment: Arc::new(segment),
-            huge_units: if is_shared { (HUGE_BYTES / UNIT_BYTES) as u32 } else { u32::MAX },
+            most_units: units_in(most_bytes),
+            moved_in: None,
+            huge_units: first_huge_unit(is_shared),
             version: 1,
             floor: 0,
             writer: 0,
@@ -113,11 +136,61 @@ impl Space {
         &self.segment
     }
 
-    /// Makes sure that objects of `bytes` together can be made; false if there is no room.
+    /// From now on it may take up to `bytes`, if that is more than before.
+    pub(crate) fn raise_limit(&mut self, bytes: u64) {
+        self.most_units = self.most_units.max(units_in(bytes));
+    }
+
+    /// Takes all addresses up to its limit now, unless it is small. For a space that is about to
+    /// grow: later there would be more to copy, perhaps more than the machine can hold twice.
+    pub(crate) fn take_addresses(&mut self) {
+        if bytes_in(self.segment.units()) > SMALL_BYTES {
+            self.move_for(self.segment.units());
+        }
+    }
+
+    /// Makes sure that objects of `bytes` together can be made; false if there is no room. It may
+    /// move to another segment for that.
     pub(crate) fn ensure(&mut self, bytes: u64) -> bool {
         let units = bytes.div_ceil(UNIT_BYTES as u64).saturating_mul(2);
-        self.grow(units);
+        if let Some(wanted) = self.slab.wants_opened(units, self.most_units) {
+            if wanted > self.segment.units() {
+                self.move_for(wanted);
+            }
+            self.grow(units);
+        }
         self.slab.ensure(units)
+    }
+
+    /// Moves to a larger segment with at least `units`, if its limit and the system allow one.
+    #[cold]
+    fn move_for(&mut self, units: u32) {
+        let (present, most) = (bytes_in(self.segment.units()), bytes_in(self.most_units));
+        // A small step would not be worth its copy.
+        let least = bytes_in(units).max(present + present / 8);
+        let least = least.next_multiple_of(STEP_BYTES).min(most);
+        let doubled = least.next_power_of_two();
+        let wanted = if doubled <= SMALL_BYTES { doubled.min(most) } else { most };
+        if present < most
+            && has_addresses(least + SPARE_BYTES.0)
+            && let Ok(segment) = reserve(least, wanted, self.segment.is_shared())
+            && let Some(opened) = segment.grow(0, self.slab.opened_units())
+        {
+            self.move_to(segment);
+            self.slab.open(opened);
+        }
+    }
+
+    fn move_to(&mut self, segment: Segment) {
+        let touched = self.slab.touched_units();
+        self.huge_units = first_huge_unit(segment.is_shared());
+        self.moved_in = Some(self.version);
+        let old = std::mem::replace(&mut self.segment, Arc::new(segment));
+        if touched > self.huge_units {
+            self.add_huge_pages(touched);
+        }
+        // SAFETY: only the owner of the space writes, and no version shows the new segment yet.
+        unsafe { self.segment.copy_start_of(&old, touched) };
     }
 
     /// Opens more of the segment until there are `units` fresh ones, if the segment and the system
@@ -359,12 +432,12 @@ impl Space {
         self.slab.give(at, units);
     }
 
-    /// True if enough objects died to make a reclaim worthwhile.
+    /// True if enough objects died to make a reclaim worthwhile, or a whole segment did.
     pub(crate) fn wants_reclaim(&self) -> bool {
         const OBJECTS: usize = 64;
         const UNITS: u64 = (1 << 20) / UNIT_BYTES as u64;
         let is_much = self.retired.len() >= OBJECTS || self.new_retired_units >= UNITS;
-        is_much || !self.unsettled.is_empty()
+        is_much || !self.unsettled.is_empty() || self.moved_in == Some(self.version - 1)
     }
 
     /// Frees the objects that none of the `live` snapshots, in ascending order, can see. The newest
@@ -432,6 +505,31 @@ impl Space {
             used_bytes: bytes(self.slab.used_units()),
             retired_bytes: bytes(self.retired_units),
             touched_bytes: bytes(self.slab.touched_units().into()),
+        }
+    }
+}
+
+fn units_in(bytes: u64) -> u32 {
+    u32::try_from(bytes / UNIT_BYTES as u64).unwrap_or(u32::MAX)
+}
+
+fn bytes_in(units: u32) -> u64 {
+    u64::from(units) * UNIT_BYTES as u64
+}
+
+fn first_huge_unit(is_shared: bool) -> u32 {
+    if is_shared { units_in(HUGE_BYTES as u64) } else { u32::MAX }
+}
+
+/// A segment of `bytes`. It is halved down to `least_bytes` while the system refuses it, or the
+/// program would be left without addresses: its next allocation would end it.
+fn reserve(least_bytes: u64, mut bytes: u64, is_shared: bool) -> io::Result<Segment> {
+    loop {
+        let spare_bytes = (bytes / 2).clamp(SPARE_BYTES.0, SPARE_BYTES.1);
+        match Segment::reserve(bytes, is_shared) {
+            last if bytes <= least_bytes => return last,
+            Ok(segment) if has_addresses(spare_bytes) => return Ok(segment),
+            _ => bytes = (bytes / 2).max(least_bytes),
         }
     }
 }

@@ -65,12 +65,12 @@ impl Frozen {
         Arc::ptr_eq(&self.segment, region.space().segment())
     }
 
-    /// Becomes the region that it [`Frozen::is_of`] as that is now.
+    /// Becomes the region that it was made of as that is now, which may be in another segment.
     fn renew(&mut self, region: &Region, changed: u64) {
         if std::mem::replace(&mut self.changed, changed) == changed {
             return;
         }
-        if self.arrangement == region.arrangement() {
+        if self.arrangement == region.arrangement() && self.is_of(region) {
             self.copy_tables(region);
             self.indexes.to_mut().copy_from_slice(region.roots().1);
         } else {
@@ -302,9 +302,6 @@ impl<M> Writer<M> {
     /// shared, and the region is not.
     pub fn replace(&mut self, region: usize, mut with: Region) -> Region {
         with.space_mut().adopt(self.id, self.number);
-        if let Some(exhibit) = &mut self.exhibit {
-            exhibit.has_new_segment = true;
-        }
         self.changed[region] = self.number;
         self.spare.clear();
         self.replaced.push(Replaced::new(&self.regions[region], self.number));

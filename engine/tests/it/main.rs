@@ -43,6 +43,8 @@ mod replay;
 mod savepoints;
 mod scripts;
 mod searches;
+#[cfg(target_os = "linux")]
+mod small_machines;
 mod support;
 mod threads;
 mod typed;

@@ -155,6 +155,48 @@ fn workers_see_whole_versions_while_the_owner_replaces_and_leaves_its_memory() {
     });
 }
 
+/// Makes the region move to more addresses now and then, and then begins anew.
+#[cfg(not(miri))]
+fn outgrow(writer: &mut Writer<Meta>, meta: &mut Meta, is_shared: bool) {
+    match meta.number % 40 {
+        0 => (_, meta.sum) = (writer.replace(0, region(is_shared)), 0),
+        step @ (10 | 20 | 30) => {
+            let (region, first_bytes) =
+                (writer.region_mut(0), if is_shared { 16 } else { 2 } << 20);
+            region.raise_limit(1 << 30);
+            assert!(region.ensure(&[], (first_bytes / 4) << (step / 10)));
+        }
+        _ => {}
+    }
+}
+
+#[test]
+#[cfg(not(miri))]
+fn readers_see_whole_versions_while_their_region_moves() {
+    let writer = Writer::new([region(false), region(false)], Meta::default());
+    let versions = Arc::clone(writer.versions());
+    race(writer, &|| versions.session(), |writer, meta| outgrow(writer, meta, false));
+}
+
+#[test]
+#[cfg(not(miri))]
+fn workers_see_whole_versions_while_regions_move_and_roots_grow() {
+    let (writer, mirror) = owner_and_worker();
+    race(writer, &|| mirror.session(), |writer, meta| {
+        if meta.number.is_multiple_of(10) {
+            if meta.number.is_multiple_of(100) && meta.number <= 400 {
+                writer.set_note(|| vec![0; (512 << 10) << (meta.number / 100)]); // never shown
+            }
+            writer.set_note(|| vec![(meta.number / 10) as u8]);
+        }
+        outgrow(writer, meta, true);
+        if mix(meta.number).is_multiple_of(50) {
+            writer.shake_off_workers(0, || u64::MAX);
+        }
+        mirror.tidy();
+    });
+}
+
 #[test]
 #[cfg(not(miri))]
 fn a_workers_old_versions_cost_the_owner_nothing_once_it_has_shaken_them_off() {

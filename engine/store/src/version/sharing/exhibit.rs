@@ -3,8 +3,8 @@
 use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixDatagram;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 
 use quorate_forks::{Descriptor, send_descriptors};
 
@@ -12,6 +12,7 @@ use super::super::{Frozen, REGIONS, VERSIONS_MAX, Version, Writer};
 use super::layout::{Block, Board, MetaWords, Note, ROOTS_BYTES, Slots, era_of, word};
 use crate::mapping::{Others, is_mapped_for_writing};
 use crate::pins::Slot;
+use crate::segment::Segment;
 use crate::space::Space;
 
 const NOT_SHARED: &str = "the writer is shared";
@@ -25,8 +26,8 @@ pub(crate) struct Exhibit<M> {
     roots: Space,
     era: u32,
     chutes: [Chute; 2],
-    /// The next version begins an era.
-    pub(crate) has_new_segment: bool,
+    /// Those of the roots and the regions in this era. A version with others begins the next.
+    segments: [Weak<Segment>; 1 + REGIONS],
     /// The published versions that were not freed, in ascending order.
     shown: Vec<Shown>,
     spare: Vec<Block>,
@@ -91,21 +92,35 @@ impl<M> Exhibit<M> {
     /// Writes the block of a version, and returns the word for [`Exhibit::show`].
     #[inline]
     pub(crate) fn add(&mut self, number: u64, version: &Version<M>) -> usize {
-        if std::mem::take(&mut self.has_new_segment) {
-            self.begin_era(&version.regions).expect(NO_BUFFER);
-        }
         let head = (number, (self.words)(&version.meta), self.note);
         let block = Block::write(&mut self.roots, self.spare.pop(), head, &version.regions);
+        let is_known = |(now, known): (_, &Weak<_>)| Arc::as_ptr(now) == known.as_ptr();
+        if !self.segments_of(&version.regions).into_iter().zip(&self.segments).all(is_known) {
+            self.begin_era(&version.regions).expect(NO_BUFFER);
+        }
+        let reaches = &self.board.counters().reach;
+        for (reach, segment) in reaches.iter().zip(self.segments_of(&version.regions)) {
+            // Workers read this line, so it is written only if it changes.
+            let bytes = segment.opened_bytes() as usize;
+            if bytes > reach.load(Ordering::Relaxed) {
+                reach.store(bytes, Ordering::Release);
+            }
+        }
         let word = word(self.era, block.at);
         self.shown.push(Shown { number, word, block });
         word
     }
 
+    #[inline]
+    fn segments_of<'s>(&'s self, regions: &'s [Frozen; REGIONS]) -> [&'s Arc<Segment>; 3] {
+        [self.roots.segment(), &regions[0].segment, &regions[1].segment]
+    }
+
     #[cold]
-    fn begin_era(&mut self, [first, second]: &[Frozen; REGIONS]) -> io::Result<()> {
+    fn begin_era(&mut self, regions: &[Frozen; REGIONS]) -> io::Result<()> {
         self.era = self.era.wrapping_add(1);
-        let files = [self.roots.segment(), &first.segment, &second.segment];
-        let files = files.map(|segment| segment.mapping().file());
+        self.segments = self.segments_of(regions).map(Arc::downgrade);
+        let files = self.segments_of(regions).map(|segment| segment.mapping().file());
         let entry = &self.chutes[self.era as usize % 2].entry;
         send_descriptors(entry, self.era, &files.each_ref().map(|file| file.as_fd()))
     }
@@ -184,7 +199,7 @@ impl<M> Writer<M> {
             roots,
             era: random,
             chutes: [Chute::new()?, Chute::new()?],
-            has_new_segment: false,
+            segments: Default::default(),
             shown: Vec::new(),
             spare: Vec::new(),
             old_notes: Vec::new(),
@@ -196,7 +211,6 @@ impl<M> Writer<M> {
         exhibit.begin_era(&newest.regions)?;
         let word = exhibit.add(self.published, newest);
         exhibit.show(word);
-        exhibit.has_new_segment = self.replaced.last().is_some_and(|it| it.death > self.published);
         self.exhibit = Some(Box::new(exhibit));
         Ok(())
     }
@@ -325,7 +339,7 @@ impl<M> Writer<M> {
             return;
         }
         let spaces = self.regions.iter_mut().map(|region| region.space_mut());
-        exhibit.has_new_segment = true;
+        exhibit.segments = Default::default(); // their files change
         if spaces.chain([&mut exhibit.roots]).try_for_each(Space::leave_memory).is_err() {
             return; // some of the old files still change, so the pins go on counting
         }

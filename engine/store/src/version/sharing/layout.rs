@@ -18,7 +18,7 @@ use crate::space::Space;
 
 /// Count this up with any change of an object in a segment, of a root, of this module, or of the
 /// messages between a worker and its owner.
-const REVISION: u32 = 3;
+const REVISION: u32 = 4;
 
 /// The most sessions that one worker can have at a time.
 pub const SESSIONS_MAX: usize = (1 << 16) - 1;
@@ -60,6 +60,9 @@ pub(super) struct Counters {
     pub(super) in_transit: AtomicUsize,
     /// See [`Board::notice`].
     notice: AtomicU64,
+    /// On a board: how many bytes of the roots and of each region its versions can reach at most.
+    /// They only grow.
+    pub(super) reach: [AtomicUsize; 1 + REGIONS],
 }
 
 /// The memory in which an owner shows its newest version. Workers can only read it.
@@ -88,12 +91,12 @@ impl Slots {
         let mapping =
             Mapping::create(size_of::<Counters>() + count * size_of::<Slot<()>>(), others)?;
         mapping.promise(0..mapping.bytes())?;
-        Ok(Slots(mapping))
+        mapping.allow_all().map(Slots)
     }
 
     /// With `Others::Read`, the caller only loads from the result.
     pub(super) fn open(file: &Descriptor, others: Others) -> io::Result<Slots> {
-        let mapping = Mapping::open(file, others)?;
+        let mapping = Mapping::open(file, others)?.allow_all()?;
         if mapping.bytes() < size_of::<Counters>() + size_of::<Slot<()>>() {
             return Err(io::Error::other("shared memory without a slot"));
         }

@@ -59,7 +59,21 @@ struct Lens<M> {
     era: Era,
     /// The version of this era that was pinned last, with its number.
     last: Option<(u64, Version<M>)>,
+    /// The word that was pinned last in this era, so the start of its block is accessible; or 0.
+    word: usize,
     mirror: Arc<Mirror<M>>,
+}
+
+impl Era {
+    /// Makes all accessible that the versions published so far can reach.
+    #[inline]
+    fn allow(&self) {
+        let segments = [&self.roots, &self.regions[0], &self.regions[1]];
+        for (segment, reach) in segments.into_iter().zip(&self.board.counters().reach) {
+            let bytes = reach.load(Ordering::Acquire);
+            segment.mapping().allow(bytes).expect("a worker can map its owner's new memory");
+        }
+    }
 }
 
 impl Owner {
@@ -107,7 +121,7 @@ impl<M: Send + Sync + 'static> Mirror<M> {
             owners: AtomicU64::new(0),
             state: Mutex::default(),
             decode: Box::new(decode),
-            life: Mapping::create(1, Others::Write)?,
+            life: Mapping::create(1, Others::Write)?.allow_all()?,
         })
     }
 
@@ -195,7 +209,7 @@ impl<M: Send + Sync + 'static> Mirror<M> {
     ///
     /// Before [`Mirror::follow`], and if there are [`SESSIONS_MAX`] sessions.
     pub fn session(self: &Arc<Self>) -> Reading<M> {
-        let lens = Lens { era: self.newest_era(), last: None, mirror: Arc::clone(self) };
+        let lens = Lens { era: self.newest_era(), last: None, word: 0, mirror: Arc::clone(self) };
         let slot = self.slots.take().expect("a worker has fewer sessions than slots");
         // SAFETY: it was taken just now, and the lens keeps the mirror.
         unsafe { Session::remote(Box::new(lens), slot) }
@@ -212,8 +226,12 @@ impl<M: Send + Sync + 'static> Remote<Version<M>> for Lens<M> {
                 break word;
             }
             slot.set_word(0);
-            (self.last, self.era) = (None, self.mirror.newest_era());
+            (self.last, self.word, self.era) = (None, 0, self.mirror.newest_era());
         };
+        if word != self.word {
+            self.era.allow();
+            self.word = word;
+        }
         // SAFETY: the word is of this era, and the session reads the version only under this pin or
         // under a later one that finds the same number, and so the same block.
         let block = unsafe { PinnedBlock::new(&self.era.roots, word) };
@@ -222,6 +240,7 @@ impl<M: Send + Sync + 'static> Remote<Version<M>> for Lens<M> {
             (0, Version::new(meta(), self.era.regions.clone().map(without_tables)))
         });
         if *number != block.header.number {
+            self.era.allow(); // a later version may have the same word
             (version.meta, *number) = (meta(), block.header.number);
             block.fill(&mut version.regions);
         }

@@ -1,0 +1,80 @@
+//! Addresses follow the size of a database, and only those in use are accessible: `ulimit -v`
+//! counts the first, and `mlockall` gives memory to the second.
+
+use std::fs;
+
+use nix::sys::resource::{Resource, setrlimit};
+use quorate_engine::{CommitError, Database, DatabaseParams, Error, Isolation};
+use quorate_kit::in_own_process;
+use quorate_schema::{Dictionary, Value};
+
+const DDL: &str =
+    "declare database d; class Item { uint8 id; blob bytes; unique hash<id> by_id; };";
+
+const MIB: u64 = 1 << 20;
+
+fn open(segment_bytes: u64, is_shared: bool) -> Database {
+    let params = DatabaseParams::default().with_segment_size_bytes(segment_bytes);
+    let params = params.with_shared_memory(is_shared).with_growth();
+    Database::open("d", Dictionary::parse(DDL).unwrap(), params).unwrap()
+}
+
+/// Adds records of a KiB until a commit is refused or there are `most`, and gives their number.
+fn fill(db: &Database, most: u64) -> u64 {
+    let is_refused = |id: &u64| {
+        let values = [("id", Value::Unsigned(*id)), ("bytes", Value::Bytes(vec![7; 1024]))];
+        match db.transact(Isolation::Snapshot, |tx| tx.insert_values("Item", &values)) {
+            Err(Error::Commit(CommitError::SegmentFull { .. })) => true,
+            other => other.map(|_| false).unwrap(),
+        }
+    };
+    (0..most).find(is_refused).unwrap_or(most)
+}
+
+/// The addresses of this process: all, and those that it may read.
+fn addresses() -> (u64, u64) {
+    let maps = fs::read_to_string("/proc/self/maps").unwrap();
+    maps.lines().fold((0, 0), |(all, readable), line| {
+        let (range, rights) = line.split_once(' ').unwrap();
+        let (start, end) = range.split_once('-').unwrap();
+        let [start, end] = [start, end].map(|hex| u64::from_str_radix(hex, 16).unwrap());
+        (all + (end - start), readable + if rights.starts_with('r') { end - start } else { 0 })
+    })
+}
+
+#[test]
+fn a_full_database_of_one_mebibyte_has_few_addresses() {
+    in_own_process(|| {
+        let before = addresses().0;
+        let db = open(MIB, false);
+        assert!((500..700).contains(&fill(&db, 1000)));
+        let more = addresses().0 - before;
+        assert!(more <= 12 * MIB, "{more} addresses");
+    });
+}
+
+#[test]
+fn only_the_used_part_of_shared_memory_is_accessible() {
+    in_own_process(|| {
+        let before = addresses().1;
+        let db = open(256 * MIB, true);
+        assert_eq!(fill(&db, 4000), 4000);
+        let more = addresses().1 - before;
+        assert!((4 * MIB..16 * MIB).contains(&more), "{more} bytes are accessible");
+    });
+}
+
+#[test]
+fn under_a_limit_of_addresses_a_database_leaves_some_to_its_program() {
+    in_own_process(|| {
+        for (segment_mib, left_mib) in [(128, 40), (1, 12)] {
+            let limit = addresses().0 + left_mib * MIB;
+            setrlimit(Resource::RLIMIT_AS, limit, u64::MAX).unwrap();
+            let db = open(segment_mib * MIB, false);
+            let records = fill(&db, u64::MAX);
+            assert!(records > 500 * segment_mib.min(16), "{records} records in {left_mib} MiB");
+            assert!(addresses().0 + 2 * MIB < limit, "the next allocation might end the program");
+            db.check().unwrap();
+        }
+    });
+}
