@@ -1,7 +1,7 @@
 //! The limit on memory. It is one for the process, so this is a program of its own with one test.
 #![allow(clippy::unwrap_used)] // a test that fails panics
 
-use quorate::{CommitError, Database, Dictionary, Options};
+use quorate::{CommitError, Database, DatabaseParams, Dictionary, Options};
 use quorate_sql::{Allowance, Error, ErrorKind, Session, SqlValue};
 
 const ENDLESS: &str = "WITH RECURSIVE c(i, a) AS (SELECT 1, zeroblob(20000) \
@@ -96,8 +96,9 @@ fn an_allowance_limits_one_session_and_its_stack(database: &Database) {
 fn a_statement_ends_at_the_limit_and_the_session_goes_on() {
     assert!(Allowance::install());
     let schema = "declare database d; class T { int8 i; blob a; unique tree<i> by_i; };";
-    let database = Database::open("d", Dictionary::parse(schema).unwrap(), Options::default());
-    let database = database.unwrap();
+    // More than a write set can hold.
+    let options = Options::from(DatabaseParams::default().with_segment_size_bytes(1 << 30));
+    let database = Database::open("d", Dictionary::parse(schema).unwrap(), options).unwrap();
     let thread = std::thread::Builder::new().stack_size(Allowance::STACK_BYTES);
     let limited = database.clone();
     let limited = thread.spawn(move || an_allowance_limits_one_session_and_its_stack(&limited));

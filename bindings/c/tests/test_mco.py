@@ -66,7 +66,9 @@ def warnings_of(*command):
     return done.stderr.splitlines()
 
 
-@pytest.mark.parametrize("name", "snapshot refusals schemas encrypted extend shared".split())
+@pytest.mark.parametrize(
+    "name", "snapshot refusals schemas encrypted extend shared endless".split()
+)
 def test_images_and_extensions(small, name):
     assert warnings_of(small["images"], name) == []
 

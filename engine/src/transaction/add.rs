@@ -71,6 +71,7 @@ impl Transaction<'_> {
         let mut state = self.state.borrow_mut();
         let overlay = &mut state.overlay;
         overlay.kind = Some(kind_of(class));
+        overlay.has_added = true;
         overlay.replace(RecordKey::of(handle), new, Some(operation));
         overlay.assert_invariants();
         Ok(())

@@ -88,7 +88,8 @@ impl<'c> Transaction<'c> {
     /// Errors: [`Error::ReadOnlyTransaction`], [`Error::MixedTransaction`], unknown names, values
     /// that do not fit, [`Error::UniqueViolation`], [`Error::Gone`] for a reference to a record
     /// that is not there, [`CommitError::Expired`](crate::CommitError::Expired) once the
-    /// transaction is too old to commit. Nothing is inserted then.
+    /// transaction is too old to commit, and `SegmentFull` or `TooLarge` once its earlier writes
+    /// are too many. Nothing is inserted then.
     pub fn insert_values(&self, class: &str, values: &[(&str, Value)]) -> Result<Handle, Error> {
         let class = self.class(class)?;
         let dictionary = self.dictionary();
@@ -184,6 +185,7 @@ impl<'c> Transaction<'c> {
         class: &'c ClassDef,
         encode: impl FnOnce(&mut Group, &[IndexDef]) -> Result<(), Error>,
     ) -> Result<std::ops::Range<u64>, Error> {
+        self.expect_room(class, 0, 0)?;
         // It is taken out, since rows are the program's code and may use the transaction.
         let mut group = std::mem::take(&mut self.state.borrow_mut().overlay.group);
         debug_assert_eq!(group.records.len() + group.links.len(), 0, "the last group is left over");

@@ -46,6 +46,7 @@ mod patricia;
 mod record;
 mod references;
 mod removed;
+mod size;
 mod sweep;
 mod trail;
 mod undo;
@@ -266,8 +267,9 @@ impl<'c> Transaction<'c> {
         self.dictionary
     }
 
-    /// From now on writes of local classes are refused with [`Error::MixedTransaction`], even as
-    /// the transaction's first write.
+    /// For a transaction that runs the bodies of several callers. From now on writes of local
+    /// classes are refused with [`Error::MixedTransaction`], even as the transaction's first write,
+    /// and only the commit checks its size.
     #[doc(hidden)]
     pub fn write_replicated_only(&self) {
         self.state.borrow_mut().overlay.only = Some(Kind::Replicated);

@@ -5,6 +5,7 @@
 //! * for each index, snapshot entries - `removed` + `added` are exactly the entries of the records
 //!   as the transaction sees them; `removed` holds only entries of the snapshot, and no entry is
 //!   both removed and added;
+//! * `size` counts the own versions in `inserted` and `changed`;
 //! * records and entries change only through the methods here, which write the undo log;
 //! * the load counts as part of `inserted` and `added`. Its records are newer than all records in
 //!   `inserted` and older than all marks, and no other own entry is in their indexes. The methods
@@ -24,6 +25,7 @@ use super::changes::Changes;
 use super::insert::Group;
 use super::load::{KEPT_BYTES, Load};
 use super::removed::Removed;
+use super::size::Size;
 use super::undo::{Step, UndoLog};
 use crate::Handle;
 use crate::store::KeyBytes;
@@ -129,6 +131,9 @@ pub(super) struct Overlay {
     inserted: Ascending<u64, Own>,
     pub(super) load: Load,
     pub(super) changed: Changes,
+    size: Size,
+    /// Some record was added to, if only before a rollback.
+    pub(super) has_added: bool,
     pub(super) dependencies: Vec<u64>,
     /// The own records that refer, or once referred, to a new record; sorted by the number of the
     /// new record.
@@ -155,6 +160,8 @@ static NOTHING_WRITTEN: Overlay = Overlay {
     inserted: Ascending::new(),
     load: Load::new(),
     changed: Changes::new(),
+    size: Size::NOTHING,
+    has_added: false,
     dependencies: Vec::new(),
     referrers: BTreeSet::new(),
     added: BTreeMap::new(),
@@ -275,6 +282,8 @@ impl Overlay {
             only,
             next_number,
             inserted,
+            size,
+            has_added,
             dependencies,
             referrers,
             added,
@@ -288,6 +297,7 @@ impl Overlay {
             buffer: _,
         } = &mut *self;
         (*kind, *only, *next_number, *reserves) = (None, None, 0, None);
+        (*size, *has_added) = (Size::NOTHING, false);
         if !numbering.is_unused() {
             *numbering = Numbering::new();
         }
@@ -303,6 +313,21 @@ impl Overlay {
     #[inline]
     pub(super) fn is_empty(&self) -> bool {
         self.changed.is_empty() && self.load.is_empty() && self.inserted.is_empty()
+    }
+
+    /// True for a batch, which is the only kind of transaction that limits its classes.
+    pub(super) fn has_several_bodies(&self) -> bool {
+        self.only.is_some()
+    }
+
+    /// The size of all own versions of records.
+    #[inline]
+    pub(super) fn size(&self) -> Size {
+        let loaded = &self.load.records;
+        Size {
+            records: self.size.records + loaded.len() as u64,
+            image_bytes: self.size.image_bytes + loaded.images.len() as u64,
+        }
     }
 
     /// How many records are new.
@@ -347,12 +372,13 @@ impl Overlay {
 
     /// Turns the load into ordinary new records. No rollback reaches back before them.
     pub(super) fn unpack_load(&mut self) {
-        let Overlay { load, inserted, added, .. } = self;
+        let Overlay { load, inserted, added, size, .. } = self;
         for (number, image, keys) in load.iter() {
             for (index, key) in load.indexes.clone().zip(keys) {
                 let entry = (KeyBytes::from(&key.bytes[..]), RecordKey::Provisional(number));
                 added.entry(IndexId(index)).or_default().insert(entry);
             }
+            size.add(image);
             let is_new = inserted.insert(number, Own::inserted(load.class, image.into(), keys));
             assert!(is_new, "the provisional number {number} was given twice");
         }
@@ -403,6 +429,7 @@ impl Overlay {
         );
         debug_assert_eq!(new.creation, Reference::PROVISIONAL, "record {number} is not new");
         debug_assert!(new.keys.is_some(), "the new record {number} has no keys");
+        self.size.add(&new.image);
         let is_new = self.inserted.insert(number, new);
         debug_assert!(is_new, "the provisional number {number} was given twice");
         self.undo.note(|| Step::Inserted(number));
@@ -416,6 +443,7 @@ impl Overlay {
         debug_assert!(record.committed().is_some() || new.kept.is_none(), "{record:?} is slim");
         new.serial = self.undo.serial();
         self.unpack_load_with(new.class, record);
+        self.size.add(&new.image);
         let own = match record {
             RecordKey::Provisional(number) => self.inserted.get_mut(&number),
             RecordKey::Committed(id) => match self.changed.get_mut(&(new.class, id)) {
@@ -438,6 +466,7 @@ impl Overlay {
             new.keys = own.keys.take();
         }
         let old = std::mem::replace(own, new);
+        self.size.remove(&old.image);
         // No rollback ends at a version that is newer than the newest mark, so a loop that updates
         // one record does not fill the log with its images.
         if old.serial < own.serial || !gave_keys {
@@ -464,6 +493,7 @@ impl Overlay {
         };
         debug_assert!(old.is_some(), "{handle} is deleted twice");
         if let Some(old) = old {
+            self.size.remove(&old.image);
             self.undo.note(|| Step::Deleted(record, old));
         }
     }
@@ -514,10 +544,13 @@ impl Overlay {
                 return was_own.then_some(Learned::KeyAccepted(index, entry.0));
             }
             Step::EntryRemoved(index, entry) => self.put_in(index, entry),
-            Step::Inserted(number) => drop(self.inserted.remove(&number).expect(THERE)),
+            Step::Inserted(number) => {
+                self.size.remove(&self.inserted.remove(&number).expect(THERE).image);
+            }
             Step::FirstWritten(class, id) => {
                 let (record, changed) = self.changed.pop().expect(THERE);
                 assert_eq!(record, (class, id), "first writes are taken back out of order");
+                changed.new.iter().for_each(|new| self.size.remove(&new.image));
                 return changed.added.map(|_| Learned::RecordThere(class, id));
             }
             Step::Replaced { record, mut old, gave_keys } => {
@@ -531,19 +564,22 @@ impl Overlay {
                 if gave_keys {
                     old.keys = own.keys.take();
                 }
-                *own = old;
+                self.size.add(&old.image);
+                self.size.remove(&std::mem::replace(own, old).image);
             }
             Step::Numbered { class, number, autoid } => {
                 return Some(Learned::Autoid { class, number, autoid });
             }
             Step::Deleted(RecordKey::Provisional(number), old) => {
                 self.numbering.reopen(old.class, number);
+                self.size.add(&old.image);
                 let is_new = self.inserted.insert(number, old);
                 debug_assert!(is_new, "the deleted record {number} is still there");
             }
             Step::Deleted(RecordKey::Committed(id), old) => {
                 let changed = self.changed.get_mut(&(old.class, id)).expect(THERE);
                 debug_assert!(changed.new.is_none(), "the deleted record {id} is still there");
+                self.size.add(&old.image);
                 changed.new = Some(old);
             }
             Step::Additions { place, kept, rest } => {
@@ -590,6 +626,10 @@ impl Overlay {
         self.load.assert_invariants();
         self.changed.assert_invariants();
         self.undo.assert_invariants();
+        let (counted, most) =
+            (self.size.records as usize, self.inserted.len() + self.changed.len());
+        assert!((self.inserted.len()..=most).contains(&counted), "{counted} records are counted");
+        assert!(counted > 0 || self.size.image_bytes == 0, "bytes are counted without a record");
         assert!(self.is_empty() || self.kind.is_some(), "writes without a kind of classes");
         let marked = self.undo.marks.last().map_or(0, |mark| mark.dependencies);
         assert!(marked <= self.dependencies.len(), "some of {marked} marked dependencies are gone");

@@ -148,6 +148,7 @@ impl<'c> Transaction<'c> {
         }
         self.expect_time()?;
         self.expect_writable(class)?;
+        self.expect_room(class, 0, 0)?;
         let (old_image, replacement) = self.replacement(class, handle, changes)?;
         let old = RecordRef::new(self.dictionary(), class, &old_image);
         let mut targets = Vec::new();

@@ -34,6 +34,7 @@ mod local;
 mod memory;
 mod model;
 mod old_readers;
+mod oversize;
 mod pipelined;
 #[cfg(feature = "planted-bugs")]
 mod planted;

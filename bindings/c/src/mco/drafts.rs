@@ -28,6 +28,9 @@ pub(super) struct Drafts {
     /// The drafts that may wait to be stored.
     updates: Vec<usize>,
     inserts: Vec<usize>,
+    /// How many new objects are not stored, and the length of their values.
+    unstored: u64,
+    value_bytes: u64,
     /// All new objects before this draft have their autoids.
     numbered: usize,
     /// Whether the written classes are local.
@@ -63,6 +66,18 @@ pub(super) fn deleted() -> Failure {
     refused(E_DELETED, "the object was deleted")
 }
 
+/// The least that a value adds to its record, if it can be long. It takes constant time, since a
+/// program fills a vector item by item.
+#[inline]
+fn least_bytes(value: &Value) -> u64 {
+    match value {
+        Value::Text(text) => text.len() as u64,
+        Value::Bytes(bytes) => bytes.len() as u64,
+        Value::List(items) => items.len() as u64,
+        _ => 0,
+    }
+}
+
 impl Draft {
     fn fields(&self) -> Range<usize> {
         self.start..self.start + self.class.fields.len()
@@ -94,6 +109,8 @@ impl Drafts {
             by_record,
             updates,
             inserts,
+            unstored,
+            value_bytes,
             numbered,
             is_local,
             refused_puts,
@@ -106,6 +123,7 @@ impl Drafts {
         by_record.shrink_to(256); // clearing takes time for all of its room
         updates.clear();
         inserts.clear();
+        (*unstored, *value_bytes) = (0, 0);
         (*numbered, *is_local) = (0, None);
     }
 
@@ -152,7 +170,11 @@ impl Drafts {
 
     pub(super) fn create(&mut self, tx: Tx, class: &'static ClassDef) -> Answer<Handle> {
         self.admit(class)?;
+        tx.expect_room(class, self.unstored, self.value_bytes)?;
+        let start = self.values.len();
         self.values.extend(class.fields.iter().map(|field| tx.dictionary().initial_value(field)));
+        self.unstored += 1;
+        self.value_bytes += self.values[start..].iter().map(least_bytes).sum::<u64>();
         let at = self.push(class, None, State::Changed);
         self.inserts.push(at);
         Ok(Handle { class: class.id, id: at as u64, creation: 0 })
@@ -185,6 +207,7 @@ impl Drafts {
         let at = self.living(object)?.map_or_else(|| self.open(tx, object), Ok)?;
         let draft = &mut self.all[at];
         let slot = draft.start + field;
+        let old_bytes = least_bytes(&self.values[slot]);
         if needs_old
             && !self.is_set[slot]
             && let Some(record) = draft.record
@@ -192,7 +215,11 @@ impl Drafts {
             self.values[slot] =
                 tx.record(record)?.ok_or_else(deleted)?.field(FieldId(field as u32))?;
         }
-        body(&mut self.values[slot])?;
+        let changed = body(&mut self.values[slot]);
+        if draft.record.is_none() {
+            self.value_bytes = self.value_bytes + least_bytes(&self.values[slot]) - old_bytes;
+        }
+        changed?;
         self.is_set[slot] = true;
         if std::mem::replace(&mut draft.state, State::Changed) == State::Stored {
             self.updates.push(at);
@@ -279,6 +306,11 @@ impl Drafts {
     }
 
     fn settle(&mut self, at: usize, state: State) {
+        if (self.all[at].record, self.all[at].state) == (None, State::Changed) {
+            self.unstored -= 1;
+            self.value_bytes -=
+                self.values[self.all[at].fields()].iter().map(least_bytes).sum::<u64>();
+        }
         self.all[at].state = state;
         self.values[self.all[at].fields()].fill_with(|| Value::Null);
         self.is_set[self.all[at].fields()].fill(false);
@@ -329,16 +361,19 @@ impl Drafts {
     fn write(&mut self, tx: Tx, at: usize) -> Result<(), Error> {
         let draft = &self.all[at];
         match draft.record {
-            _ if draft.state != State::Changed => return Ok(()),
-            Some(record) => tx.update_fields(record, &self.changes(at))?,
+            _ if draft.state != State::Changed => {}
+            Some(record) => {
+                tx.update_fields(record, &self.changes(at))?;
+                self.settle(at, State::Stored);
+            }
             None => {
                 let record =
                     tx.insert_row(draft.class, &self.values[draft.fields()], draft.autoid)?;
+                self.settle(at, State::Stored);
                 self.all[at].record = Some(record);
                 self.by_record.insert(record, at);
             }
         }
-        self.settle(at, State::Stored);
         Ok(())
     }
 

@@ -210,6 +210,24 @@ static void extend(void) {
     }
 }
 
+// One transaction adds objects until it is refused, with small objects and with large ones.
+static void endless(void) {
+    open_small();
+    for (uint4 size = 0; size <= 40000; size += 40000) {
+        uint4 count = 0;
+        WRITE();
+        while (!Item_new(t, &o)) {
+            OK(Item_picture_put(&o, picture, size));
+            CHECK(++count * (size + 64) < 2 << 20);
+        }
+        FAILS(Item_new(t, &o), MCO_E_NOMEM, "full");
+        CHECK(count * (size + 1024) > 1 << 20);
+        OK(Item_delete_all(t));
+        add(size);
+        COMMIT();
+    }
+}
+
 static void shared(void) {
     int status;
     devices[0].type = MCO_MEMORY_NAMED;
@@ -220,7 +238,22 @@ static void shared(void) {
         OK(mco_db_connect("shop", &db));
         OK(mco_db_extend_dev("shop", devices));
         CHECK(fill() > 20);
-        devices[0].size = 1 << 30;
+        // The owner moves to more addresses, and this process follows.
+        devices[0].size = 80 << 20;
+        OK(mco_db_extend_dev("shop", devices));
+        for (uint4 id = 1000; id < 1070; id++) {
+            WRITE();
+            add(id);
+            OK(Item_picture_put(&o, picture, sizeof picture));
+            COMMIT();
+        }
+        WRITE();
+        for (uint4 id = 1000; id < 1070; id++) {
+            OK(Item_by_id_find(t, id, &o));
+            OK(Item_delete(&o));
+        }
+        COMMIT();
+        devices[0].size = SIZE_MAX;
         FAILS(mco_db_extend_dev("shop", devices), MCO_E_NOMEM, "can grow by");
         save(write_part);
         OK(mco_db_disconnect(db));
@@ -251,7 +284,7 @@ int main(int argc, char **argv) {
     mco_db_params_init(&params);
     // clang-format off
     TEST(snapshot) TEST(refusals) TEST(schemas) TEST(encrypted) TEST(extend) TEST(shared)
-    options();
+    TEST(endless) options();
     // clang-format on
     close_shop();
     return 0;
