@@ -149,7 +149,7 @@ pub(crate) const LONG: &[Part] = &[
         name: "python",
         what: "the Python package: tests, types, style",
         budget_minutes: 11,
-        system: &[tools::PYTHON_VENV],
+        system: &[tools::PYTHON_VENV, tools::PYTHON_DEV],
         commands: &[&["xtask", "python"]],
         ..USUAL
     },
@@ -169,33 +169,11 @@ pub(crate) const LONG: &[Part] = &[
         ..USUAL
     },
     Part {
-        name: "zookeeper",
-        what: "kazoo's own suite, and ensembles beside ZooKeeper and under faults",
-        budget_minutes: 3,
-        system: &[
-            tools::PYTHON_VENV,
-            tools::PYTHON_DEV,
-            tools::ZOOKEEPER,
-            tools::IPROUTE2,
-            tools::FAKETIME,
-        ],
-        commands: &[&["xtask", "zookeeper"]],
-        ..USUAL
-    },
-    Part {
         name: "serve",
         what: "the manual's procedures on quorate serve, Prometheus's rules, the files of deploy/",
         budget_minutes: 2,
         system: &[tools::PYTHON_VENV, tools::IPROUTE2, tools::SYSTEMD, tools::FAKETIME],
         commands: &[&["xtask", "serve"]],
-        ..USUAL
-    },
-    Part {
-        name: "packages",
-        what: "the contents of the crates and of the source distribution; the workflows",
-        budget_minutes: 1,
-        system: &[tools::PYTHON_VENV],
-        commands: &[&["xtask", "dist", "--quick"]],
         ..USUAL
     },
     Part {
@@ -207,8 +185,8 @@ pub(crate) const LONG: &[Part] = &[
     },
 ];
 
-/// Parts that need builds of their own, and that few changes can break. `.ci/run` has no time for
-/// them on a slow machine, so they are a second job in the workflow.
+/// Parts that need builds or programs of their own. `.ci/run` has no time for them on a slow
+/// machine, so they are a second job in the workflow.
 pub(crate) const EXTRA: &[Part] = &[
     Part {
         name: "store",
@@ -244,6 +222,28 @@ pub(crate) const EXTRA: &[Part] = &[
                 "--test=planted",
             ],
         ],
+        ..USUAL
+    },
+    Part {
+        name: "zookeeper",
+        what: "kazoo's own suite, and ensembles beside ZooKeeper and under faults",
+        budget_minutes: 3,
+        system: &[
+            tools::PYTHON_VENV,
+            tools::PYTHON_DEV,
+            tools::ZOOKEEPER,
+            tools::IPROUTE2,
+            tools::FAKETIME,
+        ],
+        commands: &[&["xtask", "zookeeper"]],
+        ..USUAL
+    },
+    Part {
+        name: "packages",
+        what: "the contents of the crates and of the source distribution; the workflows",
+        budget_minutes: 1,
+        system: &[tools::PYTHON_VENV],
+        commands: &[&["xtask", "dist", "--quick"]],
         ..USUAL
     },
     Part {
