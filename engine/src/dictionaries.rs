@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use quorate_forks::locks::Mutex;
-use quorate_schema::Dictionary;
+use quorate_schema::{ClassDef, Dictionary};
 
 use crate::dictionary_digest;
 use crate::lookup::Indexed;
@@ -47,8 +47,26 @@ pub(crate) struct Known {
     pub(crate) digest: u128,
     /// By the id of the index.
     pub(crate) indexes: Box<[Indexed]>,
+    /// By the id of the class.
+    pub(crate) classes: Box<[KnownClass]>,
     /// The ids of later dictionaries by the next bits of their digests; 0 for none.
     links: [AtomicU32; LINKS],
+}
+
+/// The facts of one class.
+pub(crate) struct KnownClass {
+    /// For each field, true if an index has it or something inside of it.
+    pub(crate) is_indexed: Box<[bool]>,
+}
+
+impl KnownClass {
+    fn new(class: &ClassDef) -> KnownClass {
+        let mut is_indexed: Box<[bool]> = vec![false; class.fields.len()].into();
+        for part in class.indexes.iter().flat_map(|index| &index.parts) {
+            is_indexed[part.path[0].0 as usize] = true;
+        }
+        KnownClass { is_indexed }
+    }
 }
 
 impl Known {
@@ -60,7 +78,8 @@ impl Known {
             ids.eq(0..indexes.len() as u32),
             "the ids of indexes are not their positions"
         );
-        Known { dictionary, digest, indexes, links: Default::default() }
+        let classes = dictionary.classes().iter().map(KnownClass::new).collect();
+        Known { dictionary, digest, indexes, classes, links: Default::default() }
     }
 }
 

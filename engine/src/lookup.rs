@@ -2,7 +2,7 @@
 //!
 //! Comparing the names for every search would take as long as the search itself.
 
-use quorate_schema::{ClassDef, ClassId, Dictionary, IndexDef, IndexId, KeyForm};
+use quorate_schema::{ClassDef, ClassId, Dictionary, IndexDef, IndexId, IndexKind, KeyForm};
 
 use crate::database::Shared;
 use crate::dictionaries::{Dictionaries, Known};
@@ -28,6 +28,9 @@ pub struct Lookup {
 pub(crate) struct Indexed {
     position: usize,
     is_single: bool,
+    /// False if it is not unique, or is a tree with the same key as a unique hash index, which is
+    /// faster to check.
+    pub(crate) needs_check: bool,
     /// The fast way to build its keys, if it is single and has such a form.
     pub(crate) form: Option<KeyForm>,
 }
@@ -37,11 +40,24 @@ impl Indexed {
     pub(crate) fn all(dictionary: &Dictionary) -> Box<[Indexed]> {
         let indexed = |(position, index)| {
             let is_single = ClassView::is_single(dictionary, index);
-            Indexed { position, is_single, form: dictionary.key_form(index).filter(|_| is_single) }
+            let form = dictionary.key_form(index).filter(|_| is_single);
+            Indexed { position, is_single, needs_check: needs_check(dictionary, index), form }
         };
         let classes = dictionary.classes().iter();
         classes.flat_map(|class| class.indexes.iter().enumerate()).map(indexed).collect()
     }
+}
+
+fn needs_check(dictionary: &Dictionary, index: &IndexDef) -> bool {
+    let is_twin = |other: &IndexDef| {
+        let paths = other.parts.iter().map(|part| &part.path);
+        other.unique
+            && other.kind == IndexKind::Hash
+            && paths.eq(index.parts.iter().map(|part| &part.path))
+            && dictionary.is_plain(index)
+    };
+    let all = &dictionary.classes()[index.class.0 as usize].indexes;
+    index.unique && (index.kind == IndexKind::Hash || !all.iter().any(is_twin))
 }
 
 impl Lookup {

@@ -8,14 +8,14 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use quorate_schema::{ClassId, Dictionary, Key, Patch, PatchWhat};
+use quorate_schema::{ClassId, Dictionary, Patch, PatchWhat};
 use quorate_store::Reader;
 
 use crate::elements::order;
 use crate::keys::{entry_bytes, record_bytes};
 use crate::store::{ClassView, Given};
 use crate::write_set::{
-    Change, Draft, DraftChange, Insert, Kind, Listed, Rekeyed, RemovedKey, WriteSet, kept, stamp,
+    Change, ChangeWriter, Draft, Insert, Kind, Listed, Rekeyed, WriteSet, kept, stamp,
 };
 
 /// The part of an applied write set; `None` if it changes no chosen class. `given` has the numbers
@@ -33,7 +33,13 @@ pub(super) fn of(
     let mut kept = 0..;
     let number = |insert: &Insert<'_>| if is_chosen(insert.class) { kept.next() } else { None };
     let numbers = Numbers { kept: whole.inserts.iter().map(number).collect(), given };
-    let changes = whole.changes.iter().filter(|change| is_chosen(change.class));
+    let mut changes = ChangeWriter::default();
+    for change in whole.changes.iter().filter(|change| is_chosen(change.class)) {
+        let image = change.image.map(|image| numbers.image(image, &change.patches(dictionary)));
+        changes.begin(change.handle(), image.as_deref(), &change.kept());
+        // Only the encoding is used, which has no totals.
+        change.removed().for_each(|removed| changes.remove(removed, 0));
+    }
     let inserts = whole.inserts.iter().filter(|insert| is_chosen(insert.class));
     let additions = whole.additions.iter().filter(|addition| is_chosen(addition.class));
     let mut draft = Draft {
@@ -44,7 +50,7 @@ pub(super) fn of(
         byte_delta: 0,
         implied_bytes: 0,
         dependencies: Vec::new(),
-        changes: changes.map(|change| numbers.change(change)).collect(),
+        changes: changes.finish(),
         inserts: inserts.map(|insert| numbers.insert(insert)).collect(),
         additions: additions.cloned().collect(),
         counters: whole.counters.iter().filter(|one| is_chosen(one.class)).copied().collect(),
@@ -66,14 +72,16 @@ pub(super) fn of(
 
 /// The growth of the bytes used, if a part is applied to these tables.
 pub(crate) fn byte_delta(dictionary: &Dictionary, tables: Reader<'_>, part: &WriteSet<'_>) -> i64 {
-    let keys = |keys: &[Key]| keys.iter().map(|key| entry_bytes(&key.bytes)).sum::<i64>();
-    let change = |change: &Change<'_>| {
+    let change = |change: Change<'_>| {
         let old = ClassView::new(tables, change.class).place(change.id);
-        let removed = change.removed.iter().map(|removed| entry_bytes(removed.key));
-        let before = old.map_or(0, |old| record_bytes(old.image)) + removed.sum::<i64>();
+        let entries = change.removed().map(|removed| {
+            let new = change.new_key(dictionary, removed);
+            new.map_or(0, |key| entry_bytes(&key.bytes)) - entry_bytes(removed.key)
+        });
         let class = &dictionary.classes()[change.class.0 as usize];
-        let kept = old.map_or(0, |old| kept::bytes(dictionary, class, &change.kept, old.image));
-        change.image.map_or(0, record_bytes) + kept as i64 + keys(&change.added) - before
+        let kept = old.map_or(0, |old| kept::bytes(dictionary, class, &change.kept(), old.image));
+        let before = old.map_or(0, |old| record_bytes(old.image));
+        change.image.map_or(0, record_bytes) + kept as i64 + entries.sum::<i64>() - before
     };
     let insert = |insert: &Insert<'_>| {
         let entries = insert.keys(dictionary).map(|key| entry_bytes(&key.bytes));
@@ -92,22 +100,6 @@ struct Numbers<'g> {
 }
 
 impl Numbers<'_> {
-    fn change<'a>(&self, change: &Change<'a>) -> DraftChange<'a> {
-        let removed = change.removed.iter().map(|removed| RemovedKey {
-            position: removed.position,
-            key: removed.key.into(),
-            has_null: removed.has_null,
-        });
-        DraftChange {
-            class: change.class,
-            id: change.id,
-            creation: change.creation,
-            image: change.image.map(|image| self.image(image, &change.patches)),
-            kept: change.kept.clone(),
-            removed: removed.collect(),
-        }
-    }
-
     /// Only the keys are encoded. Other numbers may give them another order.
     fn rekeyed(&self, whole: &Rekeyed) -> Rekeyed {
         let mut part = whole.clone();

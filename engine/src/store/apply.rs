@@ -7,6 +7,9 @@
 //! 3. images and keys are patched with these numbers, then records and index keys are stored;
 //! 4. additions, in order, which affect no index.
 //!
+//! An update that awaits no number and changes no key is stored in step 1 already, while its record
+//! is in the cache. No other step depends on it.
+//!
 //! A write set that contradicts the state is refused as [`Malformed`]: no correct leader admits it.
 //! The region logs how to undo each change, and a refusal undoes them all, so it leaves no trace.
 
@@ -22,11 +25,12 @@ use smallvec::SmallVec;
 
 use super::large::{LARGE_BYTES, LargeDigests, RecordId, Touched, digest_of};
 use super::{ClassView, Tallies};
+use crate::Handle;
 use crate::digest::{free_digest, record_digest};
 use crate::elements::{Difference, by_position};
 use crate::keys::{entry_bytes, key_of, record_bytes};
 use crate::write_set::{
-    Addition, Change, Counter, Insert, Listed, Rekeyed, WriteSet, kept, operated,
+    Addition, Change, Changes, Counter, Insert, Listed, Rekeyed, WriteSet, kept, operated,
 };
 
 /// The permanent numbers of one inserted record. A reservation gets one with its first autoid.
@@ -174,17 +178,23 @@ impl<'r, 'd> Step<'r, 'd> {
         if let Some(listed) = &write_set.listed {
             self.give_up_listed(listed, &write_set.changes)?;
         }
-        for change in &write_set.changes {
+        let has_inserts = !write_set.inserts.is_empty();
+        let mut has_late_updates = false;
+        for change in write_set.changes.iter() {
             self.enter(change.class);
-            self.give_up(change)?;
+            self.give_up(&change)?;
+            match change.image {
+                Some(_) if self.is_late(&change, has_inserts) => has_late_updates = true,
+                Some(image) => self.rewrite_as(&change, image.into())?,
+                None => {}
+            }
         }
         let runs = || write_set.inserts.chunk_by(|a, b| a.class == b.class);
         let mut given = Vec::with_capacity(write_set.inserts.len());
         write_set.counters.iter().for_each(|counter| self.raise(counter, &mut given));
         runs().for_each(|run| self.give_numbers(run, &mut given));
-        for change in &write_set.changes {
-            self.enter(change.class);
-            self.update(change, &given)?;
+        if has_late_updates {
+            self.update_late(&write_set.changes, has_inserts, &given)?;
         }
         let mut rest = &given[..];
         for run in runs().flat_map(|run| run.chunks(crate::write_set::KEYED_INSERTS_MAX)) {
@@ -200,7 +210,7 @@ impl<'r, 'd> Step<'r, 'd> {
         if let Some(listed) = &write_set.listed {
             self.put_listed(listed, &write_set.changes, &given)?;
         }
-        for addition in &write_set.additions {
+        for addition in write_set.additions.iter() {
             self.enter(addition.class);
             self.add(addition)?;
         }
@@ -208,16 +218,24 @@ impl<'r, 'd> Step<'r, 'd> {
             return Err(refused("a byte delta that is not the sum of its changes"));
         }
         if cfg!(debug_assertions) {
-            let changed =
-                write_set.changes.chunk_by(|a, b| a.class == b.class).map(|run| run[0].class);
-            for class in changed.chain(runs().map(|run| run[0].class)) {
+            let mut changed: Vec<_> = write_set.changes.iter().map(|it| it.class).collect();
+            changed.dedup();
+            for class in changed.into_iter().chain(runs().map(|run| run[0].class)) {
                 self.view(class).assert_invariants(self.dictionary, self.class(class));
             }
         }
         Ok(given)
     }
 
+    /// True if an update has to wait for step 3.
+    #[inline]
+    fn is_late(&self, change: &Change<'_>, has_inserts: bool) -> bool {
+        change.removes_keys()
+            || has_inserts && self.dictionary.layout(change.class).may_need_patches()
+    }
+
     /// Step 1 of one change: removes its old keys and, for a delete, its record.
+    #[inline(always)]
     fn give_up(&mut self, change: &Change<'_>) -> Result<(), Malformed> {
         let (class, table) = (self.class(change.class), change.class.0 as usize);
         let view = self.view(change.class);
@@ -231,7 +249,7 @@ impl<'r, 'd> Step<'r, 'd> {
         }
         let leaving = self.leaving(class.id, change.id, old);
         self.count_out(leaving);
-        for removed in &change.removed {
+        for removed in change.removed() {
             let was_there =
                 self.region.remove_entry(table, removed.position, removed.key, change.id);
             assert!(was_there, "the record has this key, so its entry is in the index");
@@ -239,7 +257,7 @@ impl<'r, 'd> Step<'r, 'd> {
         }
         if change.image.is_none() {
             debug_assert_eq!(
-                change.removed.len(),
+                change.removed().count(),
                 by_position(self.dictionary, class.id).len(),
                 "a delete keeps a key"
             );
@@ -254,9 +272,9 @@ impl<'r, 'd> Step<'r, 'd> {
 
     /// Step 1 of the listed entries, while all old records are there.
     #[inline(never)]
-    fn give_up_listed(&mut self, listed: &Listed, changes: &[Change<'_>]) -> Result<(), Malformed> {
-        for &Rekeyed { class, at, ref entries } in &listed.changes {
-            let Change { id, image, .. } = changes[at];
+    fn give_up_listed(&mut self, listed: &Listed, changes: &Changes<'_>) -> Result<(), Malformed> {
+        for (Rekeyed { entries, .. }, change) in listed.with_changes(changes) {
+            let Change { class, id, image, .. } = change;
             let is_true = |old: Stored<'_>| {
                 *entries == Difference::of(self.dictionary, class, Some(old.image), image)
             };
@@ -279,10 +297,10 @@ impl<'r, 'd> Step<'r, 'd> {
     fn put_listed(
         &mut self,
         listed: &Listed,
-        changes: &[Change<'_>],
+        changes: &Changes<'_>,
         given: &[Given],
     ) -> Result<(), Malformed> {
-        let updates = listed.changes.iter().map(|one| (one, changes[one.at].id, None));
+        let updates = listed.with_changes(changes).map(|(one, change)| (one, change.id, None));
         let inserts =
             listed.inserts.iter().map(|one| (one, given[one.at].id, given[one.at].autoid));
         for (&Rekeyed { class, ref entries, .. }, id, autoid) in updates.chain(inserts) {
@@ -353,34 +371,58 @@ impl<'r, 'd> Step<'r, 'd> {
         id
     }
 
-    /// Step 3 of an update.
-    fn update(&mut self, change: &Change<'_>, given: &[Given]) -> Result<(), Malformed> {
-        let Some(image) = change.image else { return Ok(()) };
-        debug_assert_eq!(change.added.len(), change.removed.len(), "a key has no successor");
-        let image = patched(image, &change.patches, given, None);
-        for (removed, key) in change.removed.iter().zip(&change.added) {
-            self.put_key(change.class, removed.position, change.id, key, given, None)?;
+    /// Step 3 of the updates that had to wait for it.
+    #[inline(never)]
+    fn update_late(
+        &mut self,
+        changes: &Changes<'_>,
+        has_inserts: bool,
+        given: &[Given],
+    ) -> Result<(), Malformed> {
+        for change in changes.iter() {
+            let image = change.image.filter(|_| self.is_late(&change, has_inserts));
+            let Some(image) = image else { continue };
+            self.enter(change.class);
+            for removed in change.removed() {
+                let key = change.new_key(self.dictionary, removed).expect("it has an image");
+                self.put_key(change.class, removed.position, change.id, &key, given, None)?;
+            }
+            self.rewrite_as(
+                &change,
+                patched(image, &change.patches(self.dictionary), given, None),
+            )?;
         }
-        self.rewrite((change.class, change.id, change.creation), image, &change.kept)
+        Ok(())
     }
 
-    /// Stores the new image of a record, which is slim if fields are kept.
-    #[inline]
-    fn rewrite(
+    /// Stores the image of an update.
+    #[inline(always)]
+    fn rewrite_as(&mut self, change: &Change<'_>, image: Cow<'_, [u8]>) -> Result<(), Malformed> {
+        if change.is_patch() {
+            return self.rewrite_slim(change.handle(), image.into_owned(), &change.kept());
+        }
+        self.rewrite(change.handle(), &image);
+        Ok(())
+    }
+
+    /// Stores the whole new image of a record.
+    #[inline(always)]
+    fn rewrite(&mut self, Handle { class, id, creation }: Handle, image: &[u8]) {
+        self.count_record(class, id, creation, image);
+        self.region.update_record(class.0 as usize, id, creation, image);
+    }
+
+    /// Stores a new image that lacks the kept fields.
+    #[inline(never)]
+    fn rewrite_slim(
         &mut self,
-        (class, id, creation): (ClassId, u64, u64),
-        image: Cow<'_, [u8]>,
+        Handle { class, id, creation }: Handle,
+        mut slim: Vec<u8>,
         kept: &[FieldId],
     ) -> Result<(), Malformed> {
         debug_assert!(kept.is_sorted_by(|a, b| a < b), "the kept fields {kept:?} are out of order");
-        let table = class.0 as usize;
-        if kept.is_empty() {
-            self.count_record(class, id, creation, &image);
-            self.region.update_record(table, id, creation, &image);
-            return Ok(());
-        }
-        let there = "the record was looked at in this step";
-        let (mut slim, old) = (image.into_owned(), self.view(class).place(id).expect(there));
+        let (table, there) = (class.0 as usize, "the record was looked at in this step");
+        let old = self.view(class).place(id).expect(there);
         let splices = self.dictionary.layout(class).fill(&mut slim, kept, old.image);
         let splices = splices.ok_or(refused("a patch that does not fit its record"))?;
         if !self.region.splice_record(table, id, &slim, &splices) {
@@ -429,8 +471,10 @@ impl<'r, 'd> Step<'r, 'd> {
         debug_assert_eq!(run.len(), own.len(), "each insert needs its numbers");
         let class = run[0].class;
         for (inserts, own) in run.chunks(SIDE_BY_SIDE).zip(own.chunks(SIDE_BY_SIDE)) {
-            let ahead: SmallVec<[&Insert<'_>; SIDE_BY_SIDE]> = inserts.iter().collect();
-            prefetch_keys(self.view(class), &ahead);
+            if inserts.len() >= WORTH_IT {
+                let ahead: SmallVec<[&Insert<'_>; SIDE_BY_SIDE]> = inserts.iter().collect();
+                prefetch_keys(self.view(class), &ahead);
+            }
             inserts
                 .iter()
                 .zip(own)
@@ -519,7 +563,12 @@ impl<'r, 'd> Step<'r, 'd> {
         let new = new.expect("sums are clamped to the range of their field");
         let leaving = self.leaving(class.id, addition.id, old);
         self.count_out(leaving);
-        self.rewrite((class.id, addition.id, addition.creation), new.image.into(), &kept)
+        let record = Handle { class: class.id, id: addition.id, creation: addition.creation };
+        if !kept.is_empty() {
+            return self.rewrite_slim(record, new.image, &kept);
+        }
+        self.rewrite(record, &new.image);
+        Ok(())
     }
 
     fn put_key(
@@ -577,7 +626,7 @@ impl<'r, 'd> Step<'r, 'd> {
         is_later || is_local
     }
 
-    #[inline]
+    #[inline(always)]
     fn leaving(&self, class: ClassId, id: u64, old: Stored<'_>) -> Leaving {
         let large = self.large.filter(|_| old.image.len() >= LARGE_BYTES);
         let known = large.and_then(|large| large.share((class, id)));
@@ -613,16 +662,20 @@ fn check_keys(
     change: &Change<'_>,
     old: Stored<'_>,
 ) -> Result<(), Malformed> {
-    let mut removed = change.removed.iter().peekable();
+    let mut removed = change.removed().peekable();
+    let layout = dictionary.layout(class.id);
     for (position, index) in by_position(dictionary, class.id).iter().enumerate() {
-        let old_key = key_of(dictionary, index, old.image);
+        let old_key = || key_of(dictionary, index, old.image);
         if let Some(removed) = removed.next_if(|removed| removed.position == position) {
+            let old_key = old_key();
             if *removed.key != *old_key.bytes || removed.has_null != old_key.has_null {
                 return Err(refused("a key given up that the record does not have"));
             }
-        } else if let Some(image) = change.image {
+        } else if let Some(image) = change.image
+            && !index.parts.iter().all(|part| layout.has_same(part.path[0], old.image, image))
+        {
             let key = key_of(dictionary, index, image);
-            if !key.patches.is_empty() || key.bytes != old_key.bytes {
+            if !key.patches.is_empty() || key.bytes != old_key().bytes {
                 return Err(refused("an update that hides the change of a key"));
             }
         }

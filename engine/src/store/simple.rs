@@ -44,9 +44,9 @@ impl<'d> Simple<'d> {
         write_set: &WriteSet<'_>,
     ) -> Option<(Simple<'d>, Vec<Given>)> {
         let mut next = self.clone();
-        for change in &write_set.changes {
+        for change in write_set.changes.iter() {
             let old = self.image(change.class, change.id, change.creation)?;
-            if !self.tells_its_keys(change, old) {
+            if !self.tells_its_keys(&change, old) {
                 return None;
             }
             if change.image.is_none() {
@@ -57,9 +57,9 @@ impl<'d> Simple<'d> {
         }
         let inserts = write_set.inserts.iter();
         let given: Vec<Given> = inserts.map(|insert| next.give(insert.class, creation)).collect();
-        for change in &write_set.changes {
+        for change in write_set.changes.iter() {
             if let Some(image) = change.image {
-                let image = patched(image, &change.patches, &given, None);
+                let image = patched(image, &change.patches(self.dictionary), &given, None);
                 next.put(change.class, change.id, change.creation, image);
             }
         }
@@ -67,7 +67,7 @@ impl<'d> Simple<'d> {
             let image = patched(&insert.image, &insert.patches, &given, own.autoid);
             next.put(own.class, own.id, creation, image);
         }
-        for addition in &write_set.additions {
+        for addition in write_set.additions.iter() {
             let old = next.image(addition.class, addition.id, addition.creation)?;
             let class = next.class(addition.class);
             let changes = operated(next.dictionary, class, old, &addition.operations)?;
@@ -93,7 +93,7 @@ impl<'d> Simple<'d> {
         let class = self.class(change.class);
         let is_told = |(position, index): (usize, &IndexDef)| {
             let key = key_of(self.dictionary, index, old);
-            match change.removed.iter().find(|removed| removed.position == position) {
+            match change.removed().find(|removed| removed.position == position) {
                 Some(removed) => *removed.key == *key.bytes && removed.has_null == key.has_null,
                 None => change.image.is_none_or(|new| key_of(self.dictionary, index, new) == key),
             }

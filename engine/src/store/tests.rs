@@ -12,11 +12,11 @@ use quorate_schema::{ClassId, Dictionary, FieldId, IndexKind, Reference, Value};
 
 use super::simple::Simple;
 use super::{ClassView, HeldSnapshot, REPLICATED, Root, Step, check, class_in, empty_region};
+use crate::Handle;
 use crate::keys::{key_of, total_bytes};
 use crate::write_set::{
-    Addition, Draft, DraftChange, Insert, Kind, Operation, Operator, RemovedKey, WriteSet,
+    Addition, ChangeWriter, Draft, Insert, Operation, Operator, Removed, WriteSet,
 };
-use crate::{Index, Isolation};
 
 /// The class is declared twice, so that tables have neighbours; the second is clustered.
 const CLASS: &str = "{
@@ -195,20 +195,7 @@ impl<'d> World<'d> {
 
     /// The draft of a transaction with these writes. Only the first write of each record counts.
     fn draft(&self, writes: &[Write]) -> Draft<'static> {
-        let mut draft = Draft {
-            is_expiry: false,
-            kind: Kind::Replicated,
-            isolation: Isolation::Snapshot,
-            snapshot: Index(0),
-            implied_bytes: 0,
-            byte_delta: 0,
-            dependencies: Vec::new(),
-            changes: Vec::new(),
-            inserts: Vec::new(),
-            additions: Vec::new(),
-            counters: Vec::new(),
-            listed: None,
-        };
+        let (mut draft, mut changes) = (Draft::nothing(), ChangeWriter::default());
         let records: Vec<_> = self.simple.records().collect();
         let links = self.links(writes);
         let mut written = BTreeMap::new();
@@ -224,8 +211,9 @@ impl<'d> World<'d> {
         }
         // Records are in the order that write sets have.
         for (at, write) in written {
-            draft.write(self.dictionary, records[at], write, &links);
+            draft.write(self.dictionary, records[at], (write, &links), &mut changes);
         }
+        draft.changes = changes.finish();
         draft
     }
 
@@ -272,8 +260,8 @@ impl Draft<'_> {
         &mut self,
         dictionary: &Dictionary,
         (class, id, creation, old): (&quorate_schema::ClassDef, u64, u64, &[u8]),
-        write: &Write,
-        links: &[Value],
+        (write, links): (&Write, &[Value]),
+        to: &mut ChangeWriter,
     ) {
         let layout = dictionary.layout(class.id);
         let new = match write {
@@ -292,52 +280,41 @@ impl Draft<'_> {
             }
             _ => None,
         };
-        let keys = class.indexes.iter().map(|index| key_of(dictionary, index, old));
-        let keeps = |(position, key): &(usize, quorate_schema::Key)| {
-            let index = &class.indexes[*position];
-            new.as_ref().is_some_and(|new| key_of(dictionary, index, new) == *key)
-        };
-        let removed = keys
-            .enumerate()
-            .filter(|key| !keeps(key))
-            .map(|(position, key)| RemovedKey { position, key: key.bytes, has_null: key.has_null });
-        let removed = removed.collect();
+        to.begin(Handle { class: class.id, id, creation }, new.as_deref(), &[]);
+        for (position, index) in class.indexes.iter().enumerate() {
+            let key = key_of(dictionary, index, old);
+            let new = new.as_ref().map(|new| key_of(dictionary, index, new));
+            if new.as_ref() != Some(&key) {
+                let removed = Removed { position, key: &key.bytes, has_null: key.has_null };
+                to.remove(removed, new.map_or(0, |new| new.bytes.len()));
+            }
+        }
         let bytes = |image: &Vec<u8>| total_bytes(dictionary, class, image);
         self.byte_delta += new.as_ref().map_or(0, bytes) - total_bytes(dictionary, class, old);
-        let image = new.map(Cow::Owned);
-        self.changes.push(DraftChange {
-            class: class.id,
-            id,
-            creation,
-            image,
-            kept: Vec::new(),
-            removed,
-        });
     }
 }
 
 /// Damages a write set so that no transaction could have written it, if it has the needed parts.
 fn spoil(write_set: &mut WriteSet<'_>, wrong: u8) {
-    match (wrong, write_set.changes.last_mut()) {
-        (1, _) => write_set.byte_delta += 1,
-        (2, Some(change)) => change.creation += 1,
-        (3, Some(change)) => change.id += 1000,
-        (4, Some(change)) => {
-            if let Some(removed) = change.removed.last_mut() {
-                removed.has_null ^= true;
-            }
+    write_set.byte_delta += i64::from(wrong == 1);
+    let mut to = ChangeWriter::default();
+    for (change, number) in write_set.changes.iter().zip(1..) {
+        let (mut record, mut keys) = (change.handle(), Vec::from_iter(change.removed()));
+        match (wrong, keys.last_mut()) {
+            _ if number < write_set.changes.len() => {}
+            (2, _) => record.creation += 1,
+            (3, _) => record.id += 1000,
+            (4, Some(removed)) => removed.has_null ^= true,
+            (5, Some(removed)) => removed.key = b"some other key",
+            (6, _) if change.image.is_some() => drop(keys.pop()),
+            _ => {}
         }
-        (5, Some(change)) => {
-            if let Some(removed) = change.removed.last_mut() {
-                removed.key = b"some other key";
-            }
-        }
-        (6, Some(change)) if change.image.is_some() => {
-            change.removed.pop();
-            change.added.pop();
-        }
-        _ => {}
+        to.begin(record, change.image, &change.kept());
+        keys.into_iter().for_each(|removed| to.remove(removed, 0));
     }
+    let totals = write_set.changes.totals;
+    write_set.changes = to.finish();
+    write_set.changes.totals = totals;
 }
 
 /// Compares everything that can be read, in all ways.

@@ -36,6 +36,11 @@ impl<K, V> Ascending<K, V> {
         self.run.is_empty() && self.rest.is_empty()
     }
 
+    /// False if it never had an entry.
+    pub(super) fn has_memory(&self) -> bool {
+        self.run.capacity() > 0
+    }
+
     /// All entries, if they came in order.
     pub(super) fn as_run(&self) -> Option<&[(K, V)]> {
         self.rest.is_empty().then_some(&self.run)

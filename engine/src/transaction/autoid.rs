@@ -312,7 +312,7 @@ impl<'c> Transaction<'c> {
         for _ in 0..RESERVATIONS_MAX {
             self.expect_time()?;
             let pin = || Pinned::Held(shared.newest());
-            let own = Transaction::new(shared, pin, Access::ReadWrite, Isolation::Snapshot);
+            let mut own = Transaction::new(shared, pin, Access::ReadWrite, Isolation::Snapshot);
             if own.snapshot.meta.dictionary != owner.dictionary {
                 return Err(CommitError::SnapshotTooOld { floor: own.snapshot() }.into());
             }

@@ -1,16 +1,29 @@
 //! The records of the snapshot that a transaction wrote, found by class and id.
 //!
-//! Most transactions write a few records, so the records are kept in a list that is searched
-//! linearly. A longer list gets a hash table. Invariant: `places` is empty, or has the position of
-//! every record.
+//! A record is in one of three forms:
+//!
+//! | its writes | form |
+//! | --- | --- |
+//! | one plain update: see [`put_plain`] | the bytes that the write set will have |
+//! | one delete | a bit in [`Deleted`] |
+//! | any others | a [`Changed`] |
+//!
+//! A list in order is searched by halving, and a short list linearly. Any other gets a hash table.
+//! Invariants: `places` is empty, or has the position of every entry; the `start`s of the entries
+//! ascend.
 
 use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
+use std::sync::Arc;
 
 use quorate_schema::ClassId;
 
-use super::overlay::Changed;
+use super::deleted::Deleted;
+use super::load::KEPT_BYTES;
+use super::overlay::{Changed, Own};
+use crate::Handle;
 use crate::hashing::MultiplyHasher;
+use crate::write_set::{self, MAX_WRITE_SET_BYTES, plain_at, put_plain};
 
 /// The longest list that is searched linearly.
 const SEARCHED_MAX: usize = 8;
@@ -19,22 +32,103 @@ const SEARCHED_MAX: usize = 8;
 #[derive(Debug, Default)]
 pub(super) struct Changes {
     /// In the order of their first writes.
-    list: Vec<((ClassId, u64), Changed)>,
-    places: HashMap<(ClassId, u64), usize, BuildHasherDefault<MultiplyHasher>>,
+    list: Vec<Entry>,
+    places: HashMap<(ClassId, u64), u32, BuildHasherDefault<MultiplyHasher>>,
+    /// Set once a record came out of order.
+    is_unsorted: bool,
+    /// Set once a record needed a [`Changed`].
+    has_others: bool,
+    /// The plain updates, one after another.
+    encoded: Vec<u8>,
+    pub(super) deleted: Deleted,
+}
+
+#[derive(Debug)]
+struct Entry {
+    id: u64,
+    class: ClassId,
+    /// The length of `encoded` before its first write.
+    start: u32,
+    /// By how much a plain update is longer than the committed image.
+    growth_bytes: i64,
+    /// None for a plain update.
+    changed: Option<Box<Changed>>,
+}
+
+/// What a transaction did to a record of its snapshot.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Written<'c> {
+    /// A plain update, at the start of these bytes.
+    Plain {
+        encoded: &'c [u8],
+        growth_bytes: i64,
+    },
+    Deleted,
+    Changed(&'c Changed),
+}
+
+impl Written<'_> {
+    #[inline]
+    pub(super) fn is_deleted(self) -> bool {
+        matches!(self, Written::Deleted | Written::Changed(Changed { new: None, .. }))
+    }
+}
+
+impl<'c> Written<'c> {
+    /// The new image, which may be slim; none for a delete.
+    pub(super) fn image(self) -> Option<&'c [u8]> {
+        match self {
+            Written::Plain { encoded, .. } => Some(plain_at(encoded).1),
+            Written::Deleted => None,
+            Written::Changed(changed) => Some(&changed.new.as_ref()?.image),
+        }
+    }
+}
+
+impl Entry {
+    #[inline]
+    fn record(&self) -> (ClassId, u64) {
+        (self.class, self.id)
+    }
+
+    /// Its [`Changed`], which a plain update gets now.
+    fn unpack(&mut self, encoded: &[u8]) -> &mut Changed {
+        let start = self.start as usize;
+        self.changed.get_or_insert_with(|| {
+            let (Handle { class, creation, .. }, image) = plain_at(&encoded[start..]);
+            let image = Arc::from(image);
+            let new = Own { class, creation, image, kept: None, keys: None, serial: 0 };
+            Box::new(Changed { creation, new: Some(new), added: None })
+        })
+    }
 }
 
 impl Changes {
     pub(super) const fn new() -> Changes {
-        Changes { list: Vec::new(), places: HashMap::with_hasher(BuildHasherDefault::new()) }
+        Changes {
+            list: Vec::new(),
+            places: HashMap::with_hasher(BuildHasherDefault::new()),
+            is_unsorted: false,
+            has_others: false,
+            encoded: Vec::new(),
+            deleted: Deleted::new(),
+        }
     }
 
     #[inline]
     pub(super) fn is_empty(&self) -> bool {
-        self.list.is_empty()
+        self.list.is_empty() && self.deleted.is_empty()
     }
 
     pub(super) fn len(&self) -> usize {
-        self.list.len()
+        self.list.len() + self.deleted.len()
+    }
+
+    /// About how long its part of the write set will be.
+    pub(super) fn estimated_bytes(&self) -> usize {
+        /// A delete with one short key.
+        const DELETE_BYTES: usize = 48;
+        self.encoded.len() + DELETE_BYTES * self.deleted.len()
     }
 
     /// In debug builds, panics if the hash table does not cover the list.
@@ -42,76 +136,177 @@ impl Changes {
     pub(super) fn assert_invariants(&self) {
         let (records, places) = (self.list.len(), self.places.len());
         debug_assert!(places == 0 || places == records, "{places} places for {records} records");
-        debug_assert!(places > 0 || records <= SEARCHED_MAX, "{records} records without a table");
+        debug_assert!(places > 0 || !self.needs_table(), "{records} records without a table");
+    }
+
+    #[inline]
+    fn needs_table(&self) -> bool {
+        self.is_unsorted && self.list.len() > SEARCHED_MAX
     }
 
     #[inline]
     fn position(&self, record: &(ClassId, u64)) -> Option<usize> {
-        if self.places.is_empty() {
-            self.list.iter().position(|(other, _)| other == record)
+        let last = self.list.last()?;
+        if !self.is_unsorted && last.record() < *record { None } else { self.search(record) }
+    }
+
+    fn search(&self, record: &(ClassId, u64)) -> Option<usize> {
+        if !self.places.is_empty() {
+            self.places.get(record).map(|at| *at as usize)
+        } else if self.is_unsorted {
+            self.list.iter().position(|entry| entry.record() == *record)
         } else {
-            self.places.get(record).copied()
+            self.list.binary_search_by_key(record, Entry::record).ok()
         }
     }
 
+    #[inline]
     pub(super) fn contains_key(&self, record: &(ClassId, u64)) -> bool {
-        self.position(record).is_some()
+        self.position(record).is_some() || self.deleted.contains(record.0, record.1)
     }
 
     #[inline]
-    pub(super) fn get(&self, record: &(ClassId, u64)) -> Option<&Changed> {
-        self.position(record).map(|at| &self.list[at].1)
+    pub(super) fn get(&self, record: &(ClassId, u64)) -> Option<Written<'_>> {
+        match self.position(record) {
+            Some(at) => Some(self.written(&self.list[at])),
+            None => self.deleted.contains(record.0, record.1).then_some(Written::Deleted),
+        }
     }
 
+    #[inline]
+    fn written<'c>(&'c self, entry: &'c Entry) -> Written<'c> {
+        let Entry { start, growth_bytes, .. } = *entry;
+        match &entry.changed {
+            Some(changed) => Written::Changed(changed),
+            None => Written::Plain { encoded: &self.encoded[start as usize..], growth_bytes },
+        }
+    }
+
+    /// A record of the list, for a further write.
     #[inline]
     pub(super) fn get_mut(&mut self, record: &(ClassId, u64)) -> Option<&mut Changed> {
-        self.position(record).map(|at| &mut self.list[at].1)
+        let at = self.position(record)?;
+        self.has_others = true;
+        Some(self.list[at].unpack(&self.encoded))
     }
 
     /// Adds a record that is not there.
     #[inline]
-    pub(super) fn push(&mut self, record: (ClassId, u64), changed: Changed) {
-        debug_assert!(!self.contains_key(&record), "{record:?} is in the list already");
-        self.list.push((record, changed));
-        if self.list.len() > SEARCHED_MAX || !self.places.is_empty() {
-            let new = self.list.iter().enumerate().skip(self.places.len());
-            self.places.extend(new.map(|(at, (record, _))| (*record, at)));
-        }
-        assert!(self.places.is_empty() || self.places.len() == self.list.len(), "a record twice");
+    pub(super) fn push(&mut self, (class, id): (ClassId, u64), changed: Changed) {
+        let (start, changed) = (self.encoded.len() as u32, Some(Box::new(changed)));
+        self.has_others = true;
+        self.append(Entry { id, class, start, growth_bytes: 0, changed });
     }
 
-    /// Removes the record that was added last.
-    pub(super) fn pop(&mut self) -> Option<((ClassId, u64), Changed)> {
-        let last = self.list.pop()?;
-        self.places.remove(&last.0);
-        Some(last)
+    /// Adds a record that is not there, if [`put_plain`] takes its update, and returns the length
+    /// of the new image. `old_bytes` is that of the committed image.
+    #[inline(always)]
+    pub(super) fn push_plain(
+        &mut self,
+        record: Handle,
+        old_bytes: usize,
+        put_image: impl FnOnce(&mut Vec<u8>) -> bool,
+    ) -> Option<usize> {
+        // Such a transaction cannot commit, and `start` must not overflow.
+        if self.encoded.len() > MAX_WRITE_SET_BYTES {
+            return None;
+        }
+        let start = self.encoded.len() as u32;
+        let bytes = put_plain(&mut self.encoded, record, put_image)?;
+        let growth_bytes = bytes as i64 - old_bytes as i64;
+        self.append(Entry {
+            id: record.id,
+            class: record.class,
+            start,
+            growth_bytes,
+            changed: None,
+        });
+        Some(bytes)
+    }
+
+    #[inline(always)]
+    fn append(&mut self, entry: Entry) {
+        let record = entry.record();
+        debug_assert!(!self.contains_key(&record), "{record:?} is written already");
+        self.is_unsorted |= self.list.last().is_some_and(|last| last.record() > record);
+        self.list.push(entry);
+        if self.needs_table() || !self.places.is_empty() {
+            self.complete_table();
+        }
+    }
+
+    fn complete_table(&mut self) {
+        for at in self.places.len()..self.list.len() {
+            let position = u32::try_from(at).expect("no memory holds so many writes");
+            let before = self.places.insert(self.list[at].record(), position);
+            assert!(before.is_none(), "a record is in the list twice");
+        }
+    }
+
+    /// The record of the list that was added last.
+    pub(super) fn last(&self) -> Option<((ClassId, u64), Written<'_>)> {
+        self.list.last().map(|entry| (entry.record(), self.written(entry)))
+    }
+
+    /// Removes the record that [`Changes::last`] shows.
+    pub(super) fn pop(&mut self) {
+        if let Some(last) = self.list.pop() {
+            self.places.remove(&last.record());
+            self.encoded.truncate(last.start as usize);
+        }
     }
 
     pub(super) fn deleted_of(&self, class: ClassId) -> usize {
-        self.list.iter().filter(|((of, _), changed)| *of == class && changed.new.is_none()).count()
+        let is_deleted = |entry: &&Entry| entry.class == class && self.written(entry).is_deleted();
+        let listed = if self.has_others { self.list.iter().filter(is_deleted).count() } else { 0 };
+        listed + self.deleted.count_of(class)
+    }
+
+    /// The changes of the write set and their growth, if they stand here as they are needed.
+    #[inline]
+    pub(super) fn as_written(&self) -> Option<(write_set::Changes<'_>, i64)> {
+        (!self.is_unsorted && !self.has_others && self.deleted.is_empty()).then(|| {
+            let growth_bytes = self.list.iter().map(|entry| entry.growth_bytes).sum();
+            (write_set::Changes::of_plain(&self.encoded, self.list.len()), growth_bytes)
+        })
     }
 
     /// Visits all records in the order of class and id.
     #[inline]
-    pub(super) fn in_order<'c>(&'c self, show: impl FnMut(&'c ((ClassId, u64), Changed))) {
-        if self.list.is_sorted_by_key(|(record, _)| record) {
-            return self.list.iter().for_each(show);
+    pub(super) fn in_order<'c>(&'c self, mut show: impl FnMut((ClassId, u64), Written<'c>)) {
+        let mut deleted = self.deleted.in_order().peekable();
+        let mut show_entry = |entry: &'c Entry| {
+            while let Some(record) = deleted.next_if(|record| *record < entry.record()) {
+                show(record, Written::Deleted);
+            }
+            show(entry.record(), self.written(entry));
+        };
+        if self.is_unsorted {
+            // One number has a record and its position, and is compared without a branch.
+            let number = |(entry, at): (&Entry, u32)| {
+                u128::from(entry.class.0) << 96 | u128::from(entry.id) << 32 | u128::from(at)
+            };
+            let mut sorted: Vec<u128> = self.list.iter().zip(0..).map(number).collect();
+            sorted.sort_unstable();
+            sorted.into_iter().for_each(|number| show_entry(&self.list[number as u32 as usize]));
+        } else {
+            self.list.iter().for_each(show_entry);
         }
-        let number =
-            |(ClassId(class), id): (ClassId, u64)| u128::from(class) << 64 | u128::from(id);
-        let mut sorted: Vec<_> = self.list.iter().map(|one| (number(one.0), one)).collect();
-        sorted.sort_unstable_by_key(|(number, _)| *number);
-        sorted.into_iter().map(|(_, one)| one).for_each(show);
+        deleted.for_each(|record| show(record, Written::Deleted));
     }
 
     /// Empties it, and keeps the memory of a list of usual length.
+    #[inline]
     pub(super) fn clear(&mut self) {
         const KEPT: usize = 1024;
-        if self.list.capacity() > KEPT {
+        if self.list.capacity() > KEPT || self.encoded.capacity() > KEPT_BYTES {
             *self = Changes::new();
         }
         self.list.clear();
         self.places.clear();
+        self.encoded.clear();
+        self.deleted.clear();
+        (self.is_unsorted, self.has_others) = (false, false);
     }
 }
 
@@ -120,35 +315,64 @@ mod tests {
     use std::collections::BTreeMap;
 
     use proptest::prelude::*;
+    use quorate_schema::Dictionary;
 
     use super::*;
 
     proptest! {
         #[test]
-        fn it_is_a_map(steps in prop::collection::vec((0..20, 0..2u32, 0..20u64), 0..100)) {
+        fn it_is_a_map(steps in prop::collection::vec((0..24, 0..2usize, 1..140u64), 0..200)) {
+            let schema = "declare database d; class A { int4 a; }; class B { int4 b; };";
+            let dictionary = Dictionary::parse(schema).expect("it is right");
             let (mut changes, mut model) = (Changes::new(), BTreeMap::new());
-            for ((step, class, id), creation) in steps.into_iter().zip(0..) {
-                let record = (ClassId(class), id);
+            for ((step, class, id), number) in steps.into_iter().zip(1..) {
+                let class = &dictionary.classes()[class];
+                let (record, image) = ((class.id, id), vec![number; usize::from(number) % 7]);
+                let handle = Handle { class: class.id, id, creation: 1 };
+                let put = |to: &mut Vec<u8>| {
+                    to.extend(&image);
+                    step > 9
+                };
                 match step {
-                    0 => {
+                    0 if id < 40 => {
                         changes.clear();
                         model.clear();
                     }
-                    1..6 => {
-                        let newest = model.values().max().copied();
-                        model.retain(|_, creation| Some(*creation) != newest);
-                        prop_assert_eq!(changes.pop().map(|(_, last)| last.creation), newest);
+                    0..3 => {
+                        changes.last().and_then(|(last, _)| model.remove(&last));
+                        changes.pop();
                     }
-                    _ if model.contains_key(&record) => {}
+                    _ if changes.deleted.contains(class.id, id) => {
+                        changes.deleted.remove(class.id, id);
+                        model.remove(&record);
+                    }
+                    _ if model.contains_key(&record) => prop_assert!(changes.get_mut(&record).is_some()),
+                    3..5 => {
+                        changes.push(record, Changed { creation: 1, new: None, added: None });
+                        model.insert(record, None);
+                    }
+                    5..8 => {
+                        changes.deleted.insert(class, id);
+                        model.insert(record, None);
+                    }
                     _ => {
-                        model.insert(record, creation);
-                        changes.push(record, Changed { creation, new: None, added: None });
+                        let length = changes.push_plain(handle, 0, put);
+                        prop_assert_eq!(length, (step > 9).then_some(image.len()));
+                        model.extend(length.map(|_| (record, Some(image))));
                     }
                 }
-                prop_assert_eq!(changes.get(&record).map(|one| &one.creation), model.get(&record));
+                changes.assert_invariants();
+                let image_of = |written: Written<'_>| written.image().map(<[u8]>::to_vec);
+                prop_assert_eq!(changes.get(&record).map(image_of), model.get(&record).cloned());
                 let mut all = Vec::new();
-                changes.in_order(|(record, changed)| all.push((record, &changed.creation)));
-                prop_assert!(all.into_iter().eq(&model));
+                changes.in_order(|record, written| all.push((record, image_of(written))));
+                prop_assert_eq!(&all, &Vec::from_iter(model.clone()));
+                let deleted = all.iter().filter(|(of, image)| of.0 == class.id && image.is_none());
+                prop_assert_eq!(changes.deleted_of(class.id), deleted.count());
+                if let Some((encoded, _)) = changes.as_written() {
+                    let read = encoded.iter().map(|it| ((it.class, it.id), it.image.map(Vec::from)));
+                    prop_assert_eq!(Vec::from_iter(read), all);
+                }
             }
         }
     }

@@ -2,20 +2,12 @@
 
 use std::borrow::Cow;
 
-use quorate_schema::{ClassDef, ClassId, Dictionary, Key, PatchWhat};
-
 use super::handle::Underway;
-use super::overlay::{Changed, Overlay};
-use super::{OLDER_NODE, State, Transaction};
+use super::{Numbers, OLDER_NODE, Pinned, State, Transaction};
 use crate::clock::Age;
-use crate::elements::by_position;
-use crate::keys::{entry_bytes, key_of, record_bytes};
 use crate::store::Given;
 use crate::workers::{Parcel, hand_over};
-use crate::write_set::{
-    Addition, Counter, Draft, DraftChange, Insert, Kind, Listed, MAX_READS_BYTES,
-    MAX_WRITE_SET_BYTES, RemovedKey, kept, stamp,
-};
+use crate::write_set::{Draft, Kind, Listed, MAX_READS_BYTES, MAX_WRITE_SET_BYTES, stamp};
 use crate::writer::LocalSubmission;
 use crate::{
     Acknowledge, Acknowledged, CommitError, CommitHandle, CommitOptions, DecodedWriteSet, Handle,
@@ -49,7 +41,7 @@ pub struct Committed {
     /// database is node 0.
     pub applied_by: Option<Vec<u32>>,
     /// The provisional numbers of the inserted records, in the order they were given places.
-    pub(crate) numbers: Vec<u64>,
+    pub(crate) numbers: Numbers,
     pub(crate) given: Option<Vec<Given>>,
 }
 
@@ -74,7 +66,7 @@ impl Committed {
     }
 
     fn given(&self, handle: Handle) -> Option<&Given> {
-        let position = self.numbers.binary_search(&handle.id).ok()?;
+        let position = self.numbers.position(handle.id)?;
         let given = self.given.as_ref()?.get(position)?;
         (handle.is_provisional() && given.class == handle.class).then_some(given)
     }
@@ -91,8 +83,10 @@ impl Transaction<'_> {
     }
 
     /// As [`Transaction::commit`], with another acknowledgement or time limit.
-    pub fn commit_with(self, options: CommitOptions) -> Result<Committed, CommitError> {
-        self.commit_async(CommitOptions { is_awaited: true, ..options })?.wait()
+    pub fn commit_with(mut self, options: CommitOptions) -> Result<Committed, CommitError> {
+        let handle = self.begin_commit(CommitOptions { is_awaited: true, ..options });
+        drop(self); // its snapshot would keep old versions during the wait
+        handle?.wait()
     }
 
     /// Submits the commit and returns a handle that waits for its outcome. So one thread can have
@@ -110,6 +104,12 @@ impl Transaction<'_> {
     ///
     /// The errors of [`Transaction::commit`] that this node detects alone: nothing was submitted.
     pub fn commit_async(mut self, options: CommitOptions) -> Result<CommitHandle, CommitError> {
+        self.begin_commit(options)
+    }
+
+    /// The transaction is of no use afterwards. It is borrowed, since moving it takes long.
+    #[inline(always)]
+    fn begin_commit(&mut self, options: CommitOptions) -> Result<CommitHandle, CommitError> {
         self.use_spare_autoids();
         let (mut state, counters) = (self.state.take(), &self.shared.counters);
         if state.overlay.is_empty() {
@@ -127,7 +127,7 @@ impl Transaction<'_> {
     }
 
     pub(super) fn commit_writes(
-        mut self,
+        &mut self,
         mut state: State,
         options: CommitOptions,
     ) -> Result<CommitHandle, CommitError> {
@@ -210,7 +210,7 @@ impl Transaction<'_> {
             local_reads: Cow::Borrowed(&state.local_reads),
             write_set: &draft.encode(),
         };
-        hand_over(self.shared, &parcel, numbers(&state.overlay), options)
+        hand_over(self.shared, &parcel, state.overlay.inserted_numbers(), options)
     }
 
     /// Certifies the reads of local classes for a transaction on replicated classes.
@@ -223,17 +223,19 @@ impl Transaction<'_> {
         checked.map_err(Refusal::into_commit_error)
     }
 
-    /// Commits in a standalone database, without encoding the write set, as no log needs the bytes.
+    /// Commits in a standalone database in memory, where no log needs the whole write set as bytes.
     #[inline(always)]
     pub(super) fn commit_alone(
-        self,
+        &mut self,
         state: &State,
         draft: &Draft<'_>,
         options: CommitOptions,
     ) -> Result<Committed, CommitError> {
         debug_assert_eq!(draft.kind, Kind::Replicated, "local classes have their own order");
         debug_assert!(self.shared.commit_path.is_none(), "the commit path would be bypassed");
-        let Transaction { shared, dictionary, snapshot, open_writer, .. } = self;
+        let (shared, dictionary, open_writer) =
+            (self.shared, self.dictionary, self.open_writer.take());
+        let snapshot = std::mem::replace(&mut self.snapshot, Pinned::Ended(draft.snapshot));
         let reads = (&state.reads, &state.local_reads);
         let done = alone::commit(
             shared,
@@ -280,7 +282,7 @@ impl Transaction<'_> {
     ) -> Result<CommitHandle, CommitError> {
         let shared = self.shared;
         let path = shared.commit_path.as_ref().expect(NOT_ALONE);
-        let (reads, numbers) = (state.reads.clone(), numbers(&state.overlay));
+        let (reads, numbers) = (state.reads.clone(), state.overlay.inserted_numbers());
         // A large overlay goes before the write set is copied; a small one not before it is sent.
         let _state = (write_set.len() <= super::load::KEPT_BYTES).then_some(state);
         let (id, low_water) = path.next_id();
@@ -360,81 +362,6 @@ impl Transaction<'_> {
         let given = applied.map_err(Refusal::into_commit_error)?;
         Ok(committed(state, index.into(), None, Some(given)))
     }
-
-    pub(super) fn draft<'o>(&self, overlay: &'o Overlay) -> Draft<'o> {
-        let dictionary = self.dictionary();
-        let places: Vec<u64> = numbers(overlay);
-        let mut draft = Draft {
-            kind: overlay.kind.expect("the overlay is not empty"),
-            is_expiry: false,
-            isolation: self.isolation,
-            snapshot: self.snapshot(),
-            byte_delta: 0,
-            implied_bytes: 0,
-            dependencies: overlay.dependencies.clone(),
-            changes: Vec::with_capacity(overlay.changed.len()),
-            inserts: Vec::with_capacity(places.len()),
-            additions: Vec::new(),
-            counters: Vec::from_iter(overlay.reserves),
-            listed: None,
-        };
-        draft.dependencies.sort_unstable();
-        draft.dependencies.dedup();
-        overlay.changed.in_order(|((class, id), changed)| {
-            if let Some(operations) = &changed.added {
-                debug_assert!(
-                    changed.new.as_ref().is_some_and(|new| new.keys.is_none()),
-                    "the additions to record {id} deleted it or changed a key"
-                );
-                let (creation, operations) = (changed.creation, operations.clone());
-                draft.additions.push(Addition { class: *class, id: *id, creation, operations });
-                return;
-            }
-            let class = &dictionary.classes()[class.0 as usize];
-            let old = self.committed_image(class, *id);
-            let mut change =
-                draft_change(dictionary, (class.id, *id), old, changed, &places, &mut draft);
-            if !change.kept.is_empty() {
-                self.fill_in(class, old, &mut change, &mut draft);
-            }
-            draft.changes.push(change);
-        });
-        if !places.is_empty() {
-            draft_inserts(dictionary, overlay, &places, &mut draft);
-        }
-        if dictionary.has_derived_keys() {
-            self.list_entries(&mut draft);
-        }
-        if !overlay.numbering.is_unused() {
-            draft.counters = Counter::beyond(dictionary, &draft.inserts);
-        }
-        debug_assert_eq!(draft.inserts.len(), places.len(), "an insert is lost");
-        draft.assert_invariants();
-        draft
-    }
-
-    /// Counts the kept fields of a change, and puts them into its image unless every reader of the
-    /// write set takes patches.
-    fn fill_in(
-        &self,
-        class: &ClassDef,
-        old: &[u8],
-        change: &mut DraftChange<'_>,
-        draft: &mut Draft<'_>,
-    ) {
-        debug_assert!(change.image.is_some(), "the delete of record {} keeps fields", change.id);
-        let bytes = kept::bytes(self.dictionary(), class, &change.kept, old);
-        draft.byte_delta += bytes as i64;
-        let path = self.shared.commit_path.as_ref();
-        // A worker does not know the releases of its owner's cluster.
-        let is_alone = self.shared.open_writers.is_some();
-        if class.local || path.map_or(is_alone, |path| path.may_send_patches()) {
-            draft.implied_bytes += bytes;
-        } else if let Some(image) = &mut change.image {
-            let fields = std::mem::take(&mut change.kept);
-            *image = kept::whole((self.dictionary(), class), image, &fields, old).into();
-        }
-    }
 }
 
 #[inline(always)]
@@ -450,110 +377,7 @@ fn committed(
             || state.overlay.reserves.is_some(),
         "{inserts:?} records got numbers, which is not the count of inserts"
     );
-    Committed { index, id, applied_by, numbers: numbers(&state.overlay), given }
-}
-
-/// The provisional numbers of the inserted records, in order.
-#[inline]
-fn numbers(overlay: &Overlay) -> Vec<u64> {
-    let mut numbers = Vec::with_capacity(overlay.inserted_count());
-    if overlay.inserted_count() > 0 {
-        numbers.extend(overlay.inserted_numbers());
-    }
-    debug_assert!(numbers.is_sorted_by(|a, b| a < b), "a binary search needs them in order");
-    numbers
-}
-
-fn draft_inserts<'o>(
-    dictionary: &Dictionary,
-    overlay: &'o Overlay,
-    places: &[u64],
-    draft: &mut Draft<'o>,
-) {
-    let mut bytes = 0;
-    let mut count = |image: &[u8], keys: &[Key]| {
-        bytes += record_bytes(image) + keys.iter().map(|key| entry_bytes(&key.bytes)).sum::<i64>();
-    };
-    let numbered_insert = |class, image, keys| {
-        let image = numbered(dictionary, class, image, places);
-        let keys = matches!(image, Cow::Borrowed(_)).then_some(keys);
-        Insert::new(dictionary, class, image, keys)
-    };
-    for own in overlay.unpacked() {
-        let keys = own.keys.as_deref().expect("new records have keys of their own");
-        debug_assert_eq!(
-            own.creation,
-            quorate_schema::Reference::PROVISIONAL,
-            "a committed record is inserted"
-        );
-        count(&own.image, keys);
-        draft.inserts.push(numbered_insert(own.class, &own.image, keys));
-    }
-    let (load, class) = (&overlay.load, overlay.load.class);
-    load.iter().for_each(|(_, image, keys)| count(image, keys));
-    if load.is_empty() || dictionary.layout(class).may_need_patches() {
-        draft
-            .inserts
-            .extend(load.iter().map(|(_, image, keys)| numbered_insert(class, image, keys)));
-    } else {
-        draft.inserts.extend(load.iter().map(|(_, image, keys)| Insert {
-            class,
-            image: image.into(),
-            patches: Vec::new(),
-            added: keys.into(),
-        }));
-    }
-    draft.byte_delta += bytes;
-}
-
-fn draft_change<'o>(
-    dictionary: &Dictionary,
-    (class, id): (ClassId, u64),
-    old: &[u8],
-    changed: &'o Changed,
-    places: &[u64],
-    draft: &mut Draft<'o>,
-) -> DraftChange<'o> {
-    let mut removed = Vec::new();
-    draft.byte_delta -= record_bytes(old);
-    let new_keys = changed.new.as_ref().map(|new| new.keys.as_deref());
-    // An update that changes no key touches no index.
-    let indexes = if new_keys == Some(None) { &[] } else { by_position(dictionary, class) };
-    for (position, index) in indexes.iter().enumerate() {
-        let old_key = key_of(dictionary, index, old);
-        if let Some(Some(new)) = new_keys {
-            if new[position].bytes == old_key.bytes {
-                continue;
-            }
-            draft.byte_delta += entry_bytes(&new[position].bytes);
-        }
-        draft.byte_delta -= entry_bytes(&old_key.bytes);
-        let has_null = old_key.has_null;
-        removed.push(RemovedKey { position, key: old_key.bytes, has_null });
-    }
-    let image = changed.new.as_ref().map(|new| numbered(dictionary, class, &new.image, places));
-    draft.byte_delta += image.as_ref().map_or(0, |image| record_bytes(image));
-    let kept = changed.new.as_ref().map_or_else(Vec::new, |new| new.kept_fields().to_vec());
-    DraftChange { class, id, creation: changed.creation, image, kept, removed }
-}
-
-/// The image of an own record, naming other own records by their places in the write set.
-#[inline]
-fn numbered<'o>(
-    dictionary: &Dictionary,
-    class: ClassId,
-    own: &'o [u8],
-    places: &[u64],
-) -> Cow<'o, [u8]> {
-    let mut image = Cow::Borrowed(own);
-    for patch in dictionary.layout(class).patches(dictionary, own) {
-        if let PatchWhat::RecordId(number) = patch.what {
-            let place = places.binary_search(&number);
-            let place = place.expect("references to deleted own records are cleared");
-            patch.apply(image.to_mut(), place as u64);
-        }
-    }
-    image
+    Committed { index, id, applied_by, numbers: state.overlay.inserted_numbers(), given }
 }
 
 pub(super) fn expect_at_most(bytes: usize, limit: usize) -> Result<(), CommitError> {

@@ -22,11 +22,11 @@ impl Transaction<'_> {
         }
         let mut bytes = overlay.load.records.images.len();
         bytes += overlay.unpacked().map(|own| own.image.len()).sum::<usize>();
-        overlay.changed.in_order(|((class, id), changed)| {
+        overlay.changed.in_order(|(class, id), written| {
             // A small change of a long record copies all of it.
             let class = &self.dictionary().classes()[class.0 as usize];
-            bytes += self.committed_image(class, *id).len();
-            bytes += changed.new.as_ref().map_or(0, |new| new.image.len());
+            bytes += self.committed_image(class, id).len();
+            bytes += written.image().map_or(0, <[u8]>::len);
         });
         let read_bytes = state.reads.encoded_bytes() + state.local_reads.encoded_bytes();
         let may_await_sweeps = |kind| {

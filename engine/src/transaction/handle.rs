@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use super::Committed;
+use super::{Committed, Numbers};
 use crate::database::Shared;
 use crate::{Acknowledged, CommitError, CommitTicket, TransactionId};
 
@@ -37,7 +37,7 @@ pub(crate) struct Underway {
     /// A provisional one in a guest or worker.
     pub(crate) id: TransactionId,
     /// As in [`Committed`].
-    pub(crate) numbers: Vec<u64>,
+    pub(crate) numbers: Numbers,
 }
 
 impl CommitHandle {

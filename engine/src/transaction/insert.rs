@@ -286,7 +286,7 @@ impl<'c> Transaction<'c> {
             && class.indexes.iter().all(|index| overlay.has_only_loaded(index.id))
             && class.indexes.iter().enumerate().all(|(position, index)| {
                 plant!(self.shared.params, LoadUnchecked, return true);
-                !needs_check(self.dictionary, class, index)
+                !self.known.indexes[index.id.0 as usize].needs_check
                     || overlay.load.admits(new, position, indexes)
                         && self.are_free(table, (index, position), new, indexes)
             });
@@ -305,6 +305,12 @@ impl<'c> Transaction<'c> {
         indexes: usize,
     ) -> bool {
         debug_assert!(index.unique, "index {} accepts every key", index.name);
+        let is_free =
+            |key: &[u8]| table.ids_of(self.dictionary(), index, position, key).next().is_none();
+        if new.len() == 1 {
+            let key = &new.keys[position];
+            return is_always_free(key) || is_free(&key.bytes);
+        }
         let keys = new.keys.iter().skip(position).step_by(indexes);
         let keys = keys.filter(|key| !is_always_free(key)).map(|key| &key.bytes[..]);
         let keys: SmallVec<[&[u8]; GROUP]> = keys.collect();
@@ -320,8 +326,7 @@ impl<'c> Transaction<'c> {
             table.first_candidates(position, &keys, &mut found[..keys.len()]);
             return found.iter().all(Option::is_none);
         }
-        keys.iter()
-            .all(|key| table.ids_of(self.dictionary(), index, position, key).next().is_none())
+        keys.into_iter().all(is_free)
     }
 
     /// Checks and inserts the records of a group one by one, up to the first that is refused.
@@ -378,17 +383,4 @@ fn handle(class: &ClassDef, number: u64) -> Handle {
 #[inline]
 pub(super) fn is_always_free(key: &Key) -> bool {
     key.has_null || key.patches.iter().any(|patch| patch.what == PatchWhat::Autoid)
-}
-
-/// False if an index is not unique, or is a tree with the same key as a unique hash index, which is
-/// faster to check.
-fn needs_check(dictionary: &Dictionary, class: &ClassDef, index: &IndexDef) -> bool {
-    let is_twin = |other: &IndexDef| {
-        let paths = other.parts.iter().map(|part| &part.path);
-        other.unique
-            && other.kind == IndexKind::Hash
-            && paths.eq(index.parts.iter().map(|part| &part.path))
-            && dictionary.is_plain(index)
-    };
-    index.unique && (index.kind == IndexKind::Hash || !class.indexes.iter().any(is_twin))
 }

@@ -57,7 +57,7 @@ impl<'c> Transaction<'c> {
         let changes = draft.changes.iter().enumerate();
         let listed = changes.filter(|(_, change)| self.dictionary.has_element_index(change.class));
         let changes = listed.map(|(at, change)| {
-            let (class, new) = (change.class, change.image.as_deref());
+            let (class, new) = (change.class, change.image);
             let old = self.committed_image(&self.dictionary.classes()[class.0 as usize], change.id);
             Rekeyed { class, at, entries: Difference::of(self.dictionary, class, Some(old), new) }
         });

@@ -138,6 +138,9 @@ impl Load {
     pub(super) fn admits(&mut self, new: &NewRecords, position: usize, indexes: usize) -> bool {
         debug_assert!(position < indexes, "index {position} of {indexes}");
         debug_assert!(self.is_empty() || self.indexes.len() == indexes, "a load of another class");
+        if self.is_empty() && new.len() == 1 {
+            return true;
+        }
         if self.seen.len() <= position {
             self.seen.resize_with(position + 1, Seen::default);
         }

@@ -2,9 +2,9 @@
 //!
 //! Invariants:
 //! * `changed` names only records of the snapshot, `inserted` only provisional numbers;
-//! * for each index, snapshot entries - `removed` + `added` are exactly the entries of the records
-//!   as the transaction sees them; `removed` holds only entries of the snapshot, and no entry is
-//!   both removed and added;
+//! * for each index, snapshot entries - `removed` - those of `changed.deleted` + `added` are exactly
+//!   the entries of the records as the transaction sees them; `removed` holds only entries of the
+//!   snapshot, and no entry is both removed and added;
 //! * `size` counts the own versions in `inserted` and `changed`;
 //! * records and entries change only through the methods here, which write the undo log;
 //! * the load counts as part of `inserted` and `added`. Its records are newer than all records in
@@ -13,20 +13,21 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::{Bound, Deref, DerefMut};
+use std::ops::{Bound, Deref, DerefMut, Range};
 use std::sync::{Arc, OnceLock};
 
-use quorate_schema::{ClassId, FieldId, IndexId, Key, Reference};
+use quorate_schema::{ClassDef, ClassId, FieldId, IndexId, Key, Reference};
 
 use super::added::Added;
 use super::ascending::Ascending;
 use super::autoid::Numbering;
-use super::changes::Changes;
+use super::changes::{Changes, Written};
 use super::insert::Group;
 use super::load::{KEPT_BYTES, Load};
 use super::removed::Removed;
 use super::size::Size;
 use super::undo::{Step, UndoLog};
+use super::{Numbers, kind_of};
 use crate::Handle;
 use crate::store::KeyBytes;
 use crate::write_set::{Counter, Kind, Operation};
@@ -110,12 +111,14 @@ pub(super) struct Changed {
     pub(super) added: Option<Vec<Operation>>,
 }
 
-/// A fact that a write showed by its success.
+/// A fact that a write showed by its success, or that its rollback leaves to the transaction.
 pub(super) enum Learned {
     /// An index took this key, so a unique index did not have it.
     KeyAccepted(IndexId, KeyBytes),
     /// This record could be added to.
     RecordThere(ClassId, u64),
+    /// This record of the snapshot is no longer deleted, so it may stand in gaps.
+    Undeleted(ClassId, u64),
     /// The new record with this provisional number has this autoid.
     Autoid { class: ClassId, number: u64, autoid: u64 },
 }
@@ -139,7 +142,7 @@ pub(super) struct Overlay {
     /// new record.
     referrers: BTreeSet<(u64, ClassId, RecordKey)>,
     added: BTreeMap<IndexId, Added>,
-    removed: BTreeMap<IndexId, Removed>,
+    pub(super) removed: BTreeMap<IndexId, Removed>,
     pub(super) undo: UndoLog,
     pub(super) numbering: Numbering,
     /// The reservation of autoids, in a transaction that is made for nothing else.
@@ -188,7 +191,7 @@ impl Writes {
     }
 
     /// The first entry of the snapshot from `at` on, forward or back, that is in the transaction's
-    /// view. `beside` finds the neighbour of an entry in that direction.
+    /// view: see [`Removed::pass`].
     pub(super) fn pass_removed(
         &mut self,
         index: IndexId,
@@ -196,10 +199,13 @@ impl Writes {
         is_forward: bool,
         beside: impl FnMut(&EntryKey) -> Option<EntryKey>,
     ) -> Option<EntryKey> {
-        match self.0.as_mut().and_then(|overlay| overlay.removed.get_mut(&index)) {
-            Some(removed) => removed.pass(at, is_forward, beside),
-            None => at,
-        }
+        let Some(overlay) = self.0.as_mut().filter(|it| it.has_removed(index)) else { return at };
+        let deleted = &overlay.changed.deleted;
+        let class = deleted.class_with(index);
+        let is_deleted = |record: RecordKey| {
+            class.zip(record.committed()).is_some_and(|(class, id)| deleted.contains(class, id))
+        };
+        overlay.removed.entry(index).or_default().pass(at?, is_forward, is_deleted, beside)
     }
 
     /// The first record from `from` on that the transaction put into an index under this key.
@@ -301,7 +307,9 @@ impl Overlay {
         if !numbering.is_unused() {
             *numbering = Numbering::new();
         }
-        (*inserted, *dependencies, *undo) = (Ascending::new(), Vec::new(), UndoLog::new());
+        if inserted.has_memory() || dependencies.capacity() + undo.marks.capacity() > 0 {
+            (*inserted, *dependencies, *undo) = (Ascending::new(), Vec::new(), UndoLog::new());
+        }
         if !(referrers.is_empty() && added.is_empty() && removed.is_empty()) {
             (*referrers, *added, *removed) = Default::default();
         }
@@ -331,6 +339,7 @@ impl Overlay {
     }
 
     /// How many records are new.
+    #[inline]
     pub(super) fn inserted_count(&self) -> usize {
         self.inserted.len() + self.load.records.len()
     }
@@ -342,7 +351,7 @@ impl Overlay {
 
     /// True if this record of the snapshot is deleted.
     pub(super) fn has_deleted(&self, class: ClassId, id: u64) -> bool {
-        self.changed.get(&(class, id)).is_some_and(|changed| changed.new.is_none())
+        self.changed.get(&(class, id)).is_some_and(Written::is_deleted)
     }
 
     /// True if a new record is of this class.
@@ -352,9 +361,17 @@ impl Overlay {
     }
 
     /// The provisional numbers of the new records, in order.
-    pub(super) fn inserted_numbers(&self) -> impl Iterator<Item = u64> {
+    #[inline]
+    pub(super) fn inserted_numbers(&self) -> Numbers {
         let loaded = self.load.first..self.load.first + self.load.records.len() as u64;
-        self.inserted.iter().map(|(number, _)| *number).chain(loaded)
+        if self.inserted.is_empty() { Numbers::Run(loaded) } else { self.numbers_with(loaded) }
+    }
+
+    fn numbers_with(&self, loaded: Range<u64>) -> Numbers {
+        let all = || self.inserted.iter().map(|(number, _)| *number).chain(loaded.clone());
+        let run = self.next_number - self.inserted_count() as u64..self.next_number;
+        let has_holes = all().next() != Some(run.start);
+        if has_holes { Numbers::Listed(all().collect()) } else { Numbers::Run(run) }
     }
 
     /// The new records that are older than the load, in order.
@@ -418,7 +435,8 @@ impl Overlay {
     /// True if the transaction took entries of its snapshot out of an index.
     #[inline]
     pub(super) fn has_removed(&self, index: IndexId) -> bool {
-        !self.removed.is_empty() && self.removed.get(&index).is_some_and(|one| !one.is_empty())
+        let is_listed = || self.removed.get(&index).is_some_and(|one| !one.is_empty());
+        !self.removed.is_empty() && is_listed() || self.changed.deleted.class_with(index).is_some()
     }
 
     /// Adds a new record.
@@ -474,18 +492,45 @@ impl Overlay {
         }
     }
 
-    /// Deletes a record, but not its entries.
+    /// Writes a plain update of an unwritten record, unless `put_image` refuses: see
+    /// [`Changes::push_plain`].
+    #[inline(always)]
+    pub(super) fn update_plainly(
+        &mut self,
+        class: &ClassDef,
+        record: Handle,
+        old_bytes: usize,
+        put_image: impl FnOnce(&mut Vec<u8>) -> bool,
+    ) -> bool {
+        let Some(bytes) = self.changed.push_plain(record, old_bytes, put_image) else {
+            return false;
+        };
+        self.size.add_length(bytes);
+        self.undo.note(|| Step::FirstWritten(class.id, record.id));
+        self.kind = Some(kind_of(class));
+        self.assert_invariants();
+        true
+    }
+
+    /// Deletes an unwritten record of the snapshot, with its entries.
+    pub(super) fn delete_unwritten(&mut self, class: &ClassDef, id: u64) {
+        if let Some(index) = class.indexes.first() {
+            self.unpack_load_of(index.id);
+        }
+        self.changed.deleted.insert(class, id);
+        self.undo.note(|| Step::DeletedUnwritten(class.id, id));
+        self.kind = Some(kind_of(class));
+        self.assert_invariants();
+    }
+
+    /// Deletes a written record, but not its entries.
     pub(super) fn delete(&mut self, handle: Handle) {
         let (Handle { class, id, creation }, record) = (handle, RecordKey::of(handle));
         self.unpack_load_with(class, record);
         let old = match record {
             RecordKey::Provisional(number) => self.inserted.remove(&number),
             RecordKey::Committed(_) => {
-                let Some(changed) = self.changed.get_mut(&(class, id)) else {
-                    self.undo.note(|| Step::FirstWritten(class, id));
-                    let deleted = Changed { creation, new: None, added: None };
-                    return self.changed.push((class, id), deleted);
-                };
+                let changed = self.changed.get_mut(&(class, id)).expect("it is written");
                 debug_assert_eq!(changed.creation, creation, "{handle} names another record");
                 changed.follow_additions((class, id), None, &mut self.undo);
                 changed.new.take()
@@ -515,7 +560,11 @@ impl Overlay {
         all.filter_map(|(_, class, record)| {
             let (id, own) = match record {
                 RecordKey::Provisional(number) => (*number, self.inserted.get(number)?),
-                RecordKey::Committed(id) => (*id, self.changed.get(&(*class, *id))?.new.as_ref()?),
+                RecordKey::Committed(id) => match self.changed.get(&(*class, *id))? {
+                    Written::Changed(changed) => (*id, changed.new.as_ref()?),
+                    // Such a write stores no reference.
+                    Written::Plain { .. } | Written::Deleted => return None,
+                },
             };
             Some((Handle { class: *class, id, creation: own.creation }, own))
         })
@@ -548,10 +597,16 @@ impl Overlay {
                 self.size.remove(&self.inserted.remove(&number).expect(THERE).image);
             }
             Step::FirstWritten(class, id) => {
-                let (record, changed) = self.changed.pop().expect(THERE);
+                let (record, written) = self.changed.last().expect(THERE);
                 assert_eq!(record, (class, id), "first writes are taken back out of order");
-                changed.new.iter().for_each(|new| self.size.remove(&new.image));
-                return changed.added.map(|_| Learned::RecordThere(class, id));
+                written.image().into_iter().for_each(|image| self.size.remove(image));
+                let was_added_to = matches!(written, Written::Changed(it) if it.added.is_some());
+                self.changed.pop();
+                return was_added_to.then_some(Learned::RecordThere(class, id));
+            }
+            Step::DeletedUnwritten(class, id) => {
+                self.changed.deleted.remove(class, id);
+                return Some(Learned::Undeleted(class, id));
             }
             Step::Replaced { record, mut old, gave_keys } => {
                 let own = match record {

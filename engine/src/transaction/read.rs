@@ -127,11 +127,8 @@ impl<'c> Transaction<'c> {
         if handle.is_provisional() {
             return overlay.new_image(handle.class, handle.id).map(Image::Own);
         }
-        if !overlay.changed.is_empty()
-            && let Some(changed) = overlay.changed.get(&(handle.class, handle.id))
-        {
-            let own = changed.new.as_ref().filter(|_| changed.creation == handle.creation)?;
-            return Some(Image::Own(self.whole_image(class, handle.id, own)));
+        if let Some(written) = overlay.changed.get(&(handle.class, handle.id)) {
+            return self.own_image(class, handle, written);
         }
         Some(Image::Snapshot(self.table(class).record(handle)?.image))
     }
@@ -162,14 +159,9 @@ impl<'c> Transaction<'c> {
         let handle = Handle { class: class.id, id, creation: stored.creation };
         self.note_record(handle);
         let state = self.state.borrow();
-        let changed = state.overlay.changed.get(&(class.id, id));
-        debug_assert!(
-            changed.is_none_or(|own| own.creation == stored.creation),
-            "the own version of {handle} is of another record"
-        );
-        let image = match changed.map(|changed| changed.new.as_ref()) {
+        let image = match state.overlay.changed.get(&(class.id, id)) {
             None => Image::Snapshot(stored.image),
-            Some(own) => Image::Own(self.whole_image(class, id, own.expect("it is not deleted"))),
+            Some(written) => self.own_image(class, handle, written).expect("it is not deleted"),
         };
         (handle, self.to_record(class, image))
     }

@@ -1,28 +1,35 @@
-//! The entries that a transaction removed from an index of its snapshot, with runs of adjacent
-//! removed entries.
+//! The entries of its snapshot that a transaction no longer sees in one index, and the gaps that
+//! they leave.
 //!
-//! A search for the next remaining entry skips the removed entries. A program that repeatedly
-//! deletes the first record of an index would skip all earlier deletions each time. So entries that
-//! were skipped once are remembered as a *run*, which the next search skips in one step.
+//! An entry is gone if it is listed here, or if its record is [deleted](super::deleted). A search
+//! for the next remaining entry passes over those. A program that repeatedly deletes the first
+//! record of an index would pass all earlier deletions each time. So the entries that were passed
+//! once are remembered as a *gap*, which the next search passes in one step.
 //!
-//! Invariant: from the first to the last entry of a run the snapshot has only removed entries.
+//! Invariants: both ends of a gap are entries of the snapshot, and all entries between them are
+//! gone; gaps share no more than an end.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use super::overlay::EntryKey;
+use super::overlay::{EntryKey, RecordKey};
 
 /// The removed entries of one index.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Removed {
     entries: BTreeSet<EntryKey>,
-    /// The last entry of each run, by its first.
-    runs: BTreeMap<EntryKey, EntryKey>,
+    /// The upper end of each gap, by its lower end.
+    gaps: BTreeMap<EntryKey, EntryKey>,
 }
 
 impl Removed {
+    /// True if no entry is listed.
     pub(super) fn is_empty(&self) -> bool {
         self.entries.is_empty()
+    }
+
+    pub(super) fn has_gaps(&self) -> bool {
+        !self.gaps.is_empty()
     }
 
     pub(super) fn insert(&mut self, entry: EntryKey) {
@@ -31,65 +38,76 @@ impl Removed {
         debug_assert!(is_new, "an entry of {record:?} is removed twice");
     }
 
-    /// Puts an entry back; false if it was not removed.
+    /// Puts a listed entry back; false if it is not listed.
     pub(super) fn restore(&mut self, entry: &EntryKey) -> bool {
-        if !self.entries.remove(entry) {
-            return false;
+        let was_removed = self.entries.remove(entry);
+        if was_removed {
+            self.split_gap(entry);
         }
-        let (first, last) = self.run_of(entry);
-        if first == last {
-            return true;
-        }
-        // The entries on each side stay a run: otherwise a program that undoes many changes would
-        // skip them one by one each time.
-        self.runs.remove(&first);
-        let before = self.entries.range(&first..entry).next_back().cloned();
-        let behind = self.entries.range(entry..=&last).next().cloned();
-        self.runs.extend(before.map(|before| (first, before)));
-        self.runs.extend(behind.map(|behind| (behind, last)));
-        true
+        was_removed
     }
 
-    /// The first entry of the snapshot from `at` on, forward or back, that is not removed. `beside`
-    /// finds the neighbour of an entry in that direction.
+    /// Notes that an entry is visible again. The entries on each side stay a gap: otherwise a
+    /// program that undoes many changes would pass them one by one each time.
+    pub(super) fn split_gap(&mut self, entry: &EntryKey) {
+        if let Some((_, high)) = self.gaps.range_mut(..entry).next_back()
+            && *high > *entry
+        {
+            let end = std::mem::replace(high, entry.clone());
+            self.gaps.insert(entry.clone(), end);
+        }
+    }
+
+    pub(super) fn forget_gaps(&mut self) {
+        self.gaps.clear();
+    }
+
+    /// The first entry of the snapshot from `at` on, forward or back, that is not gone. `beside`
+    /// finds the neighbour of an entry in that direction. A gap may lead beyond the entries that
+    /// `beside` gives.
     pub(super) fn pass(
         &mut self,
-        mut at: Option<EntryKey>,
+        mut at: EntryKey,
         is_forward: bool,
+        is_deleted: impl Fn(RecordKey) -> bool,
         mut beside: impl FnMut(&EntryKey) -> Option<EntryKey>,
     ) -> Option<EntryKey> {
-        while let Some(entry) = at.take_if(|entry| self.entries.contains(entry)) {
-            let (first, last) = self.run_of(&entry);
-            at = beside(if is_forward { &last } else { &first });
-            debug_assert!(
-                self.entries.contains(&first),
-                "a run starts at a live entry: {:?}",
-                first.1
-            );
-            debug_assert!(self.entries.contains(&last), "a run ends at a live entry: {:?}", last.1);
-            let is_past = |next: &EntryKey| if is_forward { *next > last } else { *next < first };
-            debug_assert!(at.as_ref().is_none_or(is_past), "the search does not advance");
-            if let Some(next) = at.as_ref().filter(|next| self.entries.contains(next)) {
-                let (next_first, next_last) = self.run_of(next);
-                self.runs.remove(&first);
-                self.runs.remove(&next_first);
-                self.runs.insert(first.min(next_first), last.max(next_last));
+        let (mut start, mut is_wide) = (None, false);
+        let is_found = loop {
+            if !is_deleted(at.1) && !self.entries.contains(&at) {
+                break true;
             }
+            let gap = self.take_gap(&at, is_forward);
+            let is_long_step = gap.is_some() || start.is_some();
+            let step = gap.or_else(|| beside(&at).map(|next| (at.clone(), next)));
+            let Some((near, far)) = step else { break false };
+            debug_assert!(if is_forward { far > at } else { far < at }, "the search stands still");
+            start.get_or_insert(near);
+            is_wide |= is_long_step;
+            at = far;
+        };
+        if let Some(start) = start.filter(|_| is_wide) {
+            let (low, high) = if is_forward { (start, at.clone()) } else { (at.clone(), start) };
+            self.gaps.insert(low, high);
         }
-        at
+        is_found.then_some(at)
     }
 
-    /// Both ends of the run that a removed entry is in.
-    fn run_of(&self, entry: &EntryKey) -> (EntryKey, EntryKey) {
-        let before = self.runs.range((Bound::Unbounded, Bound::Included(entry))).next_back();
-        let run = before.filter(|(_, last)| *last >= entry).unwrap_or((entry, entry));
-        (run.0.clone(), run.1.clone())
+    /// Removes the gap that leads on from an entry, and returns its near and its far end.
+    fn take_gap(&mut self, at: &EntryKey, is_forward: bool) -> Option<(EntryKey, EntryKey)> {
+        let up_to = if is_forward { Bound::Included(at) } else { Bound::Excluded(at) };
+        let (low, high) = self.gaps.range((Bound::Unbounded, up_to)).next_back()?;
+        let leads_on = if is_forward { high > at } else { high >= at };
+        let low = leads_on.then(|| low.clone())?;
+        let high = self.gaps.remove(&low)?;
+        Some(if is_forward { (low, high) } else { (high, low) })
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::overlay::RecordKey;
+    use proptest::prelude::*;
+
     use super::*;
     use crate::store::KeyBytes;
 
@@ -97,8 +115,12 @@ mod tests {
         (KeyBytes::from(&[][..]), RecordKey::Committed(number))
     }
 
+    fn number(entry: &EntryKey) -> u64 {
+        entry.1.committed().unwrap()
+    }
+
     #[test]
-    fn runs_survive_when_entries_in_them_are_restored() {
+    fn gaps_survive_when_entries_in_them_are_restored() {
         const COUNT: u64 = 1000;
         let mut removed = Removed::default();
         (0..COUNT).for_each(|number| removed.insert(entry(number)));
@@ -106,9 +128,9 @@ mod tests {
         let mut first_left = |removed: &mut Removed, from: u64| {
             let next = |last: &EntryKey| {
                 steps += 1;
-                Some(entry(last.1.committed().unwrap() + 1))
+                Some(entry(number(last) + 1))
             };
-            removed.pass(Some(entry(from)), true, next)
+            removed.pass(entry(from), true, |_| false, next)
         };
         assert_eq!(first_left(&mut removed, 0), Some(entry(COUNT)));
         // From the front, from the end, and in the middle.
@@ -121,5 +143,37 @@ mod tests {
             assert_eq!(first_left(&mut removed, number + 1), left.map(entry));
         }
         assert!(steps < 3 * COUNT, "{steps} steps");
+    }
+
+    proptest! {
+        #[test]
+        fn a_search_finds_the_next_remaining_entry(
+            steps in prop::collection::vec((0..10, 0..16u64), 0..300),
+        ) {
+            let (mut removed, mut deleted) = (Removed::default(), BTreeSet::new());
+            for (step, at) in steps {
+                let is_gone = |at: &u64| deleted.contains(at) || removed.entries.contains(&entry(*at));
+                let (is_free, is_forward) = (!is_gone(&at), step % 2 == 0);
+                let expected = match is_forward {
+                    true => (at..16).find(|at| !is_gone(at)),
+                    false => (0..=at).rfind(|at| !is_gone(at)),
+                };
+                let beside = |last: &EntryKey| {
+                    let next = number(last).checked_add_signed(if is_forward { 1 } else { -1 });
+                    next.filter(|next| *next < 16).map(entry)
+                };
+                match step {
+                    0..2 if is_free => removed.insert(entry(at)),
+                    2..5 if is_free => drop(deleted.insert(at)),
+                    5 if deleted.remove(&at) => removed.split_gap(&entry(at)),
+                    5 => drop(removed.restore(&entry(at))),
+                    _ => {
+                        let is_deleted = |it: RecordKey| deleted.contains(&it.committed().unwrap());
+                        let found = removed.pass(entry(at), is_forward, is_deleted, beside);
+                        prop_assert_eq!(found, expected.map(entry));
+                    }
+                }
+            }
+        }
     }
 }

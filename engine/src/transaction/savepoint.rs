@@ -9,11 +9,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use quorate_schema::ClassId;
 
-use super::overlay::Learned;
+use super::overlay::{Learned, RecordKey};
 use super::undo::Mark;
-use super::{State, Transaction};
+use super::{Pinned, State, Transaction};
 use crate::Error;
 use crate::digest::record_point;
+use crate::elements::keys_of;
+use crate::store::KeyBytes;
 
 /// A point among the writes of one transaction, from [`Transaction::savepoint`].
 #[derive(Debug)]
@@ -123,6 +125,7 @@ impl Transaction<'_> {
                 Some(Learned::Autoid { class, number, autoid }) => {
                     autoids.push((class, number, autoid));
                 }
+                Some(Learned::Undeleted(class, id)) => self.split_gaps(state, class, id),
                 Some(learned) if self.is_certified() => self.keep_as_read(state, learned),
                 _ => {}
             }
@@ -136,6 +139,22 @@ impl Transaction<'_> {
         autoids
     }
 
+    /// Lets searches find the entries of a record again, whose delete was taken back.
+    fn split_gaps(&self, state: &mut State, class: ClassId, id: u64) {
+        let class = &self.dictionary.classes()[class.0 as usize];
+        for index in &class.indexes {
+            let removed = state.overlay.removed.get_mut(&index.id);
+            let Some(removed) = removed.filter(|removed| removed.has_gaps()) else { continue };
+            if matches!(self.snapshot, Pinned::Paused(..) | Pinned::Ended(_)) {
+                removed.forget_gaps(); // the record cannot be read
+                continue;
+            }
+            for key in keys_of(self.dictionary, index, self.committed_image(class, id)) {
+                removed.split_gap(&(KeyBytes::from(&key.bytes[..]), RecordKey::Committed(id)));
+            }
+        }
+    }
+
     fn keep_as_read(&self, state: &mut State, learned: Learned) {
         debug_assert!(self.is_certified(), "only a serializable writer has reads");
         let classes = self.dictionary().classes();
@@ -146,7 +165,7 @@ impl Transaction<'_> {
                     state.reads_of(&classes[index.class.0 as usize]).point(point);
                 }
             }
-            Learned::Autoid { .. } => {}
+            Learned::Autoid { .. } | Learned::Undeleted(..) => {}
             Learned::RecordThere(class, id) => {
                 let point = record_point(class, id);
                 state.overlay.dependencies.push(point);

@@ -30,8 +30,13 @@ impl Size {
 
     #[inline]
     pub(super) fn add(&mut self, image: &[u8]) {
+        self.add_length(image.len());
+    }
+
+    #[inline]
+    pub(super) fn add_length(&mut self, image_bytes: usize) {
         self.records += 1;
-        self.image_bytes += image.len() as u64;
+        self.image_bytes += image_bytes as u64;
     }
 
     #[inline]

@@ -8,13 +8,13 @@ use quorate_planted::plant;
 use quorate_schema::{ClassDef, ClassId};
 use quorate_store::Stored;
 
+use super::drafting::put_delete;
 use super::{RetryHistory, State, Transaction, kind_of};
 use crate::digest::kept_point;
-use crate::elements::by_position;
 use crate::expiry::{beyond_keep, by_deadline, surplus};
-use crate::keys::{entry_bytes, key_of, record_bytes};
-use crate::write_set::{Draft, DraftChange, Kind, RemovedKey};
-use crate::{Access, CommitError, CommitOptions, Isolation, Pace, Swept};
+use crate::keys::total_bytes;
+use crate::write_set::{ChangeWriter, Draft, Kind};
+use crate::{Access, CommitError, CommitOptions, Handle, Isolation, Pace, Swept};
 
 /// A sweep takes no further record once it frees this much: each is hashed, and copied for events.
 const BYTES_MAX: i64 = 1 << 20;
@@ -70,32 +70,28 @@ impl Transaction<'_> {
         let (kind, snapshot) = (kind_of(class), self.snapshot());
         let mut draft = Draft { kind, snapshot, is_expiry: true, ..Draft::nothing() };
         let mut records = records.skip(pace.skipped);
-        let (indexes, mut listed_bytes) = (by_position(self.dictionary, class.id), 0);
+        let (mut chosen, mut bytes) = (Vec::new(), 0);
         for (id, old) in records.by_ref().take(pace.most) {
-            draft.byte_delta -= record_bytes(old.image);
-            if let Some(all) = self.difference(class, None, Some(old.image)) {
-                listed_bytes += all.byte_delta();
-            }
-            let removed = indexes.iter().enumerate().map(|(position, index)| {
-                let key = key_of(self.dictionary, index, old.image);
-                draft.byte_delta -= entry_bytes(&key.bytes);
-                RemovedKey { position, has_null: key.has_null, key: key.bytes }
-            });
-            let (class, creation, removed) = (class.id, old.creation, removed.collect());
-            let (image, kept) = (None, Vec::new());
-            draft.changes.push(DraftChange { class, id, creation, image, kept, removed });
-            if listed_bytes - draft.byte_delta >= BYTES_MAX {
+            chosen.push((id, old));
+            bytes += total_bytes(self.dictionary, class, old.image);
+            if bytes >= BYTES_MAX {
                 break;
             }
         }
-        draft.changes.sort_unstable_by_key(|change| change.id);
+        chosen.sort_unstable_by_key(|(id, _)| *id);
+        let mut to = ChangeWriter::default();
+        for (id, Stored { creation, image }) in chosen {
+            let record = Handle { class: class.id, id, creation };
+            draft.byte_delta += put_delete(&mut to, self.dictionary, record, image);
+        }
+        draft.changes = to.finish();
         if self.dictionary.has_element_index(class.id) {
             self.list_entries(&mut draft);
         }
         (draft, records.next().is_some())
     }
 
-    fn commit_sweep(self, draft: Draft<'_>) -> Result<(), CommitError> {
+    fn commit_sweep(mut self, draft: Draft<'_>) -> Result<(), CommitError> {
         let (state, options) = (State::default(), CommitOptions::default());
         self.expect_same_history()?;
         super::commit::expect_at_most(draft.written_bytes(), crate::MAX_WRITE_SET_BYTES)?;

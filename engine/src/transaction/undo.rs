@@ -21,6 +21,8 @@ pub(super) enum Step {
     Inserted(u64),
     /// A record of the snapshot was written for the first time.
     FirstWritten(ClassId, u64),
+    /// A record of the snapshot was deleted without another write.
+    DeletedUnwritten(ClassId, u64),
     /// An own version was replaced by another, which may have inherited its keys.
     Replaced { record: RecordKey, old: Own, gave_keys: bool },
     /// A new record got its autoid, by the steps before this one. A rollback gives it again.

@@ -6,11 +6,13 @@ use std::sync::{Arc, OnceLock};
 
 use quorate_planted::plant;
 use quorate_schema::{ClassDef, FieldId, MAX_VARIABLE_BYTES, Value};
+use quorate_store::Stored;
 
 use super::Transaction;
+use super::changes::Written;
 use super::overlay::{Kept, Own};
 use super::record::Image;
-use crate::write_set::kept;
+use crate::write_set::{kept, plain_at};
 use crate::{Error, Handle};
 
 impl Transaction<'_> {
@@ -27,13 +29,65 @@ impl Transaction<'_> {
         if handle.is_provisional() {
             return Some((Image::Own(overlay.new_image(class.id, handle.id)?), Vec::new()));
         }
-        if let Some(changed) = overlay.changed.get(&(class.id, handle.id)) {
-            let own = changed.new.as_ref().filter(|_| changed.creation == handle.creation)?;
-            return Some((Image::Own(Arc::clone(&own.image)), own.kept_fields().to_vec()));
+        match overlay.changed.get(&(class.id, handle.id)) {
+            Some(Written::Changed(changed)) => {
+                let own = changed.new.as_ref().filter(|_| changed.creation == handle.creation)?;
+                return Some((Image::Own(Arc::clone(&own.image)), own.kept_fields().to_vec()));
+            }
+            Some(written) => return Some((self.own_image(class, handle, written)?, Vec::new())),
+            None => {}
         }
         let stored = self.table(class).place_again(handle.id);
         let image = stored.filter(|stored| stored.creation == handle.creation)?.image;
         Some((Image::Snapshot(image), kept::long_fields(self.dictionary(), class, image)))
+    }
+
+    /// Makes an update that is plain and the first write of a short record: it goes straight into
+    /// the bytes of the write set. False for any other and for any error, and nothing is written.
+    ///
+    /// None of the changed fields may hold references.
+    #[inline(always)]
+    pub(super) fn update_plainly<V: Borrow<Value>>(
+        &self,
+        class: &ClassDef,
+        handle: Handle,
+        changes: &[(FieldId, V)],
+    ) -> bool {
+        let overlay = &mut *self.state.borrow_mut().overlay;
+        if handle.is_provisional() || overlay.changed.contains_key(&(class.id, handle.id)) {
+            return false;
+        }
+        if changes.iter().any(|(_, value)| is_long(value.borrow())) {
+            return false;
+        }
+        let is_plain = |old: &Stored<'_>| {
+            old.creation == handle.creation && old.image.len() < kept::RECORD_MIN_BYTES
+        };
+        let table = self.table(class);
+        let Some(old) = table.place_again(handle.id).filter(is_plain) else { return false };
+        table.prefetch_change(handle.id);
+        let layout = self.dictionary.layout(class.id);
+        overlay.update_plainly(class, handle, old.image.len(), |to| {
+            let start = to.len();
+            layout.update_to(self.dictionary, old.image, changes, to).is_ok()
+                && to.len() - start < kept::RECORD_MIN_BYTES
+                && !self.changes_keys(class, changes, (old.image, &to[start..]))
+        })
+    }
+
+    /// True if a changed field is part of an index, and differs between the two images.
+    #[inline(always)]
+    pub(super) fn changes_keys<V>(
+        &self,
+        class: &ClassDef,
+        changes: &[(FieldId, V)],
+        (old, new): (&[u8], &[u8]),
+    ) -> bool {
+        let is_indexed = &self.known.classes[class.id.0 as usize].is_indexed;
+        changes.iter().any(|&(field, _)| {
+            is_indexed[field.0 as usize]
+                && !self.dictionary.layout(class.id).has_same(field, old, new)
+        })
     }
 
     /// Applies `changes` to a result of [`Transaction::version`]. The new version has no keys.
@@ -91,8 +145,29 @@ impl Transaction<'_> {
         Ok(Own { kept, ..slim })
     }
 
-    /// The whole image of the own version of a committed record.
-    pub(super) fn whole_image(&self, class: &ClassDef, id: u64, own: &Own) -> Arc<[u8]> {
+    /// The whole image of a written record; none if it is deleted, or the handle is another's.
+    #[inline(never)]
+    pub(super) fn own_image(
+        &self,
+        class: &ClassDef,
+        handle: Handle,
+        written: Written<'_>,
+    ) -> Option<Image<'_>> {
+        let image = match written {
+            Written::Plain { encoded, .. } => {
+                let (record, image) = plain_at(encoded);
+                (record == handle).then(|| Arc::from(image))?
+            }
+            Written::Deleted => return None,
+            Written::Changed(changed) => {
+                let own = changed.new.as_ref().filter(|_| changed.creation == handle.creation)?;
+                self.whole_image(class, handle.id, own)
+            }
+        };
+        Some(Image::Own(image))
+    }
+
+    fn whole_image(&self, class: &ClassDef, id: u64, own: &Own) -> Arc<[u8]> {
         let Some(Kept { fields, whole }) = own.kept.as_deref() else {
             return Arc::clone(&own.image);
         };
@@ -107,4 +182,16 @@ impl Transaction<'_> {
     pub(super) fn committed_image(&self, class: &ClassDef, id: u64) -> &[u8] {
         self.table(class).place_again(id).expect("a changed record is in the snapshot").image
     }
+}
+
+/// True if a record with this value would be encoded in vain as a plain update.
+#[inline]
+fn is_long(value: &Value) -> bool {
+    let length = match value {
+        Value::Text(text) => text.len(),
+        Value::Bytes(bytes) => bytes.len(),
+        Value::List(items) => items.len(),
+        _ => 0,
+    };
+    length >= kept::RECORD_MIN_BYTES
 }

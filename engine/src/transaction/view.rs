@@ -61,12 +61,12 @@ impl<'c> Transaction<'c> {
         }
         let key = KeyBytes::from(key);
         let entry = |id: u64| (key.clone(), RecordKey::Committed(id));
-        // A run of removed entries may extend into other keys: then no entry of this key is left.
+        // A gap may extend into other keys: then no entry of this key is left.
         let committed = overlay.pass_removed(index.id, committed.map(entry), true, |last| {
             let last = last.1.committed().filter(|_| last.0 == key)?;
             first_from(last + 1).map(entry)
         });
-        first(committed.map(|found| found.1), own)
+        first(committed.filter(|found| found.0 == key).map(|found| found.1), own)
     }
 
     /// The last record up to `to` that has exactly this key.
@@ -97,7 +97,7 @@ impl<'c> Transaction<'c> {
             to => to.map(|to| (key.clone(), to)),
         };
         let own = overlay.own_up_to(index.id, &high).filter(|own| own.0 == key);
-        committed.max(own).map(|found| found.1)
+        committed.filter(|found| found.0 == key).max(own).map(|found| found.1)
     }
 
     /// The first entry of an ordered index in `low..`, below `high` if there is one.

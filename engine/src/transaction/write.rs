@@ -7,7 +7,7 @@
 use std::borrow::Borrow;
 use std::ops::Bound;
 
-use quorate_schema::{ClassDef, FieldId, IndexDef, IndexPart, Key, RecordRef, Value};
+use quorate_schema::{ClassDef, FieldId, IndexDef, Key, RecordRef, Value};
 use smallvec::SmallVec;
 
 use super::insert::is_always_free;
@@ -44,8 +44,10 @@ impl<'c> Transaction<'c> {
     /// [`Transaction::insert_values`], and [`Error::Gone`] if the record itself is not there.
     pub fn update_fields(&self, handle: Handle, values: &[(&str, Value)]) -> Result<(), Error> {
         let class = self.class_of(handle)?;
-        let changes = self.fields(class, values)?;
-        self.update_changes(class, handle, &changes)
+        if let [(name, value)] = values {
+            return self.update_changes(class, handle, &[(self.field(class, name)?, value)]);
+        }
+        self.update_changes(class, handle, &self.fields(class, values)?)
     }
 
     /// Changes the named fields of several records together: unique keys are checked only after the
@@ -97,6 +99,17 @@ impl<'c> Transaction<'c> {
         self.expect_time()?;
         self.expect_writable(class)?;
         self.note_record(handle);
+        if !self.has_written(handle) {
+            let old = self.table(class).place_again(handle.id);
+            old.filter(|old| old.creation == handle.creation).ok_or(Error::Gone(handle))?;
+            self.state.borrow_mut().overlay.delete_unwritten(class, handle.id);
+            return Ok(());
+        }
+        self.delete_written(class, handle)
+    }
+
+    /// Deletes a record that the transaction has inserted or changed.
+    fn delete_written(&self, class: &'c ClassDef, handle: Handle) -> Result<(), Error> {
         let record = RecordKey::of(handle);
         let (image, _) = self.version(class, handle).ok_or(Error::Gone(handle))?;
         let current_keys = self.keys(class, &image);
@@ -119,16 +132,29 @@ impl<'c> Transaction<'c> {
         Ok(())
     }
 
+    #[inline(always)]
     pub(super) fn update_changes<V: Borrow<Value>>(
         &self,
         class: &'c ClassDef,
         handle: Handle,
         changes: &[(FieldId, V)],
     ) -> Result<(), Error> {
+        let may_refer =
+            |(field, _): &(FieldId, V)| self.may_refer(&class.fields[field.0 as usize].ty);
+        if !self.dictionary.layout(class.id).may_need_patches() || !changes.iter().any(may_refer) {
+            self.expect_time()?;
+            self.expect_writable(class)?;
+            self.expect_room(class, 0, 0)?;
+            if self.update_plainly(class, handle, changes) {
+                self.note_record(handle);
+                return Ok(());
+            }
+        }
         self.change(class, handle, changes, true)
     }
 
     /// An update. Without `checks_keys` the caller must check the unique keys, or take it back.
+    #[inline(never)]
     fn change<V: Borrow<Value>>(
         &self,
         class: &'c ClassDef,
@@ -192,12 +218,7 @@ impl<'c> Transaction<'c> {
         }
         let (dictionary, layout) = (self.dictionary(), self.dictionary().layout(class.id));
         let mut new = self.updated(class, handle, (&image, kept), changes)?;
-        let is_changed = |part: &IndexPart| {
-            let field = part.path[0];
-            changes.iter().any(|(written, _)| *written == field)
-                && !layout.has_same(field, &image, &new.image)
-        };
-        let has_new_keys = class.indexes.iter().any(|index| index.parts.iter().any(is_changed));
+        let has_new_keys = self.changes_keys(class, changes, (&image, &new.image));
         let current_keys = has_new_keys.then(|| self.keys(class, &image));
         let refers_to = new_targets(&layout.patches(dictionary, &new.image));
         let mut listed = None;
@@ -371,10 +392,12 @@ impl<'c> Transaction<'c> {
     }
 
     /// Refuses a write once the transaction is too old to commit.
+    #[inline]
     pub(super) fn expect_time(&self) -> Result<(), Error> {
         Ok(self.age.map_or(Ok(()), Age::check)?)
     }
 
+    #[inline(always)]
     pub(super) fn expect_writable(&self, class: &ClassDef) -> Result<(), Error> {
         if self.access == Access::ReadOnly {
             return Err(Error::ReadOnlyTransaction);
@@ -384,33 +407,50 @@ impl<'c> Transaction<'c> {
         let kind = Some(kind_of(class));
         let other_only = overlay.only.is_some() && overlay.only != kind;
         if other_only || !overlay.is_empty() && overlay.kind != kind {
-            return Err(Error::MixedTransaction { class: class.name.clone() });
+            return Err(mixed(class));
         }
         Ok(())
     }
 
     /// The class of a handle; [`Error::Gone`] for a handle from another dictionary.
+    #[inline(always)]
     pub(super) fn class_of(&self, handle: Handle) -> Result<&'c ClassDef, Error> {
         let class = self.dictionary().class(handle.class).ok_or(Error::Gone(handle))?;
         self.shared.chosen.expect(class)?;
         Ok(class)
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn fields<'v>(
         &self,
         class: &ClassDef,
         values: &'v [(&str, Value)],
     ) -> Result<PerField<(FieldId, &'v Value)>, Error> {
-        let field = |(name, value): &'v (&str, Value)| Ok((self.field(class, name)?, value));
-        values.iter().map(field).collect()
+        let (mut fields, mut next) = (PerField::new(), 0);
+        for (name, value) in values {
+            // Programs mostly name the fields in the order of their class.
+            let is_next = class.fields.get(next).is_some_and(|field| field.name == *name);
+            let field = if is_next { FieldId(next as u32) } else { self.field(class, name)? };
+            fields.push((field, value));
+            next = field.0 as usize + 1;
+        }
+        Ok(fields)
     }
 
+    #[inline]
     pub(super) fn field(&self, class: &ClassDef, name: &str) -> Result<FieldId, Error> {
-        class.field(name).map(|(field, _)| field).ok_or_else(|| {
-            let known = class.fields.iter().map(|field| field.name.as_str());
-            let hint = nearest(name, known).map(str::to_owned);
-            Error::UnknownField { class: class.name.clone(), name: name.to_owned(), hint }
-        })
+        class.field(name).map(|(field, _)| field).ok_or_else(|| unknown_field(class, name))
     }
+}
+
+#[cold]
+fn mixed(class: &ClassDef) -> Error {
+    Error::MixedTransaction { class: class.name.clone() }
+}
+
+#[cold]
+fn unknown_field(class: &ClassDef, name: &str) -> Error {
+    let known = class.fields.iter().map(|field| field.name.as_str());
+    let hint = nearest(name, known).map(str::to_owned);
+    Error::UnknownField { class: class.name.clone(), name: name.to_owned(), hint }
 }

@@ -15,7 +15,7 @@ use super::{owners_figures, root_of};
 use crate::database::Shared;
 use crate::digest::KeyPoints;
 use crate::store::Root;
-use crate::transaction::Underway;
+use crate::transaction::{Numbers, Underway};
 use crate::write_set::Kind;
 use crate::{
     CommitError, CommitHandle, CommitOptions, CommitTicket, Database, DatabaseParams, Index,
@@ -221,7 +221,7 @@ impl Attachment {
 pub(crate) fn hand_over(
     shared: &Arc<Shared>,
     parcel: &Parcel<'_>,
-    numbers: Vec<u64>,
+    numbers: Numbers,
     options: CommitOptions,
 ) -> Result<CommitHandle, CommitError> {
     let attached = shared.attached.as_ref().expect("only a worker hands commits over");

@@ -14,7 +14,7 @@ use super::parcel::{Parcel, encode_given};
 use super::{Life, owners_figures};
 use crate::database::Shared;
 use crate::store::Root;
-use crate::transaction::{ALONE, OLDER_NODE, Underway};
+use crate::transaction::{ALONE, Numbers, OLDER_NODE, Underway};
 use crate::write_set::{Kind, WriteSet, stamp};
 use crate::writer::{LocalSubmission, Writer};
 use crate::{
@@ -205,7 +205,7 @@ impl Workers {
             shared.publish(writer);
             let (index, given) =
                 (writer.root().index, Some(applied.map_err(Refusal::into_commit_error)?));
-            Ok(Committed { index, id: None, applied_by: None, numbers: Vec::new(), given })
+            Ok(Committed { index, id: None, applied_by: None, numbers: Numbers::NONE, given })
         })
     }
 
@@ -231,7 +231,7 @@ impl Workers {
         writer.observe_alone(&footprint);
         let id = Some(TransactionId { origin: alone::ORIGIN, sequence: index.0 });
         let applied_by = (options.acknowledge == Acknowledge::AllLive).then(|| vec![ALONE]);
-        Ok(Committed { index, id, applied_by, numbers: Vec::new(), given })
+        Ok(Committed { index, id, applied_by, numbers: Numbers::NONE, given })
     }
 
     fn name(
@@ -287,7 +287,7 @@ impl NamedCommit {
         let options = CommitOptions { is_awaited: false, is_for_client: true, ..options };
         let ticket = path.submit(submission, options).unwrap_or_else(|error| Arc::new(Err(error)));
         let shared = Arc::clone(&self.shared);
-        CommitHandle::underway(Underway { shared, ticket, id: self.id, numbers: Vec::new() })
+        CommitHandle::underway(Underway { shared, ticket, id: self.id, numbers: Numbers::NONE })
     }
 }
 

@@ -9,24 +9,23 @@
 //! References to earlier records are not checked, `Handle::NOTHING` among them: a reference to a
 //! missing record dangles, like a reference to a deleted record.
 
+use std::borrow::Cow;
+
 use quorate_schema::bytes::{Malformed, Reader};
 use quorate_schema::{ClassDef, ClassId, Dictionary, FieldId, Patch, PatchWhat, Reference};
 
-use super::draft::OPERATION_BYTES;
+use super::changes::{DELETE, PATCH, Totals, UPDATE};
+use super::draft::{OPERATION_BYTES, adds_to_changed};
 use super::listed::{self, LISTED};
 use super::{
-    Addition, Change, Counter, EXPIRY, Insert, Inserts, KEYED_INSERTS_MAX, Kind,
-    MAX_WRITE_SET_BYTES, Operation, Operator, RESERVED_MAX, Removed, VERSION,
-    VERSION_WITH_COUNTERS, WriteSet, kept, refusal, version,
+    Addition, Change, Changes, Counter, EXPIRY, Insert, Inserts, KEYED_INSERTS_MAX, Kind,
+    MAX_WRITE_SET_BYTES, Operation, Operator, RESERVED_MAX, VERSION, VERSION_WITH_COUNTERS,
+    WriteSet, kept, refusal, version,
 };
 use crate::elements::by_position;
 use crate::expiry::has_rule;
 use crate::keys::key_of;
 use crate::{Index, Isolation, TransactionId};
-
-pub(super) const UPDATE: u8 = 1;
-pub(super) const DELETE: u8 = 2;
-pub(super) const PATCH: u8 = 3;
 
 pub(super) fn decode<'a>(
     bytes: &'a [u8],
@@ -40,16 +39,15 @@ pub(super) fn decode<'a>(
     let mut write_set = header(&mut from, kind)?;
     write_set.encoded_bytes = bytes.len() as u64;
     for _ in 0..from.count(8)? {
-        write_set.dependencies.push(from.u64()?);
+        write_set.dependencies.to_mut().push(from.u64()?);
     }
-    for _ in 0..from.count(25)? {
-        let change = change(&mut from, dictionary, kind)?;
-        let place = (change.class, change.id);
-        if write_set.changes.last().is_some_and(|last| (last.class, last.id) >= place) {
-            return Err(from.malformed("changes out of order"));
-        }
-        write_set.changes.push(change);
+    let (count, start) = (from.count(25)?, from.offset());
+    let mut seen =
+        Seen { totals: Totals { changes: count, ..Totals::default() }, ..Seen::default() };
+    for _ in 0..count {
+        change(&mut from, dictionary, kind, &mut seen)?;
     }
+    write_set.changes = Changes::checked(&bytes[start..from.offset()], seen.totals);
     let count = from.count(8)?;
     let is_keyed = count <= KEYED_INSERTS_MAX;
     let inserts = (0..count).map(|_| insert(&mut from, dictionary, kind, is_keyed));
@@ -64,35 +62,33 @@ pub(super) fn decode<'a>(
         if write_set.additions.last().is_some_and(|last| (last.class, last.id) >= place) {
             return Err(from.malformed("additions out of order"));
         }
-        let by_place = |change: &Change<'_>| (change.class, change.id);
-        if write_set.changes.binary_search_by_key(&place, by_place).is_ok() {
-            return Err(from.malformed("an addition to a record that is changed too"));
-        }
-        write_set.additions.push(addition);
+        write_set.additions.to_mut().push(addition);
+    }
+    if adds_to_changed(&write_set.additions, &write_set.changes) {
+        return Err(from.malformed("an addition to a record that is changed too"));
     }
     if bytes[0] == VERSION_WITH_COUNTERS {
         for _ in 0..from.count(Counter::BYTES)? {
-            write_set.counters.push(counter(&mut from, dictionary, kind)?);
+            write_set.counters.to_mut().push(counter(&mut from, dictionary, kind)?);
         }
     }
     if dictionary.has_derived_keys() || bytes[1] & LISTED != 0 {
         write_set.listed = listed::decode((bytes, &mut from), dictionary, &write_set)?;
     }
-    let has_patches = write_set.changes.iter().any(|change| !change.kept.is_empty());
-    if bytes[0] != version(has_patches, &write_set.counters) {
+    if bytes[0] != version(seen.totals.has_patches, &write_set.counters) {
         return Err(Malformed { what: "a write set of another version", offset: 0 });
     }
     if write_set.is_expiry && !is_sweep(dictionary, &write_set) {
         return Err(from.malformed("a sweep that does more than the schema's rules allow"));
     }
     check_counters(&from, dictionary, &write_set)?;
-    check_numbers(&from, &write_set)?;
+    check_numbers(&from, &write_set, &seen)?;
     from.finish()?;
     Ok(write_set)
 }
 
 fn is_sweep(dictionary: &Dictionary, write_set: &WriteSet<'_>) -> bool {
-    let expires = |it: &&Change<'_>| it.image.is_none() && has_rule(dictionary, it.class);
+    let expires = |it: &Change<'_>| it.image.is_none() && has_rule(dictionary, it.class);
     write_set.changes.iter().filter(expires).count() == write_set.operation_count().max(1)
 }
 
@@ -134,11 +130,11 @@ fn header<'a>(from: &mut Reader<'_>, kind: Kind) -> Result<WriteSet<'a>, Malform
         isolation,
         is_expiry: flags & EXPIRY != 0,
         byte_delta,
-        dependencies: Vec::new(),
-        changes: Vec::new(),
+        dependencies: Cow::Borrowed(&[]),
+        changes: Changes::default(),
         inserts: Inserts::Lent(&[]),
-        additions: Vec::new(),
-        counters: Vec::new(),
+        additions: Cow::Borrowed(&[]),
+        counters: Cow::Borrowed(&[]),
         listed: None,
         encoded_bytes: 0,
         unmade_key_bytes: 0,
@@ -146,40 +142,56 @@ fn header<'a>(from: &mut Reader<'_>, kind: Kind) -> Result<WriteSet<'a>, Malform
     })
 }
 
-fn change<'a>(
-    from: &mut Reader<'a>,
+/// What the decoder remembers of the changes that it has checked.
+#[derive(Default)]
+struct Seen {
+    totals: Totals,
+    last: Option<(ClassId, u64)>,
+    /// The greatest number of an insert that an image names.
+    named: Option<u64>,
+    has_uncommitted: bool,
+}
+
+fn change(
+    from: &mut Reader<'_>,
     dictionary: &Dictionary,
     kind: Kind,
-) -> Result<Change<'a>, Malformed> {
+    seen: &mut Seen,
+) -> Result<(), Malformed> {
     let operation = from.u8()?;
     let class = class(from, dictionary, kind)?;
-    let id = from.u64()?;
-    let creation = from.u64()?;
+    let record = Some((class.id, from.u64()?));
+    seen.has_uncommitted |= from.u64()? == Reference::PROVISIONAL;
     let image = match operation {
         UPDATE | PATCH => Some(image(from, dictionary, class)?),
         DELETE => None,
         _ => return Err(from.malformed("an operation that does not exist")),
     };
-    let kept = match image.filter(|_| operation == PATCH) {
-        Some(image) => kept_fields(from, dictionary, class, image)?,
-        None => Vec::new(),
-    };
-    let indexes = by_position(dictionary, class.id).len();
-    let removed = removed_keys(from, indexes)?;
-    if image.is_none() && removed.len() != indexes {
+    if let Some(image) = image.filter(|_| operation == PATCH) {
+        kept_fields(from, dictionary, class, image)?;
+        seen.totals.has_patches = true;
+    }
+    let indexes = by_position(dictionary, class.id);
+    let removed = removed_keys(from, indexes.len(), |position| {
+        let new = image.map(|image| key_of(dictionary, &indexes[position], image));
+        seen.totals.new_key_bytes += new.map_or(0, |key| key.bytes.len());
+    })?;
+    seen.totals.removed_keys += removed;
+    if image.is_none() && removed != indexes.len() {
         return Err(from.malformed("a delete that does not name all its keys"));
     }
-    let mut patches = Vec::new();
-    let mut added = Vec::new();
     if let Some(image) = image {
-        patches = dictionary.layout(class.id).patches(dictionary, image);
-        if patches.iter().any(|patch| patch.what == PatchWhat::Autoid) {
-            return Err(from.malformed("an update that takes back its autoid"));
+        for patch in dictionary.layout(class.id).patches(dictionary, image) {
+            let (PatchWhat::RecordId(number) | PatchWhat::Creation(number)) = patch.what else {
+                return Err(from.malformed("an update that takes back its autoid"));
+            };
+            seen.named = seen.named.max(Some(number));
         }
-        let indexes = removed.iter().map(|removed| &class.indexes[removed.position]);
-        added = indexes.map(|index| key_of(dictionary, index, image)).collect();
     }
-    Ok(Change { class: class.id, id, creation, image, kept, patches, removed, added })
+    if std::mem::replace(&mut seen.last, record) >= record {
+        return Err(from.malformed("changes out of order"));
+    }
+    Ok(())
 }
 
 fn kept_fields(
@@ -187,45 +199,46 @@ fn kept_fields(
     dictionary: &Dictionary,
     class: &ClassDef,
     image: &[u8],
-) -> Result<Vec<FieldId>, Malformed> {
+) -> Result<(), Malformed> {
     debug_assert!(
         dictionary.layout(class.id).check(dictionary, image).is_ok(),
         "an unchecked image"
     );
-    let mut fields: Vec<FieldId> = Vec::new();
+    let mut last = None;
     for _ in 0..from.count(4)? {
         let field = FieldId(from.u32()?);
-        if fields.last().is_some_and(|last| *last >= field)
+        if last.replace(field) >= Some(field)
             || !kept::may_keep(class, field)
             || dictionary.layout(class.id).plain_bytes(field, image) != Some(&[])
         {
             return Err(from.malformed("a field that cannot be kept"));
         }
-        fields.push(field);
     }
-    if fields.is_empty() {
+    if last.is_none() {
         return Err(from.malformed("a patch that keeps nothing"));
     }
-    Ok(fields)
+    Ok(())
 }
 
-fn removed_keys<'a>(from: &mut Reader<'a>, indexes: usize) -> Result<Vec<Removed<'a>>, Malformed> {
-    let count = from.count(9)?;
-    let mut removed: Vec<Removed<'a>> = Vec::with_capacity(count.min(indexes));
+/// Checks the removed keys of a change, shows their positions, and returns their count.
+fn removed_keys(
+    from: &mut Reader<'_>,
+    indexes: usize,
+    mut show: impl FnMut(usize),
+) -> Result<usize, Malformed> {
+    let (count, mut last) = (from.count(9)?, None);
     for _ in 0..count {
         let position = from.u32()? as usize;
-        let in_order = removed.last().is_none_or(|last| last.position < position);
-        if !in_order || position >= indexes {
+        if last.replace(position) >= Some(position) || position >= indexes {
             return Err(from.malformed("index positions out of order or range"));
         }
-        let has_null = match from.u8()? {
-            0 => false,
-            1 => true,
-            _ => return Err(from.malformed("a flag that is neither 0 nor 1")),
-        };
-        removed.push(Removed { position, key: from.bytes()?, has_null });
+        if from.u8()? > 1 {
+            return Err(from.malformed("a flag that is neither 0 nor 1"));
+        }
+        from.bytes()?;
+        show(position);
     }
-    Ok(removed)
+    Ok(count)
 }
 
 fn insert<'a>(
@@ -334,20 +347,22 @@ fn image<'a>(
 }
 
 /// Checks that references in images name inserts of this write set, or earlier records.
-fn check_numbers(from: &Reader<'_>, write_set: &WriteSet<'_>) -> Result<(), Malformed> {
+fn check_numbers(
+    from: &Reader<'_>,
+    write_set: &WriteSet<'_>,
+    seen: &Seen,
+) -> Result<(), Malformed> {
     let inserts = write_set.inserts.len() as u64;
-    let of_changes = write_set.changes.iter().flat_map(|change| &change.patches);
-    let of_inserts = write_set.inserts.iter().flat_map(|insert| &insert.patches);
+    let mut of_inserts = write_set.inserts.iter().flat_map(|insert| &insert.patches);
     let exists = |patch: &Patch| match patch.what {
         PatchWhat::RecordId(number) | PatchWhat::Creation(number) => number < inserts,
         PatchWhat::Autoid => true,
     };
-    if !of_changes.chain(of_inserts).all(exists) {
+    if seen.named >= Some(inserts) || !of_inserts.all(exists) {
         return Err(from.malformed("a reference to a record that is not inserted"));
     }
-    let changed = write_set.changes.iter().map(|change| change.creation);
-    let added = write_set.additions.iter().map(|addition| addition.creation);
-    if changed.chain(added).any(|creation| creation == Reference::PROVISIONAL) {
+    let mut added = write_set.additions.iter().map(|addition| addition.creation);
+    if seen.has_uncommitted || added.any(|creation| creation == Reference::PROVISIONAL) {
         return Err(from.malformed("a change of a record that is not committed"));
     }
     Ok(())

@@ -4,11 +4,11 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use quorate_schema::bytes::Writer;
-use quorate_schema::{ClassId, Dictionary, FieldId, Key, KeyBuffer};
+use quorate_schema::{ClassId, Dictionary, Key};
 
 use super::{
-    Addition, Change, Counter, EXPIRY, Insert, Inserts, KEYED_INSERTS_MAX, Kind, Listed, Operator,
-    Removed, VERSION, VERSION_WITH_COUNTERS, WriteSet, version,
+    Addition, Changes, Counter, EXPIRY, Insert, Inserts, KEYED_INSERTS_MAX, Kind, Listed, Operator,
+    VERSION, VERSION_WITH_COUNTERS, WriteSet, version,
 };
 use crate::elements::by_position;
 use crate::keys::key_of;
@@ -25,8 +25,7 @@ pub(crate) struct Draft<'o> {
     /// The length of all kept fields, and the weight of the listed keys of inserts.
     pub(crate) implied_bytes: usize,
     pub(crate) dependencies: Vec<u64>,
-    /// In order of (class, id), each once.
-    pub(crate) changes: Vec<DraftChange<'o>>,
+    pub(crate) changes: Changes<'o>,
     pub(crate) inserts: Vec<Insert<'o>>,
     /// In order of (class, id), each once, none among the changes.
     pub(crate) additions: Vec<Addition>,
@@ -36,27 +35,6 @@ pub(crate) struct Draft<'o> {
     pub(crate) listed: Option<Arc<Listed>>,
 }
 
-/// One update or delete.
-#[derive(Clone, Debug)]
-pub(crate) struct DraftChange<'o> {
-    pub(crate) class: ClassId,
-    pub(crate) id: u64,
-    pub(crate) creation: u64,
-    /// The new image; none deletes.
-    pub(crate) image: Option<Cow<'o, [u8]>>,
-    /// As in [`Change`].
-    pub(crate) kept: Vec<FieldId>,
-    pub(crate) removed: Vec<RemovedKey>,
-}
-
-/// A key given up: the position of its index in the class, its bytes, whether a part is null.
-#[derive(Clone, Debug)]
-pub(crate) struct RemovedKey {
-    pub(crate) position: usize,
-    pub(crate) key: KeyBuffer,
-    pub(crate) has_null: bool,
-}
-
 /// Bytes of the header with the counts of the four lists.
 pub(crate) const HEADER_BYTES: usize = 3 + 16 + 8 + 8 + 8 + 8 + 4 * 4;
 
@@ -64,6 +42,7 @@ pub(crate) const HEADER_BYTES: usize = 3 + 16 + 8 + 8 + 8 + 8 + 4 * 4;
 pub(super) const OPERATION_BYTES: usize = 4 + 1 + 16;
 
 impl Draft<'_> {
+    #[inline]
     pub(crate) fn nothing() -> Self {
         Draft {
             kind: Kind::Replicated,
@@ -73,7 +52,7 @@ impl Draft<'_> {
             byte_delta: 0,
             implied_bytes: 0,
             dependencies: Vec::new(),
-            changes: Vec::new(),
+            changes: Changes::default(),
             inserts: Vec::new(),
             additions: Vec::new(),
             counters: Vec::new(),
@@ -85,32 +64,25 @@ impl Draft<'_> {
     pub(crate) fn assert_invariants(&self) {
         let changes = || self.changes.iter().map(|change| (change.class, change.id));
         let additions = || self.additions.iter().map(|addition| (addition.class, addition.id));
-        let is_changed = |record: (ClassId, u64)| {
-            self.changes.binary_search_by_key(&record, |one| (one.class, one.id)).is_ok()
-        };
         debug_assert!(changes().is_sorted_by(|a, b| a < b), "the changes are out of order");
         debug_assert!(additions().is_sorted_by(|a, b| a < b), "the additions are out of order");
-        debug_assert!(!additions().any(is_changed), "a record is changed and added to");
+        debug_assert!(!adds_to_changed(&self.additions, &self.changes), "a record is in both");
     }
 
     /// The size that is limited: implied bytes count, since every node makes them.
+    #[inline]
     pub(crate) fn written_bytes(&self) -> usize {
         self.encoded_bytes() + self.implied_bytes
     }
 
     /// The size of the encoding, in bytes; exact.
+    #[inline]
     pub(crate) fn encoded_bytes(&self) -> usize {
-        let key = |removed: &RemovedKey| 4 + 1 + 4 + removed.key.len();
-        let change = |change: &DraftChange<'_>| {
-            let image = change.image.as_ref().map_or(0, |image| 4 + image.len());
-            let kept = if change.kept.is_empty() { 0 } else { 4 + 4 * change.kept.len() };
-            1 + 4 + 8 + 8 + image + kept + 4 + change.removed.iter().map(key).sum::<usize>()
-        };
         let addition =
             |addition: &Addition| 4 + 8 + 8 + 4 + OPERATION_BYTES * addition.operations.len();
         HEADER_BYTES
             + 8 * self.dependencies.len()
-            + self.changes.iter().map(change).sum::<usize>()
+            + self.changes.as_bytes().len()
             + self.inserts.iter().map(|insert| 4 + 4 + insert.image.len()).sum::<usize>()
             + self.additions.iter().map(addition).sum::<usize>()
             + if self.counters.is_empty() { 0 } else { 4 + Counter::BYTES * self.counters.len() }
@@ -120,21 +92,20 @@ impl Draft<'_> {
     /// The bytes of the write set, valid but with a placeholder id: see [`stamp`].
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut to = Writer::with_capacity(self.encoded_bytes());
-        let has_patches = self.changes.iter().any(|change| !change.kept.is_empty());
-        to.u8(version(has_patches, &self.counters));
+        to.u8(version(self.changes.totals.has_patches, &self.counters));
         to.u8(u8::from(self.kind == Kind::Local) | if self.is_expiry { EXPIRY } else { 0 });
         to.u8(match self.isolation {
             Isolation::Snapshot => 0,
             Isolation::Serializable => 1,
         });
         debug_assert_eq!(to.len(), STAMP_OFFSET, "the name stands elsewhere");
-        put_stamp(&mut to, TransactionId { origin: 0, sequence: 1 }, 0);
+        to.raw(&stamp_of(TransactionId { origin: 0, sequence: 1 }, 0));
         to.u64(self.snapshot.0);
         to.i64(self.byte_delta);
         put_count(&mut to, self.dependencies.len());
         self.dependencies.iter().for_each(|point| to.u64(*point));
         put_count(&mut to, self.changes.len());
-        self.changes.iter().for_each(|change| change.encode(&mut to));
+        to.raw(self.changes.as_bytes());
         put_count(&mut to, self.inserts.len());
         for insert in &self.inserts {
             to.u32(insert.class.0);
@@ -156,6 +127,7 @@ impl Draft<'_> {
 
     /// The write set that [`WriteSet::decode`] would read from its encoding, built without encoding
     /// it. For a caller that uses it at once and needs no bytes for a log.
+    #[inline(always)]
     pub(crate) fn write_set(&self, dictionary: &Dictionary) -> WriteSet<'_> {
         let write_set = WriteSet {
             id: TransactionId { origin: 0, sequence: 1 },
@@ -164,11 +136,11 @@ impl Draft<'_> {
             isolation: self.isolation,
             is_expiry: self.is_expiry,
             byte_delta: self.byte_delta,
-            dependencies: self.dependencies.clone(),
-            changes: self.changes.iter().map(|change| change.read(dictionary)).collect(),
+            dependencies: Cow::Borrowed(&self.dependencies),
+            changes: self.changes.borrowed(),
             inserts: Inserts::Lent(&self.inserts),
-            additions: self.additions.clone(),
-            counters: self.counters.clone(),
+            additions: Cow::Borrowed(&self.additions),
+            counters: Cow::Borrowed(&self.counters),
             listed: self.listed.clone(),
             encoded_bytes: self.encoded_bytes() as u64,
             unmade_key_bytes: 0,
@@ -186,6 +158,7 @@ impl Draft<'_> {
 
 /// The offset of the id and the low water mark in a write set.
 const STAMP_OFFSET: usize = 3;
+const STAMP_BYTES: usize = 16 + 8 + 8;
 
 /// Writes the id into an encoded write set. The id is assigned last, after all local checks.
 pub(crate) fn stamp(write_set: &mut [u8], id: TransactionId, low_water: u64) {
@@ -195,78 +168,24 @@ pub(crate) fn stamp(write_set: &mut [u8], id: TransactionId, low_water: u64) {
         "version {}",
         write_set[0]
     );
-    let mut to = Writer::with_capacity(32);
-    put_stamp(&mut to, id, low_water);
-    write_set[STAMP_OFFSET..STAMP_OFFSET + to.len()].copy_from_slice(to.as_slice());
+    write_set[STAMP_OFFSET..][..STAMP_BYTES].copy_from_slice(&stamp_of(id, low_water));
 }
 
-fn put_stamp(to: &mut Writer, id: TransactionId, low_water: u64) {
-    to.u128(id.origin);
-    to.u64(id.sequence);
-    to.u64(low_water);
+fn stamp_of(id: TransactionId, low_water: u64) -> [u8; STAMP_BYTES] {
+    let mut bytes = [0; STAMP_BYTES];
+    bytes[..16].copy_from_slice(&id.origin.to_le_bytes());
+    bytes[16..24].copy_from_slice(&id.sequence.to_le_bytes());
+    bytes[24..].copy_from_slice(&low_water.to_le_bytes());
+    bytes
 }
 
-impl DraftChange<'_> {
-    fn read(&self, dictionary: &Dictionary) -> Change<'_> {
-        let class = &dictionary.classes()[self.class.0 as usize];
-        let image = self.image.as_deref();
-        let removed = self.removed.iter().map(|removed| {
-            let RemovedKey { position, key, has_null } = removed;
-            Removed { position: *position, key, has_null: *has_null }
-        });
-        let removed: Vec<Removed<'_>> = removed.collect();
-        let new_key = |image| {
-            let key = move |removed: &Removed<'_>| {
-                key_of(dictionary, &class.indexes[removed.position], image)
-            };
-            removed.iter().map(key).collect()
-        };
-        Change {
-            class: self.class,
-            id: self.id,
-            creation: self.creation,
-            patches: image
-                .map(|image| dictionary.layout(class.id).patches(dictionary, image))
-                .unwrap_or_default(),
-            added: image.map(new_key).unwrap_or_default(),
-            image,
-            kept: self.kept.clone(),
-            removed,
-        }
-    }
-
-    fn encode(&self, to: &mut Writer) {
-        debug_assert!(
-            self.image.is_some() || self.kept.is_empty(),
-            "delete {} keeps fields",
-            self.id
-        );
-        debug_assert!(
-            self.removed.is_sorted_by(|a, b| a.position < b.position),
-            "keys out of order"
-        );
-        to.u8(match self.image {
-            Some(_) if self.kept.is_empty() => super::decode::UPDATE,
-            Some(_) => super::decode::PATCH,
-            None => super::decode::DELETE,
-        });
-        to.u32(self.class.0);
-        to.u64(self.id);
-        to.u64(self.creation);
-        if let Some(image) = &self.image {
-            to.bytes(image);
-        }
-        if !self.kept.is_empty() {
-            put_count(to, self.kept.len());
-            self.kept.iter().for_each(|field| to.u32(field.0));
-        }
-        put_count(to, self.removed.len());
-        for removed in &self.removed {
-            put_count(to, removed.position);
-            to.u8(u8::from(removed.has_null));
-            to.bytes(&removed.key);
-        }
-    }
+/// True if a record is in both lists, which are in order.
+pub(super) fn adds_to_changed(additions: &[Addition], changes: &Changes<'_>) -> bool {
+    let mut changed = changes.iter().map(|change| (change.class, change.id)).peekable();
+    additions.iter().map(|addition| (addition.class, addition.id)).any(|record| {
+        while changed.next_if(|other| *other < record).is_some() {}
+        changed.peek() == Some(&record)
+    })
 }
 
 impl<'a> Insert<'a> {

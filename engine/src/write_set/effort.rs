@@ -6,7 +6,7 @@
 use quorate_schema::bytes::{Malformed, Reader};
 use smallvec::SmallVec;
 
-use super::decode::{DELETE, PATCH};
+use super::changes::{DELETE, PATCH};
 use super::draft::OPERATION_BYTES;
 use super::listed_weight;
 

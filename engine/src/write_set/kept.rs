@@ -10,7 +10,7 @@ use std::borrow::Borrow;
 use quorate_schema::{ClassDef, Dictionary, FieldId, Splice, Type, Value};
 
 /// A shorter record is always written whole.
-const RECORD_MIN_BYTES: usize = 4096;
+pub(crate) const RECORD_MIN_BYTES: usize = 4096;
 
 /// A shorter value is always written.
 const VALUE_MIN_BYTES: usize = 512;

@@ -17,7 +17,7 @@ use quorate_schema::{ClassId, Dictionary, Key};
 use quorate_store::Region;
 
 use super::draft::put_count;
-use super::{Change, Draft, Insert, MAX_WRITE_SET_BYTES, WriteSet, add_key, add_new_key};
+use super::{Change, Changes, Draft, Insert, MAX_WRITE_SET_BYTES, WriteSet, add_key, add_new_key};
 use crate::Footprint;
 use crate::digest::{KeyPoints, kept_point};
 use crate::elements::{self, Difference, Entry, keys_of, order};
@@ -95,6 +95,18 @@ impl Listed {
             }
         }
         (listed.changes.len() + listed.inserts.len() > 0).then(|| Arc::new(listed))
+    }
+
+    /// Each of its changes with the change of the write set that it belongs to.
+    pub(crate) fn with_changes<'c>(
+        &self,
+        changes: &'c Changes<'_>,
+    ) -> impl Iterator<Item = (&Rekeyed, Change<'c>)> {
+        let mut rest = changes.iter().enumerate();
+        self.changes.iter().map(move |one| {
+            let (_, change) = rest.find(|(at, _)| *at == one.at).expect("both lists are in order");
+            (one, change)
+        })
     }
 
     fn all(&self) -> impl Iterator<Item = &Rekeyed> {
@@ -191,7 +203,7 @@ pub(super) fn decode(
     let mut changes = Vec::new();
     for (at, change) in write_set.changes.iter().enumerate() {
         if dictionary.has_element_index(change.class) {
-            let entries = difference(from, dictionary, change)?;
+            let entries = difference(from, dictionary, &change)?;
             changes.push(Rekeyed { class: change.class, at, entries });
         }
     }

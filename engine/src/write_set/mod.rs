@@ -4,7 +4,7 @@
 //! ```text
 //! header        version, kind, isolation, id, low water, snapshot, byte delta
 //! dependencies  points of the targets of references newly stored
-//! changes       in order of (class, id), each record once:
+//! changes       in order of (class, id), each record once: see `changes`
 //!                 update: creation, the new image, the index keys it gives up
 //!                 patch:  an update with a slim image, and the fields that it keeps
 //!                 delete: creation, all its index keys
@@ -27,6 +27,7 @@
 //! certification needs the write set whole, and a leader would otherwise hold data that may never
 //! commit.
 
+mod changes;
 mod counter;
 mod decode;
 mod draft;
@@ -43,15 +44,16 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use quorate_schema::bytes::Malformed;
-use quorate_schema::{ClassId, Dictionary, FieldId, IndexDef, IndexKind, Key, Patch};
+use quorate_schema::{ClassId, Dictionary, IndexDef, IndexKind, Key, Patch};
 
 use crate::certify::key_prefix;
 use crate::digest::{KeyPoints, kept_point, membership_point, record_point};
 use crate::elements::by_position;
 use crate::{Footprint, Index, Isolation, TransactionId};
 
+pub(crate) use changes::{Change, ChangeWriter, Changes, Removed, plain_at, put_plain};
 pub(crate) use counter::{AUTOID_MAX, Counter, RESERVED_MAX};
-pub(crate) use draft::{Draft, DraftChange, RemovedKey, stamp};
+pub(crate) use draft::{Draft, stamp};
 pub(crate) use effort::changed_records;
 pub use effort::effort_us;
 pub(crate) use listed::{Listed, Rekeyed, listed_weight};
@@ -105,11 +107,11 @@ pub struct WriteSet<'a> {
     /// A sweep made it, so it only deletes.
     pub(crate) is_expiry: bool,
     pub(crate) byte_delta: i64,
-    pub(crate) dependencies: Vec<u64>,
-    pub(crate) changes: Vec<Change<'a>>,
+    pub(crate) dependencies: Cow<'a, [u64]>,
+    pub(crate) changes: Changes<'a>,
     pub(crate) inserts: Inserts<'a>,
-    pub(crate) additions: Vec<Addition>,
-    pub(crate) counters: Vec<Counter>,
+    pub(crate) additions: Cow<'a, [Addition]>,
+    pub(crate) counters: Cow<'a, [Counter]>,
     /// The entries of the classes whose changes and inserts have no keys themselves.
     pub(crate) listed: Option<Arc<Listed>>,
     /// How long its encoding is.
@@ -118,31 +120,6 @@ pub struct WriteSet<'a> {
     pub(crate) unmade_key_bytes: u64,
     /// This process made it from the current state, so it needs no second check.
     pub(crate) is_own: bool,
-}
-
-/// The update (with an image) or delete (without) of one committed record.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Change<'a> {
-    pub(crate) class: ClassId,
-    pub(crate) id: u64,
-    pub(crate) creation: u64,
-    pub(crate) image: Option<&'a [u8]>,
-    /// The fields that are empty in the image, and stay as the record has them.
-    pub(crate) kept: Vec<FieldId>,
-    pub(crate) patches: Vec<Patch>,
-    /// In order of their positions; a delete removes all its keys.
-    pub(crate) removed: Vec<Removed<'a>>,
-    /// The new keys for the positions in `removed`; empty for a delete.
-    pub(crate) added: Vec<Key>,
-}
-
-/// A key given up.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Removed<'a> {
-    /// The index, by its position in the class.
-    pub(crate) position: usize,
-    pub(crate) key: &'a [u8],
-    pub(crate) has_null: bool,
 }
 
 /// A new record.
@@ -263,28 +240,30 @@ impl<'a> WriteSet<'a> {
 
     /// Its footprint, for a certifier that derives points from keys as `points` says.
     pub(crate) fn footprint_in(&self, dictionary: &Dictionary, points: KeyPoints) -> Footprint {
+        let keys = 2 * (self.changes.totals.removed_keys + self.inserts.len());
         let mut footprint = Footprint {
             id: self.id,
             low_water: self.low_water,
-            points: Vec::with_capacity(2 * self.operation_count()),
+            points: Vec::with_capacity(self.changes.len() + keys),
             memberships: Vec::new(),
-            ordered: Vec::with_capacity(2 * self.operation_count()),
-            dependencies: self.dependencies.clone(),
+            ordered: Vec::with_capacity(keys),
+            dependencies: self.dependencies.to_vec(),
             adders: Vec::with_capacity(self.additions.len()),
             byte_delta: self.byte_delta,
         };
-        for change in &self.changes {
+        let mut shrunk = None;
+        for change in self.changes.iter() {
             let indexes = &dictionary.classes()[change.class.0 as usize].indexes;
             footprint.points.push(record_point(change.class, change.id));
-            if change.image.is_none() {
+            if change.image.is_none() && shrunk.replace(change.class) != Some(change.class) {
                 footprint.memberships.push(membership_point(change.class));
             }
-            for removed in &change.removed {
-                let (index, key) = (&indexes[removed.position], removed.key);
-                add_key(&mut footprint, points, index, key, removed.has_null);
-            }
-            for (removed, key) in change.removed.iter().zip(&change.added) {
-                add_new_key(&mut footprint, points, &indexes[removed.position], key);
+            for removed in change.removed() {
+                let index = &indexes[removed.position];
+                add_key(&mut footprint, points, index, removed.key, removed.has_null);
+                if let Some(key) = change.new_key(dictionary, removed) {
+                    add_new_key(&mut footprint, points, index, &key);
+                }
             }
         }
         for run in self.inserts.chunk_by(|a, b| a.class == b.class) {
@@ -296,7 +275,7 @@ impl<'a> WriteSet<'a> {
                 }
             }
         }
-        for addition in &self.additions {
+        for addition in self.additions.iter() {
             footprint.adders.push(record_point(addition.class, addition.id));
         }
         if let Some(listed) = &self.listed {
@@ -312,17 +291,18 @@ impl<'a> WriteSet<'a> {
 
     #[inline(never)]
     fn add_kept_points(&self, dictionary: &Dictionary, footprint: &mut Footprint) {
-        for run in self.changes.chunk_by(|a, b| a.class == b.class) {
-            let Some(keep) = dictionary.keep(run[0].class) else { continue };
-            let indexes = &dictionary.classes()[run[0].class.0 as usize].indexes;
-            let is_lowered = |(old, new): (&Removed<'_>, &Key)| {
-                indexes[old.position].id == keep.index && is_lowered(old.key, new)
+        let mut noted = None;
+        for change in self.changes.iter() {
+            let keep = dictionary.keep(change.class).filter(|_| noted != Some(change.class));
+            let Some(keep) = keep else { continue };
+            let indexes = &dictionary.classes()[change.class.0 as usize].indexes;
+            let is_lowered = |old: Removed<'_>| {
+                indexes[old.position].id == keep.index
+                    && change.new_key(dictionary, old).is_some_and(|new| is_lowered(old.key, &new))
             };
-            let gives_way = |change: &Change<'_>| {
-                change.image.is_none() || change.removed.iter().zip(&change.added).any(is_lowered)
-            };
-            if run.iter().any(gives_way) {
-                footprint.memberships.push(kept_point(run[0].class));
+            if change.image.is_none() || change.removed().any(is_lowered) {
+                footprint.memberships.push(kept_point(change.class));
+                noted = Some(change.class);
             }
         }
     }

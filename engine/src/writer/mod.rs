@@ -560,36 +560,29 @@ impl Writer {
     }
 
     fn make_room_in(&mut self, region: usize, write_set: &WriteSet<'_>) -> Result<(), Refusal> {
-        // An addition and a patch rewrite the whole record.
         let reader = self.store.region(region).reader();
-        let old_bytes = |(ClassId(class), id): (ClassId, u64)| {
+        let old_bytes = |ClassId(class), id: u64| {
             reader.record(class as usize, id).map_or(0, |old| old.image.len() as u64)
         };
-        let patches = write_set.changes.iter().filter(|change| !change.kept.is_empty());
-        let rewritten = write_set.additions.iter().map(|addition| (addition.class, addition.id));
-        let rewritten = rewritten.chain(patches.map(|change| (change.class, change.id)));
-        let mut bytes = write_set.encoded_bytes + rewritten.map(old_bytes).sum::<u64>();
-        bytes += 2 * write_set.unmade_key_bytes;
+        let mut bytes = write_set.encoded_bytes;
         // Long keys are stored outside the tree nodes, and may be stored again as separators.
+        bytes += 2 * (write_set.unmade_key_bytes + write_set.changes.totals.new_key_bytes as u64);
         let key_bytes =
             |keys: &[Key]| keys.iter().map(|key| 2 * key.bytes.len() as u64).sum::<u64>();
         let mut changes: SmallVec<[(usize, u64); 4]> = SmallVec::new();
-        let mut count = |ClassId(class), records: usize| match changes
-            .iter_mut()
-            .find(|(table, _)| *table == class as usize)
-        {
-            Some((_, count)) => *count += records as u64,
-            None => changes.push((class as usize, records as u64)),
-        };
-        for change in &write_set.changes {
-            bytes += key_bytes(&change.added);
-            count(change.class, 1);
+        // An addition and a patch rewrite the whole record.
+        for change in write_set.changes.iter() {
+            bytes += if change.is_patch() { old_bytes(change.class, change.id) } else { 0 };
+            count(&mut changes, change.class, 1);
+        }
+        for addition in write_set.additions.iter() {
+            bytes += old_bytes(addition.class, addition.id);
+            count(&mut changes, addition.class, 1);
         }
         for run in write_set.inserts.chunk_by(|a, b| a.class == b.class) {
             bytes += run.iter().map(|insert| key_bytes(&insert.added)).sum::<u64>();
-            count(run[0].class, run.len());
+            count(&mut changes, run[0].class, run.len());
         }
-        write_set.additions.iter().for_each(|addition| count(addition.class, 1));
         let more =
             write_set.listed.as_ref().map_or(0, |it| it.growth_bytes(self.store.region(region)));
         if bytes > 4096 {
@@ -650,6 +643,15 @@ impl Writer {
         self.skip(index);
         plant!(self.params, ExactlyOnceForgotten, return);
         self.exactly_once.fence(id, index);
+    }
+}
+
+/// Adds to the number of records that a write set changes in the table of a class.
+#[inline(always)]
+fn count(tables: &mut SmallVec<[(usize, u64); 4]>, ClassId(class): ClassId, records: usize) {
+    match tables.iter_mut().rfind(|(table, _)| *table == class as usize) {
+        Some((_, count)) => *count += records as u64,
+        None => tables.push((class as usize, records as u64)),
     }
 }
 

@@ -297,18 +297,53 @@ impl Region {
 
     /// [`Region::ensure`] for records with several entries in one index: `more` is the sum of their
     /// [`Region::entries_bytes`].
+    #[inline]
     pub fn ensure_with(&mut self, changes: &[(usize, u64)], bytes: u64, more: u64) -> bool {
+        if let ([(table, 1)], 0) = (changes, more)
+            && let Some(ample) = self.ample_bytes(*table, bytes)
+            && self.space.has_fresh(ample)
+        {
+            // Debug builds promise the exact amount, so that the slab checks it.
+            if !cfg!(debug_assertions) {
+                return self.space.ensure(ample);
+            }
+            assert!(self.growth_bytes(changes, bytes, 0) <= ample, "{ample} bytes are not ample");
+        }
+        self.ensure_exactly(changes, bytes, more)
+    }
+
+    /// More than the change of one short record can take, and much quicker to compute than
+    /// [`Region::growth_bytes`].
+    #[inline]
+    fn ample_bytes(&self, table: usize, bytes: u64) -> Option<u64> {
+        /// A run of pages, and the ways to a page and to a free place.
+        const RECORD_BYTES: u64 = 96 << 10;
+        /// The buckets of a trie, or the nodes of a tree beside those of its levels.
+        const INDEX_BYTES: u64 = 32 << 10;
+        if self.is_clustered(table) || bytes > RECORD_BYTES {
+            return None;
+        }
+        let indexes = self.indexes_of(table).iter();
+        let indexes = indexes.map(|index| INDEX_BYTES + index.tree.way_bytes());
+        Some(RECORD_BYTES + 2 * bytes + indexes.sum::<u64>())
+    }
+
+    fn ensure_exactly(&mut self, changes: &[(usize, u64)], bytes: u64, more: u64) -> bool {
         let has_bundles = changes.iter().any(|(table, _)| self.is_clustered(*table));
         self.promise(changes, bytes, more, true)
             || has_bundles && self.promise(changes, bytes, more, false)
     }
 
     fn promise(&mut self, changes: &[(usize, u64)], bytes: u64, more: u64, is_tight: bool) -> bool {
-        /// The headers of a record and of its long keys.
-        const HEADERS_BYTES: u64 = 64;
         for (table, _) in changes {
             self.tables[*table].records.bundles.begin_promise(is_tight);
         }
+        self.space.ensure(self.growth_bytes(changes, bytes, more))
+    }
+
+    fn growth_bytes(&self, changes: &[(usize, u64)], bytes: u64, more: u64) -> u64 {
+        /// The headers of a record and of its long keys.
+        const HEADERS_BYTES: u64 = 64;
         let add = u64::saturating_add;
         let growth = |(table, changes): &(usize, u64)| {
             let Table { records, free, live, .. } = &self.tables[*table];
@@ -320,7 +355,7 @@ impl Region {
             indexes.fold(add(places, headers), add)
         };
         let growth = changes.iter().map(growth).fold(more, add);
-        self.space.ensure(add(growth, bytes.saturating_mul(2)))
+        add(growth, bytes.saturating_mul(2))
     }
 
     fn index_growth_bytes(&self, index: &Index, changes: u64) -> u64 {

@@ -149,6 +149,12 @@ impl Slab {
         self.touched
     }
 
+    /// Units that can be cut without a search.
+    #[inline]
+    pub(crate) fn fresh_units(&self) -> u32 {
+        self.end - self.next
+    }
+
     /// How many units of the segment can be used.
     pub(crate) fn opened_units(&self) -> u32 {
         self.opened

@@ -103,6 +103,12 @@ pub(crate) struct Space {
     pub(crate) bug: Option<crate::Bug>,
 }
 
+/// The units to ask the slab for, which rounds sizes up.
+#[inline]
+fn units_for(bytes: u64) -> u64 {
+    bytes.div_ceil(UNIT_BYTES as u64).saturating_mul(2)
+}
+
 impl Space {
     /// An empty one of at most `bytes`; less if the system gives less.
     pub(crate) fn new(bytes: u64, is_shared: bool) -> io::Result<Space> {
@@ -152,7 +158,7 @@ impl Space {
     /// Makes sure that objects of `bytes` together can be made; false if there is no room. It may
     /// move to another segment for that.
     pub(crate) fn ensure(&mut self, bytes: u64) -> bool {
-        let units = bytes.div_ceil(UNIT_BYTES as u64).saturating_mul(2);
+        let units = units_for(bytes);
         if let Some(wanted) = self.slab.wants_opened(units, self.most_units) {
             if wanted > self.segment.units() {
                 self.move_for(wanted);
@@ -160,6 +166,12 @@ impl Space {
             self.grow(units);
         }
         self.slab.ensure(units)
+    }
+
+    /// True if [`Space::ensure`] has this much without opening or joining anything.
+    #[inline]
+    pub(crate) fn has_fresh(&self, bytes: u64) -> bool {
+        u64::from(self.slab.fresh_units()) >= units_for(bytes)
     }
 
     /// Moves to a larger segment with at least `units`, if its limit and the system allow one.

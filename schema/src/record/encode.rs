@@ -112,21 +112,22 @@ impl Layout {
         changes: &[(FieldId, V)],
         to: &mut Vec<u8>,
     ) -> Result<(), ValueError> {
-        let place = |(field, value): &(FieldId, V)| {
-            let slot = self.slots.get(field.0 as usize).filter(|slot| !slot.is_null(old_image))?;
-            let place = self.bytes_of(slot, old_image)?;
-            simple(&slot.ty, value.borrow(), |bytes| bytes.len() == place.len())?.then_some(place)
-        };
-        let places: Option<SmallVec<[Range<usize>; 8]>> = changes.iter().map(place).collect();
-        let Some(places) = places else { return self.rebuild(dictionary, old_image, changes, to) };
-        // No value changes its length, so nothing moves.
+        // Nothing moves as long as no value changes its length.
         let start = to.len();
         to.extend_from_slice(old_image);
-        for (place, (field, value)) in places.into_iter().zip(changes) {
-            let put = |bytes: &[u8]| to[start..][place].copy_from_slice(bytes);
-            simple(&self.slots[field.0 as usize].ty, value.borrow(), put);
+        let image = &mut to[start..];
+        let mut overwrite = |(field, value): &(FieldId, V)| {
+            let slot = self.slots.get(field.0 as usize).filter(|slot| !slot.is_null(old_image))?;
+            let place = &mut image[self.bytes_of(slot, old_image)?];
+            let put =
+                |bytes: &[u8]| (bytes.len() == place.len()).then(|| place.copy_from_slice(bytes));
+            simple(&slot.ty, value.borrow(), put)?
+        };
+        if changes.iter().all(|change| overwrite(change).is_some()) {
+            return Ok(());
         }
-        Ok(())
+        to.truncate(start);
+        self.rebuild(dictionary, old_image, changes, to)
     }
 
     /// Where the bytes of a field stand in an image; a struct has no single place.
@@ -140,6 +141,7 @@ impl Layout {
     }
 
     /// [`Layout::update_to`] field by field.
+    #[inline(never)]
     fn rebuild<V: Borrow<Value>>(
         &self,
         dictionary: &Dictionary,

@@ -46,10 +46,9 @@ impl Cursor<'_> {
         let (overlay, class) = (&self.transaction.state.borrow().overlay, self.class.id);
         let own = match record {
             RecordKey::Provisional(number) => overlay.new_image(class, number),
-            RecordKey::Committed(id) => overlay
-                .changed
-                .get(&(class, id))
-                .and_then(|it| Some(Arc::clone(&it.new.as_ref()?.image))),
+            RecordKey::Committed(id) => {
+                overlay.changed.get(&(class, id)).and_then(|it| it.image()).map(Arc::from)
+            }
         };
         if let Some(image) = own {
             self.trail.expect(self.entries_in_range(record, &image).into_iter());

@@ -191,6 +191,12 @@ impl Tree {
         nodes.saturating_mul(node_bytes).saturating_add(dividers.saturating_mul(2))
     }
 
+    /// The part of [`Tree::growth_bytes`] for one change that grows with the tree.
+    #[inline]
+    pub(crate) fn way_bytes(&self) -> u64 {
+        2 * (u64::from(self.levels) * size_of::<Node>() as u64 + self.longest_bytes)
+    }
+
     /// Notes a key that has an object of its own.
     fn count_long(&mut self, key: &[u8]) {
         if key.len() > INLINE_MAX {

@@ -1,0 +1,189 @@
+//! The overlay of a transaction becomes the draft of its write set.
+
+use std::borrow::Cow;
+
+use quorate_schema::{ClassDef, ClassId, Dictionary, Key, PatchWhat};
+
+use super::changes::Written;
+use super::overlay::{Changed, Overlay, Own};
+use super::{Numbers, Transaction};
+use crate::Handle;
+use crate::elements::by_position;
+use crate::keys::{entry_bytes, key_of, record_bytes};
+use crate::write_set::{Addition, ChangeWriter, Counter, Draft, Insert, Removed, kept};
+
+impl Transaction<'_> {
+    #[inline(always)]
+    pub(super) fn draft<'o>(&self, overlay: &'o Overlay) -> Draft<'o> {
+        let mut draft = Draft {
+            kind: overlay.kind.expect("the overlay is not empty"),
+            isolation: self.isolation,
+            snapshot: self.snapshot(),
+            ..Draft::nothing()
+        };
+        if !overlay.dependencies.is_empty() {
+            draft.dependencies.extend(&overlay.dependencies);
+            draft.dependencies.sort_unstable();
+            draft.dependencies.dedup();
+        }
+        match overlay.changed.as_written() {
+            Some(written) => (draft.changes, draft.byte_delta) = written,
+            None => self.draft_changes(overlay, &mut draft),
+        }
+        if overlay.inserted_count() > 0 {
+            draft_inserts(self.dictionary, overlay, &mut draft);
+        }
+        if self.dictionary.has_derived_keys() {
+            self.list_entries(&mut draft);
+        }
+        if !overlay.numbering.is_unused() {
+            draft.counters = Counter::beyond(self.dictionary, &draft.inserts);
+        } else if let Some(reservation) = overlay.reserves {
+            draft.counters.push(reservation);
+        }
+        debug_assert_eq!(draft.inserts.len(), overlay.inserted_count(), "an insert is lost");
+        draft.assert_invariants();
+        draft
+    }
+
+    #[inline(never)]
+    fn draft_changes(&self, overlay: &Overlay, draft: &mut Draft<'_>) {
+        let (dictionary, places) = (self.dictionary, overlay.inserted_numbers());
+        let mut to = ChangeWriter::with_capacity(overlay.changed.estimated_bytes());
+        overlay.changed.in_order(|(class, id), written| match written {
+            Written::Plain { encoded, growth_bytes } => {
+                to.copy_plain(encoded);
+                draft.byte_delta += growth_bytes;
+            }
+            Written::Changed(&Changed { creation, ref new, added: Some(ref operations) }) => {
+                debug_assert!(
+                    new.as_ref().is_some_and(|new| new.keys.is_none()),
+                    "the additions to record {id} deleted it or changed a key"
+                );
+                draft.additions.push(Addition {
+                    class,
+                    id,
+                    creation,
+                    operations: operations.clone(),
+                });
+            }
+            Written::Changed(Changed { new: Some(new), .. }) => {
+                self.draft_update(id, new, &places, (&mut to, draft));
+            }
+            Written::Changed(_) | Written::Deleted => {
+                let class = &dictionary.classes()[class.0 as usize];
+                let old = self.table(class).place_again(id).expect("it was there to be deleted");
+                let record = Handle { class: class.id, id, creation: old.creation };
+                draft.byte_delta += put_delete(&mut to, dictionary, record, old.image);
+            }
+        });
+        draft.changes = to.finish();
+    }
+
+    fn draft_update(
+        &self,
+        id: u64,
+        new: &Own,
+        places: &Numbers,
+        (to, draft): (&mut ChangeWriter, &mut Draft<'_>),
+    ) {
+        let dictionary = self.dictionary;
+        let class = &dictionary.classes()[new.class.0 as usize];
+        let old = self.committed_image(class, id);
+        let (mut image, mut fields) =
+            (numbered(dictionary, class.id, &new.image, places), new.kept_fields());
+        draft.byte_delta += record_bytes(&image) - record_bytes(old);
+        if !fields.is_empty() {
+            let bytes = kept::bytes(dictionary, class, fields, old);
+            draft.byte_delta += bytes as i64;
+            if self.may_send_patches(class) {
+                draft.implied_bytes += bytes;
+            } else {
+                image = kept::whole((dictionary, class), &image, fields, old).into();
+                fields = &[];
+            }
+        }
+        to.begin(Handle { class: class.id, id, creation: new.creation }, Some(&image), fields);
+        // An update that changes no key has none.
+        let keys = by_position(dictionary, class.id).iter().zip(new.keys.iter().flatten());
+        for (position, (index, new)) in keys.enumerate() {
+            let Key { bytes: key, has_null, .. } = key_of(dictionary, index, old);
+            if new.bytes != key {
+                draft.byte_delta += entry_bytes(&new.bytes) - entry_bytes(&key);
+                to.remove(Removed { position, key: &key, has_null }, new.bytes.len());
+            }
+        }
+    }
+
+    /// True if every reader of the write set takes patches.
+    fn may_send_patches(&self, class: &ClassDef) -> bool {
+        // A worker does not know the releases of its owner's cluster.
+        let is_alone = self.shared.open_writers.is_some();
+        let path = self.shared.commit_path.as_ref();
+        class.local || path.map_or(is_alone, |path| path.may_send_patches())
+    }
+}
+
+/// Writes the delete of a record with this image. Returns the change of the bytes used, without
+/// listed entries.
+pub(super) fn put_delete(
+    to: &mut ChangeWriter,
+    dictionary: &Dictionary,
+    record: Handle,
+    image: &[u8],
+) -> i64 {
+    to.begin(record, None, &[]);
+    let mut bytes = record_bytes(image);
+    for (position, index) in by_position(dictionary, record.class).iter().enumerate() {
+        let key = key_of(dictionary, index, image);
+        to.remove(Removed { position, key: &key.bytes, has_null: key.has_null }, 0);
+        bytes += entry_bytes(&key.bytes);
+    }
+    -bytes
+}
+
+#[inline(never)]
+fn draft_inserts<'o>(dictionary: &Dictionary, overlay: &'o Overlay, draft: &mut Draft<'o>) {
+    let (places, mut bytes) = (overlay.inserted_numbers(), 0);
+    let mut insert = |class: ClassId, image: &'o [u8], keys: &'o [Key]| {
+        bytes += record_bytes(image) + keys.iter().map(|key| entry_bytes(&key.bytes)).sum::<i64>();
+        if !dictionary.layout(class).may_need_patches() {
+            return Insert { class, image: image.into(), patches: Vec::new(), added: keys.into() };
+        }
+        let image = numbered(dictionary, class, image, &places);
+        let keys = matches!(image, Cow::Borrowed(_)).then_some(keys);
+        Insert::new(dictionary, class, image, keys)
+    };
+    draft.inserts = Vec::with_capacity(overlay.inserted_count());
+    for own in overlay.unpacked() {
+        let keys = own.keys.as_deref().expect("new records have keys of their own");
+        debug_assert_eq!(
+            own.creation,
+            quorate_schema::Reference::PROVISIONAL,
+            "a committed record is inserted"
+        );
+        draft.inserts.push(insert(own.class, &own.image, keys));
+    }
+    let load = &overlay.load;
+    draft.inserts.extend(load.iter().map(|(_, image, keys)| insert(load.class, image, keys)));
+    draft.byte_delta += bytes;
+}
+
+/// The image of an own record, naming other own records by their places in the write set.
+#[inline]
+fn numbered<'o>(
+    dictionary: &Dictionary,
+    class: ClassId,
+    own: &'o [u8],
+    places: &Numbers,
+) -> Cow<'o, [u8]> {
+    let mut image = Cow::Borrowed(own);
+    for patch in dictionary.layout(class).patches(dictionary, own) {
+        if let PatchWhat::RecordId(number) = patch.what {
+            let place = places.position(number);
+            let place = place.expect("references to deleted own records are cleared");
+            patch.apply(image.to_mut(), place as u64);
+        }
+    }
+    image
+}
