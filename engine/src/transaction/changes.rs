@@ -124,6 +124,11 @@ impl Changes {
         self.list.len() + self.deleted.len()
     }
 
+    /// The number of records without those in [`Deleted`].
+    pub(super) fn listed(&self) -> usize {
+        self.list.len()
+    }
+
     /// About how long its part of the write set will be.
     pub(super) fn estimated_bytes(&self) -> usize {
         /// A delete with one short key.

@@ -147,16 +147,20 @@ impl Transaction<'_> {
         self.resume()?;
         self.expect_same_history()?;
         state.read_targets();
-        state.reads.normalise();
-        state.local_reads.normalise();
+        let is_alone = self.shared.commit_path.is_none() && self.shared.attached.is_none();
+        let reads_bytes = |it: &State| it.reads.encoded_bytes() + it.local_reads.encoded_bytes();
+        // Reads that do not travel are seldom looked at, so sorting them would not pay.
+        if !is_alone || reads_bytes(&state) > MAX_READS_BYTES {
+            state.reads.normalise();
+            state.local_reads.normalise();
+        }
         state.overlay.numbering.spend();
         let mut draft = self.draft(&state.overlay);
         if self.dictionary.has_expiry() {
             self.heed_expiry(&mut draft, options.limit)?;
         }
-        let reads_bytes = state.reads.encoded_bytes() + state.local_reads.encoded_bytes();
         expect_at_most(draft.written_bytes(), MAX_WRITE_SET_BYTES)?;
-        expect_at_most(reads_bytes, MAX_READS_BYTES)?;
+        expect_at_most(reads_bytes(&state), MAX_READS_BYTES)?;
         if self.shared.attached.is_some() {
             return self.hand_to_owner(&state, &draft, options);
         }

@@ -117,8 +117,8 @@ pub(super) enum Learned {
     KeyAccepted(IndexId, KeyBytes),
     /// This record could be added to.
     RecordThere(ClassId, u64),
-    /// This record of the snapshot is no longer deleted, so it may stand in gaps.
-    Undeleted(ClassId, u64),
+    /// These records of the snapshot are no longer deleted, and may still stand in gaps.
+    Undeleted(ClassId, Range<u64>),
     /// The new record with this provisional number has this autoid.
     Autoid { class: ClassId, number: u64, autoid: u64 },
 }
@@ -466,7 +466,6 @@ impl Overlay {
             RecordKey::Provisional(number) => self.inserted.get_mut(&number),
             RecordKey::Committed(id) => match self.changed.get_mut(&(new.class, id)) {
                 None => {
-                    self.undo.note(|| Step::FirstWritten(new.class, id));
                     let (creation, added) = (new.creation, addition.map(|first| vec![first]));
                     self.changed.push((new.class, id), Changed { creation, new: Some(new), added });
                     return;
@@ -506,7 +505,6 @@ impl Overlay {
             return false;
         };
         self.size.add_length(bytes);
-        self.undo.note(|| Step::FirstWritten(class.id, record.id));
         self.kind = Some(kind_of(class));
         self.assert_invariants();
         true
@@ -518,7 +516,7 @@ impl Overlay {
             self.unpack_load_of(index.id);
         }
         self.changed.deleted.insert(class, id);
-        self.undo.note(|| Step::DeletedUnwritten(class.id, id));
+        self.undo.note_delete(class.id, id);
         self.kind = Some(kind_of(class));
         self.assert_invariants();
     }
@@ -596,17 +594,9 @@ impl Overlay {
             Step::Inserted(number) => {
                 self.size.remove(&self.inserted.remove(&number).expect(THERE).image);
             }
-            Step::FirstWritten(class, id) => {
-                let (record, written) = self.changed.last().expect(THERE);
-                assert_eq!(record, (class, id), "first writes are taken back out of order");
-                written.image().into_iter().for_each(|image| self.size.remove(image));
-                let was_added_to = matches!(written, Written::Changed(it) if it.added.is_some());
-                self.changed.pop();
-                return was_added_to.then_some(Learned::RecordThere(class, id));
-            }
-            Step::DeletedUnwritten(class, id) => {
-                self.changed.deleted.remove(class, id);
-                return Some(Learned::Undeleted(class, id));
+            Step::DeletedUnwritten(class, ids) => {
+                ids.clone().for_each(|id| self.changed.deleted.remove(class, id));
+                return Some(Learned::Undeleted(class, ids));
             }
             Step::Replaced { record, mut old, gave_keys } => {
                 let own = match record {
@@ -650,6 +640,15 @@ impl Overlay {
             }
         }
         None
+    }
+
+    /// Takes back the newest first write of a record; all steps since are taken back already.
+    pub(super) fn revert_first_write(&mut self) -> Option<Learned> {
+        let ((class, id), written) = self.changed.last().expect("the mark counts fewer");
+        written.image().into_iter().for_each(|image| self.size.remove(image));
+        let was_added_to = matches!(written, Written::Changed(it) if it.added.is_some());
+        self.changed.pop();
+        was_added_to.then_some(Learned::RecordThere(class, id))
     }
 
     fn put_in(&mut self, index: IndexId, entry: EntryKey) {

@@ -4,6 +4,7 @@
 //! read too: a key was free, or a record was there to refer or add to. Provisional numbers are not
 //! given out again, because the program may have kept a handle, and a record keeps its autoid.
 
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -103,8 +104,8 @@ impl Transaction<'_> {
         let overlay = &mut *self.state.borrow_mut().overlay;
         let serial = SERIALS.fetch_add(1, Ordering::Relaxed);
         let (steps, dependencies) = (overlay.undo.steps.len(), overlay.dependencies.len());
-        let kind = overlay.kind;
-        overlay.undo.marks.push(Mark { serial, is_attempt, steps, dependencies, kind });
+        let (kind, listed) = (overlay.kind, overlay.changed.listed());
+        overlay.undo.marks.push(Mark { serial, is_attempt, steps, listed, dependencies, kind });
         overlay.undo.assert_invariants();
         (overlay.undo.marks.len() - 1, serial)
     }
@@ -125,9 +126,16 @@ impl Transaction<'_> {
                 Some(Learned::Autoid { class, number, autoid }) => {
                     autoids.push((class, number, autoid));
                 }
-                Some(Learned::Undeleted(class, id)) => self.split_gaps(state, class, id),
+                Some(Learned::Undeleted(class, ids)) => self.split_gaps(state, class, ids),
                 Some(learned) if self.is_certified() => self.keep_as_read(state, learned),
                 _ => {}
+            }
+        }
+        while state.overlay.changed.listed() > mark.listed {
+            if let Some(learned) =
+                state.overlay.revert_first_write().filter(|_| self.is_certified())
+            {
+                self.keep_as_read(state, learned);
             }
         }
         debug_assert_eq!(state.overlay.undo.steps.len(), mark.steps, "a rollback logged steps");
@@ -139,18 +147,20 @@ impl Transaction<'_> {
         autoids
     }
 
-    /// Lets searches find the entries of a record again, whose delete was taken back.
-    fn split_gaps(&self, state: &mut State, class: ClassId, id: u64) {
+    /// Lets searches find the entries of records again, whose deletes were taken back.
+    fn split_gaps(&self, state: &mut State, class: ClassId, ids: Range<u64>) {
         let class = &self.dictionary.classes()[class.0 as usize];
         for index in &class.indexes {
             let removed = state.overlay.removed.get_mut(&index.id);
             let Some(removed) = removed.filter(|removed| removed.has_gaps()) else { continue };
             if matches!(self.snapshot, Pinned::Paused(..) | Pinned::Ended(_)) {
-                removed.forget_gaps(); // the record cannot be read
+                removed.forget_gaps(); // the records cannot be read
                 continue;
             }
-            for key in keys_of(self.dictionary, index, self.committed_image(class, id)) {
-                removed.split_gap(&(KeyBytes::from(&key.bytes[..]), RecordKey::Committed(id)));
+            for id in ids.clone() {
+                for key in keys_of(self.dictionary, index, self.committed_image(class, id)) {
+                    removed.split_gap(&(KeyBytes::from(&key.bytes[..]), RecordKey::Committed(id)));
+                }
             }
         }
     }

@@ -5,6 +5,8 @@
 //!
 //! Invariants: without a mark the log is empty; the serials and positions of marks ascend.
 
+use std::ops::Range;
+
 use quorate_schema::{ClassId, IndexId};
 
 use super::overlay::{EntryKey, Own, RecordKey};
@@ -19,10 +21,8 @@ pub(super) enum Step {
     EntryRemoved(IndexId, EntryKey),
     /// A new record got this number.
     Inserted(u64),
-    /// A record of the snapshot was written for the first time.
-    FirstWritten(ClassId, u64),
-    /// A record of the snapshot was deleted without another write.
-    DeletedUnwritten(ClassId, u64),
+    /// The records of the snapshot with these ids were deleted without another write.
+    DeletedUnwritten(ClassId, Range<u64>),
     /// An own version was replaced by another, which may have inherited its keys.
     Replaced { record: RecordKey, old: Own, gave_keys: bool },
     /// A new record got its autoid, by the steps before this one. A rollback gives it again.
@@ -41,6 +41,8 @@ pub(super) struct Mark {
     pub(super) is_attempt: bool,
     /// The length of the log.
     pub(super) steps: usize,
+    /// The length of the overlay's list of changes. The first write of a record needs no step.
+    pub(super) listed: usize,
     /// The length of the overlay's dependencies.
     pub(super) dependencies: usize,
     pub(super) kind: Option<Kind>,
@@ -63,6 +65,15 @@ impl UndoLog {
     pub(super) fn note(&mut self, step: impl FnOnce() -> Step) {
         if !self.marks.is_empty() {
             self.steps.push(step());
+        }
+    }
+
+    /// Logs the delete of an unwritten record. Neighbours share a step.
+    pub(super) fn note_delete(&mut self, class: ClassId, id: u64) {
+        let Some(mark) = self.marks.last() else { return };
+        match &mut self.steps[mark.steps..] {
+            [.., Step::DeletedUnwritten(of, ids)] if (*of, ids.end) == (class, id) => ids.end += 1,
+            _ => self.steps.push(Step::DeletedUnwritten(class, id..id + 1)),
         }
     }
 
