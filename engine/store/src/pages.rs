@@ -58,9 +58,14 @@ mod mapped {
     use std::ffi::c_void;
     use std::io;
     use std::num::NonZeroUsize;
+    use std::ops::Range;
     use std::ptr::NonNull;
+    use std::sync::LazyLock;
 
-    use nix::sys::mman::{MapFlags, ProtFlags, mmap_anonymous, mprotect, munmap};
+    use nix::libc::{_SC_PAGESIZE, sysconf};
+    use nix::sys::mman::{
+        MapFlags, MmapAdvise, ProtFlags, madvise, mmap_anonymous, mprotect, munmap,
+    };
 
     const WRITABLE: ProtFlags = ProtFlags::PROT_READ.union(ProtFlags::PROT_WRITE);
 
@@ -129,6 +134,43 @@ mod mapped {
             drop(Pages::map(bytes - before + spare, WRITABLE)?);
             // SAFETY: inside of the mapping, and it takes no rights away.
             unsafe { mprotect(self.start, bytes, WRITABLE) }.map_err(Into::into)
+        }
+
+        /// The size of a small page, if the system takes memory back when it is told to.
+        #[inline]
+        pub(crate) fn released_page_bytes(&self) -> Option<usize> {
+            // SAFETY: `sysconf` takes a number and touches no memory of ours.
+            static BYTES: LazyLock<i64> = LazyLock::new(|| unsafe { sysconf(_SC_PAGESIZE) } as _);
+            usize::try_from(*BYTES).ok().filter(|_| cfg!(target_os = "linux"))
+        }
+
+        /// Gives the memory of whole pages back, unless the program has locked it.
+        ///
+        /// # Safety
+        ///
+        /// Nothing refers to these bytes: they become zeros.
+        pub(crate) unsafe fn release(&self, bytes: Range<usize>) {
+            // The system would round a length up, into the bytes of a neighbour.
+            let is_whole = |page: usize| (bytes.start | bytes.end).is_multiple_of(page);
+            assert!(self.released_page_bytes().is_some_and(is_whole), "{bytes:?} are no pages");
+            assert!(bytes.end <= self.bytes.get(), "{bytes:?} of {}", self.bytes);
+            // SAFETY: whole pages of the mapping, and the caller's promise.
+            let _ = unsafe {
+                madvise(self.start.byte_add(bytes.start), bytes.len(), MmapAdvise::MADV_DONTNEED)
+            };
+        }
+
+        /// Stops or resumes the use of huge pages. The system would fill released pages again in
+        /// the background, to make huge pages of them.
+        pub(crate) fn allow_huge(&self, _is_allowed: bool) {
+            #[cfg(target_os = "linux")]
+            if let Some(Huge { from, .. }) = self.huge {
+                use MmapAdvise::{MADV_HUGEPAGE, MADV_NOHUGEPAGE};
+                let advice = if _is_allowed { MADV_HUGEPAGE } else { MADV_NOHUGEPAGE };
+                // SAFETY: inside of the mapping, and it says only how memory is to be given.
+                let _ =
+                    unsafe { madvise(self.start.byte_add(from), self.bytes.get() - from, advice) };
+            }
         }
     }
 
@@ -234,6 +276,17 @@ mod interpreted {
         pub(crate) fn open(&self, _: usize, _: usize, _: usize) -> io::Result<()> {
             Ok(())
         }
+
+        pub(crate) fn released_page_bytes(&self) -> Option<usize> {
+            None
+        }
+
+        /// # Safety
+        ///
+        /// It does nothing.
+        pub(crate) unsafe fn release(&self, _: std::ops::Range<usize>) {}
+
+        pub(crate) fn allow_huge(&self, _: bool) {}
     }
 
     impl Drop for Pages {

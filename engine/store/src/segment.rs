@@ -188,6 +188,36 @@ impl Segment {
         }
     }
 
+    /// The size of the pages that [`Segment::release`] takes; none if it can release nothing.
+    /// Shared memory is sealed against holes.
+    #[inline]
+    pub(crate) fn released_page_bytes(&self) -> Option<usize> {
+        match &self.backing {
+            Backing::Private(pages) => pages.released_page_bytes(),
+            Backing::Shared(_) => None,
+        }
+    }
+
+    /// Gives the memory of whole pages back to the system. They stay opened.
+    ///
+    /// # Safety
+    ///
+    /// They hold no object, not even one that only old versions can see.
+    pub(crate) unsafe fn release(&self, bytes: std::ops::Range<usize>) {
+        assert!(bytes.end as u64 <= self.opened_bytes(), "{bytes:?} are not opened");
+        if let Backing::Private(pages) = &self.backing {
+            // SAFETY: nothing refers to them, says the caller.
+            unsafe { pages.release(bytes) };
+        }
+    }
+
+    /// See [`Pages::allow_huge`].
+    pub(crate) fn allow_huge_pages(&self, is_allowed: bool) {
+        if let Backing::Private(pages) = &self.backing {
+            pages.allow_huge(is_allowed);
+        }
+    }
+
     /// From now on there is an object at `at`.
     pub(crate) fn open(&self, at: Address, units: u32) {
         self.mark(at, units, true);

@@ -18,10 +18,15 @@
 //! A large draft spares fresh memory from the start. It is often a copy of a table with longer
 //! records, and each such copy would leave the memory of the one before unused.
 //!
+//! A region that has shrunk gives the memory of its free places back: see `trim`.
+//!
 //! Invariants: each unit behind the first ones is in exactly one object, one free place, or fresh;
 //! after `ensure(n)` objects of `n` units together can be taken without asking again.
 
+mod trim;
+
 use crate::segment::{Address, UNIT_BYTES};
+use trim::Trim;
 
 /// The first units stay empty: address 0 is no object, and the next ones start a cache line.
 const FIRST: u32 = 4;
@@ -76,6 +81,9 @@ pub(crate) struct Slab {
     /// The units that `ensure` promised last, and the units taken since then less those given back.
     promised_units: u64,
     drawn_units: u64,
+    /// The most units that were used since the last trim.
+    peak_units: u64,
+    trim: Option<Box<Trim>>,
 }
 
 /// The smallest class whose objects have at least this number of units.
@@ -136,6 +144,8 @@ impl Slab {
             given_since_vain: None,
             promised_units: 0,
             drawn_units: 0,
+            peak_units: 0,
+            trim: None,
         }
     }
 
@@ -197,6 +207,7 @@ impl Slab {
             None => self.cut(units)?,
         };
         self.used_units += u64::from(units);
+        self.peak_units = self.peak_units.max(self.used_units);
         self.drawn_units += u64::from(units);
         // Without this check a wrong promise would go unnoticed while memory is plentiful.
         let (drawn, promised) = (self.drawn_units, self.promised_units);
@@ -215,6 +226,7 @@ impl Slab {
         }
         self.fresh(all)?;
         self.used_units += u64::from(all);
+        self.peak_units = self.peak_units.max(self.used_units);
         self.drawn_units += u64::from(all);
         self.cut(all)
     }

@@ -99,6 +99,8 @@ pub(crate) struct Space {
     /// The lists of ended snapshots, whose objects are still to be moved or freed.
     unsettled: Vec<(u64, Vec<Dead>)>,
     retired_units: u64,
+    /// Memory went back to the system, and the region has not grown much since.
+    is_trimmed: bool,
     #[cfg(feature = "planted-bugs")]
     pub(crate) bug: Option<crate::Bug>,
 }
@@ -133,6 +135,7 @@ impl Space {
             waiting: BTreeMap::new(),
             unsettled: Vec::new(),
             retired_units: 0,
+            is_trimmed: false,
             #[cfg(feature = "planted-bugs")]
             bug: None,
         })
@@ -159,6 +162,7 @@ impl Space {
     /// move to another segment for that.
     pub(crate) fn ensure(&mut self, bytes: u64) -> bool {
         let units = units_for(bytes);
+        self.slab.end_trim_for(units);
         if let Some(wanted) = self.slab.wants_opened(units, self.most_units) {
             if wanted > self.segment.units() {
                 self.move_for(wanted);
@@ -458,12 +462,43 @@ impl Space {
     /// At most `most` objects of ended snapshots are looked at, plus two for each object that died
     /// since the last call. Otherwise large changes would leave more behind than is freed.
     pub(crate) fn reclaim(&mut self, live: &[u64], most: usize) {
+        let used_units = self.slab.used_units();
+        self.free_unseen(live, most);
+        if self.is_trimmed && self.slab.used_units() > u64::from(self.slab.touched_units() / 2) {
+            self.is_trimmed = false;
+            self.segment.allow_huge_pages(true);
+        }
+        if self.slab.is_trim_due() {
+            self.trim(used_units - self.slab.used_units());
+        }
+    }
+
+    /// Gives some unused memory back to the system, after `freed_units` have become free.
+    #[cold]
+    fn trim(&mut self, freed_units: u64) {
+        /// Places or pages: less than a millisecond.
+        const LEAST_EFFORT: usize = 1024;
+        /// Few objects are smaller, so one large delete pays for the whole trim.
+        const UNITS_PER_EFFORT: u64 = 2;
+        let Some(page_bytes) = self.segment.released_page_bytes() else { return };
+        if !std::mem::replace(&mut self.is_trimmed, true) {
+            self.segment.allow_huge_pages(false);
+        }
+        let effort = LEAST_EFFORT + (freed_units / UNITS_PER_EFFORT) as usize;
+        // SAFETY: the slab shows only pages of free places, which no version can see.
+        self.slab.trim(page_bytes, effort, |bytes| unsafe { self.segment.release(bytes) });
+    }
+
+    fn free_unseen(&mut self, live: &[u64], most: usize) {
+        /// The list of one very large change must not keep its memory for good.
+        const KEPT_OBJECTS: usize = 1 << 16;
         self.new_retired_units = 0;
         let mut retired = std::mem::take(&mut self.retired);
         let mut left = most.saturating_add(2 * retired.len());
         for dead in retired.drain(..) {
             self.settle(dead, live, dead.death);
         }
+        retired.shrink_to(KEPT_OBJECTS);
         self.retired = retired;
         let is_over = |snapshot: &u64| live.binary_search(snapshot).is_err();
         let over: Vec<u64> = self.waiting.keys().copied().filter(is_over).collect();

@@ -1,10 +1,13 @@
 //! Addresses follow the size of a database, and only those in use are accessible: `ulimit -v`
-//! counts the first, and `mlockall` gives memory to the second.
+//! counts the first, and `mlockall` gives memory to the second. Deleting takes little memory, and
+//! gives memory back.
 
 use std::fs;
 
 use nix::sys::resource::{Resource, setrlimit};
-use quorate_engine::{CommitError, Database, DatabaseParams, Error, Isolation};
+use quorate_engine::{
+    Access, CommitError, Database, DatabaseParams, Error, Isolation, Transaction,
+};
 use quorate_kit::in_own_process;
 use quorate_schema::{Dictionary, Value};
 
@@ -76,5 +79,68 @@ fn under_a_limit_of_addresses_a_database_leaves_some_to_its_program() {
             assert!(addresses().0 + 2 * MIB < limit, "the next allocation might end the program");
             db.check().unwrap();
         }
+    });
+}
+
+/// A figure of `/proc/self/status`, bytes.
+fn status(name: &str) -> u64 {
+    let status = fs::read_to_string("/proc/self/status").unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix(name)).unwrap();
+    line.split_whitespace().next().unwrap().parse::<u64>().unwrap() << 10
+}
+
+fn load(db: &Database, count: u64, bytes: usize) {
+    for first in (0..count).step_by(1000) {
+        let rows = (first..first + 1000).map(|id| [id.into(), Value::Bytes(vec![7; bytes])]);
+        let insert = |tx: &Transaction<'_>| tx.insert_many("Item", &["id", "bytes"], rows.clone());
+        db.transact(Isolation::Snapshot, insert).unwrap();
+    }
+}
+
+/// Deletes all records but each `step`th.
+fn thin_out(tx: &Transaction<'_>, step: u64) -> Result<(), Error> {
+    let mut others = tx.scan("Item")?.filter(|(handle, _)| handle.id % step != 0);
+    others.try_for_each(|(handle, _)| tx.delete(handle))
+}
+
+#[test]
+fn deletes_take_next_to_no_memory_before_their_commit() {
+    in_own_process(|| {
+        let db = open(64 * MIB, false);
+        load(&db, 100_000, 0);
+        let before = status("RssAnon:");
+        let measure = |tx: &Transaction<'_>| {
+            tx.attempt(|| thin_out(tx, u64::MAX))?;
+            assert_eq!(tx.count("Item")?, 0);
+            Ok(status("RssAnon:").saturating_sub(before))
+        };
+        let more = db.transact(Isolation::Snapshot, measure).unwrap();
+        assert!(more < MIB, "{more} bytes");
+    });
+}
+
+#[test]
+fn a_database_that_shrinks_gives_its_memory_back_once_no_reader_needs_it() {
+    in_own_process(|| {
+        let (db, empty) = (open(256 * MIB, false), status("RssAnon:"));
+        let taken = || status("RssAnon:").saturating_sub(empty);
+        let are_whole = |tx: &Transaction<'_>| {
+            let mut all = tx.scan("Item").unwrap();
+            all.all(|(_, item)| item.value("bytes").unwrap() == Value::Bytes(vec![7; 4000]))
+        };
+        load(&db, 16_000, 4000);
+        let mut connection = db.connect().unwrap();
+        let reader = connection.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
+        db.transact(Isolation::Snapshot, |tx| thin_out(tx, 100)).unwrap();
+        db.statistics(); // frees what it can
+        assert!(are_whole(&reader) && taken() > 60 * MIB, "{} bytes", taken());
+        drop(reader);
+        db.statistics();
+        assert!(taken() < 16 * MIB, "{} bytes", taken());
+        assert!(db.transact(Isolation::Snapshot, |tx| Ok(are_whole(tx))).unwrap());
+        db.transact(Isolation::Snapshot, |tx| thin_out(tx, u64::MAX)).unwrap();
+        load(&db, 16_000, 4000);
+        assert!(taken() < 80 * MIB, "{} bytes", taken());
+        db.check().unwrap();
     });
 }
