@@ -1,10 +1,11 @@
-//! Statements on one row, run without SQLite's machine: an INSERT of plain values, and a SELECT,
-//! UPDATE or DELETE by a whole unique key.
+//! Simple statements, run without SQLite's machine: an INSERT of plain values, a SELECT, UPDATE or
+//! DELETE by a whole unique key, and an UPDATE or DELETE of all rows.
 //!
 //! SQLite has compiled each of them too. A run gives up at anything unusual, such as a key of
-//! another type or any error, before it has written. SQLite then runs the statement, so all rules
+//! another type or any error, and leaves no write behind. SQLite then runs the statement, so all rules
 //! for conversions and all messages stay in one place.
 
+mod all_rows;
 mod recognise;
 
 use std::rc::Rc;
@@ -38,6 +39,9 @@ enum Work {
     Select(Key, Vec<usize>),
     Update(Key, Vec<Set>),
     Delete(Key),
+    /// None of its columns is in an index, so the order of the rows does not matter.
+    UpdateAll(Vec<Set>),
+    DeleteAll,
     /// A term for each column that is not omitted.
     Insert(Vec<Option<Term>>, OnViolation),
 }
@@ -159,7 +163,7 @@ impl Direct {
     fn write(&self, target: Target<'_>, values: &[SqlValue<'_>], may_add: bool) -> Option<Wrote> {
         let Target { table, transaction, rowids } = target;
         let key = match &self.work {
-            Work::Select(..) => return None,
+            Work::Select(..) | Work::UpdateAll(_) | Work::DeleteAll => return None,
             Work::Update(key, _) | Work::Delete(key) => key,
             Work::Insert(terms, on_violation) => {
                 let mut writing = Writing { on_violation: *on_violation, ..Writing::default() };
@@ -192,18 +196,31 @@ impl Direct {
             return added.ok().map(|()| Wrote::Added(handle));
         }
         let mut changes = Vec::with_capacity(sets.len());
+        self.put_changes(sets, &record, values, &mut changes)?;
+        transaction.update_fields(handle, &changes).ok().map(|()| Wrote::Changed)
+    }
+
+    /// Appends the new values of a row, with the names of their fields.
+    #[inline]
+    fn put_changes<'d>(
+        &'d self,
+        sets: &[Set],
+        record: &Record<'_>,
+        values: &[SqlValue<'_>],
+        changes: &mut Vec<(&'d str, Value)>,
+    ) -> Option<()> {
         for Set { column, sign, term } in sets {
             let value = match sign {
-                Some(sign) => &sum(&self.column(&record, *column), *sign, term.of(values))?,
+                Some(sign) => &sum(&self.column(record, *column), *sign, term.of(values))?,
                 None => term.of(values),
             };
             let value = self.stored(*column, value)?;
-            if value.is_null() && !table.columns[*column].is_nullable {
+            if value.is_null() && !self.table.columns[*column].is_nullable {
                 return None;
             }
-            changes.push((table.field(*column).name.as_str(), value));
+            changes.push((self.table.field(*column).name.as_str(), value));
         }
-        transaction.update_fields(handle, &changes).ok().map(|()| Wrote::Changed)
+        Some(())
     }
 
     /// The number to add without a conflict, if concurrent additions cannot overflow the column.
@@ -228,7 +245,9 @@ impl Direct {
         let length = |term: &Term| crate::memory::length(term.of(values));
         let given: u64 = match &self.work {
             Work::Insert(terms, _) => terms.iter().flatten().map(length).sum(),
-            Work::Update(_, sets) => sets.iter().map(|set| length(&set.term)).sum(),
+            Work::Update(_, sets) | Work::UpdateAll(sets) => {
+                sets.iter().map(|set| length(&set.term)).sum()
+            }
             _ => return Some(crate::memory::WRITTEN_ROW_BYTES),
         };
         let columns = (self.table.visible * size_of::<SqlValue<'_>>()) as u64;
@@ -237,6 +256,9 @@ impl Direct {
 }
 
 fn sum(old: &SqlValue<'_>, sign: i8, term: &SqlValue<'_>) -> Option<SqlValue<'static>> {
+    if matches!(old, SqlValue::Null) {
+        return Some(SqlValue::Null);
+    }
     if let (SqlValue::Integer(old), SqlValue::Integer(term)) = (old, term) {
         return Some(old.checked_add(term.checked_mul(sign.into())?)?.into());
     }
@@ -261,6 +283,7 @@ impl Session {
             && !may_reserve
             && match work {
                 Work::Select(key, _) => fits(key),
+                Work::UpdateAll(_) | Work::DeleteAll => false,
                 _ if !is_inside || self.may_lag => false,
                 Work::Update(key, _) | Work::Delete(key) => fits(key),
                 Work::Insert(..) => true,
@@ -275,7 +298,7 @@ impl Session {
         values.len() == prepared.description.parameters.len()
             && direct.bytes(values).is_some()
             && match work {
-                Work::Select(..) => false,
+                Work::Select(..) | Work::UpdateAll(_) | Work::DeleteAll => false,
                 Work::Update(key, _) | Work::Delete(key) => key.fits(table, values),
                 // A given autoid may have to be reserved, which is a commit of its own.
                 Work::Insert(terms, _) => table.class().autoid.is_none_or(|autoid| {
@@ -306,6 +329,10 @@ impl Session {
     ) -> Option<u64> {
         let direct = self.cache.current().kept.direct.as_ref()?;
         let target = Target { table: &direct.table, transaction, rowids: &self.context.rowids };
+        if let Work::UpdateAll(_) | Work::DeleteAll = direct.work {
+            self.explicit.iter_mut().for_each(|explicit| explicit.has_read = true);
+            return direct.write_all((target, &self.context), values);
+        }
         let bytes = direct.bytes(values)?;
         let wrote = match &mut self.explicit {
             None => direct.write(target, values, true)?,

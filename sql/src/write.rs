@@ -138,12 +138,14 @@ impl Writing {
     ) -> Result<(), Error> {
         let Target { table, transaction, .. } = target;
         let handle = self.handle(target.table, rowid)?;
-        // OR REPLACE may have deleted the record since SQLite has read it.
-        let Some(record) = transaction.record(handle)? else { return Ok(()) };
+        let mut replaced = None;
+        if self.on_violation == OnViolation::Replace {
+            // An earlier row may have replaced the record since SQLite has read it.
+            let Some(record) = transaction.record(handle)? else { return Ok(()) };
+            replaced = Some(record.view().values());
+        }
         target.rowids.touch(handle);
-        let mut replaced =
-            (self.on_violation == OnViolation::Replace).then(|| record.view().values());
-        let mut changes = Vec::new();
+        let mut changes = SmallVec::<[_; 4]>::new();
         for (at, value) in assignments {
             let Some(value) = self.not_null(table, at, value?)? else { return Ok(()) };
             if let Some(values) = &mut replaced {

@@ -44,9 +44,16 @@ impl Session {
             parser.expect("SET")?;
             let sets = parser.list(",", Parser::set)?;
             are_distinct(sets.iter().map(|set| set.column))?;
-            Work::Update(parser.key()?, sets)
+            let is_indexed = |set: &Set| {
+                let mut parts = table.class().indexes.iter().flat_map(|index| &index.parts);
+                parts.any(|part| part.path[0].0 as usize == table.columns[set.column].field())
+            };
+            match parser.reader.0 {
+                [] if !sets.iter().any(is_indexed) => Work::UpdateAll(sets),
+                _ => Work::Update(parser.key()?, sets),
+            }
         } else if head.take("DELETE FROM") {
-            Work::Delete(parser.key()?)
+            if parser.reader.0.is_empty() { Work::DeleteAll } else { Work::Delete(parser.key()?) }
         } else if head.take("INSERT INTO") {
             Work::Insert(parser.row()?, OnViolation::Abort)
         } else if head.take("INSERT OR IGNORE INTO") {

@@ -36,12 +36,15 @@ fn direct_statements_answer_as_those_that_sqlite_runs() {
         "UPDATE @t SET n = n + :x, w = (t.w + 1) WHERE k = :x",
         "UPDATE @t SET n = u + 1, n = ? WHERE k = 1",
         "DELETE FROM @t WHERE s = '1' AND u = ?",
+        "UPDATE @t SET d = d + 1, n = n - ?",
     ]
     .map(String::from)
     .to_vec();
     for c in "k s n u w d f m day yes e b v".split(' ') {
         let sets = ["?".to_owned(), format!("{c} + ?"), format!("{c} - ?")];
-        statements.extend(sets.map(|set| format!("UPDATE @t SET {c} = {set} WHERE k = 1")));
+        for rows in ["WHERE k = 1", ""] {
+            statements.extend(sets.iter().map(|set| format!("UPDATE @t SET {c} = {set} {rows}")));
+        }
         statements
             .extend(["", "OR IGNORE"].map(|or| format!("INSERT {or} INTO @t ({c}) VALUES (?)")));
     }
@@ -60,6 +63,35 @@ fn direct_statements_answer_as_those_that_sqlite_runs() {
     }
     ask(&mut both[0].0, "CREATE TEMP VIEW t AS SELECT k, 9 AS n FROM main.t");
     assert_eq!(ask(&mut both[0].0, "SELECT n FROM t WHERE k = 1"), "9");
+}
+
+#[test]
+fn a_statement_on_all_rows_is_whole_or_undone() {
+    let script = [
+        "INSERT INTO @t (k, n) VALUES (1, 1), (2, 9223372036854775806), (3, 3)",
+        "UPDATE @t SET n = n + 1",
+        "UPDATE @t SET n = n + 1", // the second row overflows
+        "BEGIN",
+        "DELETE FROM @t WHERE k = 2",
+        "INSERT INTO @t (k, u) VALUES (4, 255)",
+        "UPDATE @t SET n = n - 1",
+        "UPDATE @t SET u = u + 1", // the new row overflows
+        "SAVEPOINT s",
+        "DELETE FROM @t",
+        "INSERT INTO @t (k) VALUES (1)",
+        "ROLLBACK TO s",
+        "COMMIT",
+        "DELETE FROM @t",
+        "DELETE FROM @t",
+    ];
+    let mut both = [(session(COUNTS), ""), (session(COUNTS), "main.")];
+    for (step, sql) in script.into_iter().enumerate() {
+        let [direct, usual] = both
+            .each_mut()
+            .map(|(session, schema)| outcome(session, &sql.replace('@', schema), &[]));
+        assert_eq!(direct, usual, "{sql}");
+        assert_eq!(direct.starts_with("Err"), [2, 7].contains(&step), "{sql}: {direct}");
+    }
 }
 
 #[test]
