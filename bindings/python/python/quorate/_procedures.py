@@ -16,6 +16,8 @@ from ._errors import ParameterError
 from ._functions import finished
 
 _log = logging.getLogger("quorate")
+# `json.dumps` with an option makes an encoder for each call.
+_ENCODER = json.JSONEncoder(allow_nan=False)
 
 
 def by_name(functions: Iterable[Callable[..., Any]]) -> dict[str, Callable[..., Any]]:
@@ -53,4 +55,4 @@ def encode(value: Any) -> bytes:
 
     Raises: ``TypeError`` or ``ValueError`` if JSON cannot represent the value.
     """
-    return json.dumps(value, allow_nan=False).encode()
+    return _ENCODER.encode(value).encode()
