@@ -154,7 +154,7 @@ impl Slab {
         self.used_units
     }
 
-    /// Units that were in an object at some time: about the memory that the system gave.
+    /// Units that were in an object at some time: about the most that the system ever gave.
     pub(crate) fn touched_units(&self) -> u32 {
         self.touched
     }
@@ -233,6 +233,7 @@ impl Slab {
 
     /// A place for an object of a class without free ones.
     fn cut(&mut self, units: u32) -> Option<Address> {
+        self.end_trim_if_grown();
         if self.is_scattered()
             && let Some(at) = self.cut_free_place(units)
         {

@@ -53,6 +53,9 @@ const STEP_BYTES: u64 = 1 << 20;
 /// Addresses to leave for the rest of the program: half as many as are taken, within these bounds.
 const SPARE_BYTES: (u64, u64) = (4 << 20, 64 << 20);
 
+/// A trimmed region gets huge pages again once it has doubled, and grown by this much more.
+const REGROWN_UNITS: u64 = (16 << 20) / UNIT_BYTES as u64;
+
 /// Numbers of a region's memory, bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Memory {
@@ -60,7 +63,7 @@ pub struct Memory {
     pub used_bytes: u64,
     /// In objects that only snapshots older than the newest version can see.
     pub retired_bytes: u64,
-    /// The most that was ever in use: about the memory that the system gave.
+    /// The most that was ever in use: about the most that the system ever gave.
     pub touched_bytes: u64,
 }
 
@@ -99,8 +102,8 @@ pub(crate) struct Space {
     /// The lists of ended snapshots, whose objects are still to be moved or freed.
     unsettled: Vec<(u64, Vec<Dead>)>,
     retired_units: u64,
-    /// Memory went back to the system, and the region has not grown much since.
-    is_trimmed: bool,
+    /// The units in objects at the last trim, unless the region has grown much since.
+    trimmed_at: Option<u64>,
     #[cfg(feature = "planted-bugs")]
     pub(crate) bug: Option<crate::Bug>,
 }
@@ -135,7 +138,7 @@ impl Space {
             waiting: BTreeMap::new(),
             unsettled: Vec::new(),
             retired_units: 0,
-            is_trimmed: false,
+            trimmed_at: None,
             #[cfg(feature = "planted-bugs")]
             bug: None,
         })
@@ -464,8 +467,8 @@ impl Space {
     pub(crate) fn reclaim(&mut self, live: &[u64], most: usize) {
         let used_units = self.slab.used_units();
         self.free_unseen(live, most);
-        if self.is_trimmed && self.slab.used_units() > u64::from(self.slab.touched_units() / 2) {
-            self.is_trimmed = false;
+        let has_grown = |then: &mut u64| self.slab.used_units() > 2 * *then + REGROWN_UNITS;
+        if self.trimmed_at.take_if(has_grown).is_some() {
             self.segment.allow_huge_pages(true);
         }
         if self.slab.is_trim_due() {
@@ -481,12 +484,17 @@ impl Space {
         /// Few objects are smaller, so one large delete pays for the whole trim.
         const UNITS_PER_EFFORT: u64 = 2;
         let Some(page_bytes) = self.segment.released_page_bytes() else { return };
-        if !std::mem::replace(&mut self.is_trimmed, true) {
+        if self.trimmed_at.replace(self.slab.used_units()).is_none() {
             self.segment.allow_huge_pages(false);
         }
         let effort = LEAST_EFFORT + (freed_units / UNITS_PER_EFFORT) as usize;
-        // SAFETY: the slab shows only pages of free places, which no version can see.
-        self.slab.trim(page_bytes, effort, |bytes| unsafe { self.segment.release(bytes) });
+        // The first step may only finish a trim that began before these units were freed.
+        for _ in 0..2 {
+            if self.slab.is_trim_due() {
+                // SAFETY: the slab shows only pages of free places, which no version can see.
+                self.slab.trim(page_bytes, effort, |bytes| unsafe { self.segment.release(bytes) });
+            }
+        }
     }
 
     fn free_unseen(&mut self, live: &[u64], most: usize) {
