@@ -33,8 +33,8 @@ pub struct Statistics {
     pub memory_bytes: u64,
     /// The part of that memory that is kept only for transactions on older versions.
     pub retired_bytes: u64,
-    /// The peak of that memory since the database was opened: about the amount taken from the
-    /// system.
+    /// The peak of that memory since the database was opened: about the most that was ever taken
+    /// from the system.
     pub touched_bytes: u64,
     /// Transactions of this process that wrote and committed since it opened the database. A commit
     /// counts only if a caller waited for its outcome. Calls of procedures count here and in the

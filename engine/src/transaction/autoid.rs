@@ -319,6 +319,7 @@ impl<'c> Transaction<'c> {
             let mut state = own.state.take();
             (state.overlay.kind, state.overlay.reserves) = (Some(kind_of(class)), Some(counter));
             let submitted = own.commit_writes(state, CommitOptions::default());
+            drop(own); // its snapshot would keep old versions during the wait
             let committed = match submitted.and_then(crate::CommitHandle::wait) {
                 // A guest learns only from this answer that its cluster has an older node.
                 Err(CommitError::Rejected { reason })

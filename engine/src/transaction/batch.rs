@@ -110,8 +110,7 @@ impl<'a> Batch<'a> {
             let checked = writer.check_local_reads(&root, &state.local_reads);
             checked.map_err(Refusal::into_commit_error)?;
         }
-        let reads_bytes = state.reads.encoded_bytes() + state.local_reads.encoded_bytes();
-        expect_at_most(reads_bytes, MAX_READS_BYTES)?;
+        expect_at_most(state.reads_bytes(), MAX_READS_BYTES)?;
         let write_set = if state.overlay.is_empty() {
             Vec::new()
         } else {

@@ -147,10 +147,7 @@ impl Transaction<'_> {
         self.resume()?;
         self.expect_same_history()?;
         state.read_targets();
-        let is_alone = self.shared.commit_path.is_none() && self.shared.attached.is_none();
-        let reads_bytes = |it: &State| it.reads.encoded_bytes() + it.local_reads.encoded_bytes();
-        // Reads that do not travel are seldom looked at, so sorting them would not pay.
-        if !is_alone || reads_bytes(&state) > MAX_READS_BYTES {
+        if !self.may_leave_unsorted(&state) {
             state.reads.normalise();
             state.local_reads.normalise();
         }
@@ -160,7 +157,7 @@ impl Transaction<'_> {
             self.heed_expiry(&mut draft, options.limit)?;
         }
         expect_at_most(draft.written_bytes(), MAX_WRITE_SET_BYTES)?;
-        expect_at_most(reads_bytes(&state), MAX_READS_BYTES)?;
+        expect_at_most(state.reads_bytes(), MAX_READS_BYTES)?;
         if self.shared.attached.is_some() {
             return self.hand_to_owner(&state, &draft, options);
         }
@@ -174,6 +171,17 @@ impl Transaction<'_> {
             }
             Kind::Local => self.commit_local(&state, &draft).map(CommitHandle::done),
         }
+    }
+
+    /// Points that do not travel are seldom looked at, so sorting them would not pay. Ranges that
+    /// overlap would each be searched, and a sweep's pause goes by the number of points.
+    #[inline]
+    fn may_leave_unsorted(&self, state: &State) -> bool {
+        self.shared.commit_path.is_none()
+            && self.shared.attached.is_none()
+            && state.reads.ranges.len() + state.local_reads.ranges.len() <= 1
+            && state.reads_bytes() <= MAX_READS_BYTES
+            && !self.dictionary.has_expiry()
     }
 
     /// Refuses a snapshot from before the newest image.

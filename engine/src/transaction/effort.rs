@@ -28,7 +28,7 @@ impl Transaction<'_> {
             bytes += self.committed_image(class, id).len();
             bytes += written.image().map_or(0, <[u8]>::len);
         });
-        let read_bytes = state.reads.encoded_bytes() + state.local_reads.encoded_bytes();
+        let read_bytes = state.reads_bytes();
         let may_await_sweeps = |kind| {
             self.dictionary().has_expiry()
                 && self.shared.may_await_sweeps(kind, overlay.inserted_count(), bytes)

@@ -307,6 +307,12 @@ impl State {
         }
     }
 
+    /// The size of both read sets in their encoding.
+    #[inline]
+    fn reads_bytes(&self) -> usize {
+        self.reads.encoded_bytes() + self.local_reads.encoded_bytes()
+    }
+
     /// The read set that reads of `class` go to.
     fn reads_of(&mut self, class: &ClassDef) -> &mut ReadSet {
         if class.local { &mut self.local_reads } else { &mut self.reads }

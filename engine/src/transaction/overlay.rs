@@ -111,14 +111,12 @@ pub(super) struct Changed {
     pub(super) added: Option<Vec<Operation>>,
 }
 
-/// A fact that a write showed by its success, or that its rollback leaves to the transaction.
+/// A fact that a write showed by its success.
 pub(super) enum Learned {
     /// An index took this key, so a unique index did not have it.
     KeyAccepted(IndexId, KeyBytes),
     /// This record could be added to.
     RecordThere(ClassId, u64),
-    /// These records of the snapshot are no longer deleted, and may still stand in gaps.
-    Undeleted(ClassId, Range<u64>),
     /// The new record with this provisional number has this autoid.
     Autoid { class: ClassId, number: u64, autoid: u64 },
 }
@@ -143,6 +141,9 @@ pub(super) struct Overlay {
     referrers: BTreeSet<(u64, ClassId, RecordKey)>,
     added: BTreeMap<IndexId, Added>,
     pub(super) removed: BTreeMap<IndexId, Removed>,
+    /// Records whose deletes were taken back, and that may still stand in gaps of `removed`. Only
+    /// a paused transaction has any, since it cannot read their keys.
+    pub(super) undeleted: Vec<(ClassId, Range<u64>)>,
     pub(super) undo: UndoLog,
     pub(super) numbering: Numbering,
     /// The reservation of autoids, in a transaction that is made for nothing else.
@@ -169,6 +170,7 @@ static NOTHING_WRITTEN: Overlay = Overlay {
     referrers: BTreeSet::new(),
     added: BTreeMap::new(),
     removed: BTreeMap::new(),
+    undeleted: Vec::new(),
     undo: UndoLog::new(),
     numbering: Numbering::new(),
     reserves: None,
@@ -200,6 +202,7 @@ impl Writes {
         beside: impl FnMut(&EntryKey) -> Option<EntryKey>,
     ) -> Option<EntryKey> {
         let Some(overlay) = self.0.as_mut().filter(|it| it.has_removed(index)) else { return at };
+        debug_assert!(overlay.undeleted.is_empty(), "a gap may hide a record");
         let deleted = &overlay.changed.deleted;
         let class = deleted.class_with(index);
         let is_deleted = |record: RecordKey| {
@@ -294,6 +297,7 @@ impl Overlay {
             referrers,
             added,
             removed,
+            undeleted,
             undo,
             numbering,
             reserves,
@@ -311,7 +315,7 @@ impl Overlay {
             (*inserted, *dependencies, *undo) = (Ascending::new(), Vec::new(), UndoLog::new());
         }
         if !(referrers.is_empty() && added.is_empty() && removed.is_empty()) {
-            (*referrers, *added, *removed) = Default::default();
+            (*referrers, *added, *removed, *undeleted) = Default::default();
         }
         // A thread that is ending has no next transaction.
         let _ = SPARE.try_with(|spare| spare.set(Some(self)));
@@ -596,7 +600,9 @@ impl Overlay {
             }
             Step::DeletedUnwritten(class, ids) => {
                 ids.clone().for_each(|id| self.changed.deleted.remove(class, id));
-                return Some(Learned::Undeleted(class, ids));
+                if self.removed.values().any(Removed::has_gaps) {
+                    self.undeleted.push((class, ids));
+                }
             }
             Step::Replaced { record, mut old, gave_keys } => {
                 let own = match record {

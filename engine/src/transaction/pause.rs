@@ -49,6 +49,9 @@ impl Transaction<'_> {
             _ => None,
         };
         self.snapshot = Pinned::Session(snapshot.ok_or(CommitError::SnapshotEnded)?);
+        if !self.state.get_mut().overlay.undeleted.is_empty() {
+            self.split_gaps();
+        }
         Ok(())
     }
 

@@ -58,10 +58,6 @@ impl Removed {
         }
     }
 
-    pub(super) fn forget_gaps(&mut self) {
-        self.gaps.clear();
-    }
-
     /// The first entry of the snapshot from `at` on, forward or back, that is not gone. `beside`
     /// finds the neighbour of an entry in that direction. A gap may lead beyond the entries that
     /// `beside` gives.

@@ -4,7 +4,6 @@
 //! read too: a key was free, or a record was there to refer or add to. Provisional numbers are not
 //! given out again, because the program may have kept a handle, and a record keeps its autoid.
 
-use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -114,6 +113,9 @@ impl Transaction<'_> {
         for (class, number, autoid) in self.revert(depth).into_iter().rev() {
             self.restore_autoid(class, number, autoid);
         }
+        if !matches!(self.snapshot, Pinned::Paused(..) | Pinned::Ended(_)) {
+            self.split_gaps();
+        }
     }
 
     /// Returns the autoids that new records lost, the newest first.
@@ -126,7 +128,6 @@ impl Transaction<'_> {
                 Some(Learned::Autoid { class, number, autoid }) => {
                     autoids.push((class, number, autoid));
                 }
-                Some(Learned::Undeleted(class, ids)) => self.split_gaps(state, class, ids),
                 Some(learned) if self.is_certified() => self.keep_as_read(state, learned),
                 _ => {}
             }
@@ -148,18 +149,19 @@ impl Transaction<'_> {
     }
 
     /// Lets searches find the entries of records again, whose deletes were taken back.
-    fn split_gaps(&self, state: &mut State, class: ClassId, ids: Range<u64>) {
-        let class = &self.dictionary.classes()[class.0 as usize];
-        for index in &class.indexes {
-            let removed = state.overlay.removed.get_mut(&index.id);
-            let Some(removed) = removed.filter(|removed| removed.has_gaps()) else { continue };
-            if matches!(self.snapshot, Pinned::Paused(..) | Pinned::Ended(_)) {
-                removed.forget_gaps(); // the records cannot be read
-                continue;
-            }
-            for id in ids.clone() {
-                for key in keys_of(self.dictionary, index, self.committed_image(class, id)) {
-                    removed.split_gap(&(KeyBytes::from(&key.bytes[..]), RecordKey::Committed(id)));
+    #[cold]
+    pub(super) fn split_gaps(&self) {
+        let overlay = &mut *self.state.borrow_mut().overlay;
+        for (class, ids) in std::mem::take(&mut overlay.undeleted) {
+            let class = &self.dictionary.classes()[class.0 as usize];
+            for index in &class.indexes {
+                let removed = overlay.removed.get_mut(&index.id);
+                let Some(removed) = removed.filter(|removed| removed.has_gaps()) else { continue };
+                for id in ids.clone() {
+                    for key in keys_of(self.dictionary, index, self.committed_image(class, id)) {
+                        let key = KeyBytes::from(&key.bytes[..]);
+                        removed.split_gap(&(key, RecordKey::Committed(id)));
+                    }
                 }
             }
         }
@@ -175,7 +177,7 @@ impl Transaction<'_> {
                     state.reads_of(&classes[index.class.0 as usize]).point(point);
                 }
             }
-            Learned::Autoid { .. } | Learned::Undeleted(..) => {}
+            Learned::Autoid { .. } => {}
             Learned::RecordThere(class, id) => {
                 let point = record_point(class, id);
                 state.overlay.dependencies.push(point);

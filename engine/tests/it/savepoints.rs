@@ -246,3 +246,27 @@ fn a_serializable_transaction_is_certified_by_the_writes_that_it_took_back() {
         }
     }
 }
+
+#[test]
+fn a_paused_rollback_brings_back_records_that_searches_have_passed() {
+    let schema = "declare database d; class Job { int8 k; unique tree<k> by_k; };";
+    let dictionary = Dictionary::parse(schema).unwrap();
+    let db = Database::open("d", dictionary, DatabaseParams::default()).unwrap();
+    let rows = (0..100_i64).map(|k| [Value::Signed(k * 37 % 100)]);
+    db.transact(Isolation::Snapshot, |tx| tx.insert_many("Job", &["k"], rows.clone())).unwrap();
+    let mut connection = db.connect().unwrap();
+    let mut tx = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+    let take_first = |tx: &Transaction<'_>| {
+        let (handle, job) = tx.cursor("Job", "by_k").unwrap().first().unwrap();
+        tx.delete(handle).unwrap();
+        job.value("k").unwrap()
+    };
+    for k in 0..90_i64 {
+        let savepoint = tx.savepoint();
+        (k..k + 5).for_each(|k| assert_eq!(take_first(&tx), k.into()));
+        tx.pause();
+        tx.rollback_to(&savepoint).unwrap();
+        tx.resume().unwrap();
+        assert_eq!(take_first(&tx), k.into());
+    }
+}
