@@ -35,9 +35,13 @@ impl Interrupt {
         *self.check.lock().unwrap_or_else(PoisonError::into_inner) = check;
     }
 
+    /// Once true it stays so for the statement, since a check may say yes only once.
     pub(crate) fn is_due(&self) -> bool {
         let mut check = self.check.lock().unwrap_or_else(PoisonError::into_inner);
-        self.is_asked.load(Ordering::Relaxed) || check.as_mut().is_some_and(|check| check())
+        if !self.is_asked.load(Ordering::Relaxed) && check.as_mut().is_some_and(|check| check()) {
+            self.is_asked.store(true, Ordering::Relaxed);
+        }
+        self.is_asked.load(Ordering::Relaxed)
     }
 
     /// For loops outside of SQLite: looks at every 1024th step.

@@ -95,6 +95,19 @@ fn a_statement_on_all_rows_is_whole_or_undone() {
 }
 
 #[test]
+fn a_check_that_says_yes_only_once_interrupts_a_statement_on_all_rows() {
+    let mut session = session(COUNTS);
+    let keys = "WITH RECURSIVE s(k) AS (SELECT 1 UNION ALL SELECT k + 1 FROM s WHERE k < 3000)";
+    ask(&mut session, &format!("{keys} INSERT INTO t (k) SELECT k FROM s"));
+    for sql in ["DELETE FROM t", "UPDATE t SET n = 1"] {
+        let mut is_asked = true;
+        session.set_interrupt_check(move || std::mem::take(&mut is_asked));
+        assert_eq!(failure(&mut session, sql).kind(), ErrorKind::Interrupted);
+        assert_eq!(ask(&mut session, "SELECT count(*) FROM t WHERE n = 0"), "3000");
+    }
+}
+
+#[test]
 fn only_blind_additions_that_cannot_overflow_pass_each_other() {
     const ADD: &str = "UPDATE t SET n = n + 1 WHERE k = 1";
     for (start, script, passes) in [
