@@ -41,6 +41,11 @@ const SPACING: u32 = 2;
 /// on a slow machine each would make the next larger.
 const US_PER_RECORD: u128 = 12;
 const RECORDS_LEAST: usize = 32;
+/// Beyond this lag, such batches are so many times as large. Most of a small batch's time is its
+/// round trip, and writers to the class have to wait until it has caught up.
+const FAR_BEHIND_NS: i64 = 1_000_000_000;
+const CATCHING_UP: usize = 8;
+
 /// How many batches go by one measured time.
 const BATCHES_PER_TIME: u32 = 8;
 
@@ -127,6 +132,8 @@ impl Rounds<'_> {
     fn sweep(&mut self, backlog: Backlog, until_ns: Option<i64>, traffic: Traffic) -> Duration {
         let is_in_memory = backlog.is_local || matches!(self.post.order, Order::Memory);
         let (pace, wait, age) = self.paces.entry(backlog.class).or_default();
+        let lag_ns = until_ns.zip(backlog.due_ns).map(|(now, due)| now.saturating_sub(due));
+        let is_far_behind = lag_ns > Some(FAR_BEHIND_NS);
         let allowed = match (traffic, is_in_memory) {
             (Traffic::None, _) => *pace,
             (Traffic::Some, true) => pace.at_most(BRIEF_RECORDS),
@@ -134,7 +141,8 @@ impl Rounds<'_> {
             (_, false) if pace.is_losing() => *pace,
             (_, false) if *age >= BATCHES_PER_TIME => pace.at_most(RECORDS_LEAST),
             (_, false) => {
-                pace.at_most(RECORDS_LEAST.max((wait.as_micros() / US_PER_RECORD) as usize))
+                let usual = RECORDS_LEAST.max((wait.as_micros() / US_PER_RECORD) as usize);
+                pace.at_most(if is_far_behind { CATCHING_UP * usual } else { usual })
             }
         };
         let start = Instant::now();
