@@ -2,8 +2,8 @@
 //! DELETE by a whole unique key, and an UPDATE or DELETE of all rows.
 //!
 //! SQLite has compiled each of them too. A run gives up at anything unusual, such as a key of
-//! another type or any error, and leaves no write behind. SQLite then runs the statement, so all rules
-//! for conversions and all messages stay in one place.
+//! another type or any error, and leaves no write behind. SQLite then runs the statement, so all
+//! rules for conversions and all messages stay in one place.
 
 mod all_rows;
 mod recognise;

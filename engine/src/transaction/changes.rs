@@ -351,7 +351,9 @@ mod tests {
                         changes.deleted.remove(class.id, id);
                         model.remove(&record);
                     }
-                    _ if model.contains_key(&record) => prop_assert!(changes.get_mut(&record).is_some()),
+                    _ if model.contains_key(&record) => {
+                        prop_assert!(changes.get_mut(&record).is_some());
+                    }
                     3..5 => {
                         changes.push(record, Changed { creation: 1, new: None, added: None });
                         model.insert(record, None);
@@ -375,7 +377,8 @@ mod tests {
                 let deleted = all.iter().filter(|(of, image)| of.0 == class.id && image.is_none());
                 prop_assert_eq!(changes.deleted_of(class.id), deleted.count());
                 if let Some((encoded, _)) = changes.as_written() {
-                    let read = encoded.iter().map(|it| ((it.class, it.id), it.image.map(Vec::from)));
+                    let read =
+                        encoded.iter().map(|it| ((it.class, it.id), it.image.map(Vec::from)));
                     prop_assert_eq!(Vec::from_iter(read), all);
                 }
             }

@@ -2,9 +2,9 @@
 //!
 //! Invariants:
 //! * `changed` names only records of the snapshot, `inserted` only provisional numbers;
-//! * for each index, snapshot entries - `removed` - those of `changed.deleted` + `added` are exactly
-//!   the entries of the records as the transaction sees them; `removed` holds only entries of the
-//!   snapshot, and no entry is both removed and added;
+//! * for each index, snapshot entries - `removed` - those of `changed.deleted` + `added` are
+//!   exactly the entries of the records as the transaction sees them; `removed` holds only entries
+//!   of the snapshot, and no entry is both removed and added;
 //! * `size` counts the own versions in `inserted` and `changed`;
 //! * records and entries change only through the methods here, which write the undo log;
 //! * the load counts as part of `inserted` and `added`. Its records are newer than all records in

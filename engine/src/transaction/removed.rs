@@ -148,7 +148,8 @@ mod tests {
         ) {
             let (mut removed, mut deleted) = (Removed::default(), BTreeSet::new());
             for (step, at) in steps {
-                let is_gone = |at: &u64| deleted.contains(at) || removed.entries.contains(&entry(*at));
+                let is_gone =
+                    |at: &u64| deleted.contains(at) || removed.entries.contains(&entry(*at));
                 let (is_free, is_forward) = (!is_gone(&at), step % 2 == 0);
                 let expected = match is_forward {
                     true => (at..16).find(|at| !is_gone(at)),

@@ -1,7 +1,5 @@
 //! An UPDATE or DELETE without WHERE. SQLite would first copy every row into a temporary table.
 
-use quorate::Handle;
-
 use super::{Direct, Work};
 use crate::SqlValue;
 use crate::context::Context;
@@ -18,8 +16,7 @@ impl Direct {
     ) -> Option<u64> {
         let Target { table, transaction, rowids } = target;
         // `last_insert_rowid()` has rules of its own for a row that awaits its number.
-        if matches!(rowids.last.get(), LastRow::Awaited(Handle { class, .. }) if class == table.class)
-        {
+        if matches!(rowids.last.get(), LastRow::Awaited(row) if row.class == table.class) {
             return None;
         }
         let (row_bytes, mut uncommitted) = (self.bytes(values)?, context.uncommitted.borrow_mut());

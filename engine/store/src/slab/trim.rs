@@ -45,8 +45,8 @@ impl Slab {
         self.trim.is_some() || shrunk_units >= WORTH_UNITS.max(2 * self.used_units)
     }
 
-    /// Takes a step of a trim. It looks at about `effort` places or pages, and shows ranges of whole
-    /// pages, in bytes, that hold no object.
+    /// Takes a step of a trim. It looks at about `effort` places or pages, and shows ranges of
+    /// whole pages, in bytes, that hold no object.
     #[cold]
     pub(crate) fn trim(
         &mut self,
