@@ -112,7 +112,11 @@ class Machine:
     def freeze_a_reader(self) -> int | None:
         for pid in [pid for pid, snapshot in self.workers().items() if snapshot is not None]:
             os.kill(pid, signal.SIGSTOP)
-            return pid
+            if self.workers().get(pid) is not None:
+                return pid
+            # Its transaction has ended meanwhile. An idle worker of Celery may hold the lock of
+            # the pool's queue, and its death would block all the others.
+            os.kill(pid, signal.SIGCONT)
         return None
 
     def trouble_workers(self) -> None:
