@@ -307,5 +307,5 @@ fn make_room(writer: &mut Writer, write_set: &WriteSet<'_>) -> Result<(), Malfor
     writer.end_all_readers();
     let what = "more data than this process gets memory for (segment_size_bytes, or a limit of \
                 the system)";
-    writer.make_room(write_set).map_err(|_| Malformed { what, offset: 0 })
+    writer.make_room_for_logged(write_set).map_err(|_| Malformed { what, offset: 0 })
 }

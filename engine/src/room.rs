@@ -26,6 +26,9 @@ pub(crate) const MOST_BYTES: u64 = 32 << 30;
 /// The bytes that even empty tables take.
 const TABLES_BYTES: u64 = 4 << 20;
 
+/// Enough addresses for nearly any transaction, and few enough for hundreds of databases.
+const MANY_BYTES: u64 = 16 << 30;
+
 /// Databases that are opened later need addresses, and so does the rest of the program.
 const LEFT_TO_OTHERS: u64 = 8;
 
@@ -186,6 +189,12 @@ impl Room {
         self.reserved(self.segment_bytes)
     }
 
+    /// The addresses that a region may move to for the worst case of one large transaction.
+    pub(crate) fn worst_case_bytes(&self) -> u64 {
+        // Under `ulimit -v` the rest of the program needs them.
+        if self.address_limit_bytes.is_some() { 0 } else { MANY_BYTES }
+    }
+
     /// The addresses for local classes.
     pub(crate) fn reserved_local_bytes(&self) -> u64 {
         match self.shared_bytes {
@@ -209,7 +218,6 @@ fn reserved_for(segment_bytes: u64) -> u64 {
 
 /// A program can have hundreds of databases without a given size, so each reserves less.
 fn reserved_for_share(segment_bytes: u64) -> u64 {
-    const MANY_BYTES: u64 = 16 << 30;
     reserved_for(segment_bytes).min(MANY_BYTES.max(segment_bytes.saturating_mul(4)))
 }
 

@@ -80,7 +80,7 @@ impl Writer {
         write_set: &WriteSet<'_>,
     ) -> Result<Vec<Given>, Refusal> {
         debug_assert_eq!(local_index, self.root.local_index.next(), "applied out of order");
-        self.make_room_in(LOCAL, write_set)?;
+        self.make_room_in(LOCAL, write_set, self.room.worst_case_bytes())?;
         let fits = "a write set that was certified under this lock fits the state";
         let at = At { index: self.root.index, local_index: Some(local_index) };
         let noted = self.feed.note(at, write_set, self.store.region(LOCAL));

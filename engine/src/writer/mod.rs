@@ -556,10 +556,22 @@ impl Writer {
     /// Makes sure that there is memory for a write set on replicated classes, before anything
     /// changes.
     pub(crate) fn make_room(&mut self, write_set: &WriteSet<'_>) -> Result<(), Refusal> {
-        self.make_room_in(REPLICATED, write_set)
+        self.make_room_in(REPLICATED, write_set, self.room.worst_case_bytes())
     }
 
-    fn make_room_in(&mut self, region: usize, write_set: &WriteSet<'_>) -> Result<(), Refusal> {
+    /// The same for a write set in the log. It cannot be refused, and its leader may have had a
+    /// longer range of free addresses than this node. So it gets all that the system gives.
+    pub(crate) fn make_room_for_logged(&mut self, write_set: &WriteSet<'_>) -> Result<(), Refusal> {
+        self.make_room_in(REPLICATED, write_set, u64::MAX)
+    }
+
+    /// The region may move to `most_bytes` of addresses if the worst case needs them.
+    fn make_room_in(
+        &mut self,
+        region: usize,
+        write_set: &WriteSet<'_>,
+        most_bytes: u64,
+    ) -> Result<(), Refusal> {
         let reader = self.store.region(region).reader();
         let old_bytes = |ClassId(class), id: u64| {
             reader.record(class as usize, id).map_or(0, |old| old.image.len() as u64)
@@ -597,7 +609,14 @@ impl Writer {
             return Ok(());
         }
         if self.free_hidden_tables() || self.taps.release_images() {
-            return self.make_room_in(region, write_set);
+            return self.make_room_in(region, write_set, most_bytes);
+        }
+        // More addresses are only for the worst case of a change. The data keeps its limit.
+        let memory = self.store.region_mut(region);
+        if memory.memory().used_bytes <= self.room.reserved_bytes() / 2
+            && memory.ensure_beyond_limit(&changes, bytes, more, most_bytes)
+        {
+            return Ok(());
         }
         // The write set was admitted, so the segment has room: the system refused the memory.
         let (used_bytes, allowed_bytes) = match region {

@@ -312,6 +312,20 @@ impl Region {
         self.ensure_exactly(changes, bytes, more)
     }
 
+    /// [`Region::ensure_with`], for a change whose worst case is too large for the region's limit.
+    /// The region may move to a segment of up to `most_bytes` for it.
+    #[cold]
+    pub fn ensure_beyond_limit(
+        &mut self,
+        changes: &[(usize, u64)],
+        bytes: u64,
+        more: u64,
+        most_bytes: u64,
+    ) -> bool {
+        self.space.raise_limit_for(self.growth_bytes(changes, bytes, more), most_bytes);
+        self.ensure_with(changes, bytes, more)
+    }
+
     /// More than the change of one short record can take, and much quicker to compute than
     /// [`Region::growth_bytes`].
     #[inline]

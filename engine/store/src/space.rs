@@ -153,6 +153,17 @@ impl Space {
         self.most_units = self.most_units.max(units_in(bytes));
     }
 
+    /// Raises the limit so that objects of `bytes` fit behind all others, unless that needs more
+    /// than `most_bytes`.
+    pub(crate) fn raise_limit_for(&mut self, bytes: u64, most_bytes: u64) {
+        let most_bytes = most_bytes.min(SEGMENT_MAX_BYTES);
+        let units = units_for(bytes).saturating_add(self.slab.opened_units().into());
+        let wanted = units.saturating_mul(UNIT_BYTES as u64);
+        if wanted <= most_bytes {
+            self.raise_limit(wanted.next_power_of_two().min(most_bytes));
+        }
+    }
+
     /// Takes all addresses up to its limit now, unless it is small. For a space that is about to
     /// grow: later there would be more to copy, perhaps more than the machine can hold twice.
     pub(crate) fn take_addresses(&mut self) {

@@ -6,6 +6,8 @@ use quorate_engine::{
 };
 use quorate_schema::{Dictionary, Value};
 
+use crate::support::captured;
+
 const DDL: &str = "
 declare database memory;
 class Blob { unsigned<4> id; blob bytes; unique tree<id> by_id; };
@@ -231,4 +233,52 @@ fn all_can_go_at_once_however_memory_is_scattered() {
     db.transact(Isolation::Snapshot, go).unwrap();
     assert_eq!(db.statistics().used_bytes, 0);
     db.check().unwrap();
+}
+
+/// The worst case of a change of a clustered record is a hundred times its size.
+const CLUSTERED: &str =
+    "declare database memory; class Row { unsigned<8> id; unique clustered tree<id> by_id; };";
+const ROWS: u64 = 20_000;
+
+fn load_rows(tx: &Transaction<'_>, first: u64) -> Result<(), Error> {
+    tx.insert_many("Row", &["id"], (first..first + 1000).map(|id| [Value::Unsigned(id)])).map(drop)
+}
+
+fn delete_rows(tx: &Transaction<'_>) -> Result<(), Error> {
+    tx.scan("Row")?.try_for_each(|(row, _)| tx.delete(row))
+}
+
+#[test]
+fn a_class_can_be_emptied_at_once_although_the_worst_case_exceeds_the_addresses() {
+    let params = DatabaseParams::default().with_segment_size_bytes(4 << 20);
+    let db = Database::open("memory", Dictionary::parse(CLUSTERED).unwrap(), params).unwrap();
+    for first in (0..ROWS).step_by(1000) {
+        db.transact(Isolation::Snapshot, |tx| load_rows(tx, first)).unwrap();
+    }
+    let mut connection = db.connect().unwrap();
+    let reader = connection.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
+    db.transact(Isolation::Snapshot, delete_rows).unwrap();
+    assert_eq!(db.statistics().used_bytes, 0);
+    assert_eq!(reader.scan("Row").unwrap().count() as u64, ROWS);
+    db.check().unwrap();
+}
+
+#[test]
+fn a_follower_with_fewer_free_addresses_than_its_leader_applies_a_large_delete() {
+    let (leader, capture) = captured::open(CLUSTERED, DatabaseParams::default());
+    let small = DatabaseParams::default().with_segment_size_bytes(4 << 20);
+    let (follower, _) = captured::open(CLUSTERED, small);
+    let replicate = |work: &dyn Fn(&Transaction<'_>) -> Result<(), Error>| {
+        let in_doubt = leader.transact(Isolation::Snapshot, work);
+        assert!(matches!(in_doubt, Err(Error::Commit(CommitError::InDoubt(_)))), "{in_doubt:?}");
+        let write_set = capture.take().unwrap().write_set;
+        for applier in [leader.applier(), follower.applier()] {
+            applier.apply(applier.applied().next(), &write_set).unwrap();
+            applier.publish();
+        }
+    };
+    (0..ROWS).step_by(1000).for_each(|first| replicate(&|tx| load_rows(tx, first)));
+    replicate(&delete_rows);
+    assert_eq!(follower.statistics().used_bytes, 0);
+    follower.check().unwrap();
 }
