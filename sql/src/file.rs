@@ -82,6 +82,7 @@ impl FileSession {
 
     /// Compiles one statement.
     pub fn prepare(&mut self, sql: &str) -> Result<FileStatement<'_>, Error> {
+        self.context.interrupt.clear();
         let tokens = shape::statement(sql)?;
         let starts = |words: &str| Reader(&tokens).take(words);
         // Scripts drop each table before they create it, and a class may have the same name.

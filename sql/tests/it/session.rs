@@ -357,3 +357,22 @@ fn a_definition_sees_every_table_and_index_that_it_names() {
     session.execute_script(script).unwrap();
     assert_eq!(ask(&mut session, "SELECT count(*) FROM sqlite_master WHERE name = 'by_a'"), "0");
 }
+
+#[test]
+fn an_interrupt_beside_a_file_ends_only_its_own_statement() {
+    static IS_RAISED: AtomicBool = AtomicBool::new(false);
+    let classes = dictionary("class Item { int8 id; };");
+    let database = Database::open("test", classes, Options::default()).unwrap();
+    let fill = "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 3000) \
+                INSERT INTO Item SELECT i FROM n";
+    Session::new(&database).unwrap().execute(fill, ()).unwrap();
+    let file = rusqlite::Connection::open_in_memory().unwrap();
+    let is_raised = || IS_RAISED.load(Ordering::Relaxed);
+    let mut session = quorate_sql::FileSession::new(&database, file, is_raised).unwrap();
+    let mut search = |is_raised| {
+        IS_RAISED.store(is_raised, Ordering::Relaxed);
+        session.prepare("SELECT id FROM Item WHERE id = -1").unwrap().next_row()
+    };
+    assert_eq!(search(true).unwrap_err().kind(), ErrorKind::Interrupted);
+    assert_eq!(search(false).unwrap(), None);
+}
