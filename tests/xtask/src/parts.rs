@@ -102,7 +102,7 @@ pub(crate) const LONG: &[Part] = &[
         ],
         ..USUAL
     },
-    // These two lock `target/debug`, so they come when the other parts hardly need it any more.
+    // It locks `target/debug`, so it comes when the other parts hardly need it any more.
     Part {
         name: "clippy",
         what: "lints, warnings denied",
@@ -119,15 +119,6 @@ pub(crate) const LONG: &[Part] = &[
             "--deny",
             "warnings",
         ]],
-        ..USUAL
-    },
-    Part {
-        name: "doc",
-        what: "rustdoc and the manual's site, warnings denied",
-        budget_minutes: 2,
-        only_computes: true,
-        system: &[tools::PYTHON_VENV],
-        commands: &[&["xtask", "site"]],
         ..USUAL
     },
     Part {
@@ -222,6 +213,15 @@ pub(crate) const EXTRA: &[Part] = &[
                 "--test=planted",
             ],
         ],
+        ..USUAL
+    },
+    Part {
+        name: "doc",
+        what: "rustdoc and the manual's site, warnings denied",
+        budget_minutes: 2,
+        only_computes: true,
+        system: &[tools::PYTHON_VENV],
+        commands: &[&["xtask", "site"]],
         ..USUAL
     },
     Part {
