@@ -45,6 +45,10 @@ impl Conversion {
         Ok(Self { applier: applier.clone(), index, dictionary, digest, preparing, is_cancelled })
     }
 
+    pub(super) fn has_thread(&self) -> bool {
+        self.preparing.is_some()
+    }
+
     /// True if [`Conversion::finish`] takes no time.
     pub(super) fn is_prepared(&self) -> bool {
         self.preparing.as_ref().is_none_or(JoinHandle::is_finished)

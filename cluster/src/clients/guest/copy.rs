@@ -183,8 +183,11 @@ impl Copy {
             Step::Reach(index) => self.skip_to(index),
             Step::Renew(renewal) => {
                 self.skip_to_before(renewal.index)?;
-                self.conversion = Some(Conversion::begin(&self.applier, *renewal)?);
-                self.switch_if_prepared()
+                let conversion = Conversion::begin(&self.applier, *renewal)?;
+                let has_thread = conversion.has_thread();
+                self.conversion = Some(conversion);
+                // Only `catch_up` ends a thread's work, however fast the thread was.
+                if has_thread { Ok(()) } else { self.switch_if_prepared() }
             }
         }
     }
