@@ -328,6 +328,11 @@ impl Dictionary {
     /// The value a field has in a new record if none is given: its default, else null if it may
     /// be null, else the zero of its type.
     pub fn initial_value(&self, field: &FieldDef) -> Value {
+        if field.defaults_to_now() { crate::now::current() } else { self.constant_value(field) }
+    }
+
+    /// As [`Dictionary::initial_value`] without a clock, so that all nodes agree on it.
+    pub(crate) fn constant_value(&self, field: &FieldDef) -> Value {
         match &field.default {
             Some(value) => value.clone(),
             None if field.accepts_null() => Value::Null,
@@ -351,7 +356,7 @@ impl Dictionary {
             Type::Enum(id) => Value::Enum(self.enums[id.0 as usize].members[0].1),
             Type::Struct(id) => {
                 let fields = &self.structs[id.0 as usize].fields;
-                Value::Struct(fields.iter().map(|field| self.initial_value(field)).collect())
+                Value::Struct(fields.iter().map(|field| self.constant_value(field)).collect())
             }
             Type::Ref(_) => Value::Null,
             Type::Vector(_) => Value::List(Vec::new()),

@@ -26,6 +26,7 @@ mod error;
 mod expiry;
 mod fold;
 mod key;
+mod now;
 mod plane;
 mod record;
 pub mod typed;

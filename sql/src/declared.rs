@@ -110,6 +110,13 @@ pub(crate) fn field_type(declared: &str) -> Option<Type> {
     })
 }
 
+/// True for the two usual spellings of a default that is the current time.
+fn is_now(default: &str) -> bool {
+    let words = Tokens::new(default).map(|token| token.text).filter(|it| !matches!(*it, "(" | ")"));
+    let words = words.collect::<Vec<_>>().join(" ").to_ascii_lowercase();
+    matches!(&*words, "current_timestamp" | "datetime 'now'")
+}
+
 /// The schema language has no infinity, and only text for bytes.
 fn can_be_default(value: &Value) -> bool {
     match value {
@@ -198,7 +205,15 @@ impl Scratch<'_> {
             ))
         };
         let mut default = None;
-        if let Some(text) = &column.default {
+        if column.default.as_deref().is_some_and(is_now) {
+            if ty != Type::DateTime {
+                return Err(Error::only_in_files(format!(
+                    "{name} cannot default to the current time; nothing was changed, give it the \
+                     type DATETIME"
+                )));
+            }
+            default = Some(FieldDef::NOW);
+        } else if let Some(text) = &column.default {
             let value = self.constant(text)?.ok_or_else(not_constant)?;
             let wrong = |why: String| misfit(&format!("the default of {name}"), &why);
             let converted = convert(self.dictionary, &ty, &value).map_err(wrong)?;

@@ -218,7 +218,9 @@ impl Writing {
         }
         match (self.on_violation, &table.field(at).default) {
             (OnViolation::Ignore, _) => Ok(None),
-            (OnViolation::Replace, Some(default)) => Ok(Some(default.clone())),
+            (OnViolation::Replace, Some(_)) => {
+                Ok(Some(table.dictionary.initial_value(table.field(at))))
+            }
             _ => {
                 let (table, column) = (&table.name, &table.columns[at].name);
                 let message = format!(

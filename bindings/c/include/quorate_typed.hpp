@@ -6,6 +6,7 @@
 #ifndef QUORATE_TYPED_HPP
 #define QUORATE_TYPED_HPP
 
+#include <ctime>
 #include <initializer_list>
 #include <iterator>
 #include <tuple>
@@ -52,6 +53,9 @@ template <class Class> class Record {
 template <class Codec> class List;
 
 namespace typed {
+
+/// The value of the default `now`: whole seconds since 1970, in nanoseconds.
+inline int64_t now() { return static_cast<int64_t>(std::time(nullptr)) * 1000000000; }
 
 class Arena {
   public:

@@ -57,10 +57,10 @@ pub(super) fn field_value(
     let is_text = matches!(field.ty, Type::String | Type::Char(_));
     match (datum, &field.default) {
         _ if !is_empty(field, datum) => value(transaction, &field.ty, datum, style),
-        (Datum::Missing, Some(default)) => Ok(default.clone()),
+        (Datum::Missing, Some(_)) => Ok(transaction.dictionary().initial_value(field)),
         _ if field.accepts_null() => Ok(Value::Null),
         (Datum::Cell { .. }, _) if is_text => Ok(Value::Text(String::new())),
-        (_, Some(default)) => Ok(default.clone()),
+        (_, Some(_)) => Ok(transaction.dictionary().initial_value(field)),
         (Datum::Missing, None) if is_text || matches!(field.ty, Type::Vector(_)) => {
             Ok(transaction.dictionary().initial_value(field))
         }

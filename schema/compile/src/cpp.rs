@@ -97,7 +97,10 @@ impl Writer<'_> {
             }
             put!(self.out, "    using {alias} = {codec};");
             if field.ty != Type::Autoid {
-                let initial = self.initial(&field.ty, &self.dictionary.initial_value(field));
+                let initial = match field.defaults_to_now() {
+                    true => "::quorate::typed::now()".to_owned(),
+                    false => self.initial(&field.ty, &self.dictionary.initial_value(field)),
+                };
                 put!(members, "        {alias}::Owned {name} = {initial};");
                 let value = format!("{alias}::encode(quorate_memory, {name})");
                 put!(encoded, "                {{{}, {value}}},", literals::string(name));

@@ -269,6 +269,8 @@ const GONE_MEMBER: Gone = Gone {
 };
 
 const NO_NUMBER: &str = "records that exist have no number; only a new class can";
+const NO_TIME: &str =
+    "records that exist have no time of insertion; add the field as nullable, without a default";
 const NO_VALUE: &str = "records that exist have no value; give a default or make it nullable";
 
 struct Comparison<'d> {
@@ -568,6 +570,7 @@ impl Comparison<'_> {
             let why = match (mistaken, &now.ty) {
                 _ if !is_stored => None,
                 (Some(why), _) => Some(why),
+                _ if now.defaults_to_now() => Some(NO_TIME.to_owned()),
                 _ if self.new.has_initial_value(now) => None,
                 (None, Type::Autoid) => Some(NO_NUMBER.to_owned()),
                 (None, _) => Some(NO_VALUE.to_owned()),

@@ -222,7 +222,7 @@ impl Words<'_> {
     fn sources(&self, old_fields: &[FieldDef], new_fields: &[FieldDef]) -> Vec<Source> {
         let source = |field: &FieldDef| {
             let at = old_fields.iter().position(|old_field| old_field.name == field.name);
-            let initial = self.new.initial_value(field);
+            let initial = self.new.constant_value(field);
             match at {
                 Some(at) => Source::Old(at, self.shape(&field.ty, initial)),
                 None => Source::Initial(initial),

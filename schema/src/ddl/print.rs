@@ -225,7 +225,10 @@ impl<'d> Printer<'d> {
             self.put(format_args!("[{count}]"));
         }
         self.past(place);
-        if let Some(value) = default {
+        if self.is_for_people && matches!(scope, Scope::Class(_)) && *default == Some(FieldDef::NOW)
+        {
+            self.out.push_str(" = now");
+        } else if let Some(value) = default {
             let literal = self.literal(ty, value);
             self.out.extend([" = ", &literal]);
         }

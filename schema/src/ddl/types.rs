@@ -159,7 +159,7 @@ impl Types<'_, '_, '_> {
         if nullable && ty == Type::Autoid {
             self.errors.add(&syntax.name.span, "an autoid is never null");
         }
-        let default = self.default(syntax, &ty);
+        let default = self.default(syntax, &ty, in_class);
         FieldDef { name, ty, nullable, default }
     }
 
@@ -384,8 +384,14 @@ impl Types<'_, '_, '_> {
         }
     }
 
-    fn default(&mut self, syntax: &FieldSyntax, ty: &Type) -> Option<Value> {
+    fn default(&mut self, syntax: &FieldSyntax, ty: &Type, in_class: bool) -> Option<Value> {
         let default = syntax.default.as_ref()?;
+        if *ty == Type::DateTime && matches!(&default.literal, Literal::Word(it) if it == "now") {
+            if !in_class {
+                self.errors.add(&default.span, "only a field of a class can default to `now`");
+            }
+            return Some(FieldDef::NOW);
+        }
         if matches!(&default.literal, Literal::Word(word) if word == "null") {
             if !syntax.nullable && !matches!(ty, Type::Ref(_)) {
                 let hint = Some(format!("write `nullable {} ..`", syntax.ty.name.text));
@@ -467,7 +473,9 @@ fn literal_value(ty: &Type, literal: &Literal, enums: &[EnumDef]) -> Result<Valu
         }
         (Type::Date, _) => mismatch("the default is a number of days since 1970-01-01"),
         (Type::Time, _) => mismatch("the default is a number of nanoseconds since midnight"),
-        (Type::DateTime, _) => mismatch("the default is a number of nanoseconds since 1970-01-01"),
+        (Type::DateTime, _) => {
+            mismatch("the default is `now`, or a number of nanoseconds since 1970-01-01")
+        }
         (Type::Enum(id), literal) => member_value(&enums[id.0 as usize], literal),
         (Type::Ref(_), _) => mismatch("a reference has no default but null"),
         (Type::Autoid, _) => mismatch("an autoid has no default: its counter fills it"),

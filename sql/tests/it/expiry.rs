@@ -20,6 +20,37 @@ fn rows_go_by_their_time_and_by_their_count() {
 }
 
 #[test]
+fn rows_expire_after_their_default_time() {
+    let s = &mut session("");
+    let columns = "id INTEGER PRIMARY KEY, at DATETIME NOT NULL DEFAULT CURRENT_TIMESTAMP, \
+                   also TIMESTAMP DEFAULT (datetime('now'))";
+    ask(s, &format!("CREATE TABLE t ({columns}) EXPIRES (at) AFTER '1 h'"));
+    let before = ask(s, "SELECT CURRENT_TIMESTAMP");
+    ask(s, "INSERT INTO t (id) VALUES (1)");
+    ask(s, "INSERT INTO t (id) SELECT 2");
+    ask(s, "INSERT OR REPLACE INTO t (id, at) VALUES (3, NULL)");
+    ask(s, "INSERT INTO t DEFAULT VALUES");
+    ask(s, "INSERT INTO t (id) VALUES (4) ON CONFLICT DO UPDATE SET at = excluded.at");
+    ask(s, "INSERT INTO t (id, at) VALUES (5, '2001-01-01')");
+    let mut connection = s.database().connect().unwrap();
+    let insert = |tx: &quorate::Transaction<'_>| tx.insert_values("t", &[("id", 6_i64.into())]);
+    connection.transact(quorate::Isolation::Snapshot, insert).unwrap();
+    until(|| ask(s, "SELECT count(*) FROM t") == "5");
+    let is_now = |column| format!("{column} BETWEEN '{before}' AND CURRENT_TIMESTAMP");
+    let query =
+        format!("SELECT id FROM t WHERE {} AND {} ORDER BY id", is_now("at"), is_now("also"));
+    assert_eq!(ask(s, &query), "1, 2, 3, 4, 6");
+
+    let declared = ask(s, "SELECT sql FROM sqlite_master WHERE name = 't'");
+    assert_eq!(declared.matches("DEFAULT CURRENT_TIMESTAMP").count(), 2, "{declared}");
+    let dictionary = s.database().dictionary();
+    assert!(dictionary.to_declared_ddl().contains("datetime at = now;"));
+    assert!(!dictionary.to_kept_ddl().contains("now"), "released nodes parse this text");
+    let error = failure(s, "ALTER TABLE t ADD later DATETIME DEFAULT CURRENT_TIMESTAMP");
+    assert!(error.to_string().contains("add it without DEFAULT"), "{error}");
+}
+
+#[test]
 fn rules_follow_renames_and_drops() {
     let s = &mut session("");
     ask(s, "CREATE TABLE keep (expires INT, n INT, at DATETIME) EXPIRES (at) AFTER '30 s'");
