@@ -8,13 +8,14 @@ use std::borrow::Cow;
 use std::ops::Bound;
 
 use quorate::schema::Type;
+use quorate::schema::calendar::DAY_NS;
 use quorate::{Dictionary, Value};
 
 use crate::convert::{from_text, integer, integer_range};
 use crate::plan::Operator;
 use crate::sqlite::Argument;
 use crate::tables::Table;
-use crate::{Error, SqlValue, casefold};
+use crate::{Error, SqlValue, calendar, casefold};
 
 /// The values of a column that may equal an argument.
 pub(crate) enum Equal {
@@ -112,7 +113,19 @@ impl Span {
     ) -> bool {
         let value = compared(ty, argument);
         match (operator, &value) {
+            (Operator::NotNull, _) => self.low = Bound::Excluded(Value::Null),
             (_, SqlValue::Null) => return false,
+            // Such as a month, or a time of day for a date.
+            (Operator::Above { .. } | Operator::Below { .. }, SqlValue::Text(text))
+                if matches!(ty, Type::Date | Type::DateTime)
+                    && from_text(dictionary, ty, text).is_none() =>
+            {
+                let (low_ns, high_ns) = calendar::around(text);
+                match operator {
+                    Operator::Above { .. } => self.low = instant(ty, low_ns),
+                    _ => self.high = instant(ty, high_ns),
+                }
+            }
             // The text of a great `uint8` is a number to SQLite, and less than any text.
             (Operator::Above { .. }, _)
                 if has_numeric_text
@@ -215,6 +228,16 @@ fn bound(
         Some((key, _)) => Bound::Included(key),
         None => Bound::Unbounded,
     }
+}
+
+/// The bound of a date or datetime at an instant, or at the nearest one that it can hold.
+fn instant(ty: &Type, time_ns: Option<i128>) -> Bound<Value> {
+    let Some(time_ns) = time_ns else { return Bound::Unbounded };
+    let days = time_ns.div_euclid(DAY_NS.into());
+    Bound::Included(match ty {
+        Type::Date => Value::Date(days.clamp(i32::MIN.into(), i32::MAX.into()) as i32),
+        _ => Value::DateTime(time_ns.clamp(i64::MIN.into(), i64::MAX.into()) as i64),
+    })
 }
 
 fn real(ty: &Type, value: &SqlValue<'_>) -> Option<Value> {

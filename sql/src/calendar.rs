@@ -88,6 +88,30 @@ pub(crate) fn compare_instants(a: &str, b: &str) -> Ordering {
     }
 }
 
+/// Two instants around a text in the order of [`compare_instants`]: all that are not before the
+/// text are at or behind the first, and all that are not behind it are at or before the second.
+pub(crate) fn around(text: &str) -> (Option<i128>, Option<i128>) {
+    if let Some(time_ns) = instant_ns(text) {
+        return (Some(time_ns), Some(time_ns));
+    }
+    // SQLite may take any other text for a number.
+    let mut rest = text.as_bytes();
+    let Some(year @ 2..=9998) = take_number(&mut rest, 4).filter(|_| rest.starts_with(b"-")) else {
+        return (None, None);
+    };
+    let new_year = |year| days(year, 1, 1).expect("each year has this day") as i32;
+    let date = |day| plain_date(day).expect("the year has four digits");
+    // The first day that is not before the text.
+    let (mut first, mut last) = (new_year(year), new_year(year + 1));
+    while first < last {
+        let middle = first.midpoint(last).min(last - 1);
+        if date(middle)[..] < *text.as_bytes() { first = middle + 1 } else { last = middle }
+    }
+    let start_ns = |day: i32| Some(i128::from(day) * i128::from(DAY_NS));
+    let is_within_day = text.as_bytes().starts_with(&date(first - 1));
+    (start_ns(first - i32::from(is_within_day)), start_ns(first))
+}
+
 /// As [`compare_instants`]. Text as long as a date is a plain date or no instant, and so needs no
 /// parsing.
 #[inline]

@@ -68,7 +68,7 @@ pub(crate) fn span_of_pattern((operator, pattern): (Operator, Argument<'_>)) -> 
 impl Session {
     /// A valid query with twins in its last `ORDER BY`, if it has terms for them.
     pub(crate) fn ordered_by_twins(&self, sql: &str, tokens: &[Token<'_>]) -> Option<Statement> {
-        self.context.has_collate.get().then_some(())?;
+        tokens.iter().find(|token| token.is("COLLATE"))?;
         let (mut text, mut copied, mut twins) = (String::new(), 0, Vec::new());
         for (token, end) in folded_terms(tokens)? {
             let twin = token.name()? + SUFFIX;

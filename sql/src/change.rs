@@ -82,7 +82,7 @@ impl Session {
         self.context.expect_open(&table)?;
         let (omitted, on_violation) = (omitted(&table, dml.columns.as_deref())?, dml.on_violation);
         let mut prepared = Prepared::new(StatementKind::Write, Action::Nothing);
-        prepared.has_numeric_text = self.has_numeric_text(&facts) || dml.cut.is_some();
+        prepared.has_numeric_text = self.has_numeric_text(tokens, &facts) || dml.cut.is_some();
         prepared.description.parameters = statement.parameter_names();
         let mut functions = self.tables.functions.iter().filter(|it| it.class == table.class);
         let searches = functions.any(|it| facts.reads.iter().any(|read| read.0 == it.name));

@@ -101,11 +101,13 @@ pub(crate) struct Context {
     pub(crate) writing: RefCell<Option<Writing>>,
     /// The rows that `RETURNING` reads.
     pub(crate) written: RefCell<Rc<Vec<Written>>>,
-    /// The running statement says `COLLATE`.
+    /// How many rows the cursors have read by scans and by indexes of values.
+    pub(crate) rows_read: Rc<Cell<u64>>,
+    /// In the running statement, the right side of an `IN` may have a collation.
     pub(crate) has_collate: Cell<bool>,
-    /// A temporary view or table of the session has said it, and any statement may use that.
+    /// A temporary view or table of the session has said `COLLATE`, and any statement may use that.
     pub(crate) has_defined_collate: Cell<bool>,
-    /// The running statement reads a column of numeric affinity that may hold text.
+    /// The running statement may compare text with a column of numeric affinity that holds text.
     pub(crate) has_numeric_text: Cell<bool>,
     /// SQLite has asked for a plan for a class.
     pub(crate) is_planned: Cell<bool>,

@@ -106,7 +106,8 @@ impl Session {
         let (sql, rules) = expiry::split(sql, tokens)?;
         let (sql, form) = using::split(sql, tokens)?;
         let catalog = self.catalog_for(tokens)?;
-        let (mut statement, facts) = catalog.compile(&sql)?;
+        let (mut statement, facts) =
+            catalog.compile(&sql).map_err(|error| error.with_file(self.database()))?;
         // IF EXISTS and IF NOT EXISTS may leave nothing to do.
         let Some(definition) = facts.definition else {
             let is_conditional =
@@ -294,6 +295,12 @@ fn alteration(
     let is_rename = |token: &Token<'_>| token.is("RENAME");
     if let Some(added) = now.get(table.visible) {
         let field = scratch.field(added, marks)?;
+        if field.defaults_to_now() {
+            return Err(Error::refused(
+                "a new column cannot default to the current time, since the rows that exist have \
+                 none; nothing was changed, add it without DEFAULT",
+            ));
+        }
         return Ok(Some(Step::AddField { field, numeric: marks.fields.clone() }));
     }
     let is_gone = |at: &usize| now.iter().all(|column| column.name != table.columns[*at].name);

@@ -1,5 +1,5 @@
 //! Simple statements, run without SQLite's machine: an INSERT of plain values, a SELECT, UPDATE or
-//! DELETE by a whole unique key, and an UPDATE or DELETE of all rows.
+//! DELETE by a whole unique key, and a SELECT, UPDATE or DELETE of all rows.
 //!
 //! SQLite has compiled each of them too. A run gives up at anything unusual, such as a key of
 //! another type or any error, and leaves no write behind. SQLite then runs the statement, so all
@@ -7,6 +7,7 @@
 
 mod all_rows;
 mod recognise;
+mod whole_table;
 
 use std::rc::Rc;
 
@@ -37,6 +38,7 @@ pub(crate) struct Direct {
 
 enum Work {
     Select(Key, Vec<usize>),
+    SelectAll(Vec<usize>),
     Update(Key, Vec<Set>),
     Delete(Key),
     /// None of its columns is in an index, so the order of the rows does not matter.
@@ -163,7 +165,9 @@ impl Direct {
     fn write(&self, target: Target<'_>, values: &[SqlValue<'_>], may_add: bool) -> Option<Wrote> {
         let Target { table, transaction, rowids } = target;
         let key = match &self.work {
-            Work::Select(..) | Work::UpdateAll(_) | Work::DeleteAll => return None,
+            Work::Select(..) | Work::SelectAll(_) | Work::UpdateAll(_) | Work::DeleteAll => {
+                return None;
+            }
             Work::Update(key, _) | Work::Delete(key) => key,
             Work::Insert(terms, on_violation) => {
                 let mut writing = Writing { on_violation: *on_violation, ..Writing::default() };
@@ -283,7 +287,7 @@ impl Session {
             && !may_reserve
             && match work {
                 Work::Select(key, _) => fits(key),
-                Work::UpdateAll(_) | Work::DeleteAll => false,
+                Work::SelectAll(_) | Work::UpdateAll(_) | Work::DeleteAll => false,
                 _ if !is_inside || self.may_lag => false,
                 Work::Update(key, _) | Work::Delete(key) => fits(key),
                 Work::Insert(..) => true,
@@ -298,7 +302,9 @@ impl Session {
         values.len() == prepared.description.parameters.len()
             && direct.bytes(values).is_some()
             && match work {
-                Work::Select(..) | Work::UpdateAll(_) | Work::DeleteAll => false,
+                Work::Select(..) | Work::SelectAll(_) | Work::UpdateAll(_) | Work::DeleteAll => {
+                    false
+                }
                 Work::Update(key, _) | Work::Delete(key) => key.fits(table, values),
                 // A given autoid may have to be reserved, which is a commit of its own.
                 Work::Insert(terms, _) => table.class().autoid.is_none_or(|autoid| {

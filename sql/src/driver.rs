@@ -2,12 +2,11 @@
 //! and rows in batches that borrow nothing. None of it is public interface.
 
 use std::any::Any;
-use std::ops::Range;
 use std::sync::Arc;
 
 use crate::direct::Direct;
 use crate::memory::{GATHERED_ROW_BYTES, Meter, length};
-use crate::{Description, Error, ErrorKind, Row, Rows, Session, SqlValue};
+use crate::{Description, Error, ErrorKind, Rows, Session, SqlValue};
 
 /// A batch of a limited number of rows also ends at this size.
 const BATCH_BYTES: usize = 256 << 10;
@@ -36,13 +35,18 @@ enum Cell {
     Null,
     Integer(i64),
     Real(f64),
-    Text(Range<usize>),
-    Blob(Range<usize>),
+    /// Its start and its length.
+    Text(usize, u32),
+    Blob(usize, u32),
 }
 
 impl Batch {
     pub(crate) fn of(whole: Vec<Vec<SqlValue<'static>>>) -> Batch {
         Batch { rows: whole.len(), whole, ..Batch::default() }
+    }
+
+    pub(crate) fn with_width(width: usize) -> Batch {
+        Batch { width, ..Batch::default() }
     }
 
     /// The number of rows.
@@ -56,12 +60,12 @@ impl Batch {
         if let Some(row) = self.whole.get(row) {
             return row[column].borrowed();
         }
-        match &self.cells[row * self.width + column] {
+        match self.cells[row * self.width + column] {
             Cell::Null => SqlValue::Null,
-            Cell::Integer(number) => SqlValue::Integer(*number),
-            Cell::Real(number) => SqlValue::Real(*number),
-            Cell::Text(range) => self.texts[range.clone()].into(),
-            Cell::Blob(range) => self.blobs[range.clone()].into(),
+            Cell::Integer(number) => SqlValue::Integer(number),
+            Cell::Real(number) => SqlValue::Real(number),
+            Cell::Text(start, bytes) => self.texts[start..start + bytes as usize].into(),
+            Cell::Blob(start, bytes) => self.blobs[start..start + bytes as usize].into(),
         }
     }
 
@@ -71,7 +75,8 @@ impl Batch {
         self.width = rows.columns().len();
         self.cells.reserve(32);
         while let Some(row) = rows.next()? {
-            self.push(row, &mut meter)?;
+            self.begin_row(&mut meter)?;
+            row.values().try_for_each(|value| self.put(&value, &mut meter))?;
             let bytes = self.texts.len() + self.blobs.len() + size_of_val(&self.cells[..]);
             if most.is_some_and(|most| self.rows >= most || bytes >= BATCH_BYTES) {
                 return Ok(true);
@@ -81,26 +86,30 @@ impl Batch {
     }
 
     #[inline]
-    fn push(&mut self, row: Row<'_>, meter: &mut Meter) -> Result<(), Error> {
-        meter.add(GATHERED_ROW_BYTES)?;
-        for value in row.values() {
-            meter.add(size_of::<SqlValue<'_>>() as u64 + length(&value))?;
-            self.cells.push(match value {
-                SqlValue::Null => Cell::Null,
-                SqlValue::Integer(number) => Cell::Integer(number),
-                SqlValue::Real(number) => Cell::Real(number),
-                SqlValue::Text(text) => {
-                    self.texts.reserve(text.len().max(512));
-                    self.texts.push_str(&text);
-                    Cell::Text(self.texts.len() - text.len()..self.texts.len())
-                }
-                SqlValue::Blob(bytes) => {
-                    self.blobs.extend_from_slice(&bytes);
-                    Cell::Blob(self.blobs.len() - bytes.len()..self.blobs.len())
-                }
-            });
-        }
+    pub(crate) fn begin_row(&mut self, meter: &mut Meter) -> Result<(), Error> {
         self.rows += 1;
+        meter.add(GATHERED_ROW_BYTES)
+    }
+
+    /// Adds a value to the row that was begun last.
+    #[inline(always)]
+    pub(crate) fn put(&mut self, value: &SqlValue<'_>, meter: &mut Meter) -> Result<(), Error> {
+        meter.add(size_of::<SqlValue<'_>>() as u64 + length(value))?;
+        let bytes = || u32::try_from(length(value)).expect("a value has at most 256 MiB");
+        self.cells.push(match value {
+            SqlValue::Null => Cell::Null,
+            SqlValue::Integer(number) => Cell::Integer(*number),
+            SqlValue::Real(number) => Cell::Real(*number),
+            SqlValue::Text(text) => {
+                self.texts.reserve(text.len().max(512));
+                self.texts.push_str(text);
+                Cell::Text(self.texts.len() - text.len(), bytes())
+            }
+            SqlValue::Blob(blob) => {
+                self.blobs.extend_from_slice(blob);
+                Cell::Blob(self.blobs.len() - blob.len(), bytes())
+            }
+        });
         Ok(())
     }
 }
@@ -126,6 +135,11 @@ impl Session {
             prepared.kept.note = Some(Arc::<T>::clone(&note));
             note
         })
+    }
+
+    /// How many rows the session's statements have read, for tests of the planner.
+    pub fn rows_read(&self) -> u64 {
+        self.context.rows_read.get()
     }
 
     /// The rows that [`Rows::into_batch`] has left. Any other statement ends them.

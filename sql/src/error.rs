@@ -119,6 +119,19 @@ impl Error {
         self
     }
 
+    /// Adds to "no such table" which SQLite file has that table, if one does.
+    pub(crate) fn with_file(self, database: &quorate::Database) -> Error {
+        let table = self.0.message.strip_prefix("no such table: ");
+        let table = table.map(|name| name.strip_prefix("main.").unwrap_or(name));
+        match table.and_then(|table| quorate_sqlite::file_with_table(database, table)) {
+            Some(file) => self.with_note(&format!(
+                "it is in the SQLite file {file:?}, and this statement ran on the classes; connect \
+                 to that file (in the shell with --file or .open)"
+            )),
+            None => self,
+        }
+    }
+
     pub(crate) fn caused_by(
         mut self,
         source: impl std::error::Error + Send + Sync + 'static,

@@ -13,6 +13,8 @@
 mod automatic;
 mod cost;
 mod derived;
+mod early;
+mod explain;
 mod statistics;
 
 use std::rc::Rc;
@@ -24,6 +26,8 @@ use crate::walk::filter::{Check, Key};
 pub(crate) use automatic::WideColumns;
 use cost::{Estimator, POINT};
 pub(crate) use derived::Derived;
+use early::Given;
+pub(crate) use early::Ordered;
 pub(crate) use statistics::{Assumptions, Planning, Statistics, Survey};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +39,8 @@ pub(crate) enum Operator {
     Is,
     /// Its argument is NULL.
     IsNull,
+    /// Its argument is NULL. It only moves the start of a range that gives the order.
+    NotNull,
     Above {
         is_strict: bool,
     },
@@ -51,7 +57,7 @@ impl Operator {
         match self {
             Operator::Equal | Operator::Is | Operator::IsNull => "=",
             Operator::In => " IN ",
-            Operator::Above { .. } => ">",
+            Operator::Above { .. } | Operator::NotNull => ">",
             Operator::Below { .. } => "<",
             Operator::Like => " LIKE ",
             Operator::Glob => " GLOB ",
@@ -103,8 +109,14 @@ pub(crate) struct Request {
     pub(crate) may_group: bool,
     /// The position of the condition that asks for the number of rows.
     pub(crate) count: Option<usize>,
-    /// The statement says `COLLATE`, which SQLite does not report for the right side of `IN`.
+    /// The right side of an `IN` may have a collation, which SQLite does not report.
     pub(crate) has_collate: bool,
+    /// There is an order, and SQLite may want only the first rows.
+    pub(crate) may_stop_early: bool,
+    /// The statement says `JOIN`.
+    pub(crate) has_join: bool,
+    /// One row is enough of all that are equal in these columns.
+    pub(crate) distinct_columns: Option<Vec<usize>>,
 }
 
 /// A way to read a table. Its arguments are those of `access`, then one for each of `matched`, then
@@ -125,6 +137,8 @@ pub(crate) struct Plan {
     pub(crate) is_volatile: bool,
     /// The rows are gathered by hash into the groups of `order`. That beats SQLite's sorter.
     pub(crate) is_grouped: bool,
+    /// Rows that repeat the part of the index behind its equalities may be left out.
+    pub(crate) is_distinct: bool,
     /// The equalities on `uint8` columns: the position of each argument, and its column.
     pub(crate) wide: Vec<(usize, usize)>,
     /// The order that the plan promises.
@@ -150,6 +164,7 @@ pub(crate) enum Access {
     /// The rows for `RETURNING`.
     Written,
     Index(IndexAccess),
+    Ordered(Ordered),
     Derived(Derived),
     /// Takes the arguments of the function, and perhaps the greatest distance.
     Nearest {
@@ -169,7 +184,7 @@ pub(crate) struct IndexAccess {
 }
 
 /// The answer to SQLite's planner.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Choice {
     pub(crate) plan: Plan,
     /// The positions of the conditions whose values the plan wants, each with true for all values
@@ -179,6 +194,8 @@ pub(crate) struct Choice {
     pub(crate) cost: f64,
     /// It has an equality for each part of a unique key.
     is_point: bool,
+    /// Set if its index gives the order, or some first terms of it.
+    given: Option<Given>,
     /// At most one row comes. An UPDATE or DELETE then looks at the first row only.
     pub(crate) is_single: bool,
     /// The positions of the conditions that each row passes, so SQLite need not check them.
@@ -222,25 +239,37 @@ pub(crate) fn choose(survey: &Survey<'_>, request: &Request) -> Choice {
         if let Some(longest_first) = derived::by_prefix(table, &usable, request, &estimator) {
             return longest_first;
         }
-        // An index that only gives the order reads all rows, unless a LIMIT ends it early.
-        if others.iter().any(|choice| !choice.arguments.is_empty()) {
-            others.retain(|choice| !choice.arguments.is_empty());
-        } else if others.is_empty() {
-            others.push(without_index(table, request, &estimator));
-        }
         others.iter_mut().for_each(|choice| estimator.weigh_access(choice));
-        let sorted_cost = |choice: &Choice| match choice.plan.order.len() == request.order.len() {
-            true => choice.cost + choice.rows,
-            false => choice.cost + choice.rows * 8.0,
-        };
-        let best = others.into_iter().min_by(|a, b| sorted_cost(a).total_cmp(&sorted_cost(b)));
-        let mut best = best.expect("a scan is always possible");
+        let early = request.may_stop_early.then(|| early::choose(table, request, &usable, &others));
+        let mut best =
+            early.flatten().unwrap_or_else(|| for_all_rows(table, request, &estimator, others));
+        best.skip_duplicates(table, request);
         estimator.complete(&mut best);
         best.match_times(table, request);
         best
     });
     best.match_wide_numbers(table, &usable);
     best
+}
+
+/// The cheapest way to all rows that pass. `choices` are those with an index, and are weighed.
+fn for_all_rows(
+    table: &Table,
+    request: &Request,
+    estimator: &Estimator<'_>,
+    mut choices: Vec<Choice>,
+) -> Choice {
+    let is_sorted = |choice: &Choice| choice.plan.order.len() == request.order.len();
+    // An index that only gives the order reads all rows.
+    let has_conditions = choices.iter().any(|choice| !choice.arguments.is_empty());
+    choices.retain(|it| if has_conditions { !it.arguments.is_empty() } else { is_sorted(it) });
+    let sorted_cost = |it: &Choice| it.cost + it.rows * if is_sorted(it) { 1.0 } else { 8.0 };
+    let best = choices.into_iter().min_by(|a, b| sorted_cost(a).total_cmp(&sorted_cost(b)));
+    best.unwrap_or_else(|| {
+        let mut scan = without_index(table, request, estimator);
+        estimator.weigh_access(&mut scan);
+        scan
+    })
 }
 
 fn is_usable(table: &Table, request: &Request, condition: &Condition) -> bool {
@@ -260,6 +289,7 @@ fn is_usable(table: &Table, request: &Request, condition: &Condition) -> bool {
             Operator::In => has_collation && !(request.has_collate && compares_text(column)),
             Operator::Is => has_collation && has_true_nulls,
             Operator::IsNull => has_true_nulls,
+            Operator::NotNull => request.may_stop_early && column.is_nullable,
             Operator::Above { .. } | Operator::Below { .. } => has_collation && column.is_ordered(),
             Operator::Like | Operator::Glob => column.is_text(),
         }
@@ -338,17 +368,26 @@ fn by_index(table: &Table, at: usize, usable: &[&Condition], request: &Request) 
             used.extend(find(*column, &|op| matches!(op, Operator::Like | Operator::Glob)));
         }
     }
+    let given = given(table, index, &equal, &request.order);
+    let has_start =
+        used[equal.len()..].iter().any(|c| !matches!(c.operator, Operator::Below { .. }));
+    if let Some((column, _)) = index.parts.get(equal.len())
+        && given.is_some()
+        && !has_start
+    {
+        used.extend(find(*column, &|op| op == Operator::NotNull));
+    }
     let limits: Vec<Operator> = used[equal.len()..].iter().map(|c| c.operator).collect();
-    let direction = direction(table, index, &equal, &request.order);
-    if used.is_empty() && direction.is_none() {
+    if used.is_empty() && given.is_none() {
         return None;
     }
     let is_whole = equal.len() == index.parts.len();
     let is_point = is_whole && index.is_unique && equal.iter().all(|op| *op == Operator::Equal);
-    let is_backward = direction.unwrap_or(false);
+    let whole_order = given.filter(|given| given.terms == request.order.len());
+    let is_backward = whole_order.is_some_and(|given| given.is_backward);
     let access = Access::Index(IndexAccess { index: at, equal, limits, is_backward });
-    let mut choice = Choice { is_point, ..Choice::new(access, &used) };
-    if direction.is_some() {
+    let mut choice = Choice { is_point, given, ..Choice::new(access, &used) };
+    if whole_order.is_some() {
         choice.plan.order.clone_from(&request.order);
     }
     // A number can equal several texts ('1' and '1.0'), or several integers above 2^63.
@@ -364,30 +403,34 @@ fn by_index(table: &Table, at: usize, usable: &[&Condition], request: &Request) 
     Some(choice)
 }
 
-/// True if the index gives the order backwards, false if forwards, none if it does not give it.
-fn direction(
+/// What the index gives of the order. None unless that is all of it, or divides its rows.
+fn given(
     table: &Table,
     index: &TableIndex,
     equal: &[Operator],
     order: &[(usize, bool)],
-) -> Option<bool> {
+) -> Option<Given> {
     if order.is_empty() || equal.contains(&Operator::In) {
         return None;
     }
     let (fixed, free) = index.parts.split_at(equal.len());
-    let wanted = order.iter().filter(|(column, _)| fixed.iter().all(|part| part.0 != *column));
-    let mut is_backward = None;
-    for (at, (column, is_descending)) in wanted.enumerate() {
-        let part = free.get(at).filter(|part| part.0 == *column)?;
+    let (mut parts, mut is_backward) = (free.iter().enumerate(), None);
+    let is_given = |(column, is_descending): &&(usize, bool)| {
+        if fixed.iter().any(|part| part.0 == *column) {
+            return true;
+        }
+        let Some((at, part)) = parts.next().filter(|(_, part)| part.0 == *column) else {
+            return false;
+        };
         let column = &table.columns[*column];
         // NaN sorts last in an index and first in SQL. The cursor can look for it in one part only.
         let is_ordered = column.is_ordered() && (at == 0 || !column.is_real());
         let is_reversed = part.1 != *is_descending;
-        if !is_ordered || *is_backward.get_or_insert(is_reversed) != is_reversed {
-            return None;
-        }
-    }
-    Some(is_backward.unwrap_or(false))
+        is_ordered && *is_backward.get_or_insert(is_reversed) == is_reversed
+    };
+    let terms = order.iter().take_while(is_given).count();
+    (terms == order.len() || is_backward.is_some())
+        .then(|| Given { terms, is_backward: is_backward.unwrap_or(false) })
 }
 
 impl Choice {
@@ -402,6 +445,7 @@ impl Choice {
             filters: Vec::new(),
             is_volatile: false,
             is_grouped: false,
+            is_distinct: false,
             wide: Vec::new(),
             order: Vec::new(),
         };
@@ -411,6 +455,7 @@ impl Choice {
             rows: 1.0,
             cost: POINT,
             is_point: false,
+            given: None,
             is_single: false,
             sure: Vec::new(),
         }
@@ -489,7 +534,7 @@ impl Choice {
                 _ if is_literal => true,
                 _ if condition.is_volatile => false,
                 // It may be a field of a row value, for each of whose rows SQLite would search.
-                Operator::Equal => false,
+                Operator::Equal | Operator::NotNull => false,
                 Operator::In => rows >= ROWS_FOR_LIST,
                 _ => rows >= ROWS_FOR_CHECK,
             };
@@ -512,26 +557,6 @@ impl Plan {
             plans.len() - 1
         })
     }
-
-    /// The words of `EXPLAIN QUERY PLAN`.
-    pub(crate) fn describe(&self, table: &Table) -> String {
-        let mut text = match &self.access {
-            Access::Scan => "all rows".to_owned(),
-            Access::Count => "number of rows".to_owned(),
-            Access::Reference => format!("{}=?", table.reference_name),
-            Access::Written => "written rows".to_owned(),
-            Access::Index(access) => access.describe(table),
-            Access::Derived(access) => access.describe(table),
-            Access::Nearest { has_limit: false, .. } => "nearest first".to_owned(),
-            Access::Nearest { .. } => "nearest first (distance<?)".to_owned(),
-        };
-        text.extend(self.is_grouped.then_some(" in groups"));
-        for (at, column) in self.matched.iter().chain(self.timed.iter().map(|it| &it.1)).enumerate()
-        {
-            text.extend([if at == 0 { " hashed by " } else { ", " }, &table.columns[*column].name]);
-        }
-        text
-    }
 }
 
 impl Access {
@@ -543,20 +568,7 @@ impl Access {
             Access::Nearest { arguments, has_limit } => arguments + usize::from(*has_limit),
             Access::Count | Access::Reference | Access::Written => 1,
             Access::Index(access) => access.equal.len() + access.limits.len(),
+            Access::Ordered(access) => access.arguments,
         }
-    }
-}
-
-impl IndexAccess {
-    fn describe(&self, table: &Table) -> String {
-        let index = &table.indexes[self.index];
-        let condition = |(at, operator): (usize, &Operator)| {
-            let name = &table.columns[index.parts[at.min(self.equal.len())].0].name;
-            format!("{name}{}?", operator.sign())
-        };
-        let all: Vec<String> =
-            self.equal.iter().chain(&self.limits).enumerate().map(condition).collect();
-        let all = if all.is_empty() { String::new() } else { format!(" ({})", all.join(" AND ")) };
-        format!("{}{all}{}", index.name, if self.is_backward { " backwards" } else { "" })
     }
 }

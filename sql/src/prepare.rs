@@ -11,7 +11,7 @@ use crate::define::query_start;
 use crate::guard::{Facts, is_catalog};
 use crate::plan::{Assumptions, Planning, WideColumns};
 use crate::pragmas::{self, Pragma};
-use crate::shape::{self, Control, Reader};
+use crate::shape::{self, Control, Reader, hazards};
 use crate::sqlite::Statement;
 use crate::tokens::Token;
 use crate::{Column, Error, Session, expiry, quote_name};
@@ -19,6 +19,8 @@ use crate::{Column, Error, Session, expiry, quote_name};
 /// The statements that a session keeps compiled, and the bytes of their texts.
 const CACHED_STATEMENTS: usize = 256;
 const CACHED_BYTES: usize = 4 << 20;
+
+const ROWID: [&str; 3] = ["rowid", "oid", "_rowid_"];
 
 /// The sorts of statements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +61,8 @@ pub(crate) struct Prepared {
     pub(crate) types: Vec<crate::typing::Ty>,
     /// The positions of parameters, each with a column that may be unable to read it.
     pub(crate) doubted: Vec<(usize, crate::typing::Doubt)>,
+    /// The positions of the parameters that are only compared with columns of text.
+    pub(crate) texts: Vec<usize>,
     pub(crate) kept: crate::driver::Kept,
     pub(crate) has_collate: bool,
     pub(crate) has_numeric_text: bool,
@@ -162,6 +166,7 @@ impl Prepared {
             action,
             types: Vec::new(),
             doubted: Vec::new(),
+            texts: Vec::new(),
             kept: crate::driver::Kept::default(),
             has_collate: false,
             has_numeric_text: false,
@@ -197,15 +202,22 @@ impl Session {
         sql: &str,
         tokens: &[Token<'_>],
     ) -> Result<Prepared, Error> {
-        let has_collate = tokens.iter().any(|token| token.is("COLLATE"));
+        let has_collate = hazards::may_collate_lists(tokens);
         self.context.has_collate.set(has_collate);
-        self.context.planning.replace(Planning::new(tokens));
+        let is_rowid = |name: String| ROWID.iter().any(|rowid| rowid.eq_ignore_ascii_case(&name));
+        let mut planning = Planning::new(tokens);
+        planning.lacks_rowid =
+            !self.has_temporary && !tokens.iter().filter_map(Token::name).any(is_rowid);
+        self.context.planning.replace(planning);
         let mut prepared = self.compile_tokens(sql, tokens).map_err(|error| {
             // A table that could not be declared has the better message.
             self.context.failure.take().unwrap_or(error)
         })?;
         // The collation of an index of a class has no say in queries.
-        if has_collate && tokens[0].is("CREATE") && !matches!(prepared.action, Action::Define) {
+        if tokens.first().is_some_and(|first| first.is("CREATE"))
+            && tokens.iter().any(|token| token.is("COLLATE"))
+            && !matches!(prepared.action, Action::Define)
+        {
             self.context.has_defined_collate.set(true);
         }
         prepared.has_collate = has_collate;
@@ -284,6 +296,7 @@ impl Session {
             _ if describes => (StatementKind::Query, Action::Describe(statement)),
             _ if is_read => {
                 let faster = self.ordered_by_twins(sql, tokens).or_else(|| self.counting(sql));
+                let faster = faster.or_else(|| self.taking_least(sql, tokens));
                 (StatementKind::Query, Action::Read(faster.unwrap_or(statement)))
             }
             Some(is_insert) => (StatementKind::Write, Action::Temporary { statement, is_insert }),
@@ -294,7 +307,7 @@ impl Session {
         };
         let mut prepared = Prepared::new(kind, action);
         (prepared.description.parameters, prepared.description.columns) = (parameters, columns);
-        prepared.has_numeric_text = self.has_numeric_text(&facts);
+        prepared.has_numeric_text = self.has_numeric_text(tokens, &facts);
         Ok(prepared)
     }
 
@@ -306,6 +319,21 @@ impl Session {
             let (_, facts) =
                 self.main.compile(&format!("SELECT * FROM {}", quote_name(name))).ok()?;
             (!facts.uses_temporary).then(|| table.written_name.clone())
+        })?;
+        Some(self.main.compile(&text).ok()?.0)
+    }
+
+    /// The query with a search for each `min` that SQLite would find by reading all rows.
+    fn taking_least(&self, sql: &str, tokens: &[Token<'_>]) -> Option<Statement> {
+        let text = shape::least::replaced(sql, tokens, |table, column| {
+            // A temporary table or view may hide the class.
+            let Some(table) = self.tables.find(table).filter(|_| !self.has_temporary) else {
+                return false;
+            };
+            let mut parts = table.indexes.iter().filter(|it| it.is_tree).flat_map(|it| &it.parts);
+            table.column(column).is_some_and(|at| {
+                table.columns[at].may_read_null() && parts.any(|part| part.0 == at)
+            })
         })?;
         Some(self.main.compile(&text).ok()?.0)
     }
@@ -328,14 +356,15 @@ impl Session {
         })
     }
 
-    /// True if the statement reads a column of numeric affinity that may hold text.
-    pub(crate) fn has_numeric_text(&self, facts: &Facts) -> bool {
+    /// True if an inequality may have a column of numeric affinity that holds text.
+    pub(crate) fn has_numeric_text(&self, tokens: &[Token<'_>], facts: &Facts) -> bool {
         let is_such = |(table, column): &(String, String)| {
             let Some(table) = self.tables.find_read(table) else { return false };
             let column = table.columns.iter().find(|known| known.name == *column);
             column.is_some_and(|c| matches!(c.ty, Type::Date | Type::Time | Type::DateTime))
         };
-        facts.uses_temporary || facts.reads.iter().any(is_such)
+        facts.uses_temporary
+            || facts.reads.iter().any(is_such) && hazards::may_order_columns(tokens)
     }
 }
 

@@ -31,6 +31,8 @@ pub struct Rows<'s> {
     changed_rows: Option<u64>,
     /// The query outlives this, for [`Session::resume`].
     goes_on: bool,
+    /// The query has given no row yet.
+    pub(crate) is_at_start: bool,
 }
 
 /// One row, valid until the next one is asked for.
@@ -50,6 +52,7 @@ impl<'s> Rows<'s> {
             current: Vec::new(),
             changed_rows: changed,
             goes_on: false,
+            is_at_start: false,
         }
     }
 
@@ -85,6 +88,7 @@ impl<'s> Rows<'s> {
                 width: self.current.len(),
             }));
         }
+        self.is_at_start = false;
         if !self.session.step()? {
             return Ok(None);
         }
@@ -129,6 +133,12 @@ impl<'s> Rows<'s> {
         // A query that goes on cannot give its snapshot up. A node or guest must apply commits all
         // the same, so one forgotten cursor would in the end stop all its transactions.
         let most = most.filter(|_| !self.session.may_lag);
+        if most.is_none()
+            && self.is_at_start
+            && let Some(batch) = self.session.read_whole_table()?
+        {
+            return Ok((batch, false));
+        }
         let mut batch = Batch::default();
         self.goes_on = batch.fill(&mut self, most)?;
         Ok((batch, self.goes_on))

@@ -220,7 +220,9 @@ impl Session {
     ) -> Result<Rows<'_>, Error> {
         let (rows, changed_rows) = with_standard_floats(|| self.run(sql, params, is_confirmed))
             .inspect_err(|_| self.context.pause())?;
-        Ok(Rows::new(self, rows, changed_rows))
+        let mut rows = Rows::new(self, rows, changed_rows);
+        rows.is_at_start = true;
+        Ok(rows)
     }
 
     fn run(&mut self, sql: &str, params: Params<'_>, is_confirmed: bool) -> Result<Done, Error> {
@@ -278,7 +280,12 @@ impl Session {
     ) -> Result<Cow<'p, [SqlValue<'p>]>, Error> {
         self.prepare(sql)?;
         let prepared = self.cache.current();
-        let values = params.in_order(&prepared.description.parameters)?;
+        let mut values = params.in_order(&prepared.description.parameters)?;
+        for at in &prepared.texts {
+            if let SqlValue::Integer(number) = values[*at] {
+                values.to_mut()[*at] = number.to_string().into();
+            }
+        }
         for (at, doubt) in &prepared.doubted {
             if let Some(warning) = doubt.judge(&values[*at])? {
                 (self.warning_handler)(&warning);
@@ -341,14 +348,15 @@ impl Session {
         self.refresh()?;
         if !self.cache.select(sql) {
             let _meter = self.context.meter_text(sql)?;
-            let mut prepared = match self.compile(sql) {
+            let compiled = match self.compile(sql) {
                 // Another node may have acknowledged the table or column that is missing here.
                 Err(error) if error.kind() == ErrorKind::Statement && self.finds_newer_schema() => {
                     self.refresh()?;
-                    self.compile(sql)?
+                    self.compile(sql)
                 }
-                compiled => compiled?,
+                compiled => compiled,
             };
+            let mut prepared = compiled.map_err(|error| error.with_file(self.database()))?;
             prepared.kept.direct = self.recognise(sql, &prepared);
             self.cache.insert(sql, prepared);
         }

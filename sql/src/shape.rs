@@ -4,6 +4,8 @@
 //! `ON CONFLICT` or `RETURNING` there. Expressions are never parsed here: they go back to SQLite.
 
 pub(crate) mod counts;
+pub(crate) mod hazards;
+pub(crate) mod least;
 pub(crate) mod row_values;
 
 use quorate::Isolation;

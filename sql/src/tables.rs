@@ -43,7 +43,7 @@ const INTERNAL: &[&str] = &[
 ];
 
 /// The classes that hold SQLite files. They are no tables, so that no tool drops or copies them.
-const HIDDEN: &[&str] = &["quorate_sqlite_file", "quorate_sqlite_page", "quorate_sqlite_ticket"];
+const HIDDEN: &[&str] = &quorate_sqlite::CLASSES;
 
 /// A table, from [`Session::tables`](crate::Session::tables).
 #[derive(Clone, Debug, PartialEq)]
@@ -470,7 +470,10 @@ impl Table {
             SqlValue::Text(text) => format!("'{}'", text.replace('\'', "''")),
             SqlValue::Blob(bytes) => format!("x'{}'", json::hex(&bytes)),
         };
-        let default = field.default.as_ref().map(|value| format!(" DEFAULT {}", literal(value)));
+        let default = field.default.as_ref().map(|value| match field.defaults_to_now() {
+            true => " DEFAULT CURRENT_TIMESTAMP".to_owned(),
+            false => format!(" DEFAULT {}", literal(value)),
+        });
         let (name, ty) = (quote_name(&column.name), column.declared_type());
         format!("{name} {ty}{not_null}{}", default.unwrap_or_default())
     }
@@ -611,7 +614,7 @@ impl TableColumn {
         !self.is_json() && !matches!(self.ty, Type::Enum(_) | Type::Ref(_))
     }
 
-    fn may_read_null(&self) -> bool {
+    pub(crate) fn may_read_null(&self) -> bool {
         self.is_nullable || self.is_real() || self.ty == Type::Autoid
     }
 }

@@ -157,6 +157,7 @@ impl Binding {
             || field.is_some_and(|field| self.context.planning.borrow().has_parameter_for(field));
         let (is_exact, literal) = match (field.filter(|field| Key::fits(field)), value) {
             (Some(_), _) if operator == Operator::IsNull => (false, Some(Check::Null)),
+            _ if operator == Operator::NotNull => (false, None),
             (Some(field), Some(value)) => (
                 Check::is_exact(dictionary, &field.ty, (operator, value)),
                 Check::new(dictionary, &field.ty, (operator, value), false).ok().flatten(),
@@ -272,6 +273,7 @@ fn leave_order_of_text(request: &mut Request, table: &Table) {
     });
     request.order.clear();
     (request.may_group, request.is_plain_grouping) = (false, false);
+    request.may_stop_early = false;
 }
 
 unsafe extern "C" fn best_index(
@@ -293,7 +295,7 @@ unsafe extern "C" fn best_index(
         if table.nearest.is_some() {
             match nearest::choose(table, &request)? {
                 // SAFETY: as above, and the choice answers its request.
-                Some(choice) => unsafe { answer(info, table, choice) },
+                Some(choice) => unsafe { answer(info, table, &request, choice) },
                 None => is_possible = false,
             }
             return Ok(());
@@ -308,7 +310,7 @@ unsafe extern "C" fn best_index(
             FEARS_ROW_VALUES.set(true);
         }
         // SAFETY: as above, and the choice answers its request.
-        unsafe { answer(info, &binding.table, choice) };
+        unsafe { answer(info, table, &request, choice) };
         Ok(())
     });
     if is_possible { code } else { ffi::SQLITE_CONSTRAINT }
@@ -319,11 +321,12 @@ unsafe extern "C" fn best_index(
 /// `info` is that of a running call of `best_index`.
 unsafe fn request(info: *mut ffi::sqlite3_index_info, binding: &Binding) -> Request {
     // SAFETY: the lists have these lengths, and last as long as the call.
-    let (constraints, order, is_grouping) = unsafe {
+    let (constraints, order, sorting, used) = unsafe {
         let constraints = items((*info).aConstraint, (*info).nConstraint);
         let order = items((*info).aOrderBy, (*info).nOrderBy);
-        (constraints, order, ffi::sqlite3_vtab_distinct(info) == 1)
+        (constraints, order, ffi::sqlite3_vtab_distinct(info), (*info).colUsed)
     };
+    let (is_grouping, is_distinct) = (sorting == 1, sorting >= 2);
     // The rowid has the number -1. It stands for a column only if that always has the same value.
     let table = &binding.table;
     let is_rowid = |at: &usize| matches!(table.columns[*at].ty, Type::Signed(_));
@@ -341,6 +344,7 @@ unsafe fn request(info: *mut ffi::sqlite3_index_info, binding: &Binding) -> Requ
             ffi::SQLITE_INDEX_CONSTRAINT_EQ => Operator::Equal,
             ffi::SQLITE_INDEX_CONSTRAINT_IS => Operator::Is,
             ffi::SQLITE_INDEX_CONSTRAINT_ISNULL => Operator::IsNull,
+            ffi::SQLITE_INDEX_CONSTRAINT_ISNOTNULL => Operator::NotNull,
             ffi::SQLITE_INDEX_CONSTRAINT_GT => Operator::Above { is_strict: true },
             ffi::SQLITE_INDEX_CONSTRAINT_GE => Operator::Above { is_strict: false },
             ffi::SQLITE_INDEX_CONSTRAINT_LT => Operator::Below { is_strict: true },
@@ -370,12 +374,18 @@ unsafe fn request(info: *mut ffi::sqlite3_index_info, binding: &Binding) -> Requ
         conditions.push(binding.condition(position, column, operator, collation, literal));
     }
     // A GROUP BY with the same ORDER BY is offered as a mere order.
-    let may_group = (is_grouping || binding.context.planning.borrow().has_group_by)
+    let planning = binding.context.planning.borrow();
+    let may_group = (is_grouping || planning.has_group_by)
         && !order.is_empty()
         && constraints.iter().all(|it| it.usable != 0 && it.op != LIMIT)
         && conditions.iter().all(|condition| condition.is_constant);
     let awaited = constraints.iter().filter(|it| it.usable == 0 && it.op == EQUAL);
+    // The last bit of `used` stands for all further columns.
+    let may_skip = is_distinct && planning.lacks_rowid && !IS_VOLATILE.get() && used >> 63 == 0;
     Request {
+        may_stop_early: planning.has_limit && !planning.has_group_by && !order.is_empty(),
+        has_join: planning.has_join,
+        distinct_columns: may_skip.then(|| (0..63).filter(|at| used >> at & 1 == 1).collect()),
         conditions,
         awaited: awaited.map(|it| column(it.iColumn)).collect(),
         count,
@@ -389,8 +399,13 @@ unsafe fn request(info: *mut ffi::sqlite3_index_info, binding: &Binding) -> Requ
 /// # Safety
 ///
 /// `info` is that of a running call of `best_index`, and `choice` answers its request.
-unsafe fn answer(info: *mut ffi::sqlite3_index_info, table: &Table, choice: Choice) {
-    let description = CString::new(choice.plan.describe(table)).expect("names have no NUL");
+unsafe fn answer(
+    info: *mut ffi::sqlite3_index_info,
+    table: &Table,
+    request: &Request,
+    choice: Choice,
+) {
+    let description = CString::new(choice.describe(table, request)).expect("names have no NUL");
     // SAFETY: each position is one of the constraints, and each of those has a usage. SQLite frees
     // the text, which comes from its own allocator.
     unsafe {
@@ -461,7 +476,8 @@ unsafe extern "C" fn filter(
             }
             // Each place in the statement owns the text that `answer` made for it.
             let site = description.addr();
-            walk.start(&Search { context, table, transaction, plan, arguments, site })?;
+            let is_ordered = !plan.order.is_empty();
+            walk.start(&Search { context, table, transaction, plan, arguments, site, is_ordered })?;
             *is_at_end = walk.is_at_end();
             Ok(())
         })

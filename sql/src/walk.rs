@@ -5,9 +5,11 @@
 
 mod derived;
 pub(crate) mod filter;
+pub(crate) mod ordered;
 mod site;
 pub(crate) mod spot;
 
+use std::cell::Cell;
 use std::cmp::Ordering;
 use std::ops::Bound;
 use std::rc::Rc;
@@ -116,6 +118,15 @@ pub(crate) struct Search<'s, 't> {
     pub(crate) arguments: &'s [Argument<'s>],
     /// Tells apart the places in the statement that use this cursor.
     pub(crate) site: usize,
+    /// The rows must come in the order of the plan.
+    pub(crate) is_ordered: bool,
+}
+
+/// The part of a search that may outlast SQLite's call.
+struct Reading<'t> {
+    table: Rc<Table>,
+    transaction: &'t Transaction<'t>,
+    rows_read: Rc<Cell<u64>>,
 }
 
 /// The rows of an access. A point needs no iterator.
@@ -285,6 +296,7 @@ impl<'t> Search<'_, 't> {
     fn by_access(&self) -> Result<Hits<'t>, Error> {
         match &self.plan.access {
             Access::Index(access) => self.by_index(access),
+            Access::Ordered(access) => self.by_order(access),
             Access::Derived(access) => self.by_derived(access),
             Access::Scan | Access::Written | Access::Nearest { .. } | Access::Count => {
                 self.scan().map(Hits::Many)
@@ -320,7 +332,18 @@ impl<'t> Search<'_, 't> {
     }
 
     fn scan(&self) -> Result<Source<'t>, Error> {
-        Ok(Box::new(self.transaction.scan(&self.table.class().name)?))
+        Ok(self.reading().counted(self.transaction.scan(&self.table.class().name)?))
+    }
+
+    fn reading(&self) -> Reading<'t> {
+        let (table, rows_read) = (Rc::clone(self.table), Rc::clone(&self.context.rows_read));
+        Reading { table, transaction: self.transaction, rows_read }
+    }
+
+    #[inline]
+    fn point(&self, index: &TableIndex, key: &[Value]) -> Result<Hits<'t>, Error> {
+        self.context.rows_read.update(|rows| rows + 1);
+        Ok(Hits::Point(self.transaction.look_up(index.lookup()?, key)?))
     }
 
     #[inline]
@@ -331,7 +354,7 @@ impl<'t> Search<'_, 't> {
             && index.is_unique
             && let Equal::One(key) = bounds::equal_in(table, *column, self.arguments[0])
         {
-            return Ok(Hits::Point(self.transaction.look_up(index.lookup()?, &[key])?));
+            return self.point(index, &[key]);
         }
         self.by_parts(access)
     }
@@ -368,12 +391,12 @@ impl<'t> Search<'_, 't> {
                 Equal::Unknown => {
                     // The parts from here on are left to SQLite.
                     prefix.truncate(list.map_or(prefix.len(), |(at, _)| at));
-                    return Ok(self.in_order(self.range(access, &prefix, &Span::ALL)?));
+                    return Ok(self.in_order(self.reading().range(access, &prefix, &Span::ALL)?));
                 }
             }
         }
         if list.is_none() && is_point(index, &prefix) {
-            return Ok(Hits::Point(self.transaction.look_up(index.lookup()?, &prefix)?));
+            return self.point(index, &prefix);
         }
         let mut span = Span::ALL;
         for limit in access.limits.iter().copied().zip(arguments) {
@@ -387,46 +410,19 @@ impl<'t> Search<'_, 't> {
             }
         }
         let Some((at, keys)) = list else {
-            let rows = self.range(access, &prefix, &span)?;
+            if self.plan.is_distinct {
+                return self.distinct(access, &prefix, span).map(Hits::Many);
+            }
+            let rows = self.reading().range(access, &prefix, &span)?;
             let has_nan = self.has_nan(access, &prefix)?;
             return Ok(if has_nan { self.in_order(rows) } else { Hits::Many(rows) });
         };
         let range = |key| {
             prefix[at] = key;
-            self.range(access, &prefix, &span)
+            self.reading().range(access, &prefix, &span)
         };
         let ranges: Vec<Source<'t>> = keys.into_iter().map(range).collect::<Result<_, _>>()?;
         Ok(Hits::Many(Box::new(ranges.into_iter().flatten())))
-    }
-
-    fn range(
-        &self,
-        access: &IndexAccess,
-        prefix: &[Value],
-        span: &Span,
-    ) -> Result<Source<'t>, Error> {
-        let index = &self.table.indexes[access.index];
-        if is_point(index, prefix) {
-            return Ok(Box::new(self.transaction.look_up(index.lookup()?, prefix)?.into_iter()));
-        }
-        let cursor = self.transaction.cursor_of(index.lookup()?)?;
-        let mut cursor = match index.parts.get(prefix.len()).filter(|_| !access.limits.is_empty()) {
-            None => cursor.prefix(prefix)?,
-            Some((_, is_descending)) => {
-                let key = |bound: &Bound<Value>| match bound {
-                    Bound::Unbounded => Bound::Included(prefix.to_vec()),
-                    bound => bound.clone().map(|last| [prefix, &[last]].concat()),
-                };
-                let (low, high) = (key(&span.low), key(&span.high));
-                let (from, to) = if *is_descending { (high, low) } else { (low, high) };
-                cursor.range(from.as_ref().map(Vec::as_slice), to.as_ref().map(Vec::as_slice))?
-            }
-        };
-        if !access.is_backward {
-            return Ok(Box::new(cursor.rows()));
-        }
-        let last = cursor.last();
-        Ok(Box::new(last.into_iter().chain(std::iter::from_fn(move || cursor.prev()))))
     }
 
     /// True if NaN spoils the order: an index has it last, and SQL, where it is NULL, first.
@@ -435,7 +431,7 @@ impl<'t> Search<'_, 't> {
         let is_real = |part: &&(usize, bool)| self.table.columns[part.0].is_real();
         let next = index.parts.get(prefix.len()).filter(is_real);
         // No NULL passes a limit.
-        if next.is_none() || self.plan.order.is_empty() || !access.limits.is_empty() {
+        if next.is_none() || !self.is_ordered || !access.limits.is_empty() {
             return Ok(false);
         }
         let key = [prefix, &[Value::Float(f32::NAN)]].concat();
@@ -444,7 +440,7 @@ impl<'t> Search<'_, 't> {
 
     /// The rows in the order that the plan has promised.
     fn in_order(&self, rows: Source<'t>) -> Hits<'t> {
-        if self.plan.order.is_empty() {
+        if !self.is_ordered {
             return Hits::Many(rows);
         }
         Hits::Many(Box::new(self.sorted(rows.collect(), |found: &Found<'t>| &found.1)))
@@ -494,6 +490,44 @@ impl<'t> Search<'_, 't> {
         let groups =
             self.sorted(groups.into_values().collect(), |rows: &Vec<Found<'t>>| &rows[0].1);
         Ok(Hits::Many(Box::new(fetching_ahead(groups))))
+    }
+}
+
+impl<'t> Reading<'t> {
+    fn range(
+        &self,
+        access: &IndexAccess,
+        prefix: &[Value],
+        span: &Span,
+    ) -> Result<Source<'t>, Error> {
+        let index = &self.table.indexes[access.index];
+        if is_point(index, prefix) {
+            return Ok(self.counted(self.transaction.look_up(index.lookup()?, prefix)?.into_iter()));
+        }
+        let cursor = self.transaction.cursor_of(index.lookup()?)?;
+        let is_limited = span.low != Bound::Unbounded || span.high != Bound::Unbounded;
+        let mut cursor = match index.parts.get(prefix.len()).filter(|_| is_limited) {
+            None => cursor.prefix(prefix)?,
+            Some((_, is_descending)) => {
+                let key = |bound: &Bound<Value>| match bound {
+                    Bound::Unbounded => Bound::Included(prefix.to_vec()),
+                    bound => bound.clone().map(|last| [prefix, &[last]].concat()),
+                };
+                let (low, high) = (key(&span.low), key(&span.high));
+                let (from, to) = if *is_descending { (high, low) } else { (low, high) };
+                cursor.range(from.as_ref().map(Vec::as_slice), to.as_ref().map(Vec::as_slice))?
+            }
+        };
+        if !access.is_backward {
+            return Ok(self.counted(cursor.rows()));
+        }
+        let last = cursor.last();
+        Ok(self.counted(last.into_iter().chain(std::iter::from_fn(move || cursor.prev()))))
+    }
+
+    fn counted(&self, rows: impl Iterator<Item = Found<'t>> + 't) -> Source<'t> {
+        let rows_read = Rc::clone(&self.rows_read);
+        Box::new(rows.inspect(move |_| rows_read.update(|rows| rows + 1)))
     }
 }
 

@@ -143,9 +143,13 @@ impl Files {
     ///
     /// If the database is closed, or a guest that has not chosen the classes.
     pub fn list(&self) -> Result<Vec<FileInfo>, Error> {
-        let database = self.database()?;
-        catch_up(&database)?;
-        let mut connection = database.connect_internal()?;
+        catch_up(&self.database()?)?;
+        self.list_local()
+    }
+
+    /// As [`Files::list`], without waiting for other nodes.
+    pub(crate) fn list_local(&self) -> Result<Vec<FileInfo>, Error> {
+        let mut connection = self.database()?.connect_internal()?;
         let tx = connection.begin(Access::ReadOnly, Isolation::Snapshot)?;
         let mut files = Vec::new();
         if classes::are_in(tx.dictionary()) {

@@ -45,6 +45,7 @@ mod methods;
 mod reads;
 mod remote;
 mod stamps;
+mod tables;
 mod tickets;
 mod together;
 mod turn;
@@ -62,3 +63,5 @@ pub use folder::{Content, Folder};
 pub use holder::Holder;
 pub use library::Library;
 pub use rusqlite;
+#[doc(hidden)]
+pub use tables::file_with_table;

@@ -48,6 +48,12 @@ pub(crate) fn import(database: &Database, options: &ImportOptions) -> Result<Imp
             .map_err(refused)?;
     let mut summary = String::new();
     if class.is_none() {
+        if let Some(file) = quorate_sqlite::file_with_table(database, &table) {
+            crate::output::note(&format!(
+                "warning: this import makes a second table {table}, as a class, and does not \
+                 change the one in the SQLite file {file:?}; DROP TABLE {table} removes the class"
+            ));
+        }
         summary = create(database, &table, &planned).map_err(refused)?;
     }
     let targets = planned.into_iter().map(|(target, _)| target).collect();

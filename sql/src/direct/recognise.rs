@@ -39,7 +39,11 @@ impl Session {
         let (mut head, reader) = (Reader(&tokens[..at]), Reader(&tokens[at + 1..]));
         let mut parser = Parser { reader, table, names: &prepared.description.parameters, next: 0 };
         let work = if head.take("SELECT") {
-            Work::Select(parser.key()?, Parser { reader: head, ..parser }.results()?)
+            let columns = Parser { reader: head, ..parser }.results()?;
+            match parser.reader.0 {
+                [] => Work::SelectAll(columns),
+                _ => Work::Select(parser.key()?, columns),
+            }
         } else if head.take("UPDATE") {
             parser.expect("SET")?;
             let sets = parser.list(",", Parser::set)?;

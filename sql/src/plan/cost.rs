@@ -140,6 +140,7 @@ impl<'e> Estimator<'e> {
                 // These may ask for the NULLs that `one` leaves out.
                 Operator::Is | Operator::IsNull => one.max(left_out * RARE),
                 Operator::Equal => one,
+                Operator::NotNull => 1.0 - left_out,
                 Operator::In => (one * LIST_ITEMS).min(0.5),
                 Operator::Above { .. } | Operator::Below { .. } => BOUNDED,
                 Operator::Like | Operator::Glob | Operator::Match => 0.1,

@@ -60,8 +60,11 @@ pub(crate) struct Planning {
     /// The columns from which the `uint8` keys of an automatic index may come.
     pub(crate) wide_keys: WideColumns,
     pub(crate) has_group_by: bool,
-    /// SQLite tells of a LIMIT only in a query on one table.
-    pub(super) has_limit: bool,
+    pub(crate) has_join: bool,
+    /// It says `LIMIT`, `min` or `max`. SQLite tells of a LIMIT only in some queries on one table.
+    pub(crate) has_limit: bool,
+    /// It reads no rowid, which SQLite does not count among the columns in use.
+    pub(crate) lacks_rowid: bool,
     /// The names that are compared with a parameter. SQLite offers `a = ?` as it offers a join.
     /// Only costs depend on this, so a namesake does no harm.
     compared: Vec<String>,
@@ -79,8 +82,9 @@ impl Planning {
         compared.sort_unstable();
         compared.dedup();
         let has_group_by = tokens.iter().any(|token| token.is("GROUP"));
-        let has_limit = tokens.iter().any(|token| token.is("LIMIT"));
-        Planning { has_group_by, has_limit, compared, ..Planning::default() }
+        let has_join = tokens.iter().any(|token| token.is("JOIN"));
+        let has_limit = tokens.iter().any(|token| token.is_any(&["LIMIT", "min", "max"]));
+        Planning { has_group_by, has_join, has_limit, compared, ..Planning::default() }
     }
 
     pub(crate) fn has_parameter_for(&self, column: &TableColumn) -> bool {

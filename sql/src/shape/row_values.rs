@@ -70,16 +70,17 @@ fn last_of_condition<'t>(tokens: &'t [Token<'t>], hides_all: bool) -> Option<&'t
 }
 
 /// The tokens from an opening parenthesis at the start to its closing one.
-fn parenthesized<'t>(tokens: &'t [Token<'t>]) -> Option<&'t [Token<'t>]> {
+pub(super) fn parenthesized<'t>(tokens: &'t [Token<'t>]) -> Option<&'t [Token<'t>]> {
     let first = tokens.first().filter(|first| first.is("("))?;
     let last = tokens.iter().position(|token| token.is(")") && token.depth == first.depth)?;
     Some(&tokens[..=last])
 }
 
-fn are_constants(tokens: &[Token<'_>]) -> bool {
+pub(super) fn are_constants(tokens: &[Token<'_>]) -> bool {
     let is_name = |token: &Token<'_>| matches!(token.kind, Kind::Word | Kind::Quoted);
     tokens.windows(2).all(|pair| {
         let is_blob = pair[0].is("x") && pair[1].kind == Kind::Text;
-        !is_name(&pair[0]) || is_blob || pair[0].is_any(&["VALUES", "NULL", "TRUE", "FALSE"])
+        let is_word = pair[0].is_any(&["VALUES", "NULL", "TRUE", "FALSE"]);
+        !pair[0].is(".") && (!is_name(&pair[0]) || is_blob || is_word)
     })
 }

@@ -119,6 +119,34 @@ impl Typer<'_> {
         }
     }
 
+    /// Makes text of an integer that is compared with an indexed column of text. SQLite does that
+    /// too, but only after the search. A search for the number must expect a column of numbers as
+    /// its source, which would make '7' and '7.0' equal, and so cannot use the index.
+    pub(super) fn compare_as_text(&mut self, column: &Expression, value: &Expression) {
+        let (Ty::Column(table, at), Form::Column { is_stored: true, .. }) =
+            (&column.ty, &column.form)
+        else {
+            return;
+        };
+        let mut parts = table.indexes.iter().flat_map(|index| &index.parts);
+        let mut names = self.tokens[column.from..column.to].iter().filter_map(|it| it.name());
+        if !table.columns[*at].is_text()
+            || value.to - value.from > 1
+            || !parts.any(|part| table.original(part.0) == *at)
+            || names.any(|name| name.eq_ignore_ascii_case("excluded")) // which has no affinity
+            || self.tokens[0].is("CREATE")
+        // whose columns are named by their text
+        {
+            return;
+        }
+        if let Some(SqlValue::Integer(number)) = self.literal(value) {
+            let before = format!(" '{number}' ");
+            self.edits.push(Edit { from: value.from, to: value.to, before, after: None });
+        } else if let Form::Parameter(token) = value.form {
+            self.texts.insert(token);
+        }
+    }
+
     /// Warns of two columns that `clause` compares where no conversion can be put in.
     pub(super) fn compare_unconverted(&mut self, left: &Ty, right: &Ty, clause: &str) {
         let [left, right] = [(0, left), (1, right)].map(|(from, ty)| {

@@ -148,6 +148,8 @@ impl Typer<'_> {
         let right = self.above(level)?;
         if matches!(level, Level::Equality | Level::Order) {
             self.compare_by(left, sign, &right);
+            self.compare_as_text(left, &right);
+            self.compare_as_text(&right, left);
         }
         Some(match level {
             Level::Arithmetic => {
@@ -172,6 +174,8 @@ impl Typer<'_> {
             let low = self.above(Level::Logic)?;
             self.expect("AND")?;
             let high = self.above(Level::Equality)?;
+            self.compare_as_text(left, &low);
+            self.compare_as_text(left, &high);
             self.compare(left, &[low, high]);
         } else if word.is("MATCH") {
             let sought = self.above(Level::Equality)?;

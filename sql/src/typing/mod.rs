@@ -28,7 +28,7 @@ use quorate::schema::Type;
 use crate::convert::integer_range;
 use crate::prepare::Prepared;
 use crate::tables::{Table, TableColumn};
-use crate::tokens::{Token, parameter_numbers};
+use crate::tokens::{Kind, Token, parameter_numbers};
 use crate::{Error, Session, SqlValue, shape};
 pub(crate) use comparisons::{STORED, stored};
 pub(crate) use doubts::Doubt;
@@ -188,6 +188,8 @@ struct Typer<'a> {
     compared: Vec<(usize, Compared)>,
     /// Likewise, the columns that may be unable to read a parameter.
     doubted: Vec<(usize, Doubt)>,
+    /// Likewise, the parameters that are compared with an indexed column of text.
+    texts: BTreeSet<usize>,
     /// The tables that were not found. A `WITH` may define them later.
     missed: BTreeSet<String>,
     warnings: Vec<String>,
@@ -206,7 +208,7 @@ impl Session {
     ) -> Result<Prepared, Error> {
         let mut typer = Typer::new(self, tokens, 0);
         let result = typer.statement().and_then(|result| result.types());
-        let Typer { has_union, edits, compared, doubted, warnings, refusal, .. } = typer;
+        let Typer { has_union, edits, compared, doubted, texts, warnings, refusal, .. } = typer;
         refusal.map_or(Ok(()), Err)?;
         if !edits.is_empty() && !matches!(prepared.action, crate::prepare::Action::Define) {
             let text = edited(sql, tokens, &edits);
@@ -224,13 +226,20 @@ impl Session {
                 (column.field_type, column.declared_type) = (None, None);
             }
         }
-        if !compared.is_empty() || !doubted.is_empty() {
+        if !compared.is_empty() || !doubted.is_empty() || !texts.is_empty() {
             let (_, numbers) = parameter_numbers(tokens)?;
             let position = |token: usize| numbers[&tokens[token].start] - 1;
             prepared.description.compared =
                 compared.into_iter().map(|(token, with)| (position(token), with)).collect();
             prepared.doubted =
                 doubted.into_iter().map(|(token, doubt)| (position(token), doubt)).collect();
+            // A name may stand in other places too.
+            let others: BTreeSet<usize> = (0..tokens.len())
+                .filter(|at| tokens[*at].kind == Kind::Parameter && !texts.contains(at))
+                .map(position)
+                .collect();
+            prepared.texts =
+                texts.iter().map(|at| position(*at)).filter(|at| !others.contains(at)).collect();
         }
         warnings.iter().for_each(|warning| self.warn(warning));
         Ok(prepared)
@@ -268,6 +277,7 @@ impl<'a> Typer<'a> {
             edits: Vec::new(),
             compared: Vec::new(),
             doubted: Vec::new(),
+            texts: BTreeSet::new(),
             missed: BTreeSet::new(),
             warnings: Vec::new(),
             refusal: None,

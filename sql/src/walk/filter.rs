@@ -87,7 +87,7 @@ impl<'a> Key<'a> {
     }
 
     #[inline]
-    fn order(self, other: Key<'_>) -> Ordering {
+    pub(super) fn order(self, other: Key<'_>) -> Ordering {
         self.partial_cmp(&other).unwrap_or(Ordering::Equal)
     }
 }
@@ -117,7 +117,7 @@ impl Check {
     ) -> Result<Option<Check>, Error> {
         let nothing = Check::OneOf(Vec::new());
         Ok(match operator {
-            Operator::Match => None,
+            Operator::Match | Operator::NotNull => None,
             Operator::IsNull => Some(Check::Null),
             Operator::Is if argument.value() == SqlValue::Null => Some(Check::Null),
             Operator::Equal | Operator::Is => match bounds::equal(dictionary, ty, argument) {

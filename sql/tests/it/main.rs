@@ -5,6 +5,7 @@ mod cluster;
 mod declarations;
 mod derived;
 mod direct;
+mod everyday;
 mod expiry;
 mod isolation;
 mod keys;

@@ -31,16 +31,15 @@ fn run(seed: u64, is_shown: bool) {
     let dice = Dice::new(seed);
     // With few types in a schema, each pair of them meets often.
     let types = dice.some(&kinds::KINDS.iter().collect::<Vec<_>>(), 6);
+    if seed % 3 == 2 {
+        return run_limited(seed, is_shown, &types, &dice);
+    }
     let mut tables: Vec<Table> = ["a", "b", "c"].map(|name| Table::new(name, &types, &dice)).into();
     let mut pair = Pair::new(seed, &tables, is_shown);
     for table in &tables {
         pair.fill(table, &dice);
     }
-    pair.both("CREATE TEMP TABLE x (id INTEGER, c0 NUMERIC, c1 TEXT COLLATE NOCASE, c2)");
-    for id in 0..6 {
-        let [a, b, c] = [(); 3].map(|()| *dice.pick(kinds::LOOSE.values));
-        pair.both(&format!("INSERT INTO x VALUES ({id}, {a}, {b}, {c})"));
-    }
+    pair.fill_loose(&dice);
     tables.push(Table::loose());
     let viewed = &tables[0];
     let view = Author { dice: &dice, tables: &tables }.derived(viewed);
@@ -60,6 +59,34 @@ fn run(seed: u64, is_shown: bool) {
         pair.both(&table.select());
     }
     pair.ours.database().check().unwrap();
+}
+
+/// Ordered and limited queries on one larger table. Some shortcuts are only for sessions without
+/// temporary tables, so that of the odd values comes late.
+fn run_limited(seed: u64, is_shown: bool, types: &[&'static kinds::Kind], dice: &Dice) {
+    let tables = [Table::new("a", types, dice).with_many_rows(dice)];
+    let (table, mut pair) = (&tables[0], Pair::new(seed, &tables, is_shown));
+    pair.fill(table, dice);
+    let author = Author { dice, tables: &tables };
+    for step in 0..2 * STATEMENTS {
+        let is_late = step >= 3 * STATEMENTS / 2;
+        if step == STATEMENTS {
+            pair.control("BEGIN");
+        } else if step == 3 * STATEMENTS / 2 {
+            pair.fill_loose(dice);
+        }
+        let (id, column) = (dice.below(table.rows.len()), dice.pick(&table.fields()[1..]).quoted());
+        let sql = match dice.below(12) {
+            0 => format!("DELETE FROM a WHERE id = {id}"),
+            1 => format!(
+                "UPDATE a SET {column} = (SELECT {column} FROM a ORDER BY id LIMIT 1) WHERE id = {id}"
+            ),
+            _ => author.limited(table),
+        };
+        if is_late || !sql.contains("FROM x") {
+            pair.both(&sql);
+        }
+    }
 }
 
 struct Pair {
@@ -109,6 +136,14 @@ impl Pair {
             }
         }
         self.write_nan(table, dice);
+    }
+
+    fn fill_loose(&mut self, dice: &Dice) {
+        self.both("CREATE TEMP TABLE x (id INTEGER, c0 NUMERIC, c1 TEXT COLLATE NOCASE, c2)");
+        for id in 0..6 {
+            let [a, b, c] = [(); 3].map(|()| *dice.pick(kinds::LOOSE.values));
+            self.both(&format!("INSERT INTO x VALUES ({id}, {a}, {b}, {c})"));
+        }
     }
 
     /// Replaces some nulls by NaN, which reads as NULL and has another place in an index.

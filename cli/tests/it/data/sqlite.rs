@@ -193,3 +193,23 @@ fn the_shell_runs_all_of_sqlite_on_a_file_and_reads_classes_beside_it() {
     assert!(error.contains("app is left out"), "{error}");
     assert!(!quorate_sqlite::CLASSES.iter().any(|class| said.contains(class)), "{said}");
 }
+
+#[test]
+fn a_table_that_a_file_has_is_not_missed_or_made_again_in_silence() {
+    let place = Place::new();
+    place.good(&words("query --db db .tables"));
+    place.good(&["query", "--db", "db", "--file", "my %app?", "CREATE TABLE Orders (n)"]);
+    for sql in ["SELECT * FROM orders", "DELETE FROM main.orders", "DROP TABLE orders"] {
+        let error = place.bad(&["query", "--db", "db", sql]);
+        assert!(error.contains("orders; it is in the SQLite file \"my %app?\""), "{error}");
+    }
+    let error = place.bad(&["query", "--db", "db", "SELECT * FROM other"]);
+    assert!(error.contains("no such table: other") && !error.contains("SQLite file"), "{error}");
+
+    fs::write(place.0.path().join("orders.csv"), "n\n1\n").expect("it is written");
+    for warns in [true, false] {
+        let (_, said, error) = place.run(&words("import --db db orders.csv"), "");
+        assert!(said.contains("imported 1 row"), "{said}{error}");
+        assert_eq!(error.contains("makes a second table orders"), warns, "{error}");
+    }
+}

@@ -94,6 +94,36 @@ impl<'a> Author<'a> {
         }
     }
 
+    /// A query on one table that can stop early.
+    pub(super) fn limited(&self, table: &'a Table) -> String {
+        let (dice, scope) = (self.dice, [("p", table)]);
+        let condition = || self.along_index(&scope, INNER.len());
+        let from = match dice.one_in(5) {
+            true => format!("FROM {} p", table.name),
+            false => format!(
+                "FROM {} p WHERE /*{{+}}*/({})",
+                table.name,
+                dice.list(2, " AND ", condition)
+            ),
+        };
+        let mut columns = self.results(&scope);
+        let first = columns[0].text.clone();
+        columns.extend(dice.one_in(2).then(|| named(scope[0], 0)));
+        let way = dice.pick(&["", " DESC"]);
+        let way = || if dice.one_in(4) { dice.pick(&["", " DESC"]) } else { way };
+        let order: Vec<_> = columns.iter().map(|it| format!("{}{}", it.text, way())).collect();
+        let limit = dice.pick(&["LIMIT 1", "LIMIT 7", "LIMIT 40 OFFSET 9", "LIMIT 200"]);
+        match dice.below(8) {
+            0 => format!("SELECT {}({first}) {from}", dice.pick(&["min", "min", "max"])),
+            1 => format!("SELECT {} {first}) {from}", dice.pick(&["DISTINCT (", "count(DISTINCT"])),
+            2 => format!("{ORDERED} SELECT DISTINCT {first} {from} ORDER BY {}", order[0]),
+            _ => {
+                let (list, order) = (texts(&columns), order.join(", "));
+                format!("{ORDERED} SELECT {list} {from} ORDER BY {order} {limit}")
+            }
+        }
+    }
+
     /// A query with all columns of a table and some of its rows.
     pub(super) fn derived(&self, table: &Table) -> String {
         format!("{} WHERE {}", table.select(), self.filter(&[(table.name, table)], 1))

@@ -92,6 +92,19 @@ impl Table {
         Table { name, key, columns, indexes, rows }
     }
 
+    /// The same with so many rows that indexes race and skip. Their places and keys differ in order.
+    pub(super) fn with_many_rows(mut self, dice: &Dice) -> Table {
+        const ROWS: usize = 151;
+        let is_key = |index: &Index| index.parts.iter().any(|part| part.0 == 0);
+        self.indexes.iter_mut().for_each(|index| index.is_unique &= is_key(index));
+        let row = |at: usize| {
+            let values = self.fields().into_iter().skip(1).map(|column| column.value(dice));
+            std::iter::once((at * 37 % ROWS).to_string()).chain(values).collect()
+        };
+        self.rows = (0..ROWS).map(row).collect();
+        self
+    }
+
     /// The temporary table `x`.
     pub(super) fn loose() -> Table {
         let mut columns = vec![Column::plain("id", &ID, true)];
