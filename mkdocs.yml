@@ -78,6 +78,7 @@ nav:
       - Comparison: start/comparison.md
   - Guides:
       - Python: guides/python.md
+      - Typed tables in Python: guides/python-types.md
       - Rust: guides/rust.md
       - C: guides/c.md
       - C++: guides/cpp.md

@@ -87,7 +87,7 @@ pub(crate) enum Subcommand {
         after_long_help = help::whole(help::CHANGE, help::RECOVER_MORE)
     )]
     Recover(RecoverOptions),
-    /// Compare schema files, or write C and C++ for one
+    /// Compare schema files, or write C, C++ or Python for one
     Schema(SchemaOptions),
     /// Examine the folder of a closed database, and save the intact part of a damaged one
     #[command(after_help = help::DOCTOR)]

@@ -1,4 +1,4 @@
-//! `quorate schema compile`: writes C or C++ for a schema file.
+//! `quorate schema compile`: writes C, C++ or Python for a schema file.
 
 use std::fs;
 use std::io::{self, Write};
@@ -42,6 +42,7 @@ enum Choice {
     #[value(name = "c++", alias = "cpp")]
     Cpp,
     Extremedb,
+    Python,
 }
 
 /// Runs `quorate schema compile`.
@@ -75,6 +76,7 @@ fn generate(options: &CompileOptions) -> Result<Vec<File>, String> {
         (_, true) => return Err("error: --bytes needs --language extremedb".to_owned()),
         (Choice::C, _) => Language::C,
         (Choice::Cpp, _) => Language::Cpp,
+        (Choice::Python, _) => Language::Python,
     };
     let path = options.file.display().to_string();
     let text = read_text(&options.file)

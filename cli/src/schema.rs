@@ -39,7 +39,7 @@ pub(crate) enum SchemaAction {
         #[command(flatten)]
         key: KeyFile,
     },
-    /// Write typed C or C++ for a schema
+    /// Write typed C, C++ or Python for a schema
     #[command(after_help = help::COMPILE)]
     Compile(CompileOptions),
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use pyo3::IntoPyObjectExt;
 use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::prelude::*;
-use pyo3::types::PyDict;
+use pyo3::types::{PyDict, PyList};
 use quorate::forks::locks::Mutex;
 use quorate::{
     Access, CallError, CallOptions, Confirmation, ConnectError, Connection, FreshError, Freshness,
@@ -333,6 +333,12 @@ impl Database {
             quorate::Outcome::Forgotten => ("forgotten".to_owned(), None),
             quorate::Outcome::Unknown => ("unknown".to_owned(), None),
         })
+    }
+
+    /// The classes that it has now, as `Dictionary.describe` gives them.
+    fn describe<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
+        let schema = Arc::new(self.get(py)?.dictionary().clone());
+        Dictionary { schema, text: String::new() }.describe(py)
     }
 
     /// The newest log index that a transaction on this node sees.

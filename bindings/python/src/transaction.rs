@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use pyo3::exceptions::{PyResourceWarning, PyTypeError};
 use pyo3::prelude::*;
-use pyo3::types::PyDict;
+use pyo3::sync::PyOnceLock;
+use pyo3::types::{PyDict, PyString};
 use quorate::forks::locks::Mutex;
 use quorate::{
     Access, Acknowledge, CommitOptions, Connection, Error, Isolation, TransactionId, Value,
@@ -157,9 +158,14 @@ impl Transaction {
         self.inside(py, |tx| tx.ask_for_turn())
     }
 
-    /// The records of a class. Use this if the class has the name of a method.
-    fn table(slf: &Bound<'_, Self>, name: &str) -> PyResult<Table> {
-        Table::new(slf, name)
+    /// The records of a class. For a dataclass, a pydantic model or an `Index` of one, type
+    /// checkers know the rows and keys. Give a name if the class has the name of a method.
+    fn table<'py>(slf: &Bound<'py, Self>, name: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
+        static TYPED: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
+        match name.cast::<PyString>() {
+            Ok(name) => Ok(Bound::new(slf.py(), Table::new(slf, name.to_str()?)?)?.into_any()),
+            Err(_) => TYPED.import(slf.py(), "quorate._typed", "table")?.call1((slf, name)),
+        }
     }
 
     /// Classes come first: they are the most frequent lookups, and falling back to `__getattr__`

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pickle
 from datetime import UTC, date, datetime, time
 from typing import Any
 
@@ -69,6 +70,29 @@ def test_frames_of_a_result_have_the_types_of_its_rows(monkeypatch: pytest.Monke
     )
     expected = polars.DataFrame(dict(zip(names, map(list, pairs), strict=True)), strict=False)
     assert result.to_polars().schema == expected.schema and result.to_polars().equals(expected)
+
+
+@pytest.mark.parametrize("end", ["", "WHERE id > 0", "WHERE id >= 0 ORDER BY id DESC"])
+def test_a_large_result_gives_the_frames_of_its_rows(end: str) -> None:
+    rows = [
+        [n, *(v if n < 300 or n % at else None for at, v in enumerate(FIELDS.values(), 2))]
+        for n in range(2500)
+    ]
+    with quorate.open("d", SCHEMA) as db:
+        db.run(lambda tx: tx.T.insert_many(["id", *FIELDS], rows))
+        db.sql("CREATE TABLE whole (id INT, at DATETIME, x REAL)")
+        db.sql("INSERT INTO whole SELECT id, datetime(id, 'unixepoch'), id / 2.0 FROM T")
+        for query in f"SELECT * FROM T {end}", f"SELECT *, NULL AS none FROM whole {end}":
+            held, listed = db.sql(query), pickle.loads(pickle.dumps(db.sql(query)))
+            assert not isinstance(held._rows, list) and isinstance(listed._rows, list)
+            expected = pandas.DataFrame(listed._rows, columns=[*listed.columns])
+            pandas.testing.assert_frame_equal(held.to_pandas(), expected, check_exact=True)
+            assert held.to_polars().schema == listed.to_polars().schema
+            assert held.to_polars().equals(listed.to_polars())
+            assert pyarrow.table(held).equals(pyarrow.table(listed))
+            assert (repr(held), held.scalar()) == (repr(listed), listed.scalar())
+            assert not isinstance(held._rows, list) and held.rows == listed.rows
+        assert sorted(map(list, db.sql("SELECT * FROM T"))) == rows
 
 
 def test_a_result_is_a_stream(db: quorate.Database) -> None:

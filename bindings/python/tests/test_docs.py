@@ -35,6 +35,8 @@ def test_the_programs_of_the_documentation_run(
     said = capsys.readouterr().out
     assert "Vienna False" in said
     assert said.endswith("memory []\n1000\n")
+    assert run("guides/python-types.md", "cluster=") == 3
+    assert capsys.readouterr().out == 'Ada 9.50\n{"name":"tea","stock":0}\n'
     assert run("reference/schema.md", "cluster=") == 1
     assert capsys.readouterr().out == "1\n"
 

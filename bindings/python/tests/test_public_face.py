@@ -75,6 +75,7 @@ def samples(hint: Any) -> list[Any]:
         str: "digest",
         bytes: b"a",
         NoneType: None,
+        type: Path,
     }
     plain |= {os.PathLike: Path("a"), Callable: print, tuple: ("digest", "a"), dict: {"a": "a"}}
     return [hint() if hint is quorate.Canceller else plain[origin or hint]]

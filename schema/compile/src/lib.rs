@@ -1,7 +1,7 @@
-//! Writes C and C++ for a schema: the work of `quorate schema compile`.
+//! Writes C, C++ and Python for a schema: the work of `quorate schema compile`.
 //!
 //! [`compile`] turns text into text, and gives the same bytes each time. The code that it writes
-//! calls `libquorate`, and holds the schema's text with its `was` and `drop`.
+//! calls `libquorate` or the Python package, and holds the schema's text with its `was` and `drop`.
 
 /// Appends a formatted line to a `String`.
 macro_rules! put {
@@ -19,6 +19,7 @@ mod literals;
 mod names;
 mod places;
 mod preprocess;
+mod python;
 mod typed;
 
 use quorate_schema::{Dictionary, SchemaErrors};
@@ -41,6 +42,8 @@ pub enum Language {
         /// Text fields take any bytes, not only UTF-8.
         bytes: bool,
     },
+    /// `NAME_schema.py`, with a dataclass for each class.
+    Python,
 }
 
 /// A generated file.
@@ -56,7 +59,7 @@ pub struct File {
 impl File {
     /// True if [`compile`] has made this content, for any schema.
     pub fn is_generated(content: &[u8]) -> bool {
-        String::from_utf8_lossy(content).contains(literals::BANNER.trim_end())
+        String::from_utf8_lossy(content).contains(literals::BANNER.trim_matches(['/', '\n']))
     }
 }
 
@@ -90,6 +93,7 @@ pub fn compile(text: &str, language: Language) -> Result<Vec<File>, CompileError
     let files = match language {
         Language::C => c::files(&dictionary, text, &mut names),
         Language::Cpp => cpp::files(&dictionary, text, &mut names),
+        Language::Python => python::files(&dictionary, text, &mut names),
         Language::ExtremeDb { bytes } => extremedb::files(&dictionary, text, bytes, &mut names)?,
     };
     names.finish(text).map(|()| files).map_err(CompileError::Names)
@@ -102,7 +106,8 @@ mod tests {
     #[test]
     fn generated_code_has_the_rules_and_not_their_hidden_fields() {
         let text = "declare database d; class A { uint4 n; TTL_count 10; TTL_clock_time 5 sec; };";
-        for language in [Language::C, Language::Cpp, Language::ExtremeDb { bytes: true }] {
+        let extremedb = Language::ExtremeDb { bytes: true };
+        for language in [Language::C, Language::Cpp, Language::Python, extremedb] {
             let files = compile(text, language).expect("the test's own schema");
             let code: String = files.into_iter().map(|file| file.text).collect();
             assert!(!code.contains("ttl__") && !code.contains("keep_order"), "{code}");

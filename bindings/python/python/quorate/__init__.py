@@ -20,6 +20,7 @@ cluster. Programs written for eXtremeDB use ``quorate.exdb``.
 from __future__ import annotations
 
 from . import dbapi, options, recipes, status, zookeeper
+from ._classes import DEFAULT
 from ._database import Cluster, Database, attach, open, open_node, restore, visit
 from ._errors import (
     AnswerLostError,
@@ -62,6 +63,7 @@ from ._errors import (
     UsageError,
     WrongKeyError,
 )
+from ._indexes import Index
 from ._native import VERSION as __version__
 from ._native import (
     Canceller,
@@ -81,6 +83,7 @@ from ._native import (
 from ._objects import UnknownValue, reads, shared, value
 from ._results import Result
 from ._schema import fields, record, schema
+from ._typed import TypedIndex, TypedTable
 
 __all__ = [
     "AnswerLostError",
@@ -98,6 +101,7 @@ __all__ = [
     "ConflictError",
     "ConstraintError",
     "Cursor",
+    "DEFAULT",
     "Database",
     "DeniedError",
     "Dictionary",
@@ -110,6 +114,7 @@ __all__ = [
     "GoneError",
     "Handle",
     "InDoubtError",
+    "Index",
     "LaggedError",
     "NoClassError",
     "NoObjectError",
@@ -134,6 +139,8 @@ __all__ = [
     "ThreadError",
     "Transaction",
     "TransactionOverError",
+    "TypedIndex",
+    "TypedTable",
     "UniqueViolation",
     "UnknownNameError",
     "UnknownValue",

@@ -590,8 +590,9 @@ def open_node(
 
 def visit(
     address: str,
+    schema: str | Dictionary | os.PathLike[str] | None = None,
     *,
-    classes: str | Iterable[str] | None = None,
+    classes: str | Iterable[str | type] | None = None,
     secret: str | bytes | bool | None = None,
     secret_file: str | os.PathLike[str] | None = None,
     tls: TlsOptions | None = None,
@@ -610,24 +611,39 @@ def visit(
     shared objects if the nodes have ``coordination=True``; but a guest has no node id and no vote.
     What its role does not allow raises ``DeniedError``.
 
-    ``classes`` are the only ones to copy. ``secret``, ``secret_file`` and ``tls`` are as for
-    ``Cluster``, with a user's certificate. ``read_only`` refuses commits. ``timeout`` is how many
-    seconds to wait for a node, for more of the data, and for a commit. ``addresses`` are the nodes
-    to move to, in place of the cluster's list. Reads raise ``NotFreshError`` once the copy may be
-    more than ``max_age`` seconds old. The rest are as for ``open``, such as ``freshness``.
+    ``schema`` is checked as by ``attach``. ``classes`` are the only ones to copy, as names or as
+    the program's classes. ``secret``, ``secret_file`` and ``tls`` are as for ``Cluster``, with a
+    user's certificate. ``read_only`` refuses commits. ``timeout`` is how many seconds to wait for a
+    node, for more of the data, and for a commit. ``addresses`` are the nodes to move to, in place
+    of the cluster's list. Reads raise ``NotFreshError`` once the copy may be more than ``max_age``
+    seconds old. The rest are as for ``open``, such as ``freshness``.
     """
-    own = dict(classes=_names(classes), addresses=_names(addresses), secret=secret, tls=tls)
+    program = None if schema is None else _schema.read(schema)
+    if classes is not None and not isinstance(classes, str):
+        classes = [it.__name__ if isinstance(it, type) else it for it in classes]
+    own = dict(
+        classes=_names(cast(Any, classes)), addresses=_names(addresses), secret=secret, tls=tls
+    )
     given = dict(own, secret_file=secret_file, read_only=read_only, timeout=timeout, **options)
     given.update(freshness=freshness, max_age=max_age)
     _forks.notice()
     _logs.forward()
-    return _guest(_native.Database.visit(address, given, canceller or Canceller()))
+    native = _native.Database.visit(address, given, canceller or Canceller())
+    _schema.expect(native, program)
+    return _guest(native)
 
 
-def attach(name: str, **options: Unpack[AttachOptions]) -> Database:
+def attach(
+    name: str,
+    schema: str | Dictionary | os.PathLike[str] | None = None,
+    **options: Unpack[AttachOptions],
+) -> Database:
     """Uses the database that another process of this user and machine, its owner, has opened with
     ``shared``. This process becomes a worker: it reads the owner's memory in place, and the owner
     commits for it. Without an owner it raises ``OpenError``, after ``wait`` seconds.
+
+    With a ``schema``, as ``open`` takes it, it raises ``OpenError`` unless the database has all of
+    its classes, fields and indexes. The database may have more, and is not changed.
 
     If the owner ends, its last state stays readable, commits raise ``NoQuorumError``, and the
     worker attaches to the next owner by itself. In a forked child the database and its shared
@@ -638,14 +654,22 @@ def attach(name: str, **options: Unpack[AttachOptions]) -> Database:
     ...     db.run(lambda tx: tx.Note.insert(text="hello"))
     Note(text='hello')
     """
-    return attach_unless(bool, name, options)
+    return attach_unless(bool, name, options, schema)
 
 
-def attach_unless(is_cancelled: Callable[[], bool], name: str, options: AttachOptions) -> Database:
+def attach_unless(
+    is_cancelled: Callable[[], bool],
+    name: str,
+    options: AttachOptions,
+    schema: str | Dictionary | os.PathLike[str] | None,
+) -> Database:
+    program = None if schema is None else _schema.read(schema)
     given: dict[str, Any] = {**options}
     way = _workers.Way(name, given, given.pop("wait", 0))
+    native = way.attach(is_cancelled)
+    _schema.expect(native, program)
     # A child attaches in the middle of a request, which must not wait for an owner.
-    return _guest(way.attach(is_cancelled), way._replace(wait=0).attach)
+    return _guest(native, way._replace(wait=0).attach)
 
 
 def _guest(

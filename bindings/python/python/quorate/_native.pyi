@@ -26,8 +26,10 @@ from typing_extensions import disjoint_base
 from ._exdb.dictionary import Class, Index
 from ._exdb.keys import WaitingKeys
 from ._exdb.statements import SqlTransaction
+from ._indexes import IndexOf
 from ._results import Result
 from ._statements import Fetched, Parameters
+from ._typed import TypedIndex, TypedTable
 from .exdb import Connection, Object
 from .exdb import Cursor as ExdbCursor
 from .options import ServerOptions, SessionOptions
@@ -54,11 +56,17 @@ class Columns:
     transaction, and can be read more than once."""
     def __arrow_c_stream__(self, requested_schema: object = None) -> object: ...
 
-def result_columns(
-    rows: list[Any], names: Sequence[str], types: Sequence[str | None]
-) -> Columns: ...
-def plain_column(rows: list[Any], at: int) -> Columns | None: ...
-def number_column(rows: list[Any], at: int) -> bytearray | None: ...
+@final
+class HeldRows:
+    def __len__(self) -> int: ...
+    def take(self, count: int) -> list[tuple[Any, ...]]: ...
+    def column(self, at: int) -> list[Any]: ...
+
+_Rows: TypeAlias = list[tuple[Any, ...]] | HeldRows
+
+def result_columns(rows: _Rows, names: Sequence[str], types: Sequence[str | None]) -> Columns: ...
+def plain_column(rows: _Rows, at: int) -> Columns | None: ...
+def number_column(rows: _Rows, at: int) -> bytearray | None: ...
 
 @final
 class Dictionary:
@@ -119,11 +127,11 @@ class StatusServer:
     def __exit__(self, *_exception: object) -> None: ...
 
 # Names and declared types of the columns, the rows, the changed rows, the last inserted id.
-_Answer: TypeAlias = tuple[
-    tuple[str, ...], tuple[str | None, ...], list[tuple[Any, ...]], int | None, Any
-]
+_Answer: TypeAlias = tuple[tuple[str, ...], tuple[str | None, ...], _Rows, int | None, Any]
 
 _Outcome = TypeVar("_Outcome", covariant=True)
+_Record = TypeVar("_Record")
+_Key = TypeVar("_Key")
 
 @final
 class Ticket(Generic[_Outcome]):
@@ -202,6 +210,7 @@ class Database:
     @property
     def has_tree(self) -> bool: ...
     def reload(self) -> list[str]: ...
+    def describe(self) -> list[dict[str, Any]]: ...
     @staticmethod
     def attach(name: str, options: dict[str, Any]) -> Database: ...
     def workers(self) -> list[Worker]: ...
@@ -336,8 +345,18 @@ class Transaction:
     def _ask_for_turn(self) -> int:
         """Internal: its commit only waits in line, and ends with a conflict when its turn
         begins."""
+    @overload
     def table(self, name: str) -> Table:
-        """The records of a class. Use this if the class has the name of a method."""
+        """The records of a class. For a dataclass, a pydantic model or an `Index` of one, type
+        checkers know the rows and keys. Give a name if the class has the name of a method."""
+    @overload
+    def table(self, name: type[_Record]) -> TypedTable[_Record]:
+        """The records of a class. For a dataclass, a pydantic model or an `Index` of one, type
+        checkers know the rows and keys. Give a name if the class has the name of a method."""
+    @overload
+    def table(self, name: IndexOf[_Record, _Key]) -> TypedIndex[_Record, _Key]:
+        """The records of a class. For a dataclass, a pydantic model or an `Index` of one, type
+        checkers know the rows and keys. Give a name if the class has the name of a method."""
     def __getattr__(self, name: str) -> Table: ...
     def get(self, handle: Handle | Row | None) -> Any:
         """The record with this handle, or of a row from any transaction, as this transaction
@@ -592,6 +611,9 @@ class Row:
     def __setattr__(self, name: str, value: Any, /) -> None: ...
     def __getitem__(self, name: str, /) -> Any: ...
     def __iter__(self) -> Iterator[tuple[str, Any]]: ...
+    def __reduce__(self) -> tuple[Any, ...]: ...
+    def keys(self) -> tuple[str, ...]:
+        """The names of the fields, for `dict(row)` and `**row`. A field of this name hides it."""
 
 @final
 class Handle:

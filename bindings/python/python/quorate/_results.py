@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime
 from functools import lru_cache
 from importlib import import_module
 from operator import itemgetter
@@ -32,7 +34,7 @@ class Result(Sequence[Any]):
         self,
         columns: tuple[str, ...],
         types: tuple[str | None, ...],
-        rows: list[tuple[Any, ...]],
+        rows: list[tuple[Any, ...]] | _native.HeldRows,
         changes: int | None,
         last_id: int | None,
     ) -> None:
@@ -45,20 +47,40 @@ class Result(Sequence[Any]):
         #: The integer key or autoid of the last record that the statement inserted.
         self.last_id = last_id
         self._rows = rows
+        if "fastapi" in sys.modules:
+            _tell_fastapi()
+
+    def _tuples(self) -> list[tuple[Any, ...]]:
+        """The rows of a large result become Python's only here, which a data frame never needs."""
+        rows = self._rows
+        if not isinstance(rows, list):
+            rows = self._rows = rows.take(len(rows))
+        return rows
+
+    def _first(self, count: int) -> list[tuple[Any, ...]]:
+        rows = self._rows
+        return rows[:count] if isinstance(rows, list) else rows.take(count)
+
+    def _values(self, at: int) -> list[Any]:
+        rows = self._rows
+        return [*map(itemgetter(at), rows)] if isinstance(rows, list) else rows.column(at)
 
     @property
     def rows(self) -> list[Any]:
         """The rows as a new list."""
-        return [*map(row_type(self.columns), self._rows)]
+        return [*self]
 
     def scalar(self) -> Any:
         """The first value of the first row; None without rows."""
-        return self._rows[0][0] if self._rows else None
+        rows = self._rows
+        if not isinstance(rows, list):
+            rows = rows.take(1)
+        return rows[0][0] if rows else None
 
     def dicts(self) -> list[dict[str, Any]]:
         """Each row as a dict. The columns must have different names."""
         self._check_names()
-        return [dict(zip(self.columns, row, strict=True)) for row in self._rows]
+        return [dict(zip(self.columns, row, strict=True)) for row in self._tuples()]
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
         """The columns, for any reader of Arrow: ``pyarrow.table(result)``."""
@@ -68,10 +90,9 @@ class Result(Sequence[Any]):
         """A ``pandas.DataFrame``."""
         pandas = import_module("pandas")
         if len(self) < _ROWS_FOR_ARROW:
-            return pandas.DataFrame(self._rows, columns=list(self.columns))
-        frame = pandas.DataFrame(
-            {at: self._for_pandas(pandas, at) for at in range(len(self.columns))}
-        )
+            return pandas.DataFrame(self._tuples(), columns=list(self.columns))
+        columns = {at: self._for_pandas(pandas, at) for at in range(len(self.columns))}
+        frame = pandas.DataFrame(columns, copy=False)
         frame.columns = list(self.columns)  # two may have one name
         return frame
 
@@ -85,23 +106,29 @@ class Result(Sequence[Any]):
 
     def _for_pandas(self, pandas: Any, at: int) -> Any:
         """A column with the type that pandas would infer from the rows."""
-        kind = type(self._rows[0][at])
-        if kind in (int, float) and (numbers := _native.number_column(self._rows, at)):
-            return import_module("numpy").frombuffer(numbers, "int64" if kind is int else "float64")
+        kind = type(self._first(1)[0][at])
+        if kind in (int, float, datetime) and (numbers := _native.number_column(self._rows, at)):
+            dtype = {int: "int64", float: "float64", datetime: "datetime64[us]"}[kind]
+            array = import_module("numpy").frombuffer(numbers, dtype)
+            if kind is not datetime:
+                return array
+            # Before version 3, pandas infers nanoseconds.
+            inferred = pandas.Series([datetime(2000, 1, 1, tzinfo=UTC)]).dtype
+            return pandas.Series(array).dt.tz_localize(UTC).astype(inferred)
         if kind is str:
             dtype = pandas.Series([""]).dtype
             if getattr(dtype, "storage", None) == "pyarrow":
                 read = getattr(import_module("pyarrow").RecordBatchReader, "from_stream", None)
                 if read and (texts := _native.plain_column(self._rows, at)):
                     return dtype.__from_arrow__(read(texts).read_all()[0])
-        return pandas.Series([*map(itemgetter(at), self._rows)])
+        return pandas.Series(self._values(at))
 
     def _for_polars(self, polars: Any, at: int) -> Any:
         knows_streams = hasattr(polars.DataFrame, "__arrow_c_stream__")
         if knows_streams and len(self) >= _ROWS_FOR_ARROW:
             if column := _native.plain_column(self._rows, at):
                 return polars.DataFrame(column).to_series()
-        return [*map(itemgetter(at), self._rows)]
+        return self._values(at)
 
     def _check_names(self) -> None:
         if len(set(self.columns)) < len(self.columns):
@@ -111,26 +138,38 @@ class Result(Sequence[Any]):
         return len(self._rows)
 
     def __iter__(self) -> Iterator[Any]:
-        return map(row_type(self.columns), self._rows)
+        return map(row_type(self.columns), self._tuples())
 
     @overload
     def __getitem__(self, at: int) -> Any: ...
     @overload
     def __getitem__(self, at: slice) -> list[Any]: ...
     def __getitem__(self, at: int | slice) -> Any:
-        named = row_type(self.columns)
-        return [*map(named, self._rows[at])] if isinstance(at, slice) else named(self._rows[at])
+        named, rows = row_type(self.columns), self._tuples()
+        return [*map(named, rows[at])] if isinstance(at, slice) else named(rows[at])
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Result, (self.columns, self.types, self._tuples(), self.changes, self.last_id)
 
     def __repr__(self) -> str:
         if not self.columns:
             return f"<quorate.Result: {_rows(self.changes)} changed>"
-        shown = self._rows[:_ROWS_SHOWN]
+        shown = self._first(_ROWS_SHOWN)
         columns = [
             _column(name, [row[at] for row in shown]) for at, name in enumerate(self.columns)
         ]
         lines = ["  ".join(cells).rstrip() for cells in zip(*columns, strict=True)]
         left_out = f", {len(shown)} shown" if len(shown) < len(self) else ""
         return "\n".join([*lines, f"({_rows(len(self))}{left_out})"])
+
+
+@lru_cache(maxsize=1)
+def _tell_fastapi() -> None:
+    """FastAPI tries ``dict(result)`` on a class that it does not know, which takes rows of two
+    values for keys and values."""
+    encoders = sys.modules.get("fastapi.encoders")
+    if encoders is not None and hasattr(encoders, "ENCODERS_BY_TYPE"):
+        encoders.ENCODERS_BY_TYPE[Result] = lambda it: encoders.jsonable_encoder(it.dicts())
 
 
 class NamedRow(tuple[Any, ...]):

@@ -1,4 +1,4 @@
-"""Schemas from dataclasses, and records to and from them."""
+"""Schemas from text, dataclasses and pydantic models, and records to and from such classes."""
 
 from __future__ import annotations
 
@@ -6,43 +6,47 @@ import dataclasses
 import os
 import re
 import types
+import weakref
 from collections.abc import Iterable, Iterator
-from datetime import date, datetime, time
 from enum import Enum
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
-from typing import Annotated, Any, TypeVar, Union, get_args, get_origin, get_type_hints
+from typing import (
+    Annotated,  # noqa: F401 (for the examples)
+    Any,
+    TypeVar,
+    Union,
+    get_args,
+    get_origin,
+    get_type_hints,
+)
 
-from ._errors import ParameterError, SchemaError
-from ._native import Dictionary, Row
+from . import _classes, _indexes, _native
+from ._classes import Kind, Member
+from ._errors import OpenError, ParameterError, SchemaError
+from ._native import Dictionary, Handle, Row
 
 T = TypeVar("T")
 
 #: The place of an error, as messages name it.
 _PLACE = re.compile(r"\[ schema:(\d+:\d+) \]")
 
-_PLAIN = {
-    bool: "boolean",
-    int: "signed<8>",
-    float: "double",
-    str: "string",
-    bytes: "binary",
-    date: "date",
-    time: "time",
-    datetime: "datetime",
-    IPv4Address: "unsigned<4>",
-    IPv6Address: "varbinary<16>",
-}
+#: The classes from which a schema was made. Beside a schema in text, a class's types do not tell
+#: how its values are stored: a ``Decimal`` may be a double there, and a dict a struct.
+_DECLARED: weakref.WeakSet[type] = weakref.WeakSet()
 
 
 def schema(name: str, *classes: type, drop: Iterable[str] = ()) -> Dictionary:
-    """A database's schema, with one class for each of these dataclasses.
+    """A database's schema, with one class for each of these dataclasses or pydantic models.
 
     ``int`` is ``signed<8>``; choose another type with ``Annotated[int, "unsigned<4>"]``.
     ``X | None`` may be None, ``list[X]`` is a vector, an ``Enum`` with whole numbers is an enum. A
     dataclass that is among ``classes`` is a reference to its record, another one is a struct.
     ``IPv4Address`` is ``unsigned<4>``; ``IPv6Address``, or a union of both, is ``varbinary<16>``.
-    ``__indexes__`` declares indexes, ``expires`` and ``keep`` as schema text does:
+    ``UUID``, ``Decimal``, ``StrEnum`` and ``dict`` are stored as text.
+
+    An ``Index`` attribute declares an index. ``__indexes__`` declares any index, ``expires`` and
+    ``keep`` as schema text does:
 
     >>> from dataclasses import dataclass
     >>> @dataclass
@@ -96,7 +100,7 @@ def read(given: str | Dictionary | os.PathLike[str]) -> Dictionary:
             error.args = (_PLACE.sub(lambda place: f"[ {path}:{place[1]} ]", str(error)),)
             raise
     if not isinstance(given, str):
-        raise TypeError(f"schema is {given!r}; give its text, or a Path to a file with that")
+        raise TypeError(f"schema is {given!r}; give its text, a Path to it, or quorate.schema(...)")
     try:
         return Dictionary(given)
     except SchemaError as error:
@@ -113,17 +117,62 @@ def text_of(file: os.PathLike[str]) -> str:
         raise ParameterError(f"{os.fspath(file)} is no text in UTF-8: {error}") from error
 
 
+def expect(database: _native.Database, program: Dictionary | None) -> None:
+    """Closes a worker's or guest's database unless it has all that the program declares."""
+    if program is None:
+        return
+    found = _declarations(database.describe())
+    for name, wanted in _declarations(program.describe()).items():
+        if found.get(name) != wanted:
+            there = f"it is {found[name]} there" if name in found else "the database lacks it"
+            database.close()
+            raise OpenError(
+                f"the database was not opened: this program declares {name} as {wanted}, but"
+                f" {there}; give the nodes the new schema first, or correct the program"
+            )
+
+
+def _declarations(classes: list[dict[str, Any]]) -> dict[str, str]:
+    found = {}
+    for described in classes:
+        owner = described["name"]
+        found[owner] = "a class"
+        for name, kind, is_nullable in described["fields"]:
+            found[f"{owner}.{name}"] = f"nullable {kind}" if is_nullable else kind
+        for name, kind, is_unique, parts in described["indexes"]:
+            unique = "unique " if is_unique else ""
+            found[f"the index {owner}.{name}"] = f"{unique}{kind}<{', '.join(parts)}>"
+    return found
+
+
 def fields(record: Any) -> dict[str, Any]:
-    """The fields of a dataclass's object, for ``insert(**fields(record))`` and ``update``."""
-    return {
-        field.name: _stored(getattr(record, field.name)) for field in dataclasses.fields(record)
-    }
+    """The fields of an object of a dataclass or pydantic model, for ``insert(**fields(record))``
+    and ``update``."""
+    cls = record.__class__
+    if cls in _DECLARED or _classes.is_model(cls):
+        values = _classes.values_of(cls, record)
+    else:
+        values = {field.name: getattr(record, field.name) for field in dataclasses.fields(record)}
+    return {name: _stored(it) for name, it in values.items() if it is not _classes.DEFAULT}
 
 
 def record(cls: type[T], row: Row) -> T:
-    """An object of a dataclass with the values of a row. References stay handles."""
-    hints = get_type_hints(cls)
-    return cls(**{name: _loaded(hints[name], row[name]) for name in _names(cls)})
+    """An object of a dataclass or pydantic model with the values of a row. References stay
+    handles."""
+    if _classes.is_model(cls):
+        return _classes.copy_of(cls, row)
+    if cls not in _DECLARED:
+        hints = get_type_hints(cls)
+        return cls(**{name: _loaded(hints[name], row[name]) for name in _names(cls)})
+
+    def load(name: str, kind: Kind) -> Any:
+        return _classes.loaded(kind, row[name], f"{cls.__name__}.{name}", _nested)
+
+    return cls(**{name: load(name, _classes.members(cls)[name].kind) for name in _names(cls)})
+
+
+def _nested(cls: type, value: Any) -> Any:
+    return value if isinstance(value, Handle) else record(cls, value)
 
 
 def _names(cls: type) -> Iterator[str]:
@@ -131,20 +180,18 @@ def _names(cls: type) -> Iterator[str]:
 
 
 def _declare(cls: type, classes: tuple[type, ...], declared: dict[str, str], is_class: bool) -> str:
-    if not dataclasses.is_dataclass(cls):
-        raise ParameterError(f"{cls.__name__} is no dataclass")
-    hints = get_type_hints(cls, include_extras=True)
     lines = []
-    for field in dataclasses.fields(cls):
-        place = f"{cls.__name__}.{field.name}"
-        kind, nullable = _type(hints[field.name], place, classes, declared)
-        prefix = "nullable " if nullable and not kind.startswith("ref<") else ""
-        named = _named(cls, field.name)
-        lines.append(f"{prefix}{kind} {named}{_default(field.default, place)};")
+    for member in _classes.members(cls).values():
+        kind = _type(member.kind, classes, declared)
+        is_nullable = member.kind.is_nullable and not kind.startswith(("ref<", "autoid"))
+        prefix = "nullable " if is_nullable else ""
+        lines.append(f"{prefix}{kind} {_named(cls, member.name)}{_default(cls, member)};")
     lines += [f"drop field {dropped};" for dropped in getattr(cls, "__drop__", ())]
     if is_class:
         lines += [f"{index.rstrip(';')};" for index in getattr(cls, "__indexes__", ())]
+        lines += [f"{index.declaration()};" for index in _indexes.declared_in(cls)]
         lines.append("list;")
+    _DECLARED.add(cls)
     what = "class" if is_class else "struct"
     return "\n    ".join([f"{what} {_named(cls, cls.__name__)} {{", *lines]) + "\n};"
 
@@ -155,57 +202,54 @@ def _named(cls: type, name: str) -> str:
     return " was ".join([name, *([former] if isinstance(former, str) else former)])
 
 
-def _type(
-    hint: Any, place: str, classes: tuple[type, ...], declared: dict[str, str]
-) -> tuple[str, bool]:
-    """A type in schema syntax, and whether it is nullable."""
-    origin, args = get_origin(hint), get_args(hint)
-    if origin is Annotated:
-        return str(args[1]), type(None) in get_args(args[0])
-    if origin in (Union, types.UnionType) and len(args) == 2 and type(None) in args:
-        (inner,) = (arg for arg in args if arg is not type(None))
-        return _type(inner, place, classes, declared)[0], True
-    if origin in (Union, types.UnionType) and {*args} - {type(None)} == {IPv4Address, IPv6Address}:
-        return _PLAIN[IPv6Address], type(None) in args
-    if origin in (list, tuple) and args:
-        return f"vector<{_type(args[0], place, classes, declared)[0]}>", False
-    if hint in _PLAIN:
-        return _PLAIN[hint], False
-    if hint in classes:
-        return f"ref<{hint.__name__}>", True
-    if isinstance(hint, type) and (issubclass(hint, Enum) or dataclasses.is_dataclass(hint)):
-        if hint.__name__ not in declared:
-            if issubclass(hint, Enum):
-                members = [f"{_named(hint, member.name)} = {member.value}" for member in hint]
-                members += [f"drop member {dropped}" for dropped in getattr(hint, "__drop__", ())]
-                name = _named(hint, hint.__name__)
-                declared[hint.__name__] = f"enum {name} {{ {', '.join(members)} }};"
-            else:
-                text = _declare(hint, classes, declared, is_class=False)
-                declared[hint.__name__] = text
-        return hint.__name__, False
-    raise ParameterError(f"{place} is of type {hint}, for which there is none in a schema")
+def _type(kind: Kind, classes: tuple[type, ...], declared: dict[str, str]) -> str:
+    """A type in schema syntax. An enum or struct is added to ``declared``."""
+    cls = kind.base
+    if kind.text is not None:
+        return kind.text
+    if kind.item is not None:
+        return f"vector<{_type(kind.item, classes, declared)}>"
+    name: str = cls.__name__
+    if cls in classes:
+        return f"ref<{name}>"
+    if name not in declared and issubclass(cls, Enum):
+        members = [f"{_named(cls, member.name)} = {member.value}" for member in cls]
+        members += [f"drop member {dropped}" for dropped in getattr(cls, "__drop__", ())]
+        declared[name] = f"enum {_named(cls, name)} {{ {', '.join(members)} }};"
+    elif name not in declared:
+        text = _declare(cls, classes, declared, is_class=False)
+        declared[name] = text
+    return name
 
 
-def _default(value: Any, place: str) -> str:
-    if value is dataclasses.MISSING or value is None:
+def _default(cls: type, member: Member) -> str:
+    name, kind, value = member
+    is_empty = isinstance(value, list | tuple | bytes) and not value
+    if value is dataclasses.MISSING or value is None or is_empty:
         return ""
+    if isinstance(value, Enum) and (kind.text is None or kind.load != kind.base):
+        return f" = {value.name}"
+    if kind.text == "string":
+        value = _classes.stored(kind, value, f"{cls.__name__}.{name}")
     if isinstance(value, bool):
         return f" = {str(value).lower()}"
-    if isinstance(value, Enum):
-        return f" = {value.name}"
     if isinstance(value, int | float):
         return f" = {value!r}"
     if isinstance(value, str) and value.isprintable():
         escaped = value.replace("\\", "\\\\").replace('"', '\\"')
         return f' = "{escaped}"'
-    raise ParameterError(f"{place} has a default that a schema cannot have: {value!r}")
+    if isinstance(value, dict) and not value:
+        return ""
+    raise ParameterError(
+        f"{cls.__name__}.{name} has a default that a schema cannot have, {value!r}; give it as a"
+        " default_factory"
+    )
 
 
 def _stored(value: Any) -> Any:
     if isinstance(value, Enum):
         return value.name
-    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+    if _classes.is_class(value.__class__):
         return fields(value)
     if isinstance(value, list | tuple):
         return [_stored(item) for item in value]

@@ -367,18 +367,26 @@ async def open_node(
     )
 
 
-async def visit(address: str, **options: Unpack[VisitOptions]) -> Database:
+async def visit(
+    address: str,
+    schema: str | Dictionary | os.PathLike[str] | None = None,
+    **options: Unpack[VisitOptions],
+) -> Database:
     """As ``quorate.visit``. If it is cancelled, it no longer waits for the data."""
     canceller = options["canceller"] = options.get("canceller") or Canceller()
-    return await _opened(partial(_database.visit, address, **options), canceller)
+    return await _opened(partial(_database.visit, address, schema, **options), canceller)
 
 
-async def attach(name: str, **options: Unpack[AttachOptions]) -> Database:
+async def attach(
+    name: str,
+    schema: str | Dictionary | os.PathLike[str] | None = None,
+    **options: Unpack[AttachOptions],
+) -> Database:
     """As ``quorate.attach``. If it is cancelled, it no longer waits for the owner."""
     over = threading.Event()
 
     def attaches() -> _database.Database:
-        worker = _database.attach_unless(over.is_set, name, options)
+        worker = _database.attach_unless(over.is_set, name, options, schema)
         worker.statistics()  # the figures to report if the owner stalls later
         return worker
 

@@ -180,7 +180,7 @@ class ClusterOptions(ClusterTuning, total=False):
 class VisitOptions(MemoryOptions, total=False):
     """All keywords of ``quorate.visit``, for calls that pass them on."""
 
-    classes: str | Iterable[str] | None
+    classes: str | Iterable[str | type] | None
     secret: str | bytes | bool | None
     secret_file: _File | None
     tls: TlsOptions | None

@@ -25,6 +25,7 @@ use pyo3::types::{
 
 use super::{Columns, FITS, reference_fields};
 use crate::errors::error;
+use crate::sql::HeldRows;
 use crate::values::Handle;
 use crate::waiting::give_turn;
 
@@ -36,44 +37,63 @@ const EPOCH_ORDINAL: i32 = 719_163;
 
 type Object<'py> = Bound<'py, PyAny>;
 
+/// A column of plain values, from a list of tuples or from [`HeldRows`].
+fn plain(rows: &Object<'_>, at: usize) -> PyResult<Option<ArrayRef>> {
+    match rows.cast::<HeldRows>().map(Bound::get) {
+        Ok(held) => Ok(rows.py().detach(|| held.plain(at))),
+        Err(_) => fitting(Values { list: rows.cast()?, at: Some(at) }.plain()),
+    }
+}
+
+fn any(rows: &Object<'_>, at: usize) -> PyResult<Option<ArrayRef>> {
+    let Ok(held) = rows.cast::<HeldRows>() else {
+        return fitting(Values { list: rows.cast()?, at: Some(at) }.any());
+    };
+    match plain(rows, at)? {
+        None => fitting(Values { list: &held.get().column(rows.py(), at)?, at: None }.any()),
+        plain => Ok(plain),
+    }
+}
+
 /// All columns of these rows.
 #[pyfunction]
 pub(crate) fn result_columns(
-    rows: &Bound<'_, PyList>,
+    rows: &Object<'_>,
     names: Vec<String>,
     types: Vec<Option<String>>,
 ) -> PyResult<Columns> {
     let mut columns = Vec::new();
     for (at, (name, declared)) in names.into_iter().zip(types).enumerate() {
-        let Some(mut array) = fitting(Values { list: rows, at: Some(at) }.any())? else {
+        let Some(mut array) = any(rows, at)? else {
             let message = format!(
                 "no one type of Arrow holds all values of the column {name:?}; select it with CAST"
             );
             return Err(error(rows.py(), "FieldError", message));
         };
         if let (DataType::Null, Some(declared)) = (array.data_type(), declared) {
-            array = new_null_array(&declared_type(&declared), rows.len());
+            array = new_null_array(&declared_type(&declared), rows.len()?);
         }
         columns.push((name, array));
     }
-    Ok(table(columns, rows.len()))
+    Ok(table(columns, rows.len()?))
 }
 
 /// One column of these rows; None unless its values are of one plain type.
 #[pyfunction]
-pub(crate) fn plain_column(rows: &Bound<'_, PyList>, at: usize) -> PyResult<Option<Columns>> {
-    let array = fitting(Values { list: rows, at: Some(at) }.plain())?;
-    Ok(array.map(|array| table(vec![("values".to_owned(), array)], rows.len())))
+pub(crate) fn plain_column(rows: &Object<'_>, at: usize) -> PyResult<Option<Columns>> {
+    let count = rows.len()?;
+    Ok(plain(rows, at)?.map(|array| table(vec![("values".to_owned(), array)], count)))
 }
 
-/// The memory of one column; None unless it has only integers or only floats.
+/// The memory of one column; None unless it has only integers, only floats or only datetimes.
 #[pyfunction]
 pub(crate) fn number_column<'py>(
-    rows: &Bound<'py, PyList>,
+    rows: &Object<'py>,
     at: usize,
 ) -> PyResult<Option<Bound<'py, PyByteArray>>> {
-    let array = fitting(Values { list: rows, at: Some(at) }.plain())?.filter(|array| {
-        array.null_count() == 0 && matches!(array.data_type(), DataType::Int64 | DataType::Float64)
+    let array = plain(rows, at)?.filter(|array| {
+        use DataType::{Float64, Int64, Timestamp};
+        array.null_count() == 0 && matches!(array.data_type(), Int64 | Float64 | Timestamp(..))
     });
     Ok(array.map(|array| PyByteArray::new(rows.py(), &array.to_data().buffers()[0])))
 }

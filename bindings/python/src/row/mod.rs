@@ -17,11 +17,9 @@ mod written;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use pyo3::exceptions::PyAttributeError;
-use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
-use pyo3::types::{PyIterator, PyTuple};
+use pyo3::types::{PyDict, PyIterator, PyTuple};
 use quorate::schema::RecordRef;
 use quorate::{Dictionary as Schema, Error, Handle, Value};
 
@@ -168,7 +166,19 @@ impl Row {
         })
     }
 
-    /// Pairs of name and value, which `dict(row)` takes, unless a field is called `keys`.
+    /// The names of the fields, for `dict(row)` and `**row`. A field of this name hides it.
+    fn keys(&self, py: Python<'_>) -> PyResult<Py<PyTuple>> {
+        self.look(py, |shown| Ok(shown.class.live_names.clone_ref(py)))
+    }
+
+    /// A copy has the values, and no way to the database.
+    fn __reduce__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyTuple>> {
+        let values = PyDict::from_sequence(self.__iter__(py)?.as_any())?;
+        let copy = py.import("quorate._copies")?.getattr("RowCopy")?;
+        (copy, (&self.class().class().name, values)).into_pyobject(py)
+    }
+
+    /// Pairs of name and value.
     fn __iter__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyIterator>> {
         // `zip` uses one pair for all fields, if its reader keeps none.
         static ZIP: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
@@ -211,8 +221,6 @@ impl Row {
         slf: &Bound<'py, Self>,
         name: &Bound<'py, PyAny>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        /// Sends PyO3 on to `__getattr__`, and is never raised.
-        static MISSING: PyOnceLock<PyErr> = PyOnceLock::new();
         let (py, row) = (slf.py(), slf.get());
         let field = |shown: Shown<'_>| match shown.class.position(name)? {
             Some(position) => shown.value(py, position).map(Some),
@@ -226,9 +234,6 @@ impl Row {
                 Err(_) => None, // a deleted record's row keeps `object`'s attributes
             },
         };
-        if found.is_none() && name.is(intern!(py, "keys")) {
-            return Err(MISSING.get_or_init(py, || PyAttributeError::new_err(())).clone_ref(py));
-        }
         found.map_or_else(|| own_attribute(slf.as_any(), name), Ok)
     }
 

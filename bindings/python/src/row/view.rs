@@ -2,7 +2,6 @@
 
 use std::sync::{Arc, OnceLock};
 
-use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyDict, PyString, PyTuple, PyType};
@@ -73,8 +72,6 @@ pub(crate) struct RowClass {
     pub(super) live_names: Py<PyTuple>,
     /// The values of the last insert, whose memory serves the next one.
     pub(super) spare: Exclusive<Vec<Value>>,
-    /// The message for the attribute `keys`, which each `dict(row)` asks for.
-    no_keys: PyOnceLock<Py<PyString>>,
     /// The position of each field, by its name.
     pub(crate) fields: Py<PyDict>,
     /// By position, true for a field that may get its value only at the commit: the autoid, and
@@ -112,7 +109,6 @@ impl RowClass {
                 live,
                 live_names,
                 spare: Exclusive::default(),
-                no_keys: PyOnceLock::new(),
             }))
         };
         schema.classes().iter().enumerate().map(one).collect()
@@ -143,14 +139,8 @@ impl RowClass {
     pub(crate) fn unknown(&self, name: &Bound<'_, PyAny>) -> PyErr {
         static ERROR: PyOnceLock<Py<PyType>> = PyOnceLock::new();
         let (py, class) = (name.py(), self.class());
-        let write = || {
-            let known: Vec<&str> = self.live.iter().map(|at| &*class.fields[*at].name).collect();
-            let message = format!("class {} has no field {name}: {}", class.name, known.join(", "));
-            PyString::new(py, &message).unbind()
-        };
-        let is_keys = name.is(intern!(py, "keys"));
-        let message =
-            if is_keys { self.no_keys.get_or_init(py, write).clone_ref(py) } else { write() };
+        let known: Vec<&str> = self.live.iter().map(|at| &*class.fields[*at].name).collect();
+        let message = format!("class {} has no field {name}: {}", class.name, known.join(", "));
         match ERROR.import(py, "quorate._errors", "UnknownNameError") {
             Ok(error) => PyErr::from_type(error.clone(), message),
             Err(error) => error,

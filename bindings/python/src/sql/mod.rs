@@ -10,6 +10,7 @@
 mod cursor;
 mod deferred;
 mod errors;
+mod held;
 mod running;
 mod session;
 mod shape;
@@ -24,6 +25,7 @@ use quorate::forks::locks::Mutex;
 
 pub(crate) use self::cursor::SqlCursor;
 pub(crate) use self::deferred::Statement;
+pub(crate) use self::held::HeldRows;
 use self::running::{Job, Watched};
 use self::session::Held;
 pub(crate) use self::session::SqlSession;

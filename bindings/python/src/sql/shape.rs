@@ -7,7 +7,7 @@ use pyo3::sync::PyOnceLock;
 use pyo3::types::PyTuple;
 use quorate::Dictionary as Schema;
 use quorate::schema::FieldDef;
-use quorate_sql::{Batch, Column, Description, StatementKind};
+use quorate_sql::{Batch, Column, Description, SqlValue, StatementKind};
 
 use super::values::{field_of, plain, typed};
 
@@ -113,6 +113,24 @@ impl Shape {
         })
     }
 
+    /// Set for a column whose values have another form in Python than in SQL.
+    pub(super) fn field(&self, column: usize) -> Option<&(FieldDef, Arc<Schema>)> {
+        self.fields[column].as_ref()
+    }
+
+    #[inline(always)]
+    pub(super) fn value<'py>(
+        &self,
+        py: Python<'py>,
+        column: usize,
+        value: &SqlValue<'_>,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        match self.field(column) {
+            Some((field, schema)) => typed(py, schema, field, value),
+            None => Ok(plain(py, value)),
+        }
+    }
+
     #[inline]
     pub(super) fn tuple<'py>(
         &self,
@@ -121,10 +139,8 @@ impl Shape {
         row: usize,
     ) -> PyResult<Bound<'py, PyTuple>> {
         let mut failure = None;
-        let values = self.fields.iter().enumerate().map(|(column, field)| {
-            let value = batch.get(row, column);
-            let Some((field, schema)) = field else { return plain(py, &value) };
-            typed(py, schema, field, &value).unwrap_or_else(|raised| {
+        let values = (0..self.fields.len()).map(|column| {
+            self.value(py, column, &batch.get(row, column)).unwrap_or_else(|raised| {
                 failure.get_or_insert(raised);
                 py.None().into_bound(py)
             })

@@ -14,18 +14,18 @@ use quorate_sql::{
     AwaitedRow, Batch, Column, Compared, Error, Params, Session, SqlValue, to_value,
 };
 
+use super::HeldRows;
 use super::shape::Shape;
 use crate::errors::error;
 use crate::row::Row;
 use crate::values::{Handle, half_a_character, to_python};
-use crate::waiting::give_turn;
 
 /// After so many values other threads have their turn.
 const VALUES_PER_TURN: usize = 4096;
 
 /// Names and declared types of the columns, the rows, the changed rows, the last inserted id.
 pub(crate) type Answer<'py> =
-    (Bound<'py, PyTuple>, Bound<'py, PyTuple>, Bound<'py, PyList>, Option<u64>, Option<i64>);
+    (Bound<'py, PyTuple>, Bound<'py, PyTuple>, Bound<'py, PyAny>, Option<u64>, Option<i64>);
 
 /// Parameters that need no interpreter any more.
 #[derive(Clone, Default)]
@@ -231,16 +231,10 @@ fn plain_parameter(value: &Bound<'_, PyAny>) -> PyResult<Option<SqlValue<'static
 impl Outcome {
     pub(super) fn into_python(self, py: Python<'_>) -> PyResult<Answer<'_>> {
         let Outcome { shape, batch, changes, last_id, .. } = self;
-        let (rows, turn) = (PyList::empty(py), rows_per_turn(&shape));
-        for row in 0..batch.rows() {
-            rows.append(shape.tuple(py, &batch, row)?)?;
-            if (row + 1).is_multiple_of(turn) {
-                give_turn(py)?;
-            }
-        }
         let [names, types, _] = shape.head(py)?;
         let last_id = if let Some(LastId::Known(id)) = last_id { Some(id) } else { None };
-        Ok((names.bind(py).clone(), types.bind(py).clone(), rows, changes, last_id))
+        let (names, types) = (names.bind(py).clone(), types.bind(py).clone());
+        Ok((names, types, HeldRows::of(py, shape, batch)?, changes, last_id))
     }
 }
 

@@ -1,0 +1,393 @@
+"""The fields of a dataclass or pydantic model, and how the values of each are stored."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import types
+from collections.abc import Callable, Mapping, Sequence
+from datetime import date, datetime, time
+from decimal import Decimal
+from enum import Enum
+from functools import lru_cache, partial
+from ipaddress import IPv4Address, IPv6Address, ip_address
+from typing import (
+    Annotated,
+    Any,
+    Literal,
+    NamedTuple,
+    TypeVar,
+    Union,
+    cast,
+    get_args,
+    get_origin,
+    get_type_hints,
+    is_typeddict,
+)
+from uuid import UUID
+
+from ._errors import Error, FieldError, FieldTypeError, ParameterError
+from ._native import Handle
+
+T = TypeVar("T")
+F = TypeVar("F", bound=Callable[..., Any])
+
+_PLAIN = {
+    bool: "boolean",
+    int: "signed<8>",
+    float: "double",
+    str: "string",
+    bytes: "binary",
+    date: "date",
+    time: "time",
+    datetime: "datetime",
+}
+_ADDRESSES = {IPv4Address: "unsigned<4>", IPv6Address: "varbinary<16>"}
+_UNIONS = (Union, types.UnionType)
+
+
+class _Default(Enum):
+    DEFAULT = "DEFAULT"
+
+    def __repr__(self) -> str:
+        return "quorate.DEFAULT"
+
+
+DEFAULT: Any = _Default.DEFAULT
+"""The default of a field that the database fills in, such as an autoid."""
+
+
+class Kind(NamedTuple):
+    """A field's type."""
+
+    #: The type in Python, without ``None``, ``Annotated``, ``NewType`` and ``Literal``.
+    base: Any
+    #: The type in a schema. It is None where that depends on the schema's other classes.
+    text: str | None = None
+    is_nullable: bool = False
+    #: Convert one value that is not None, if it has another form in the database.
+    store: Callable[[Any], Any] | None = None
+    load: Callable[[Any], Any] | None = None
+    #: The type of a list's items.
+    item: Kind | None = None
+
+    @property
+    def is_plain(self) -> bool:
+        """True if a row shows the value as the database gives it."""
+        return self.load is None and self.item is None and not is_class(self.base)
+
+
+class Member(NamedTuple):
+    """A field."""
+
+    name: str
+    kind: Kind
+    #: ``dataclasses.MISSING`` if there is none that a schema could hold.
+    default: Any
+
+
+def cached(function: F) -> F:
+    """Keeps a function's results for each class. It has a limit, since tests make many classes."""
+    return cast(F, lru_cache(maxsize=4096)(function))
+
+
+def is_model(cls: Any) -> bool:
+    return isinstance(cls, type) and hasattr(cls, "model_construct")
+
+
+def is_class(cls: Any) -> bool:
+    return isinstance(cls, type) and (dataclasses.is_dataclass(cls) or is_model(cls))
+
+
+@cached
+def members(cls: Any) -> dict[str, Member]:
+    """The fields of a class by their names."""
+    name = getattr(cls, "__name__", repr(cls))
+    if not is_class(cls):
+        raise ParameterError(f"{name} is no dataclass and no pydantic model; make it one of them")
+    try:
+        found = _of_model(cls) if is_model(cls) else _of_dataclass(cls)
+    except NameError as error:
+        raise ParameterError(
+            f"the types of {name} cannot be read: {error}; define them at the top of its module"
+        ) from error
+    return {
+        field: Member(field, kind_of(hint, f"{name}.{field}"), default)
+        for field, hint, default in found
+    }
+
+
+def _of_dataclass(cls: Any) -> list[tuple[str, Any, Any]]:
+    hints = get_type_hints(cls, include_extras=True)
+    return [(it.name, hints[it.name], _default(it)) for it in dataclasses.fields(cls)]
+
+
+def _of_model(cls: Any) -> list[tuple[str, Any, Any]]:
+    cls.model_rebuild()  # a class that it names may have come later
+    annotated: Any = Annotated
+    return [
+        (name, annotated[it.annotation, None, *it.metadata], _default(it))
+        for name, it in cls.model_fields.items()
+    ]
+
+
+def _default(field: Any) -> Any:
+    """The default of a field of a dataclass or of pydantic."""
+    if hasattr(field.default, "default_factory"):  # pydantic's `Field` in a dataclass
+        return _default(field.default)
+    if field.default_factory is dict:
+        return {}
+    is_undefined = type(field.default).__name__ == "PydanticUndefinedType"
+    return dataclasses.MISSING if is_undefined or field.default is DEFAULT else field.default
+
+
+def kind_of(hint: Any, place: str, text: str | None = None) -> Kind:
+    """``text`` is the type in the schema, if the program has chosen one."""
+    origin, args = get_origin(hint), get_args(hint)
+    if origin is Annotated:
+        return kind_of(args[0], place, text or next(map(str, filter(_is_text, args[1:])), None))
+    if hasattr(hint, "__supertype__"):
+        return kind_of(hint.__supertype__, place, text)
+    if type(hint).__name__ == "TypeAliasType":
+        return kind_of(hint.__value__, place, text)
+    if origin in _UNIONS and type(None) in args:
+        union: Any = Union
+        rest = union[tuple(arg for arg in args if arg is not type(None))]
+        return kind_of(rest, place, text)._replace(is_nullable=True)
+    try:
+        kind = _unwrapped(hint, place, text)
+    except ParameterError:
+        if text is None:
+            raise
+        kind = Kind(hint)
+    return kind._replace(text=text or kind.text)
+
+
+def _is_text(note: object) -> bool:
+    """True for a type in schema syntax. Other notes in ``Annotated`` are other libraries'."""
+    module = type(note).__module__
+    is_foreign = module.startswith(("pydantic", "annotated_types", "fastapi"))
+    return "__str__" in vars(type(note)) and not is_foreign or isinstance(note, str)
+
+
+def _unwrapped(hint: Any, place: str, text: str | None) -> Kind:
+    origin, args = get_origin(hint), get_args(hint)
+    is_text = text is None or text.startswith(("string", "char"))
+    if origin in _UNIONS and {*args} == {*_ADDRESSES}:
+        return Kind(hint, _ADDRESSES[IPv6Address], load=ip_address)
+    if origin is Literal:
+        return _choice(hint, place)
+    if origin in (list, tuple, Sequence) and args:
+        return _sequence(hint, place)
+    if (origin or hint) in (dict, Mapping) or is_typeddict(hint):
+        if not is_text:
+            return Kind(hint)
+        if _is_json(hint):
+            return Kind(dict, "string", store=_to_json, load=_from_json)
+        raise ParameterError(
+            f"{place} cannot be stored: JSON does not keep a {_shown(hint)}; give it str keys and"
+            " values of str, int, float, bool, list or dict, or make it a list of dataclasses"
+        )
+    if hint is UUID:
+        return Kind(UUID, "string", store=partial(_of_uuid, is_text), load=_to_uuid)
+    if hint is Decimal:
+        return Kind(Decimal, "string", store=_of_decimal if is_text else None, load=_to_decimal)
+    if isinstance(hint, type) and hint in _PLAIN:
+        return Kind(hint, _PLAIN[hint])
+    if isinstance(hint, type) and hint in _ADDRESSES:
+        return Kind(hint, _ADDRESSES[hint], load=ip_address)
+    if isinstance(hint, type) and issubclass(hint, Enum):
+        return _enum(hint, place, text)
+    if is_class(hint):
+        return Kind(hint)
+    raise ParameterError(
+        f"{place} cannot be stored: a schema has no type for {_shown(hint)}; use a number, str,"
+        " bytes, a date or time, UUID, Decimal, an Enum, a dataclass, or a list or dict of them"
+    )
+
+
+def _shown(hint: Any) -> str:
+    return hint.__name__ if type(hint) is type else str(hint).replace("typing.", "")
+
+
+def _choice(hint: Any, place: str) -> Kind:
+    choices = [choice for choice in get_args(hint) if choice is not None]
+    if len({*map(type, choices)}) != 1:
+        raise ParameterError(f"{place} cannot be stored: give {_shown(hint)} values of one type")
+    kind = kind_of(type(choices[0]), place)
+
+    def store(value: Any) -> Any:
+        if value not in choices:
+            raise ValueError(f"{value!r} is none of {', '.join(map(repr, choices))}")
+        return kind.store(value) if kind.store else value
+
+    return kind._replace(is_nullable=None in get_args(hint), store=store)
+
+
+def _sequence(hint: Any, place: str) -> Kind:
+    args = [arg for arg in get_args(hint) if arg is not ...]
+    item, *others = (kind_of(arg, place) for arg in args)
+    kind = Kind(list if get_origin(hint) is list else tuple, item=item)
+    if all(other.base == item.base for other in others):
+        return kind
+    bases = [it.base for it in (item, *others)]
+    if {*bases} <= {int, float}:
+        store, load = partial(_of_numbers, item.base), partial(_to_numbers, bases)
+        return kind._replace(store=store, load=load)
+    raise ParameterError(
+        f"{place} cannot be stored: the items of {_shown(hint)} differ in type; use a dataclass"
+    )
+
+
+def _of_numbers(stored: type, numbers: Any) -> Any:
+    for number in numbers:
+        if isinstance(number, int) and stored(number) != number:
+            raise ValueError(f"{number} would be rounded in a tuple with floats; use a dataclass")
+    return numbers
+
+
+def _to_numbers(bases: list[Any], numbers: tuple[Any, ...]) -> tuple[Any, ...]:
+    is_whole = [base is int and it % 1 == 0 for base, it in zip(bases, numbers, strict=False)]
+    return tuple(
+        int(it) if is_whole[at : at + 1] == [True] else it for at, it in enumerate(numbers)
+    )
+
+
+def is_numbered(cls: type[Enum]) -> bool:
+    """True for an ``Enum`` that is an enum of the schema."""
+    return all(str(member.value).removeprefix("-").isdigit() for member in cls)
+
+
+def _enum(cls: type[Enum], place: str, text: str | None) -> Kind:
+    if text is not None or is_numbered(cls):
+        return Kind(cls, store=lambda it: getattr(it, "name", it), load=cls.__getitem__)
+    if all(isinstance(member.value, str) for member in cls):
+        return Kind(cls, "string", store=lambda it: cls(it).value, load=cls)
+    raise ParameterError(
+        f"{place} cannot be stored: give {cls.__name__} values that are all int or all str"
+    )
+
+
+def _is_json(hint: Any) -> bool:
+    origin, args = get_origin(hint), get_args(hint)
+    if origin in (dict, Mapping) and args:
+        return args[0] in (str, Any) and _is_json(args[1])
+    if origin in (list, *_UNIONS):
+        return all(map(_is_json, args))
+    plain = (Any, object, str, int, float, bool, type(None), list, dict, Mapping, Literal)
+    return (origin or hint) in plain or is_typeddict(hint)
+
+
+def _to_json(value: Any) -> str:
+    if not isinstance(value, Mapping):
+        raise TypeError(f"give a dict, not a {type(value).__name__}")
+    text = json.dumps({**value}, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+    if json.loads(text) != {**value}:
+        raise ValueError("JSON would change this dict; give it str keys, and lists for tuples")
+    return text
+
+
+def _from_json(text: str) -> Any:
+    return json.loads(text or "{}")
+
+
+def _of_uuid(is_text: bool, value: Any) -> Any:
+    if isinstance(value, bytes) and not is_text:
+        return value
+    if not isinstance(value, UUID | str):
+        raise TypeError(f"give a UUID, not a {type(value).__name__}")
+    uuid = UUID(str(value))
+    return str(uuid) if is_text else uuid.bytes
+
+
+def _to_uuid(value: str | bytes) -> UUID:
+    return UUID(bytes=value) if isinstance(value, bytes) else UUID(value)
+
+
+def _of_decimal(value: Any) -> str:
+    if not isinstance(value, Decimal | int | str):
+        raise TypeError(f"give a Decimal, not a {type(value).__name__}")
+    return str(Decimal(value))
+
+
+def _to_decimal(value: Any) -> Decimal:
+    return Decimal(str(value))
+
+
+def stored(kind: Kind, value: Any, place: str) -> Any:
+    """A value in the form that the database takes."""
+    if value is None or value is DEFAULT:
+        return value
+    if kind.store is not None:
+        try:
+            value = kind.store(value)
+        except (TypeError, ValueError, ArithmeticError, RecursionError) as error:
+            why = "it is no number" if isinstance(error, ArithmeticError) else error
+            wrong = FieldTypeError if isinstance(error, TypeError) else FieldError
+            raise wrong(f"{place} cannot take this value: {why}; nothing was written") from None
+    if kind.item is not None and isinstance(value, list | tuple):
+        return [stored(kind.item, item, place) for item in value]
+    if is_class(kind.base) and isinstance(value, kind.base):
+        record = getattr(value, "_quorate_row", None)
+        is_reference = record is not None and not isinstance(record, dict)
+        return record if is_reference else values_of(kind.base, value)
+    return value
+
+
+def values_of(cls: type, record: Any) -> dict[str, Any]:
+    """The fields of an object of this class, as the database takes them."""
+    name, fields = cls.__name__, members(cls)
+    if not isinstance(record, cls):
+        raise FieldTypeError(f"nothing was written: give a {name}, not a {type(record).__name__}")
+    others = {*members(record.__class__), *(getattr(record, "__pydantic_extra__", None) or ())}
+    if lost := others - fields.keys():
+        raise FieldError(f"nothing was written: {name} has no field {min(lost)}; declare it there")
+    values = {}
+    for field, kind, _ in fields.values():
+        value = stored(kind, getattr(record, field), f"{name}.{field}")
+        if value is not DEFAULT and not (value is None and kind.text == "autoid"):
+            values[field] = value
+    return values
+
+
+def loaded(kind: Kind, value: Any, place: str, make: Callable[[Any, Any], Any]) -> Any:
+    """A stored value as its type. ``make`` gives the object of a struct from class and values."""
+    if value is None:
+        return None
+    if kind.item is not None:
+        value = kind.base(loaded(kind.item, item, place, make) for item in value)
+    elif is_class(kind.base):
+        return make(kind.base, value)
+    try:
+        return value if kind.load is None else kind.load(value)
+    except (TypeError, ValueError, KeyError, ArithmeticError, AttributeError):
+        raise FieldError(
+            f"{place} cannot be read: it holds {value!r:.60}, which is no {_shown(kind.base)};"
+            " correct it with SQL, or through the table without types"
+        ) from None
+
+
+def copy_of(cls: type[T], row: Any, *, may_lack: bool = False) -> T:
+    """An object with the values of a row or struct, made without the class's ``__init__`` and
+    validators. References stay handles. With ``may_lack``, an autoid to come is ``DEFAULT``."""
+    values = {}
+    for name, kind, _ in members(cls).values():
+        try:
+            value = row[name]
+        except Error:
+            if not may_lack:
+                raise
+            value = DEFAULT
+        is_kept = kind.is_plain or value is DEFAULT
+        values[name] = value if is_kept else loaded(kind, value, f"{cls.__name__}.{name}", _nested)
+    model: Any = cls
+    record: T = model.model_construct() if is_model(cls) else object.__new__(cls)
+    for name, value in values.items():
+        object.__setattr__(record, name, value)
+    if is_model(cls):
+        object.__setattr__(record, "__pydantic_fields_set__", {*values})
+    return record
+
+
+def _nested(cls: type, value: Any) -> Any:
+    return value if isinstance(value, Handle) else copy_of(cls, value)
