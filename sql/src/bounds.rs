@@ -26,7 +26,7 @@ pub(crate) enum Equal {
 }
 
 /// The values of a column that may pass its limits.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Span {
     pub(crate) low: Bound<Value>,
     pub(crate) high: Bound<Value>,

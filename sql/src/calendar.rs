@@ -112,14 +112,28 @@ pub(crate) fn around(text: &str) -> (Option<i128>, Option<i128>) {
     (start_ns(first - i32::from(is_within_day)), start_ns(first))
 }
 
-/// As [`compare_instants`]. Text as long as a date is a plain date or no instant, and so needs no
-/// parsing.
+/// As [`compare_instants`], but the usual forms need no parsing.
 #[inline]
 pub(crate) fn compare_instant_bytes(a: &[u8], b: &[u8]) -> Ordering {
-    if a.len() == DATE_BYTES && b.len() == DATE_BYTES && a.is_ascii() && b.is_ascii() {
+    // Text up to the length of a date is a plain date or no instant.
+    let is_short = |text: &[u8]| text.len() <= DATE_BYTES && text.is_ascii();
+    let is_below_date = |text: &[u8]| text.len() < DATE_BYTES && text.is_ascii();
+    if is_short(a) && is_short(b)
+        || has_seconds(a) && (has_seconds(b) || is_below_date(b))
+        || is_below_date(a) && has_seconds(b)
+    {
         return a.cmp(b);
     }
     compare_instants(&String::from_utf8_lossy(a), &String::from_utf8_lossy(b))
+}
+
+/// True for text of the form `2024-01-31 12:00:00`.
+#[inline]
+fn has_seconds(text: &[u8]) -> bool {
+    const LEAST: &[u8; 19] = b"0000-00-00 00:00:00";
+    const GREATEST: &[u8; 19] = b"9999-99-99 99:99:99";
+    let fits = |(at, byte): (usize, &u8)| (LEAST[at]..=GREATEST[at]).contains(byte);
+    text.len() == LEAST.len() && text.iter().enumerate().all(fits)
 }
 
 /// As [`compare_instants`], for times of day.

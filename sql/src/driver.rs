@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::direct::Direct;
 use crate::memory::{GATHERED_ROW_BYTES, Meter, length};
-use crate::{Description, Error, ErrorKind, Rows, Session, SqlValue};
+use crate::{Description, Error, ErrorKind, Rows, Series, Session, SqlValue};
 
 /// A batch of a limited number of rows also ends at this size.
 const BATCH_BYTES: usize = 256 << 10;
@@ -23,6 +23,8 @@ pub(crate) struct Kept {
 pub struct Batch {
     /// The rows of a statement that was complete, in place of the cells.
     whole: Vec<Vec<SqlValue<'static>>>,
+    /// The columns of a whole table, in place of the cells.
+    series: Vec<Series>,
     cells: Vec<Cell>,
     texts: String,
     blobs: Vec<u8>,
@@ -45,8 +47,14 @@ impl Batch {
         Batch { rows: whole.len(), whole, ..Batch::default() }
     }
 
-    pub(crate) fn with_width(width: usize) -> Batch {
-        Batch { width, ..Batch::default() }
+    pub(crate) fn of_series(series: Vec<Series>, rows: usize) -> Batch {
+        Batch { series, rows, ..Batch::default() }
+    }
+
+    /// A column, if the batch is kept by columns.
+    #[inline]
+    pub fn series(&self, column: usize) -> Option<&Series> {
+        self.series.get(column)
     }
 
     /// The number of rows.
@@ -59,6 +67,9 @@ impl Batch {
     pub fn get(&self, row: usize, column: usize) -> SqlValue<'_> {
         if let Some(row) = self.whole.get(row) {
             return row[column].borrowed();
+        }
+        if let Some(series) = self.series(column) {
+            return series.get(row);
         }
         match self.cells[row * self.width + column] {
             Cell::Null => SqlValue::Null,
@@ -75,8 +86,9 @@ impl Batch {
         self.width = rows.columns().len();
         self.cells.reserve(32);
         while let Some(row) = rows.next()? {
-            self.begin_row(&mut meter)?;
+            meter.add(GATHERED_ROW_BYTES)?;
             row.values().try_for_each(|value| self.put(&value, &mut meter))?;
+            self.rows += 1;
             let bytes = self.texts.len() + self.blobs.len() + size_of_val(&self.cells[..]);
             if most.is_some_and(|most| self.rows >= most || bytes >= BATCH_BYTES) {
                 return Ok(true);
@@ -85,15 +97,8 @@ impl Batch {
         Ok(false)
     }
 
-    #[inline]
-    pub(crate) fn begin_row(&mut self, meter: &mut Meter) -> Result<(), Error> {
-        self.rows += 1;
-        meter.add(GATHERED_ROW_BYTES)
-    }
-
-    /// Adds a value to the row that was begun last.
     #[inline(always)]
-    pub(crate) fn put(&mut self, value: &SqlValue<'_>, meter: &mut Meter) -> Result<(), Error> {
+    fn put(&mut self, value: &SqlValue<'_>, meter: &mut Meter) -> Result<(), Error> {
         meter.add(size_of::<SqlValue<'_>>() as u64 + length(value))?;
         let bytes = || u32::try_from(length(value)).expect("a value has at most 256 MiB");
         self.cells.push(match value {

@@ -70,6 +70,7 @@ mod pragmas;
 mod prepare;
 mod rowid;
 mod rows;
+mod series;
 mod session;
 mod shape;
 mod sqlite;
@@ -110,6 +111,8 @@ pub use numeric::expect_exact;
 pub use prepare::{Description, StatementKind};
 pub use rowid::AwaitedRow;
 pub use rows::{Column, Row, Rows};
+#[doc(hidden)]
+pub use series::{Series, Values};
 pub use session::Session;
 pub use tables::{IndexInfo, TableInfo};
 pub use tokens::{is_complete, quote_name, split};

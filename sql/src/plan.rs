@@ -113,7 +113,7 @@ pub(crate) struct Request {
     pub(crate) has_collate: bool,
     /// There is an order, and SQLite may want only the first rows.
     pub(crate) may_stop_early: bool,
-    /// The statement says `JOIN`.
+    /// The statement joins tables.
     pub(crate) has_join: bool,
     /// One row is enough of all that are equal in these columns.
     pub(crate) distinct_columns: Option<Vec<usize>>,

@@ -121,6 +121,8 @@ pub(crate) struct Table {
     /// The plans that statements name by their position here. Each is there once.
     pub(crate) plans: RefCell<Vec<Rc<Plan>>>,
     pub(crate) statistics: Statistics,
+    /// The most recently used one first.
+    pub(crate) frontiers: RefCell<Vec<crate::walk::frontier::Frontier>>,
     /// The left side of the `MATCH` that SQLite may be about to evaluate.
     pub(crate) last_read: Cell<Option<matching::Read>>,
     pub(crate) nearest: Option<nearest::Function>,
@@ -296,6 +298,7 @@ impl Table {
             row_key,
             plans: RefCell::default(),
             statistics: Statistics::default(),
+            frontiers: RefCell::default(),
             last_read: Cell::default(),
             nearest: None,
         }

@@ -382,15 +382,16 @@ unsafe fn request(info: *mut ffi::sqlite3_index_info, binding: &Binding) -> Requ
     let awaited = constraints.iter().filter(|it| it.usable == 0 && it.op == EQUAL);
     // The last bit of `used` stands for all further columns.
     let may_skip = is_distinct && planning.lacks_rowid && !IS_VOLATILE.get() && used >> 63 == 0;
+    let terms: Vec<_> = order.iter().map(|term| (column(term.iColumn), term.desc != 0)).collect();
     Request {
-        may_stop_early: planning.has_limit && !planning.has_group_by && !order.is_empty(),
+        may_stop_early: planning.may_stop_early(&binding.table, &terms),
         has_join: planning.has_join,
         distinct_columns: may_skip.then(|| (0..63).filter(|at| used >> at & 1 == 1).collect()),
         conditions,
         awaited: awaited.map(|it| column(it.iColumn)).collect(),
         count,
         may_group,
-        order: order.iter().map(|term| (column(term.iColumn), term.desc != 0)).collect(),
+        order: terms,
         is_plain_grouping: is_grouping && constraints.is_empty() && !order.is_empty(),
         has_collate: binding.context.has_collate.get() || binding.context.has_defined_collate.get(),
     }

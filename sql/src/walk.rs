@@ -5,7 +5,9 @@
 
 mod derived;
 pub(crate) mod filter;
+pub(crate) mod frontier;
 pub(crate) mod ordered;
+mod pile;
 mod site;
 pub(crate) mod spot;
 
@@ -192,7 +194,7 @@ impl<'t> Walk<'t> {
                 Rest::Checked { site: at, rows: exact(Hits::Many(Box::new(rows.into_iter()))) }
             }
             None if search.plan.is_grouped => Rest::All(exact(search.hits(Some(site))?)),
-            None => Rest::Checked { site: at, rows: exact(search.hits(None)?) },
+            None => Rest::Checked { site: at, rows: exact(search.hits(Some(site))?) },
         };
         self.advance(search.context, search.table)
     }
@@ -274,10 +276,14 @@ impl<'t> Walk<'t> {
 }
 
 impl<'t> Search<'_, 't> {
-    /// The rows of the access. Only groups are made of those that pass the checks of `site`.
+    /// The rows of the access. Only those that pass the checks of `site` are grouped or sorted.
     #[inline]
     fn hits(&self, site: Option<&Site<'t>>) -> Result<Hits<'t>, Error> {
-        if self.plan.is_grouped { self.groups(site) } else { self.by_access() }
+        match &self.plan.access {
+            _ if self.plan.is_grouped => self.groups(site),
+            Access::Ordered(access) => self.by_order(access, site),
+            _ => self.by_access(),
+        }
     }
 
     fn count(&self) -> Result<u64, Error> {
@@ -296,7 +302,7 @@ impl<'t> Search<'_, 't> {
     fn by_access(&self) -> Result<Hits<'t>, Error> {
         match &self.plan.access {
             Access::Index(access) => self.by_index(access),
-            Access::Ordered(access) => self.by_order(access),
+            Access::Ordered(access) => self.by_order(access, None),
             Access::Derived(access) => self.by_derived(access),
             Access::Scan | Access::Written | Access::Nearest { .. } | Access::Count => {
                 self.scan().map(Hits::Many)
@@ -504,25 +510,34 @@ impl<'t> Reading<'t> {
         if is_point(index, prefix) {
             return Ok(self.counted(self.transaction.look_up(index.lookup()?, prefix)?.into_iter()));
         }
-        let cursor = self.transaction.cursor_of(index.lookup()?)?;
-        let is_limited = span.low != Bound::Unbounded || span.high != Bound::Unbounded;
-        let mut cursor = match index.parts.get(prefix.len()).filter(|_| is_limited) {
-            None => cursor.prefix(prefix)?,
-            Some((_, is_descending)) => {
-                let key = |bound: &Bound<Value>| match bound {
-                    Bound::Unbounded => Bound::Included(prefix.to_vec()),
-                    bound => bound.clone().map(|last| [prefix, &[last]].concat()),
-                };
-                let (low, high) = (key(&span.low), key(&span.high));
-                let (from, to) = if *is_descending { (high, low) } else { (low, high) };
-                cursor.range(from.as_ref().map(Vec::as_slice), to.as_ref().map(Vec::as_slice))?
-            }
-        };
+        let mut cursor = self.cursor(access, prefix, span)?;
         if !access.is_backward {
             return Ok(self.counted(cursor.rows()));
         }
         let last = cursor.last();
         Ok(self.counted(last.into_iter().chain(std::iter::from_fn(move || cursor.prev()))))
+    }
+
+    #[inline]
+    fn cursor(
+        &self,
+        access: &IndexAccess,
+        prefix: &[Value],
+        span: &Span,
+    ) -> Result<quorate::Cursor<'t>, Error> {
+        let index = &self.table.indexes[access.index];
+        let cursor = self.transaction.cursor_of(index.lookup()?)?;
+        let is_limited = span.low != Bound::Unbounded || span.high != Bound::Unbounded;
+        let Some((_, is_descending)) = index.parts.get(prefix.len()).filter(|_| is_limited) else {
+            return Ok(cursor.prefix(prefix)?);
+        };
+        let key = |bound: &Bound<Value>| match bound {
+            Bound::Unbounded => Bound::Included(prefix.to_vec()),
+            bound => bound.clone().map(|last| [prefix, &[last]].concat()),
+        };
+        let (low, high) = (key(&span.low), key(&span.high));
+        let (from, to) = if *is_descending { (high, low) } else { (low, high) };
+        Ok(cursor.range(from.as_ref().map(Vec::as_slice), to.as_ref().map(Vec::as_slice))?)
     }
 
     fn counted(&self, rows: impl Iterator<Item = Found<'t>> + 't) -> Source<'t> {

@@ -28,10 +28,20 @@ ROUNDS = 7
 #: The slower contender repeats a query for about this long in each round.
 TURN_SECONDS = 0.001 if IS_QUICK else 0.01
 
+#: It is the last row, since it changes the data. Each job is followed by a new one.
+CLAIM = """-- name: claiming a job of a backlog, and adding one
+UPDATE job SET state = 'done' WHERE id = (
+  SELECT id FROM job WHERE state = 'waiting' ORDER BY id LIMIT 1) RETURNING id"""
+ADD = """INSERT INTO job (kind, state, phase, priority, run_at)
+VALUES ('mail', 'waiting', 'waiting', 0, '2024-01-01 00:00:00')"""
+
 
 def repeat(cursor: Any, query: str, values: Any, times: int) -> Any:
+    adds = query.startswith("UPDATE")
     for _ in range(times):
         rows = cursor.execute(query, values).fetchall()
+        if adds:
+            cursor.execute(ADD)
     return rows
 
 
@@ -53,7 +63,7 @@ def compare(rows: int) -> None:
         with closing(dbapi.connect(db, autocommit=True)) as api:
             cursors = {"dbapi": api.cursor(), "sqlite3": lite.cursor()}
             table = Table(f"microseconds, {rows} orders", cursors, ["dbapi"], ["sqlite3"])
-            ratios = [measure(table, cursors, query) for query in queries]
+            ratios = [measure(table, cursors, query) for query in [*queries, CLAIM]]
     lite.close()
     slow = sum(ratio < 0.33 for ratio in ratios)
     print(f"\ngeometric mean {statistics.geometric_mean(ratios):.2f}", end="; ")

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use pyo3::IntoPyObjectExt;
 use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::prelude::*;
-use pyo3::types::{PyDict, PyList};
+use pyo3::types::PyDict;
 use quorate::forks::locks::Mutex;
 use quorate::{
     Access, CallError, CallOptions, Confirmation, ConnectError, Connection, FreshError, Freshness,
@@ -335,10 +335,9 @@ impl Database {
         })
     }
 
-    /// The classes that it has now, as `Dictionary.describe` gives them.
-    fn describe<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
-        let schema = Arc::new(self.get(py)?.dictionary().clone());
-        Dictionary { schema, text: String::new() }.describe(py)
+    /// Internal: the first declaration of a program that the database lacks or has otherwise.
+    fn unmet(&self, py: Python<'_>, program: &Dictionary) -> PyResult<Option<String>> {
+        Ok(crate::unmet::first(&program.schema, self.get(py)?.dictionary()))
     }
 
     /// The newest log index that a transaction on this node sees.

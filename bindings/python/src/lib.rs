@@ -53,6 +53,7 @@ mod status;
 mod table;
 mod tickets;
 mod transaction;
+mod unmet;
 mod values;
 mod waiting;
 mod wakeups;

@@ -16,7 +16,7 @@ use crate::errors::OrRaise;
 #[pyclass(frozen, module = "quorate")]
 pub(crate) struct Dictionary {
     pub(crate) schema: Arc<Schema>,
-    pub(crate) text: String,
+    text: String,
 }
 
 #[pymethods]
@@ -41,7 +41,7 @@ impl Dictionary {
 
     /// Every class: its name, fields and indexes. If parts of keys ignore case or lead through a
     /// vector, `nocase` and `elements` list them for each such index.
-    pub(crate) fn describe<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
+    fn describe<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
         let classes = PyList::empty(py);
         for class in self.schema.live_classes() {
             let described = PyDict::new(py);

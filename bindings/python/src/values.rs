@@ -69,7 +69,8 @@ pub(crate) fn field<'py>(
         Type::Unsigned(_) => record.unsigned(id).map(|value| PyInt::new(py, value).into_any()),
         Type::Double => record.double(id).map(|value| PyFloat::new(py, value).into_any()),
         Type::String | Type::Char(_) => {
-            record.text(id).map(|text| PyString::new(py, text).into_any())
+            // Python checks the UTF-8 itself.
+            record.bytes(id).and_then(|text| Some(PyString::from_bytes(py, text).ok()?.into_any()))
         }
         Type::Binary(_) | Type::Blob => {
             record.bytes(id).map(|bytes| PyBytes::new(py, bytes).into_any())
@@ -329,6 +330,11 @@ fn compound(schema: &Schema, ty: &Type, value: &Bound<'_, PyAny>) -> PyResult<Va
             };
             let items = items.map(|value| convert(schema, item, &value?));
             Ok(Value::List(items.collect::<PyResult<_>>()?))
+        }
+        Type::Ref(_) => {
+            let message = "a reference takes a row or its handle; nothing was written, insert or \
+                           find the other record first, and give its row";
+            Err(error(py, "FieldError", message))
         }
         _ => {
             let (ty, given) = (ty.display(schema), value.get_type());

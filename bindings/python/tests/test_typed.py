@@ -170,6 +170,64 @@ def test_a_model_is_validated_at_each_assignment(shop: quorate.Database) -> None
         assert quorate.record(Item, tx.Item["tea"]) == row
 
 
+def test_all_that_a_validator_changes_is_stored() -> None:
+    class Line(pydantic.BaseModel):
+        count: int
+        total: int = 0
+        _seen: int = 3
+
+        @pydantic.model_validator(mode="after")
+        def add_up(self) -> Any:
+            vars(self)["total"] = self.count * 10
+            return self
+
+    class Fixed(pydantic.BaseModel, frozen=True):
+        count: int
+
+    with quorate.open("d", quorate.schema("d", Line, Fixed)) as db, db.transaction() as tx:
+        line = tx.table(Line).insert(Line(count=1))
+        line.count = 5
+        assert line == Line(count=5) and line.total == 50 and line._seen == 3
+        with pytest.raises(dataclasses.FrozenInstanceError):
+            tx.table(Fixed).insert(Fixed(count=1)).count = 2  # type: ignore[misc]
+
+
+def test_an_update_through_an_old_row_conflicts(shop: quorate.Database) -> None:
+    with shop.transaction() as tx:
+        row = tx.table(Item).insert(Item(name="tea"))
+        buyer = tx.table(Customer).insert(Customer("Ada"))
+        order = tx.table(Order).insert(Order(Sku("tea"), buyer=buyer))
+        tx.table(Customer).update(buyer, dataclasses.replace(buyer, name="Bo"))
+        response = dataclasses.asdict(order)
+    response["tags"].append("a")
+    assert response["buyer"] == {"name": "Bo", "number": buyer.number}
+    with pytest.raises(quorate.TransactionOverError, match="Order.buyer"):
+        print(order.buyer)
+    row.stock = 1  # no change
+    shop.sql("UPDATE Item SET stock = 5")
+    with pytest.raises(quorate.ConflictError), shop.transaction() as tx:
+        tx.table(Item).update(row, Item(name="tea"))
+
+
+@pytest.mark.parametrize(
+    "hint, value, stored",
+    [
+        (Annotated[State, "string"], State.NEW, "NEW"),
+        (Annotated[list[State], "vector<string>"], [State.NEW], ("NEW",)),
+        (Annotated[UUID, "char<32>"], "0" * 32, "0" * 32),
+        (Annotated[list[Decimal], "vector<double>"], [1.5], (1.5,)),
+        (Annotated[dict[str, int], "string"], '{"a": 1}', '{"a": 1}'),
+        (Annotated[list[str], "string"], "ab", "ab"),
+        (tuple[str, Any], ("a", "b"), ("a", "b")),
+    ],
+)
+def test_fields_and_record_store_what_they_always_did(hint: Any, value: Any, stored: Any) -> None:
+    old = dataclasses.make_dataclass("Old", [("what", hint)])
+    with quorate.open("d", quorate.schema("d", old)) as db, db.transaction() as tx:
+        row = tx.Old.insert(**quorate.fields(old(value)))
+        assert (row.what, quorate.record(old, row)) == (stored, old(value))
+
+
 def test_rows_travel(shop: quorate.Database) -> None:
     with shop.transaction() as tx:
         records = Order(Sku("tea"), tags=["a"], notes={"b": {}}), Item(name="tea", tags=["a"])
@@ -259,6 +317,10 @@ def test_workers_and_guests_check_their_classes() -> None:
             quorate.attach(name, quorate.schema("shop", newer))
         with pytest.raises(quorate.OpenError, match="Item.name as signed<8>, but it is string"):
             asyncio.run(aio.attach(name, quorate.schema("shop", other)))
+        box = dataclasses.make_dataclass("Box", [("size", int)])
+        order = dataclasses.make_dataclass("Order", [("box", box)])
+        with pytest.raises(quorate.OpenError, match="Box.size as signed<8>, but it is Size"):
+            quorate.attach(name, quorate.schema("shop", order))
         when(owner.workers, lambda workers: not workers)
     with LocalCluster(1, SCHEMA) as cluster:
         status = cluster[0].status()

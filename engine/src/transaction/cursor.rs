@@ -9,6 +9,7 @@
 
 mod each;
 mod elements;
+mod newer;
 
 use std::ops::Bound;
 

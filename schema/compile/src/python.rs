@@ -156,7 +156,8 @@ impl<'d> Writer<'d> {
         let dictionary = self.dictionary;
         let hint = match ty {
             Type::Boolean => self.builtin("bool"),
-            Type::Signed(_) | Type::Unsigned(_) | Type::Autoid => self.builtin("int"),
+            Type::Signed(_) | Type::Unsigned(_) => self.builtin("int"),
+            Type::Autoid => format!("_typing.Annotated[{}, \"autoid\"]", self.builtin("int")),
             Type::Float | Type::Double => self.builtin("float"),
             Type::Char(_) | Type::String => self.builtin("str"),
             Type::Binary(_) | Type::Blob => self.builtin("bytes"),

@@ -73,7 +73,8 @@ impl Dictionary {
 
     /// The field at this position of a class or struct, as DDL declares it.
     pub(crate) fn field_text(&self, scope: Scope, at: usize) -> String {
-        Printer::canonical(self).text(|out| out.field(scope, at))
+        let printer = Printer { spells_now: true, ..Printer::canonical(self) };
+        printer.text(|out| out.field(scope, at))
     }
 
     pub(crate) fn index_text(&self, class: &ClassDef, at: usize) -> String {
@@ -99,6 +100,8 @@ struct Printer<'d> {
     of: &'d Dictionary,
     /// True if marks are left out.
     is_for_people: bool,
+    /// The stored text has a constant in place of the default `now`.
+    spells_now: bool,
     /// The things whose first names are left out.
     labels: BTreeMap<Place, String>,
     out: String,
@@ -106,11 +109,23 @@ struct Printer<'d> {
 
 impl<'d> Printer<'d> {
     fn canonical(of: &'d Dictionary) -> Self {
-        Printer { of, is_for_people: false, labels: BTreeMap::new(), out: String::new() }
+        Printer {
+            of,
+            is_for_people: false,
+            spells_now: false,
+            labels: BTreeMap::new(),
+            out: String::new(),
+        }
     }
 
     fn declared(of: &'d Dictionary) -> Self {
-        Printer { of, is_for_people: true, labels: of.labels_by_place(), out: String::new() }
+        Printer {
+            of,
+            is_for_people: true,
+            spells_now: true,
+            labels: of.labels_by_place(),
+            out: String::new(),
+        }
     }
 
     fn text(mut self, print: impl FnOnce(&mut Self)) -> String {
@@ -225,8 +240,7 @@ impl<'d> Printer<'d> {
             self.put(format_args!("[{count}]"));
         }
         self.past(place);
-        if self.is_for_people && matches!(scope, Scope::Class(_)) && *default == Some(FieldDef::NOW)
-        {
+        if self.spells_now && matches!(scope, Scope::Class(_)) && *default == Some(FieldDef::NOW) {
             self.out.push_str(" = now");
         } else if let Some(value) = default {
             let literal = self.literal(ty, value);

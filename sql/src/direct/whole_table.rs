@@ -1,13 +1,15 @@
 //! A SELECT of plain columns without WHERE, for a driver that wants all rows at once. SQLite would
-//! make three calls for each value.
+//! make three calls for each value. The result is kept by columns, as a data frame needs it.
 
+use quorate::schema::Type;
 use quorate::{Handle, Record};
 
 use super::{Direct, Work};
-use crate::calendar::plain_date;
-use crate::memory::Meter;
+use crate::memory::{GATHERED_ROW_BYTES, Meter, length};
+use crate::series::{Series, Values};
+use crate::tables::TableColumn;
 use crate::walk::filter::Key;
-use crate::walk::spot::Form;
+use crate::walk::ordered::key;
 use crate::{Batch, Error, Session, SqlValue};
 
 impl Session {
@@ -24,44 +26,79 @@ impl Session {
         if class.autoid.is_some() && transaction.writes() > 0 {
             return Ok(None);
         }
-        let (mut batch, mut meter) = (Batch::with_width(columns.len()), Meter::default());
-        let mut push = |(_, record): (Handle, Record<'_>)| {
-            self.context.interrupt.at_step(batch.rows())?;
-            batch.begin_row(&mut meter)?;
-            columns.iter().try_for_each(|at| direct.put(&record, *at, &mut batch, &mut meter))
+        let mut all: Vec<Series> = columns.iter().map(|at| series(&table.columns[*at])).collect();
+        let row_bytes = GATHERED_ROW_BYTES + (columns.len() * size_of::<SqlValue<'_>>()) as u64;
+        let (mut rows, mut meter) = (0, Meter::default());
+        let push = |(_, record): (Handle, Record<'_>)| {
+            self.context.interrupt.at_step(rows)?;
+            let mut bytes = row_bytes;
+            for (series, at) in all.iter_mut().zip(columns) {
+                bytes += direct.put(&record, *at, series, rows);
+            }
+            rows += 1;
+            meter.add(bytes)
         };
         // In the order that the planner would choose.
         match table.numbered() {
             Some((index, _)) => {
                 transaction.cursor_of(index.lookup()?)?.rows().try_for_each(push)?
             }
-            None => transaction.scan(&class.name)?.try_for_each(&mut push)?,
+            None => transaction.scan(&class.name)?.try_for_each(push)?,
         }
-        Ok(Some(batch))
+        Ok(Some(Batch::of_series(all, rows)))
     }
 }
 
+fn series(column: &TableColumn) -> Series {
+    Series::new(match column.ty {
+        _ if column.is_numeric || column.path.len() > 1 => Values::Others(Vec::new()),
+        Type::Signed(_) | Type::Unsigned(..8) | Type::Boolean | Type::Autoid => {
+            Values::Integers(Vec::new())
+        }
+        Type::Double => Values::Reals(Vec::new()),
+        Type::Date => Values::Dates(Vec::new()),
+        Type::DateTime => Values::DateTimes(Vec::new()),
+        Type::Char(_) | Type::String => Values::Texts { text: String::new(), ends: vec![0] },
+        _ => Values::Others(Vec::new()),
+    })
+}
+
 impl Direct {
-    #[inline]
-    fn put(
-        &self,
-        record: &Record<'_>,
-        at: usize,
-        batch: &mut Batch,
-        meter: &mut Meter,
-    ) -> Result<(), Error> {
+    /// Adds the value of a row, and returns the length of its text or blob.
+    #[inline(always)]
+    fn put(&self, record: &Record<'_>, at: usize, series: &mut Series, row: usize) -> u64 {
         let column = &self.table.columns[at];
-        let spot = column.spot.as_ref().filter(|_| !column.is_numeric);
-        let date;
-        let value = match spot.map(|spot| (spot.form, spot.read(record))) {
-            Some((Form::Integer, Key::Whole(number))) => Some(SqlValue::Integer(number as i64)),
-            Some((Form::Real, Key::Real(number))) => Some(SqlValue::Real(number)),
-            Some((Form::Date, Key::Whole(days))) => {
-                date = plain_date(days as i32);
-                date.as_ref().and_then(|date| str::from_utf8(date).ok()).map(SqlValue::from)
+        let whole = || if let Key::Whole(it) = key(column, record) { Some(it) } else { None };
+        let (is_null, bytes) = match &mut series.values {
+            Values::Integers(all) | Values::DateTimes(all) => {
+                (push(all, whole().map(|it| it as i64)), 0)
             }
-            _ => None,
+            Values::Dates(all) => (push(all, whole().map(|it| it as i32)), 0),
+            Values::Reals(all) => {
+                let real = if let Key::Real(it) = key(column, record) { Some(it) } else { None };
+                (push(all, real), 0)
+            }
+            Values::Texts { text, ends } => {
+                let own = record.view().text(column.path[0]);
+                text.push_str(own.unwrap_or_default());
+                ends.push(text.len());
+                (own.is_none(), own.map_or(0, str::len) as u64)
+            }
+            Values::Others(all) => {
+                all.push(self.column(record, at).into_owned());
+                (false, length(&all[row]))
+            }
         };
-        batch.put(&value.unwrap_or_else(|| self.column(record, at)), meter)
+        if is_null {
+            series.set_null(row);
+        }
+        bytes
     }
+}
+
+/// Returns true for NULL.
+#[inline(always)]
+fn push<T: Copy + Default>(all: &mut Vec<T>, value: Option<T>) -> bool {
+    all.push(value.unwrap_or_default());
+    value.is_none()
 }

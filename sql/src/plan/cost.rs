@@ -92,8 +92,7 @@ impl<'e> Estimator<'e> {
         // Any other condition may need a table that this plan does not wait for.
         choice.rows *= self.share(|c| !is_served(c) && (c.is_constant || choice.uses(c)));
         let planning = self.survey.planning.borrow();
-        let may_end_early =
-            planning.has_limit && !planning.has_group_by && !choice.plan.order.is_empty();
+        let may_end_early = planning.may_stop_early(self.survey.table, &choice.plan.order);
         if may_end_early && moving.is_empty() && joined.is_empty() {
             // If a join has more rows than this, its first ones come sooner in order than by a
             // sort. The cost of reading stays, as SQLite may take this plan for an inner loop too.

@@ -5,8 +5,8 @@
 //!
 //! One index may give the order while another serves the conditions. Which is faster depends on the
 //! parameters: `state = ?` may find ten rows or a million. So the cursor reads both in turn, and
-//! the rival with the conditions wins if it ends before the query does. That reads at most twice as
-//! many rows as the better index would.
+//! the rival with the conditions wins if it ends before the query does. So the query reads few rows
+//! if either index would.
 
 use super::{Access, Choice, Condition, Filter, IndexAccess, Operator, Request};
 use crate::tables::Table;
@@ -60,8 +60,7 @@ pub(super) fn choose(
         .filter(|rival| index.equal.is_empty() || rival.rows < ordered.rows);
     // SQLite takes no order from the inner loop of a join.
     let joins = |c: &&Condition| c.operator == Operator::Equal && !c.is_constant;
-    let is_inner = |it: &Choice| usable.iter().any(|c| joins(c) && it.uses(c));
-    if request.has_join && (is_inner(ordered) || rival.is_some_and(is_inner)) {
+    if request.has_join && usable.iter().any(joins) {
         return None;
     }
     if rival.is_none() && given.terms == request.order.len() {

@@ -28,7 +28,9 @@ fn why_unused(table: &Table, index: &TableIndex, request: &Request) -> Option<St
                 && table.original(c.column) == table.original(part.0)
                 && !matches!(c.operator, Operator::Match | Operator::NotNull)
         };
-        request.conditions.iter().find(is_it)
+        // SQLite adds a range of its own to a pattern.
+        let is_pattern = |c: &&Condition| matches!(c.operator, Operator::Like | Operator::Glob);
+        request.conditions.iter().filter(is_it).min_by_key(|c| !is_pattern(c))
     };
     let first = &table.columns[table.original(index.parts[0].0)];
     let Some(condition) = on(&index.parts[0]) else {
@@ -40,7 +42,7 @@ fn why_unused(table: &Table, index: &TableIndex, request: &Request) -> Option<St
     let has_collation = !compares_text(first) || condition.collation.eq_ignore_ascii_case(own);
     Some(match condition.operator {
         _ if is_usable && !index.is_tree => "a hash needs = on all its columns".to_owned(),
-        Operator::Like | Operator::Glob => format!("{} is not text", first.name),
+        Operator::Like | Operator::Glob => format!("{} is not text; use a range", first.name),
         Operator::Is | Operator::IsNull if has_collation => {
             format!("it cannot search {} by IS", first.name)
         }

@@ -61,8 +61,10 @@ pub(crate) struct Planning {
     pub(crate) wide_keys: WideColumns,
     pub(crate) has_group_by: bool,
     pub(crate) has_join: bool,
-    /// It says `LIMIT`, `min` or `max`. SQLite tells of a LIMIT only in some queries on one table.
-    pub(crate) has_limit: bool,
+    /// It says `LIMIT`. SQLite tells of that only in some queries on one table.
+    has_limit: bool,
+    /// The columns whose `min` or `max` the statement takes.
+    extremes: Vec<String>,
     /// It reads no rowid, which SQLite does not count among the columns in use.
     pub(crate) lacks_rowid: bool,
     /// The names that are compared with a parameter. SQLite offers `a = ?` as it offers a join.
@@ -82,14 +84,55 @@ impl Planning {
         compared.sort_unstable();
         compared.dedup();
         let has_group_by = tokens.iter().any(|token| token.is("GROUP"));
-        let has_join = tokens.iter().any(|token| token.is("JOIN"));
-        let has_limit = tokens.iter().any(|token| token.is_any(&["LIMIT", "min", "max"]));
-        Planning { has_group_by, has_join, has_limit, compared, ..Planning::default() }
+        let has_limit = tokens.iter().any(|token| token.is("LIMIT"));
+        let extremes = (0..tokens.len()).filter_map(|at| extreme_of(&tokens[at..])).collect();
+        let has_join = has_join(tokens);
+        Planning { has_group_by, has_join, has_limit, extremes, compared, ..Planning::default() }
+    }
+
+    /// True if SQLite may want only the first rows in this order.
+    pub(crate) fn may_stop_early(&self, table: &Table, order: &[(usize, bool)]) -> bool {
+        let is_extreme = |column: &TableColumn| {
+            self.extremes.iter().any(|name| name.eq_ignore_ascii_case(&column.name))
+        };
+        match order {
+            [] => false,
+            _ if self.has_group_by => false,
+            _ if self.has_limit => true,
+            [(only, _)] => table.columns.get(*only).is_some_and(is_extreme),
+            _ => false,
+        }
     }
 
     pub(crate) fn has_parameter_for(&self, column: &TableColumn) -> bool {
         self.compared.iter().any(|name| name.eq_ignore_ascii_case(&column.name))
     }
+}
+
+/// The column, if the tokens begin with its `min` or `max`.
+fn extreme_of(tokens: &[Token<'_>]) -> Option<String> {
+    let [function, open, rest @ ..] = tokens else { return None };
+    (function.is_any(&["min", "max"]) && open.is("(")).then_some(())?;
+    match rest {
+        [column, close, ..] | [_, _, column, close, ..] if close.is(")") => column.name(),
+        _ => None,
+    }
+}
+
+/// True if a `FROM` has several tables.
+fn has_join(tokens: &[Token<'_>]) -> bool {
+    const CLAUSES: &[&str] = &["WHERE", "GROUP", "ORDER", "LIMIT", "WINDOW", "SELECT", "RETURNING"];
+    // The depths of the lists of tables that are open.
+    let mut lists = Vec::new();
+    tokens.iter().any(|token| {
+        lists.retain(|depth| {
+            *depth < token.depth || *depth == token.depth && !token.is_any(CLAUSES)
+        });
+        if token.is("FROM") && lists.last() != Some(&token.depth) {
+            lists.push(token.depth);
+        }
+        token.is("JOIN") || token.is(",") && lists.last() == Some(&token.depth)
+    })
 }
 
 /// The planner's way to the statistics of a table. It notes on what the plan rests.

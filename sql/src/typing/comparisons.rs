@@ -195,7 +195,16 @@ impl Typer<'_> {
             Some(mixed) => {
                 let typed =
                     Expression { ty: mixed.ty.unmixed().clone(), form: Form::Other, ..*mixed };
-                self.convert_for(&typed, rights.iter().copied().chain([left]));
+                self.convert_for(&typed, rights.iter().copied());
+                let at = self.edits.len();
+                self.convert_for(&typed, [left]);
+                // The column keeps its affinity, by which it equals a number on the right side.
+                if matches!(left.form, Form::Column { is_stored: true, .. })
+                    && let Some(Edit { before, after: Some(after), .. }) = self.edits.get_mut(at)
+                {
+                    before.insert_str(0, " CAST(");
+                    after.push_str("AS TEXT) ");
+                }
             }
             None => {
                 self.convert_for(left, rights.iter().copied());

@@ -93,7 +93,7 @@ impl<'a> Key<'a> {
 }
 
 /// The keys that may pass a condition.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Check {
     Null,
     /// From the first to the second, with both.

@@ -75,12 +75,11 @@ impl<'t> Site<'t> {
 
     #[inline(always)]
     pub(super) fn passes(&self, table: &Table, record: &Record<'_>) -> bool {
-        for (column, check) in self.checks.iter().rev() {
-            if !check.passes(Key::read(&table.columns[*column], record)) {
-                return false;
-            }
-        }
-        true
+        passes(&self.checks, table, record)
+    }
+
+    pub(super) fn checks(&self) -> &[(usize, Check)] {
+        &self.checks
     }
 
     fn add(
@@ -181,4 +180,15 @@ fn put_time(text: &[u8], key: &mut Vec<u8>) {
     let text = str::from_utf8(text).unwrap_or_default();
     let time_ns = parse_datetime(text).or_else(|| parse_time(text)?.try_into().ok());
     key.extend(time_ns.into_iter().flat_map(i64::to_le_bytes));
+}
+
+/// Each check has its column.
+#[inline(always)]
+pub(super) fn passes(checks: &[(usize, Check)], table: &Table, record: &Record<'_>) -> bool {
+    for (column, check) in checks.iter().rev() {
+        if !check.passes(Key::read(&table.columns[*column], record)) {
+            return false;
+        }
+    }
+    true
 }

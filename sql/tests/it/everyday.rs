@@ -2,7 +2,7 @@
 
 use quorate_sql::{Session, SqlValue};
 
-use crate::support::{Engine, lines, session};
+use crate::support::{Engine, ask, lines, session};
 
 const ROWS: &str = "10000";
 
@@ -54,7 +54,6 @@ mod slow {
 
 #[test]
 fn an_index_finds_what_a_scan_finds_for_a_partial_date() {
-    use crate::support::{ask, session};
     let s = &mut session("");
     ask(s, "CREATE TABLE t (at DATETIME, day DATE, plain_at DATETIME, plain_day DATE)");
     ask(s, "CREATE INDEX by_at ON t (at)");
@@ -68,8 +67,10 @@ fn an_index_finds_what_a_scan_finds_for_a_partial_date() {
                 let query = |prefix| {
                     format!("SELECT count(*) FROM t WHERE {prefix}{column} {sign} '{text}'")
                 };
-                let mut answer =
-                    |prefix| s.query(&query(prefix), ()).is_ok().then(|| ask(s, &query(prefix)));
+                let mut answer = |prefix| {
+                    let is_valid = s.execute(&query(prefix), ()).is_ok();
+                    is_valid.then(|| ask(s, &query(prefix)))
+                };
                 assert_eq!(answer(""), answer("plain_"), "{}", query(""));
             }
         }

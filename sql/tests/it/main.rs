@@ -13,6 +13,7 @@ mod logic;
 mod manual;
 mod names;
 mod planner;
+mod queues;
 mod random;
 mod session;
 mod spellings;

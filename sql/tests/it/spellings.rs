@@ -212,3 +212,14 @@ fn a_list_in_a_view_is_compared_with_a_date() {
     ask(&mut session, &format!("CREATE TEMP VIEW v AS {query}"));
     assert_eq!(ask(&mut session, "SELECT d = value FROM t, v"), "1");
 }
+
+#[test]
+fn text_equals_a_number_in_a_list_that_also_has_a_time() {
+    let s = &mut session("");
+    ask(s, "CREATE TABLE t (code TEXT, at DATETIME)");
+    ask(
+        s,
+        "INSERT INTO t VALUES ('10', NULL), ('2024-01-02T10:00', '2024-01-02 10:00'), ('a', NULL)",
+    );
+    assert_eq!(ask(s, "SELECT count(*) FROM t WHERE code IN (10, at)"), "2");
+}

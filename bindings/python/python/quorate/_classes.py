@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import re
 import types
 from collections.abc import Callable, Mapping, Sequence
 from datetime import date, datetime, time
@@ -70,6 +71,8 @@ class Kind(NamedTuple):
     load: Callable[[Any], Any] | None = None
     #: The type of a list's items.
     item: Kind | None = None
+    #: The program has given the type in the schema, or that of the items.
+    is_spelled: bool = False
 
     @property
     def is_plain(self) -> bool:
@@ -154,13 +157,13 @@ def kind_of(hint: Any, place: str, text: str | None = None) -> Kind:
         union: Any = Union
         rest = union[tuple(arg for arg in args if arg is not type(None))]
         return kind_of(rest, place, text)._replace(is_nullable=True)
+    if text is None:
+        return _unwrapped(hint, place, None)
     try:
         kind = _unwrapped(hint, place, text)
     except ParameterError:
-        if text is None:
-            raise
         kind = Kind(hint)
-    return kind._replace(text=text or kind.text)
+    return kind._replace(text=text, is_nullable=False, is_spelled=True)
 
 
 def _is_text(note: object) -> bool:
@@ -176,9 +179,12 @@ def _unwrapped(hint: Any, place: str, text: str | None) -> Kind:
     if origin in _UNIONS and {*args} == {*_ADDRESSES}:
         return Kind(hint, _ADDRESSES[IPv6Address], load=ip_address)
     if origin is Literal:
-        return _choice(hint, place)
+        return _choice(hint, place, text)
     if origin in (list, tuple, Sequence) and args:
-        return _sequence(hint, place)
+        if text is None:
+            return _sequence(hint, place, None)
+        vector = re.fullmatch(r"\s*vector\s*<(.*)>\s*", text)
+        return _sequence(hint, place, vector[1].strip()) if vector else Kind(hint)
     if (origin or hint) in (dict, Mapping) or is_typeddict(hint):
         if not is_text:
             return Kind(hint)
@@ -200,6 +206,8 @@ def _unwrapped(hint: Any, place: str, text: str | None) -> Kind:
         return _enum(hint, place, text)
     if is_class(hint):
         return Kind(hint)
+    if getattr(origin or hint, "__module__", None) == "quorate":
+        raise ParameterError(f"{place} cannot be a field; if it is an Index, remove its annotation")
     raise ParameterError(
         f"{place} cannot be stored: a schema has no type for {_shown(hint)}; use a number, str,"
         " bytes, a date or time, UUID, Decimal, an Enum, a dataclass, or a list or dict of them"
@@ -210,11 +218,11 @@ def _shown(hint: Any) -> str:
     return hint.__name__ if type(hint) is type else str(hint).replace("typing.", "")
 
 
-def _choice(hint: Any, place: str) -> Kind:
+def _choice(hint: Any, place: str, text: str | None) -> Kind:
     choices = [choice for choice in get_args(hint) if choice is not None]
     if len({*map(type, choices)}) != 1:
         raise ParameterError(f"{place} cannot be stored: give {_shown(hint)} values of one type")
-    kind = kind_of(type(choices[0]), place)
+    kind = kind_of(type(choices[0]), place, text)
 
     def store(value: Any) -> Any:
         if value not in choices:
@@ -224,16 +232,18 @@ def _choice(hint: Any, place: str) -> Kind:
     return kind._replace(is_nullable=None in get_args(hint), store=store)
 
 
-def _sequence(hint: Any, place: str) -> Kind:
-    args = [arg for arg in get_args(hint) if arg is not ...]
-    item, *others = (kind_of(arg, place) for arg in args)
-    kind = Kind(list if get_origin(hint) is list else tuple, item=item)
-    if all(other.base == item.base for other in others):
+def _sequence(hint: Any, place: str, text: str | None) -> Kind:
+    """All items are stored as the first one is. ``text`` is their type in the schema."""
+    first, *others = (arg for arg in get_args(hint) if arg is not ...)
+    item = kind_of(first, place, text)
+    kind = Kind(list if get_origin(hint) is list else tuple, item=item, is_spelled=item.is_spelled)
+    bases = [first, *others]
+    if all(other == first for other in others) or kind.is_spelled:
         return kind
-    bases = [it.base for it in (item, *others)]
-    if {*bases} <= {int, float}:
-        store, load = partial(_of_numbers, item.base), partial(_to_numbers, bases)
-        return kind._replace(store=store, load=load)
+    if all(base in (int, float, bool) for base in bases):
+        return kind._replace(store=partial(_of_numbers, first), load=partial(_to_numbers, bases))
+    if item.is_plain and not all(base in (*_PLAIN,) for base in bases):
+        return kind  # the database refuses each item that does not fit
     raise ParameterError(
         f"{place} cannot be stored: the items of {_shown(hint)} differ in type; use a dataclass"
     )
@@ -255,17 +265,23 @@ def _to_numbers(bases: list[Any], numbers: tuple[Any, ...]) -> tuple[Any, ...]:
 
 def is_numbered(cls: type[Enum]) -> bool:
     """True for an ``Enum`` that is an enum of the schema."""
-    return all(str(member.value).removeprefix("-").isdigit() for member in cls)
+    return all(re.fullmatch(r"-?(\d+|0x[\da-fA-F]+)", f"{member.value}") for member in cls)
 
 
 def _enum(cls: type[Enum], place: str, text: str | None) -> Kind:
     if text is not None or is_numbered(cls):
-        return Kind(cls, store=lambda it: getattr(it, "name", it), load=cls.__getitem__)
+        return Kind(cls, store=partial(_name_of, cls), load=lambda name: cls[name])
     if all(isinstance(member.value, str) for member in cls):
         return Kind(cls, "string", store=lambda it: cls(it).value, load=cls)
     raise ParameterError(
         f"{place} cannot be stored: give {cls.__name__} values that are all int or all str"
     )
+
+
+def _name_of(cls: type[Enum], value: Any) -> Any:
+    if isinstance(value, cls) and value.name not in cls.__members__:
+        raise ValueError(f"{value!r} is no single member; store combined flags in an int")
+    return value.name if isinstance(value, Enum) else value
 
 
 def _is_json(hint: Any) -> bool:

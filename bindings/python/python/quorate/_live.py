@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable
-from functools import partial
+from functools import cached_property, partial
 from typing import Any, NoReturn
 
 from ._classes import Kind, cached, copy_of, is_model, loaded, members, stored
-from ._errors import Error, UsageError
+from ._errors import Error, TransactionOverError, UsageError
 from ._native import Handle, Row, Transaction
 
 #: What a row does not take over from its class, because it concerns the class's own objects.
@@ -38,6 +38,10 @@ class _List(list[Any]):
     append = extend = insert = remove = pop = clear = sort = reverse = _refuse
     __setitem__ = __delitem__ = __imul__ = _refuse
 
+    def __new__(cls, *items: Any) -> Any:
+        """``dataclasses.asdict`` calls the class for a copy, which is an ordinary list."""
+        return list(*items)
+
     def __iadd__(self, other: Any) -> Any:  # type: ignore[misc]
         return [*self, *other]
 
@@ -51,6 +55,9 @@ class _Dict(dict[str, Any]):
     __slots__ = ()
     __setitem__ = __delitem__ = update = setdefault = pop = popitem = clear = _refuse
 
+    def __new__(cls, *items: Any) -> Any:
+        return dict(*items)
+
     def __ior__(self, other: Any) -> Any:  # type: ignore[misc]
         return {**self, **dict(other)}
 
@@ -60,11 +67,15 @@ class _Dict(dict[str, Any]):
 
 def _read_only(value: Any) -> Any:
     if type(value) is list:
-        return _List(map(_read_only, value))
+        items = list.__new__(_List)
+        list.extend(items, map(_read_only, value))
+        return items
     if type(value) is tuple:
         return tuple(map(_read_only, value))
     if type(value) is dict:
-        return _Dict({key: _read_only(item) for key, item in value.items()})
+        pairs = dict.__new__(_Dict)
+        dict.update(pairs, {key: _read_only(item) for key, item in value.items()})
+        return pairs
     return value
 
 
@@ -73,9 +84,8 @@ class Live:
 
     __slots__ = ("_quorate_row", "_quorate_tx")
 
-    def __init__(self, row: Any, tx: Transaction) -> None:
-        self._quorate_row = row
-        self._quorate_tx = tx
+    _quorate_row: Any
+    _quorate_tx: Transaction
 
     def keys(self) -> list[str]:
         return [*members(self.__class__)]
@@ -88,6 +98,8 @@ class Live:
     def __getattr__(self, name: str) -> Any:
         if name in members(self.__class__):  # the database lacks it, and its error says so
             return self._quorate_row[name]
+        if name in getattr(self.__class__, "__private_attributes__", ()):
+            return getattr(self.__copy__(), name)
         raise AttributeError(f"{self.__class__.__name__} has no attribute {name!r}", name=name)
 
     def __copy__(self) -> Any:
@@ -111,57 +123,109 @@ def _same(record: Any) -> Any:
 
 
 @cached
-def row_class(cls: Any) -> Callable[[Any, Transaction], Any]:
-    """The class of the rows of ``cls``. It is no subclass, since making one would run the program's
-    and pydantic's hooks; but it has the methods, and ``isinstance`` accepts its objects."""
+def row_maker(cls: Any) -> Callable[[Any, Transaction], Any]:
+    """Makes a row of ``cls`` from a ``Row`` or a struct's dict."""
+    own, new = _row_class(cls), object.__new__
+
+    def make(row: Any, tx: Transaction) -> Live:
+        live = new(own)
+        live._quorate_row, live._quorate_tx = row, tx
+        return live
+
+    return make
+
+
+def _row_class(cls: Any) -> type[Live]:
+    """It is no subclass, since making one would run the program's and pydantic's hooks; but it has
+    the methods, and ``isinstance`` accepts its objects."""
     fields, space = members(cls), dict[str, Any]()
     for base in reversed(cls.__mro__[:-1]):
         for name, attribute in vars(base).items():
             if name not in _NOT_TAKEN and name not in fields:
-                is_bound = isinstance(attribute, classmethod)
-                space[name] = staticmethod(attribute.__get__(None, cls)) if is_bound else attribute
+                space[name] = _taken(cls, attribute)
     for name, kind, _ in fields.values():
         space[name] = property(_getter(cls, name, kind), _setter(cls, name, kind))
     if is_model(cls):
         space["__pydantic_fields_set__"] = property(lambda _: {*fields})
-        space["__pydantic_extra__"] = space["__pydantic_private__"] = None
-    space["__dict__"] = property(lambda row: {name: getattr(row, name) for name in fields})
+        private = property(lambda _: cls.model_construct().__pydantic_private__)
+        space["__pydantic_private__"] = private if cls.__private_attributes__ else None
+        space["__pydantic_extra__"] = None
+    space["__dict__"] = property(lambda row: _read_only({it: getattr(row, it) for it in fields}))
     space["__class__"] = property(lambda _: cls)
+    space["__new__"] = lambda _, *values, **named: cls(*values, **named)  # for `type(self)(...)`
     return type(cls.__name__, (Live,), {**space, "__slots__": ()})
 
 
+def _taken(cls: type, attribute: Any) -> Any:
+    if isinstance(attribute, classmethod):
+        return staticmethod(attribute.__get__(None, cls))
+    return property(attribute.func) if isinstance(attribute, cached_property) else attribute
+
+
 def _getter(cls: type, name: str, kind: Kind) -> Callable[[Live], Any]:
+    if kind.text == "autoid":
+        return partial(_autoid, name)
     if kind.is_plain:
         return lambda row: row._quorate_row[name]
     place = f"{cls.__name__}.{name}"
 
     def get(row: Live) -> Any:
-        make = partial(_nested, row._quorate_tx)
+        make = partial(_nested, row._quorate_tx, place)
         return _read_only(loaded(kind, row._quorate_row[name], place, make))
 
     return get
 
 
-def _nested(tx: Transaction, cls: type, value: Any) -> Any:
-    row = tx.get(value) if isinstance(value, Handle) else value
-    return None if row is None else row_class(cls)(row, tx)
+def _autoid(name: str, row: Live) -> Any:
+    try:
+        return row._quorate_row[name]
+    except Error:
+        if not row._quorate_tx.is_open:
+            raise
+    return row._quorate_tx.autoid(row._quorate_row)
+
+
+def _nested(tx: Transaction, place: str, cls: type, value: Any) -> Any:
+    if not isinstance(value, Handle):
+        return row_maker(cls)(value, tx)
+    if not tx.is_open:
+        raise TransactionOverError(
+            f"{place} cannot be read: it refers to another record, and the transaction has ended;"
+            " read it inside the transaction"
+        )
+    row = tx.get(value)
+    return None if row is None else row_maker(cls)(row, tx)
 
 
 def _setter(cls: Any, name: str, kind: Kind) -> Callable[[Live, Any], None]:
     place, validator = f"{cls.__name__}.{name}", getattr(cls, "__pydantic_validator__", None)
-    is_frozen = not is_model(cls) and cls.__dataclass_params__.frozen
+    is_frozen = cls.model_config.get("frozen") if is_model(cls) else cls.__dataclass_params__.frozen
+
+    def write(row: Live, value: Any) -> None:
+        if not isinstance(row._quorate_row, Row):
+            _refuse()
+        if validator is None:
+            return setattr(row._quorate_row, name, stored(kind, value, place))
+        # A validator of the model may change other fields too.
+        before, after = row.__copy__(), row.__copy__()
+        validator.validate_assignment(after, name, value)
+        changed = {
+            field: stored(its_kind, getattr(after, field), f"{cls.__name__}.{field}")
+            for field, its_kind, _ in members(cls).values()
+            if field == name or getattr(after, field) != getattr(before, field)
+        }
+        row._quorate_tx.update(row._quorate_row, **changed)
 
     def assign(row: Live, value: Any) -> None:
         if is_frozen:
             raise dataclasses.FrozenInstanceError(
                 f"nothing was changed: {cls.__name__} is frozen; use its table's update"
             )
-        if not isinstance(row._quorate_row, Row):
-            _refuse()
-        if validator is not None:
-            copy = row.__copy__()
-            validator.validate_assignment(copy, name, value)
-            value = getattr(copy, name)
-        setattr(row._quorate_row, name, stored(kind, value, place))
+        try:
+            write(row, value)
+        except UsageError:
+            # pydantic runs a model's validators again on a row that FastAPI returns.
+            if getattr(row, name) != value:
+                raise
 
     return assign

@@ -119,30 +119,12 @@ def text_of(file: os.PathLike[str]) -> str:
 
 def expect(database: _native.Database, program: Dictionary | None) -> None:
     """Closes a worker's or guest's database unless it has all that the program declares."""
-    if program is None:
-        return
-    found = _declarations(database.describe())
-    for name, wanted in _declarations(program.describe()).items():
-        if found.get(name) != wanted:
-            there = f"it is {found[name]} there" if name in found else "the database lacks it"
-            database.close()
-            raise OpenError(
-                f"the database was not opened: this program declares {name} as {wanted}, but"
-                f" {there}; give the nodes the new schema first, or correct the program"
-            )
-
-
-def _declarations(classes: list[dict[str, Any]]) -> dict[str, str]:
-    found = {}
-    for described in classes:
-        owner = described["name"]
-        found[owner] = "a class"
-        for name, kind, is_nullable in described["fields"]:
-            found[f"{owner}.{name}"] = f"nullable {kind}" if is_nullable else kind
-        for name, kind, is_unique, parts in described["indexes"]:
-            unique = "unique " if is_unique else ""
-            found[f"the index {owner}.{name}"] = f"{unique}{kind}<{', '.join(parts)}>"
-    return found
+    if program is not None and (unmet := database.unmet(program)):
+        database.close()
+        raise OpenError(
+            f"the database was not opened: {unmet}; give the nodes the new schema first, or"
+            " correct the program"
+        )
 
 
 def fields(record: Any) -> dict[str, Any]:
@@ -150,10 +132,23 @@ def fields(record: Any) -> dict[str, Any]:
     and ``update``."""
     cls = record.__class__
     if cls in _DECLARED or _classes.is_model(cls):
-        values = _classes.values_of(cls, record)
+        values = {it.name: _converted(record, it) for it in _classes.members(cls).values()}
     else:
         values = {field.name: getattr(record, field.name) for field in dataclasses.fields(record)}
     return {name: _stored(it) for name, it in values.items() if it is not _classes.DEFAULT}
+
+
+def _converted(record: Any, member: Member) -> Any:
+    """A program that spells a type in the schema's words gives its values as they are stored."""
+    name, kind, _ = member
+    value, inner = getattr(record, name), kind
+    while inner.item is not None and inner.store is None:
+        inner = inner.item
+    if kind.text == "autoid" and value is None:
+        return _classes.DEFAULT
+    if kind.is_spelled or inner.store is None:
+        return value
+    return _classes.stored(kind, value, f"{record.__class__.__name__}.{name}")
 
 
 def record(cls: type[T], row: Row) -> T:
@@ -161,14 +156,15 @@ def record(cls: type[T], row: Row) -> T:
     handles."""
     if _classes.is_model(cls):
         return _classes.copy_of(cls, row)
-    if cls not in _DECLARED:
-        hints = get_type_hints(cls)
-        return cls(**{name: _loaded(hints[name], row[name]) for name in _names(cls)})
+    hints = get_type_hints(cls)
 
-    def load(name: str, kind: Kind) -> Any:
+    def load(name: str) -> Any:
+        kind = _classes.members(cls)[name].kind if cls in _DECLARED else None
+        if kind is None or kind.is_spelled:
+            return _loaded(hints[name], row[name])
         return _classes.loaded(kind, row[name], f"{cls.__name__}.{name}", _nested)
 
-    return cls(**{name: load(name, _classes.members(cls)[name].kind) for name in _names(cls)})
+    return cls(**{name: load(name) for name in _names(cls)})
 
 
 def _nested(cls: type, value: Any) -> Any:
@@ -229,7 +225,7 @@ def _default(cls: type, member: Member) -> str:
         return ""
     if isinstance(value, Enum) and (kind.text is None or kind.load != kind.base):
         return f" = {value.name}"
-    if kind.text == "string":
+    if kind.text == "string" and not (kind.is_spelled and isinstance(value, str)):
         value = _classes.stored(kind, value, f"{cls.__name__}.{name}")
     if isinstance(value, bool):
         return f" = {str(value).lower()}"

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
-from ._classes import Kind, cached, is_class, stored, values_of
+from ._classes import Kind, cached, is_class, members, stored, values_of
 from ._errors import FieldTypeError, UsageError
 from ._indexes import IndexOf
-from ._live import Live, row_class
+from ._live import Live, row_maker
 from ._native import Row, Table, Transaction
 
 T = TypeVar("T")
@@ -34,7 +34,7 @@ class _Rows(Generic[T]):
         self._tx = tx
         self._class = cls
         self._table = table
-        self._make = row_class(cls)
+        self._make = row_maker(cls)
 
     def _one(self, row: Row | None) -> Any:
         return None if row is None else self._make(row, self._tx)
@@ -83,9 +83,11 @@ class TypedTable(_Rows[T]):
         return row
 
     def update(self, row: T, record: T) -> None:
-        """Gives a row all values of an object at once. This also changes a frozen class."""
-        values, own = values_of(self._class, record), self.untyped(row)
-        self._tx.update(own, **{name: it for name, it in values.items() if it != own[name]})
+        """Gives a row all values of an object at once. This also changes a frozen class. An autoid
+        stays, and so does a field whose value is ``DEFAULT``."""
+        fields, values = members(self._class), values_of(self._class, record)
+        values = {name: it for name, it in values.items() if fields[name].kind.text != "autoid"}
+        self._tx.update(self.untyped(row), **values)
 
     def delete(self, row: T) -> None:
         """Deletes a row's record."""
@@ -149,6 +151,10 @@ class TypedIndex(_Rows[T], Generic[T, K]):
 
     @overload
     def __getitem__(self, key: slice[K | None, K | None, None]) -> Iterator[T]: ...
+    @overload
+    def __getitem__(
+        self: TypedIndex[T, tuple[A, B]], key: slice[A | None, A | None, None]
+    ) -> Iterator[T]: ...
     @overload
     def __getitem__(self, key: K) -> T: ...
     def __getitem__(self, key: Any) -> Any:

@@ -14,7 +14,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyList;
 use quorate::Value;
 use quorate::schema::Type;
-use quorate_sql::{Batch, SqlValue, to_value};
+use quorate_sql::{Batch, Series, SqlValue, Values, to_value};
 
 use super::shape::Shape;
 use super::values::rows_per_turn;
@@ -22,6 +22,12 @@ use crate::waiting::give_turn;
 
 /// Fewer rows become Python's at once.
 const ROWS_MIN: usize = 2000;
+
+/// The days of about eleven years.
+const DATES_KNOWN: usize = 4096;
+
+/// Python's dates, in days since 1970.
+const DAYS: std::ops::RangeInclusive<i32> = -719_162..=2_932_896;
 
 #[pyclass(frozen, module = "quorate._native")]
 pub(crate) struct HeldRows {
@@ -42,7 +48,18 @@ impl HeldRows {
 
     /// The values of one column.
     pub(crate) fn column<'py>(&self, py: Python<'py>, at: usize) -> PyResult<Bound<'py, PyList>> {
-        self.list(py, usize::MAX, |row| self.shape.value(py, at, &self.batch.get(row, at)))
+        let value = |row| self.shape.value(py, &self.batch, (row, at));
+        let Some(series @ Series { values: Values::Dates(days), .. }) = self.batch.series(at)
+        else {
+            return self.list(py, usize::MAX, value);
+        };
+        // A table has few different dates, so the rows share their objects.
+        let mut known: Vec<Option<(i32, Bound<'py, PyAny>)>> = vec![None; DATES_KNOWN];
+        self.list(py, usize::MAX, |row| match &mut known[days[row] as usize % DATES_KNOWN] {
+            _ if series.is_null(row) => value(row),
+            Some((day, date)) if *day == days[row] => Ok(date.clone()),
+            slot => Ok(slot.insert((days[row], value(row)?)).1.clone()),
+        })
     }
 }
 
@@ -64,6 +81,9 @@ impl HeldRows {
 
     /// True if a column may have a date that Python lacks. That is an error of the statement.
     fn may_fail(&self, at: usize) -> bool {
+        if let Some(Values::Dates(days)) = self.batch.series(at).map(|series| &series.values) {
+            return !days.iter().all(|day| DAYS.contains(day));
+        }
         let is_far = |value| matches!(value, SqlValue::Text(text) if *text < *"0001");
         match self.shape.field(at).map(|(field, _)| &field.ty) {
             // Years beyond 9999 have a sign.
@@ -78,7 +98,7 @@ impl HeldRows {
         &self,
         py: Python<'py>,
         count: usize,
-        item: impl Fn(usize) -> PyResult<Bound<'py, PyAny>>,
+        mut item: impl FnMut(usize) -> PyResult<Bound<'py, PyAny>>,
     ) -> PyResult<Bound<'py, PyList>> {
         let (list, turn) = (PyList::empty(py), rows_per_turn(&self.shape));
         for row in 0..self.batch.rows().min(count) {
@@ -98,6 +118,10 @@ impl HeldRows {
     pub(crate) fn plain(&self, at: usize) -> Option<ArrayRef> {
         let first = self.values(at).find(|value| *value != SqlValue::Null)?;
         let field = self.shape.field(at);
+        let is_boolean = field.is_some_and(|(field, _)| field.ty == Type::Boolean);
+        if let Some(array) = self.batch.series(at).and_then(|it| self.copied(it, is_boolean)) {
+            return Some(array);
+        }
         let stored = |value: &SqlValue<'_>| {
             let (field, schema) = field.filter(|_| matches!(value, SqlValue::Text(_)))?;
             to_value(schema, field, value).ok()
@@ -138,6 +162,33 @@ impl HeldRows {
             (None, SqlValue::Blob(_)) => {
                 let (ends, bytes, nulls) = self.bytes(at, false)?;
                 Arc::new(LargeBinaryArray::new(ends, bytes.into(), nulls))
+            }
+            _ => return None,
+        })
+    }
+
+    /// [`HeldRows::plain`] without a look at each value.
+    fn copied(&self, series: &Series, is_boolean: bool) -> Option<ArrayRef> {
+        let are_valid = || (0..self.batch.rows()).map(|row| !series.is_null(row)).collect();
+        let nulls: Option<NullBuffer> = series.has_null().then(are_valid);
+        Some(match &series.values {
+            Values::Integers(all) if !is_boolean => {
+                Arc::new(PrimitiveArray::<Int64Type>::new(all.clone().into(), nulls))
+            }
+            Values::Reals(all) => {
+                Arc::new(PrimitiveArray::<Float64Type>::new(all.clone().into(), nulls))
+            }
+            Values::Dates(all) => {
+                Arc::new(PrimitiveArray::<Date32Type>::new(all.clone().into(), nulls))
+            }
+            Values::DateTimes(all) => {
+                let all = all.iter().map(|time_ns| time_ns.div_euclid(1000)).collect();
+                let all = PrimitiveArray::<TimestampMicrosecondType>::new(all, nulls);
+                Arc::new(all.with_timezone("UTC"))
+            }
+            Values::Texts { text, ends } => {
+                let ends = OffsetBuffer::new(ends.iter().map(|end| *end as i64).collect());
+                Arc::new(LargeStringArray::new(ends, text.as_bytes().to_vec().into(), nulls))
             }
             _ => return None,
         })

@@ -7,9 +7,10 @@ use pyo3::sync::PyOnceLock;
 use pyo3::types::PyTuple;
 use quorate::Dictionary as Schema;
 use quorate::schema::FieldDef;
-use quorate_sql::{Batch, Column, Description, SqlValue, StatementKind};
+use quorate_sql::{Batch, Column, Description, StatementKind, Values};
 
 use super::values::{field_of, plain, typed};
+use crate::moments;
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Kind {
@@ -122,13 +123,20 @@ impl Shape {
     pub(super) fn value<'py>(
         &self,
         py: Python<'py>,
-        column: usize,
-        value: &SqlValue<'_>,
+        batch: &Batch,
+        (row, column): (usize, usize),
     ) -> PyResult<Bound<'py, PyAny>> {
-        match self.field(column) {
-            Some((field, schema)) => typed(py, schema, field, value),
-            None => Ok(plain(py, value)),
-        }
+        let Some((field, schema)) = self.field(column) else {
+            return Ok(plain(py, &batch.get(row, column)));
+        };
+        let series = batch.series(column).filter(|series| !series.is_null(row));
+        let moment = match series.map(|series| &series.values) {
+            Some(Values::Dates(days)) => moments::date(py, days[row]).ok(),
+            Some(Values::DateTimes(all)) => moments::datetime(py, all[row].div_euclid(1000)).ok(),
+            _ => None,
+        };
+        // Also for a date that Python lacks, where it has the better message.
+        moment.map_or_else(|| typed(py, schema, field, &batch.get(row, column)), Ok)
     }
 
     #[inline]
@@ -140,7 +148,7 @@ impl Shape {
     ) -> PyResult<Bound<'py, PyTuple>> {
         let mut failure = None;
         let values = (0..self.fields.len()).map(|column| {
-            self.value(py, column, &batch.get(row, column)).unwrap_or_else(|raised| {
+            self.value(py, batch, (row, column)).unwrap_or_else(|raised| {
                 failure.get_or_insert(raised);
                 py.None().into_bound(py)
             })

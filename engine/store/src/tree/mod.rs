@@ -14,6 +14,7 @@
 
 mod bulk;
 mod cursor;
+mod newer;
 mod node;
 mod share;
 

@@ -159,6 +159,11 @@ impl Node {
     }
 
     #[inline]
+    pub(super) fn birth(&self) -> u64 {
+        self.birth
+    }
+
+    #[inline]
     pub(super) fn count(&self) -> usize {
         usize::from(self.count).min(ENTRIES_MAX)
     }
