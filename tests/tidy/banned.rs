@@ -57,6 +57,7 @@ const ALLOWED: &[(&str, &str, &str)] = &[
         "Instant::now",
         "a node's limit on its own open transactions; no decision depends on it",
     ),
+    ("schema/src/now.rs", "SystemTime::now", "a default, which the inserting program alone reads"),
     ("sqlite/src/files.rs", "thread::sleep", "at the process's exit, which may take no lock"),
     ("sqlite/src/locks.rs", "thread::sleep", "SQLite asks for it"),
     ("cluster/src/transport/tls.rs", ".write_vectored", "into the session's buffer"),

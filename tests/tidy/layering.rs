@@ -205,7 +205,7 @@ const LAYERS: &[Layer] = &[
         words: &[],
     },
     Layer { folder: "sqlite/", ours: &["quorate"], foreign: None, words: &[] },
-    Layer { folder: "sql/", ours: &["quorate"], foreign: None, words: &[] },
+    Layer { folder: "sql/", ours: &["quorate", "quorate-sqlite"], foreign: None, words: &[] },
     Layer { folder: "monitor/", ours: &["quorate"], foreign: None, words: &[] },
     Layer {
         folder: "server/",

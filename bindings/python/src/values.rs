@@ -69,8 +69,7 @@ pub(crate) fn field<'py>(
         Type::Unsigned(_) => record.unsigned(id).map(|value| PyInt::new(py, value).into_any()),
         Type::Double => record.double(id).map(|value| PyFloat::new(py, value).into_any()),
         Type::String | Type::Char(_) => {
-            // Python checks the UTF-8 itself.
-            record.bytes(id).and_then(|text| Some(PyString::from_bytes(py, text).ok()?.into_any()))
+            record.text(id).map(|text| PyString::new(py, text).into_any())
         }
         Type::Binary(_) | Type::Blob => {
             record.bytes(id).map(|bytes| PyBytes::new(py, bytes).into_any())

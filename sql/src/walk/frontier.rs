@@ -41,7 +41,8 @@ pub(crate) struct Frontier {
     value: Value,
 }
 
-/// Watches the rows of a race, to learn the frontier of its snapshot.
+/// Watches the rows of a race, to learn the frontier of its snapshot. It ends before the query has
+/// its first row, so the transaction cannot write meanwhile.
 pub(super) struct Scout<'t> {
     question: Question,
     stamps: [(u64, [u64; 2]); 2],
@@ -110,12 +111,18 @@ impl<'t> Scout<'t> {
 
 impl<'t> Search<'_, 't> {
     /// A scout, and the values of the ordered index among which all rows of the rival are. None
-    /// unless the ordered index has no conditions, and the rival only equalities.
+    /// unless the ordered index has no conditions, and the rival only equalities. With
+    /// `needs_frontier`, also none unless the session has looked for this key before.
     pub(super) fn scout(
         &self,
         [ordered, rival]: [&IndexAccess; 2],
         arguments: &[Argument<'_>],
+        needs_frontier: bool,
     ) -> Option<(Scout<'t>, Span)> {
+        let kept = self.table.frontiers.borrow();
+        if needs_frontier && kept.is_empty() {
+            return None;
+        }
         let (table, term, reading) = (&**self.table, self.plan.order[0], self.reading());
         let is_plain = |column: usize| {
             let column = &table.columns[column];
@@ -135,11 +142,14 @@ impl<'t> Search<'_, 't> {
             key.push(value);
         }
         let question = Question { indexes: [ordered.index, rival.index], term, key };
+        let known = kept.iter().find(|it| it.question == question);
+        if needs_frontier && known.is_none() {
+            return None;
+        }
         let with_key = reading.cursor(rival, &question.key, &Span::ALL).ok()?;
         let stamps = [reading.cursor(ordered, &[], &Span::ALL).ok()?.stamp()?, with_key.stamp()?];
 
-        let kept = table.frontiers.borrow();
-        let start = kept.iter().find(|it| it.question == question).and_then(|known| {
+        let start = known.and_then(|known| {
             let (mut start, mut visited) = (known.value.clone(), 0);
             let mut visit = |record: RecordRef<'_>| {
                 let value = record.value(question.field(table));

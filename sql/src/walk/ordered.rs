@@ -75,7 +75,7 @@ struct InOrder<'t> {
     table: Rc<Table>,
     plan: Rc<Plan>,
     checks: Vec<(usize, Check)>,
-    /// The rows in the order of the first `terms`; none after the last one, or once the race is lost.
+    /// The rows in the order of the first `terms`; none at their end, or if the rival has won.
     index: Option<Source<'t>>,
     terms: usize,
     /// The newest rows of `index`, which are equal in these terms.
@@ -189,13 +189,19 @@ impl<'t> Search<'_, 't> {
             let mut source = search.by_parts(&rival.index)?.into_source();
             let is_certified = self.transaction.isolation() == Isolation::Serializable
                 && self.transaction.access() == Access::ReadWrite;
-            let head_start = if is_certified { CERTIFIED_HEAD_START } else { HEAD_START };
-            let mut gathered = Vec::with_capacity(HEAD_START);
+            let indexes = [&access.index, &rival.index];
+            let known = self.scout(indexes, &arguments, true);
+            let head_start = match known {
+                Some(_) => 0,
+                None if is_certified => CERTIFIED_HEAD_START,
+                None => HEAD_START,
+            };
+            let mut gathered = Vec::with_capacity(head_start.min(HEAD_START));
             gathered.extend(source.by_ref().take(head_start));
             let rows_read = gathered.len();
             if rows_read == head_start
                 && let Some((mut scout, span)) =
-                    self.scout([&access.index, &rival.index], &arguments)
+                    known.or_else(|| self.scout(indexes, &arguments, false))
             {
                 gathered.iter().for_each(|row| scout.see_rival(self.table, row));
                 rows.scout = Some(scout);
@@ -216,7 +222,7 @@ impl<'t> Search<'_, 't> {
         Ok(Hits::Many(Box::new(rows)))
     }
 
-    /// The rows of a range, without most of those that repeat the value of the part behind `prefix`.
+    /// The rows of a range, without most of those that repeat the part behind `prefix`.
     pub(super) fn distinct(
         &self,
         access: &IndexAccess,

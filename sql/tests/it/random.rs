@@ -79,7 +79,8 @@ fn run_limited(seed: u64, is_shown: bool, types: &[&'static kinds::Kind], dice: 
         let sql = match dice.below(12) {
             0 => format!("DELETE FROM a WHERE id = {id}"),
             1 => format!(
-                "UPDATE a SET {column} = (SELECT {column} FROM a ORDER BY id LIMIT 1) WHERE id = {id}"
+                "UPDATE a SET {column} = (SELECT {column} FROM a ORDER BY id LIMIT 1) \
+                 WHERE id = {id}"
             ),
             _ => author.limited(table),
         };

@@ -286,10 +286,9 @@ impl<'a> Author<'a> {
         let (dice, name) = (self.dice, &column.text);
         let operand = || self.operand(column, scope);
         // Beside a BOOLEAN, a class finds text by each spelling that a write takes, such as '01'.
+        let may_be_text = matches!(column.kind.column, "TEXT" | "");
         let item = || match dice.one_in(6).then(|| self.like(column, scope)) {
-            Some(other) if other.kind.column != "BOOLEAN" || column.kind.column != "TEXT" => {
-                other.text
-            }
+            Some(other) if other.kind.column != "BOOLEAN" || !may_be_text => other.text,
             _ => self.constant(column.kind),
         };
         let not = if dice.one_in(6) { "NOT " } else { "" };

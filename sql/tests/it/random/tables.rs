@@ -92,7 +92,7 @@ impl Table {
         Table { name, key, columns, indexes, rows }
     }
 
-    /// The same with so many rows that indexes race and skip. Their places and keys differ in order.
+    /// The same with so many rows that indexes race and skip. Places and keys differ in order.
     pub(super) fn with_many_rows(mut self, dice: &Dice) -> Table {
         const ROWS: usize = 151;
         let is_key = |index: &Index| index.parts.iter().any(|part| part.0 == 0);
