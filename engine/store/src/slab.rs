@@ -64,7 +64,7 @@ pub(crate) struct Slab {
     end: u32,
     /// The number of usable units of the segment.
     opened: u32,
-    /// The farthest that was ever given out.
+    /// The farthest that was ever given out. A move to another segment copies no more.
     touched: u32,
     /// From here on larger free places come before fresh memory.
     sparing_from: u32,
@@ -202,6 +202,7 @@ impl Slab {
         let at = match self.free[class].pop() {
             Some(at) => {
                 self.free_units -= u64::from(units);
+                self.touch(at + units);
                 Address(at)
             }
             None => self.cut(units)?,
@@ -247,8 +248,14 @@ impl Slab {
         self.cut_units += u64::from(units);
         self.put_free(self.next, start - self.next);
         self.next = end;
-        self.touched = self.touched.max(end);
+        self.touch(end);
         Some(Address(start))
+    }
+
+    /// A free place may never have been used: the rest of fresh memory becomes free places too.
+    #[inline]
+    fn touch(&mut self, end: u32) {
+        self.touched = self.touched.max(end);
     }
 
     fn is_scattered(&self) -> bool {
@@ -263,6 +270,7 @@ impl Slab {
         let start = self.free[class].pop()?;
         self.free_units -= u64::from(units_of(class));
         self.put_free(start + units, units_of(class) - units);
+        self.touch(start + units);
         Some(Address(start))
     }
 
@@ -403,6 +411,24 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn a_free_place_that_was_fresh_memory_counts_as_touched() {
+        for is_sparing in [false, true] {
+            let mut slab = Slab::new(1028);
+            slab.open(1028);
+            slab.sparing_from = u32::MAX; // so that no neighbours are joined
+            assert!(slab.ensure(1024));
+            let large = slab.take(768).unwrap();
+            slab.give(large, 768);
+            // The large place becomes fresh memory, and the last 256 units a free place.
+            assert!(slab.ensure(600));
+            slab.is_sparing = is_sparing;
+            let units = if is_sparing { 16 } else { 256 };
+            assert_eq!(slab.take(units), Some(Address(772)));
+            assert_eq!(slab.touched_units(), 772 + units);
+        }
+    }
 
     #[test]
     fn a_class_holds_its_sizes_and_wastes_at_most_an_eighth() {

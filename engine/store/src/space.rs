@@ -321,6 +321,7 @@ impl Space {
 
     #[inline]
     fn open(&mut self, at: Address, units: u32) {
+        debug_assert!(at.0 + units <= self.slab.touched_units(), "a move would lose this object");
         if at.0 + units > self.huge_units {
             self.add_huge_pages(at.0 + units);
         }
