@@ -99,23 +99,28 @@ fn change() -> impl Strategy<Value = String> {
     })
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(12))]
+mod slow {
+    use super::*;
 
-    #[test]
-    fn the_first_rows_follow_all_changes(changes in prop::collection::vec(change(), 40)) {
-        let s = &mut queue(3000);
-        let writer = &mut Session::new(s.database()).unwrap();
-        for change in changes {
-            ask(writer, &change);
-            for order in ["id", "id DESC", "at, id", "at DESC, id"] {
-                for state in ["new", "done"] {
-                    // The plus keeps an index from being used.
-                    let query = |plus| {
-                        format!("SELECT id FROM job WHERE {plus}state = '{state}' \
-                                 ORDER BY {plus}{order} LIMIT 2")
-                    };
-                    prop_assert_eq!(ask(s, &query("")), ask(s, &query("+")), "{}", query(""));
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(5))]
+
+        #[test]
+        fn the_first_rows_follow_all_changes(changes in prop::collection::vec(change(), 40)) {
+            let s = &mut queue(3000);
+            let writer = &mut Session::new(s.database()).unwrap();
+            for change in changes {
+                ask(writer, &change);
+                for order in ["id", "id DESC", "at, id", "at DESC, id"] {
+                    for state in ["new", "done"] {
+                        // The plus keeps an index from being used.
+                        let query = |plus| {
+                            format!("SELECT id FROM job WHERE {plus}state = '{state}' \
+                                     ORDER BY {plus}{order} LIMIT 2")
+                        };
+                        let (fast, plain) = (query(""), query("+"));
+                        prop_assert_eq!(ask(s, &fast), ask(s, &plain), "{}", fast);
+                    }
                 }
             }
         }

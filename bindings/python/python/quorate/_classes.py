@@ -138,8 +138,6 @@ def _default(field: Any) -> Any:
     """The default of a field of a dataclass or of pydantic."""
     if hasattr(field.default, "default_factory"):  # pydantic's `Field` in a dataclass
         return _default(field.default)
-    if field.default_factory is dict:
-        return {}
     is_undefined = type(field.default).__name__ == "PydanticUndefinedType"
     return dataclasses.MISSING if is_undefined or field.default is DEFAULT else field.default
 

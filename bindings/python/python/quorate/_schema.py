@@ -234,8 +234,6 @@ def _default(cls: type, member: Member) -> str:
     if isinstance(value, str) and value.isprintable():
         escaped = value.replace("\\", "\\\\").replace('"', '\\"')
         return f' = "{escaped}"'
-    if isinstance(value, dict) and not value:
-        return ""
     raise ParameterError(
         f"{cls.__name__}.{name} has a default that a schema cannot have, {value!r}; give it as a"
         " default_factory"
