@@ -88,8 +88,8 @@ def test_wrong_calls_with_keywords_write_nothing(db: quorate.Database) -> None:
             tx.R.insert(1, k=999)
         with pytest.raises(quorate.UnknownNameError):
             tx.update(row, text="new", txet="new")
-        with pytest.raises(quorate.UnknownNameError, match="no field keys"):
-            row.keys()
+        with pytest.raises(quorate.UnknownNameError, match="no field values"):
+            row.values()
         assert (row.text, len(tx.R)) == ("", 150)
 
 
