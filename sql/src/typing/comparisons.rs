@@ -88,6 +88,38 @@ impl Typer<'_> {
         self.compare_each(left, &Vec::from_iter(rights));
     }
 
+    /// `left IN (items)`, which ends before the token `end`.
+    pub(super) fn compare_with_list(
+        &mut self,
+        left: &Expression,
+        items: &[Expression],
+        end: usize,
+    ) {
+        let edits = self.edits.len();
+        self.compare(left, items);
+        let is_column = |it: &Expression| matches!(it.form, Form::Column { .. });
+        let typed: Vec<_> = items.iter().filter(|it| needs_conversion(it, left)).collect();
+        let is_converted = self.edits[edits..].iter().any(|edit| edit.from == left.from);
+        if !(is_converted && is_column(left) && matches!(left.ty, Ty::Unknown) && items.len() > 1)
+            || typed.is_empty()
+            || !typed.iter().all(|it| is_column(it))
+        {
+            return;
+        }
+        // Converted, a column of unknown type would lose its affinity for the other items. So the
+        // list stays as it is, and each item that needs the conversion is also compared alone.
+        self.edits.truncate(edits);
+        let text = |it: &Expression| -> String {
+            self.tokens[it.from..it.to].iter().map(|token| token.text).collect()
+        };
+        let (not, join) = if self.tokens[left.to].is("NOT") { ("NOT", "AND") } else { ("", "OR") };
+        let mut before = " (".to_owned();
+        for (item, (open, close)) in typed.iter().filter_map(|it| Some((it, conversion(&it.ty)?))) {
+            before += &format!("{open}{}{close} {not} IN ({}) {join} ", text(left), text(item));
+        }
+        self.edits.push(Edit { from: left.from, to: end, before, after: Some(") ".to_owned()) });
+    }
+
     /// A comparison by an operator.
     pub(super) fn compare_by(&mut self, left: &Expression, sign: &str, right: &Expression) {
         let edits = self.edits.len();

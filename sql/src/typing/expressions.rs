@@ -226,7 +226,7 @@ impl Typer<'_> {
         for item in items.iter_mut().filter(|_| is_list) {
             (item.from, item.to) = (item.from + 1, item.to - 1); // a row needs its parentheses
         }
-        self.compare(left, &items);
+        self.compare_with_list(left, &items, self.at);
         if let [only] = &items[..] {
             self.note_item(left, only.parameter());
         }

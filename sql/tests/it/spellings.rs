@@ -222,4 +222,9 @@ fn text_equals_a_number_in_a_list_that_also_has_a_time() {
         "INSERT INTO t VALUES ('10', NULL), ('2024-01-02T10:00', '2024-01-02 10:00'), ('a', NULL)",
     );
     assert_eq!(ask(s, "SELECT count(*) FROM t WHERE code IN (10, at)"), "2");
+    ask(s, "CREATE TEMP TABLE x (n NUMERIC)");
+    ask(s, "INSERT INTO x VALUES (10), ('2024-01-02T10:00'), (11)");
+    let pairs = "SELECT n FROM x, t WHERE at NOTNULL AND n";
+    assert_eq!(ask(s, &format!("{pairs} IN ('10', at) ORDER BY n")), "10, 2024-01-02T10:00");
+    assert_eq!(ask(s, &format!("{pairs} NOT IN ('10', t.at) AND 1")), "11");
 }

@@ -102,8 +102,8 @@ impl Author<'_> {
             0 => self.filter(&[(name, table)], FLAT),
             1 => format!("{excluded} {sign} {name}.{}", column.name),
             // SQLite's table would have rounded a great number, and a class proposes its text.
-            // Text beside a `float` is read as a number, as SQLite does without the `+ 0`.
-            2 if !matches!(column.kind.field, "uint8" | "float") => {
+            // A class converts text beside a `float` or `boolean`, also if that is of `excluded`.
+            2 if !matches!(column.kind.field, "uint8" | "float" | "boolean") => {
                 format!("{excluded} {sign} {}", dice.pick(column.kind.near))
             }
             _ => return format!("UPDATE SET {set}"),
