@@ -264,18 +264,18 @@ impl std::fmt::Display for Refusal {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::NotLeader { leader: Some(leader) } => {
-                write!(f, "not the leader; nothing was ordered; node {} leads", leader.node)
+                write!(f, "not logged: the leader is node {}", leader.node)
             }
             Self::NotLeader { leader: None } => {
-                write!(f, "not the leader, and none is known; nothing was ordered")
+                write!(f, "not logged: no leader is known")
             }
-            Self::Vetoed => write!(f, "the quorum callback vetoes; nothing was ordered"),
+            Self::Vetoed => write!(f, "not logged: the quorum callback forbids commits"),
             Self::ConfigPending => write!(f, "a change of members is pending; retry after it"),
             Self::NotReady => write!(f, "the new leader is not ready yet; retry shortly"),
-            Self::Transferring => write!(f, "leadership is being handed over; retry shortly"),
+            Self::Transferring => write!(f, "a leadership transfer is in progress; retry shortly"),
             Self::InvalidConfig(error) => write!(f, "members refused: {error}"),
-            Self::InvalidWindow => write!(f, "the window is empty or its indexes overflow"),
-            Self::TooLarge => write!(f, "the window is larger than the limit; split it"),
+            Self::InvalidWindow => write!(f, "the batch is empty or its indexes overflow"),
+            Self::TooLarge => write!(f, "the batch is larger than the limit; split it"),
         }
     }
 }

@@ -36,7 +36,7 @@ impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoRank => {
-                write!(f, "no member has a rank above zero; give at least one node one")
+                write!(f, "no member has a vote; set at least one rank above 0")
             }
             Self::Repeated(identity) => write!(f, "member {identity:?} is listed twice"),
             Self::Unsorted => write!(f, "members are not sorted by identity"),
@@ -47,7 +47,7 @@ impl fmt::Display for ConfigError {
             ),
             Self::Unchanged => write!(f, "these members and ranks are already in force"),
             Self::OutOfReach => {
-                write!(f, "its connected members are no quorum; retry when more are connected")
+                write!(f, "too few of the new members are connected for a quorum; retry later")
             }
             Self::NoPair => write!(f, "an arbiter needs two voters of equal rank"),
         }

@@ -97,10 +97,10 @@ fn read_answer(reader: &mut Reader<'_>) -> Result<CallAnswer, Malformed> {
         4 => CallError::TimedOut { limit_ms: reader.u32()? },
         5 => {
             let what = PARTS.get(usize::from(reader.u8()?)).copied();
-            let what = what.ok_or(reader.malformed("no such part of a call"))?;
+            let what = what.ok_or(reader.malformed("unknown part of a call"))?;
             CallError::TooLarge { what, bytes: reader.u64()?, limit_bytes: reader.u64()? }
         }
-        _ => return Err(reader.malformed("no such answer of a call")),
+        _ => return Err(reader.malformed("unknown kind of call result")),
     }))
 }
 

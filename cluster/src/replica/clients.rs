@@ -16,7 +16,7 @@ use crate::reason::QuorumReason;
 impl Replica {
     pub(super) fn submit(&mut self, submission: Submitted, options: CommitOptions) {
         if submission.id.origin != self.node.origin() {
-            let reason = "the cluster was formed again meanwhile; begin anew".into();
+            let reason = "the cluster was re-formed after this transaction began".into();
             let result = Err(CommitError::NoQuorum { reason });
             return self.node.output(Output::Complete { id: submission.id, result });
         }

@@ -117,21 +117,21 @@ impl Replica {
             let Some((peer, _)) = member.newer_ranks(&self.node).filter(|_| lacks) else {
                 return Err(AdminError::StillQuorum);
             };
-            let what = format!("node {peer} is connected and has a newer log: use `recover` there");
+            let what = format!(
+                "node {peer} is connected and has a newer log. Use `recover` on that node instead"
+            );
             return Err(AdminError::Invalid { what });
         }
         // The log index of a status does not show this: it ends at the newest known commit.
         if let Some(peer) = member.peer_with_more(&self.node) {
             let what = format!(
-                "node {peer} is connected and has a newer log than this node, perhaps with \
-                 acknowledged commits: use `recover` on node {peer}, or stop that node first to \
-                 give up those commits"
+                "node {peer} is connected and has a newer log, which may hold acknowledged commits \
+                 that this node lacks. Use `recover` on node {peer} instead"
             );
             return Err(AdminError::Invalid { what });
         }
         if self.node.applier.is_lent() {
-            let what = "this node is still applying its log, and nothing was changed: use \
-                        `recover` again in a moment";
+            let what = "this node is still applying its log. Retry `recover` in a moment";
             return Err(AdminError::Invalid { what: what.into() });
         }
         Ok(())
@@ -220,7 +220,7 @@ impl Replica {
             let asked = self.node.pending.was_asked(sequence);
             let ended = self.node.pending.remove(sequence);
             if let Some(kind) = ended.and_then(|ended| ended.kind) {
-                let reason = "the cluster was formed again meanwhile; begin anew".into();
+                let reason = "the cluster was re-formed while this request was waiting".into();
                 let unasked = CommitError::NoQuorum { reason };
                 let error = if asked { CommitError::InDoubt(id) } else { unasked };
                 self.node.complete(sequence, kind, Err(error));

@@ -76,7 +76,7 @@ impl Wire for Holders {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let listed = Vec::<(Index, Holder)>::decode(reader)?;
         if listed.is_empty() || !listed.is_sorted_by(|a, b| a.0 < b.0) {
-            return Err(reader.malformed("leases that no cluster has"));
+            return Err(reader.malformed("an invalid list of leases"));
         }
         Ok(Self(listed.into_iter().collect()))
     }

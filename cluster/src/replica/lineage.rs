@@ -164,10 +164,10 @@ impl Lineage {
     /// [`Malformed`] for bytes that `encode` does not write.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let dictionary = parse(reader.str()?);
-        let dictionary = dictionary.ok_or(reader.malformed("a schema that is none"))?;
+        let dictionary = dictionary.ok_or(reader.malformed("an invalid schema"))?;
         let count = reader.count(size_of::<u128>())?;
         if count > BROUGHT_MAX {
-            return Err(reader.malformed("more schemas than are remembered"));
+            return Err(reader.malformed("too many schemas in the history"));
         }
         let brought = (0..count).map(|_| reader.u128()).collect::<Result<_, _>>()?;
         Ok(Self { dictionary: Arc::new(dictionary), brought })

@@ -102,14 +102,16 @@ fn apply_item(
         }
         Item::Fence { fenced, .. } => applier.fence(index, fenced),
         Item::Dictionary(text) => {
-            let wanted = parse(text).ok_or(malformed("a schema that is none"))?;
+            let wanted = parse(text).ok_or(malformed("an invalid schema"))?;
             let renewed = head.lineage.next(&wanted).map(|(next, dictionary)| {
                 applier.renew(index, &Arc::new(dictionary.seen_by(own))).map(|()| next)
             });
             match renewed {
                 Some(Ok(next)) => head.lineage = next,
                 Some(Err(EvolveError::Memory)) => {
-                    return Err(malformed("a newer schema, and no memory for all records twice"));
+                    return Err(malformed(
+                        "not enough memory to copy all records for a schema change",
+                    ));
                 }
                 _ => applier.skip(index),
             }

@@ -38,7 +38,7 @@ pub(super) fn refusal<'a>(mut reports: impl Iterator<Item = (NodeId, &'a String)
         Some((node, report)) => format!("{report} (node {node})"),
         None => DISK_IS_FULL.to_owned(),
     };
-    format!("{cause}; too few nodes have room, so free some or enlarge their disks")
+    format!("{cause}. Too few nodes have disk space left, so free some or enlarge their disks")
 }
 
 #[cfg(test)]

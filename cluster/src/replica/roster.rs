@@ -75,31 +75,31 @@ pub enum RosterChange {
 #[non_exhaustive]
 pub enum RosterError {
     /// No such node, or it was removed.
-    #[error("no node {node} is listed; list them with the cluster's status")]
+    #[error("node {node} is not in the member list")]
     UnknownNode {
         /// The id given.
         node: NodeId,
     },
     /// No node with a rank would be left to decide anything.
-    #[error("no node would have a rank any more; give another node a rank first")]
+    #[error("no node would have a vote. Set another node's rank above 0 first")]
     NoRank,
     /// The cluster has its maximum size.
-    #[error("{limit} nodes are listed, which is as many as can be; remove one first")]
+    #[error("the member list is full ({limit} nodes). Remove a node first")]
     TooManyNodes {
         /// The limit.
         limit: u32,
     },
     /// The sum of the ranks would exceed the limit.
-    #[error("the ranks would add up to more than {limit}; lower one")]
+    #[error("the ranks would add up to more than {limit}. Use a lower rank")]
     RankOverflow {
         /// The limit.
         limit: u64,
     },
     /// The address cannot be parsed.
-    #[error("the address cannot be used; give host:port, [ipv6]:port or unix:/path")]
+    #[error("invalid address. Use host:port, [ipv6]:port or unix:/path")]
     MalformedAddress,
     /// Another node has the address.
-    #[error("node {node} has this address")]
+    #[error("node {node} already has this address")]
     DuplicateAddress {
         /// The node that has the address.
         node: NodeId,
@@ -257,7 +257,7 @@ impl Roster {
     pub fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let count = reader.count(1)?;
         if count > NODE_IDS_MAX {
-            return Err(reader.malformed("a roster of too many ids"));
+            return Err(reader.malformed("too many ids in a member list"));
         }
         let mut nodes = Vec::with_capacity(count);
         for _ in 0..count {
@@ -268,11 +268,11 @@ impl Roster {
                     let addr = text(reader)?;
                     Some(RosterNode { addr, revised: kind == 2, rank: reader.u32()? })
                 }
-                _ => return Err(reader.malformed("no such place in a roster")),
+                _ => return Err(reader.malformed("unknown kind of entry in a member list")),
             });
         }
         let roster = Self { nodes };
-        roster.check().map_err(|_| reader.malformed("a roster that no cluster has"))?;
+        roster.check().map_err(|_| reader.malformed("an invalid member list"))?;
         Ok(roster)
     }
 }
@@ -308,7 +308,7 @@ impl RosterError {
             (5, 0) => Self::MalformedAddress,
             (6, _) => Self::DuplicateAddress { node: NodeId(short?) },
             (7, 0) => Self::Unchanged,
-            _ => return Err(reader.malformed("no such reason to keep the roster")),
+            _ => return Err(reader.malformed("unknown reason for refusing a member change")),
         })
     }
 }
@@ -359,7 +359,7 @@ impl RosterChange {
             2 => Self::Remove { node: NodeId(reader.u32()?) },
             3 => Self::SetRank { node: NodeId(reader.u32()?), rank: reader.u32()? },
             4 => Self::SetAddress { node: NodeId(reader.u32()?), addr: text(reader)? },
-            _ => return Err(reader.malformed("no such change of the roster")),
+            _ => return Err(reader.malformed("unknown kind of member change")),
         })
     }
 }

@@ -24,10 +24,12 @@ impl Replica {
         let ready = can_store && waiting_for.is_empty();
         // Reported even if the cluster is ready without that disk: an operator has to know.
         waiting_for.extend(self.node.disk_troubles().map(|(node, trouble)| {
-            (node, format!("its disk, which takes nothing for now: {trouble}"))
+            (node, format!("its disk, which is not accepting writes: {trouble}"))
         }));
         let reserves = self.node.disk_reserves();
-        waiting_for.extend(reserves.map(|(node, report)| (node, format!("room, as {report}"))));
+        waiting_for.extend(
+            reserves.map(|(node, report)| (node, format!("free disk space, because {report}"))),
+        );
         Status {
             phase: self.phase(),
             role: member.map_or(Role::Follower, |member| member.core().role()),
@@ -52,8 +54,9 @@ impl Replica {
         let Stage::Member(member) = &self.stage else { return Vec::new() };
         let with_more = member.peer_with_more(&self.node);
         let describe = |node| {
-            let more = if with_more == Some(node) { "; it has the newest log" } else { "" };
-            (node, format!("{SET_ASIDE} this node takes no part yet{more}"))
+            let more = if with_more == Some(node) { ". That node has the newest log" } else { "" };
+            let why = "this node is suspected of data loss and cannot vote yet";
+            (node, format!("{SET_ASIDE} {why}{more}"))
         };
         let nodes = self.node.roster.iter().map(|(node, _)| node);
         nodes
@@ -128,7 +131,7 @@ impl Replica {
         let wanted = self.node.roster.iter().filter(|(_, listed)| listed.rank > 0);
         let out = wanted.map(|(node, _)| node).filter(|node| !has_rank(config, *node));
         let out: Vec<NodeId> = out.collect();
-        let mut why = "not connected, and its rank may be needed".to_owned();
+        let mut why = "not connected, and its vote may be needed".to_owned();
         if !has_rank(config, node) {
             // It may have got its rank back in a part of the log that only absent nodes have.
             return self.node.roster.rank(node).is_some_and(|rank| rank > 0).then_some(why);
@@ -136,14 +139,15 @@ impl Replica {
         if !out.is_empty() {
             let log = newer.map_or(self.node_id(), |(peer, _)| peer);
             why += &format!(
-                ": by the log of node {log}, the newest here, the rank of {} does not count, as \
-                 after `detach`, so node {node} may have the only copy of the last commits",
+                ". It may have the only copy of the last commits: the newest reachable log (on \
+                 node {log}) gives {} no vote, as after `detach`",
                 Nodes(&out)
             );
         }
         // The node with the greater id dials, and no node dials one that was removed.
         if node > self.node_id() && self.node.links.is_empty() {
-            why += "; if it runs, ask it whether the cluster has removed this node";
+            why += ". If it is running, check with `quorate status` there whether this node was \
+                    removed";
         }
         Some(why)
     }
@@ -159,13 +163,15 @@ impl Replica {
         let reason = |node: NodeId| match self.node.links.get(&node).map(|link| &link.standing) {
             None => Some("not connected"),
             Some(Some(Standing::Joining { cluster_id: 0 })) => {
-                Some("it holds a backup, and waits for all nodes to be there without state")
+                Some("it is restoring a backup, which needs all nodes to be running and empty")
             }
-            Some(Some(Standing::Joining { .. })) => Some("it joins another cluster"),
-            Some(_) if Some(node) == founder => Some("connected; it forms the cluster"),
-            Some(Some(Standing::Claiming(Claim::Lost))) if self.node.backup.is_none() => {
-                Some("it knows of an earlier state, and waits for a node that has it, or a backup")
+            Some(Some(Standing::Joining { .. })) => Some("it is joining another cluster"),
+            Some(_) if Some(node) == founder => {
+                Some("connected, and about to bootstrap the cluster")
             }
+            Some(Some(Standing::Claiming(Claim::Lost))) if self.node.backup.is_none() => Some(
+                "it has seen an earlier cluster, and needs a backup or a node that has the data",
+            ),
             Some(_) => None,
         };
         let others = nodes.filter(|node| *node != self.node_id());
@@ -189,9 +195,8 @@ impl Replica {
             return leader.to_string();
         }
         format!(
-            "{leader}; there may be none, as the connected nodes that have it ({}) hold rank \
-             {held} of {total}: start the others with their data, or if that is lost, `recover` \
-             forms the cluster again from one of these",
+            "{leader}. The connected nodes with data ({}) have only {held} of {total} votes. Start \
+             or connect the other nodes, and check the addresses and `quorate status` on each",
             Nodes(&with_state)
         )
     }
@@ -199,15 +204,18 @@ impl Replica {
     /// The witnesses that this node waits for while its disk is in question.
     fn waits_for_witnesses(&self) -> Vec<(NodeId, String)> {
         let why = if !self.node.awaited_voters.is_empty() {
-            "this node was still forming its cluster"
+            "this node stopped during the cluster's first start"
         } else {
-            "the disk of this node was put back to an earlier state, or its files were copied"
+            "this node's data directory was copied or restored from an old copy"
         };
         let silent = self.silent_witnesses();
         if silent.is_empty() {
-            return vec![(self.node_id(), format!("a leader of the others, as {why}"))];
+            return vec![(
+                self.node_id(),
+                format!("the other nodes to elect a leader, because {why}"),
+            )];
         }
-        let reason = format!("to say what it has, as {why}");
+        let reason = format!("it must report its log position, because {why}");
         let mut reasons: Vec<_> = silent.iter().map(|node| (*node, reason.clone())).collect();
         if let Stage::Member(member) = &self.stage {
             let risk = member.risk(&self.node, vec![self.node_id()], silent);
@@ -221,19 +229,23 @@ impl Replica {
         let mut reasons = Vec::new();
         match &self.stage {
             Stage::Blank(_) if self.node.claim() == Some(Claim::Lost) => {
-                let reason = "a node that has the state: this one may not found a cluster, since \
-                              its disk lost what it had, its list has removed nodes, or it has met \
-                              a running one";
+                let reason = "a node that has the cluster's data. This node cannot bootstrap a \
+                              cluster: it lost its data, lists removed nodes or has seen a running \
+                              cluster. Start or connect the other nodes";
                 reasons.push((own, reason.to_string()));
             }
             Stage::Blank(_) => {
                 reasons = self.waits_to_form();
                 if reasons.is_empty() {
-                    reasons.push((own, "the promises of the other nodes".to_string()));
+                    reasons.push((
+                        own,
+                        "the other nodes to agree to bootstrap the cluster".to_string(),
+                    ));
                 }
             }
             Stage::Joining(joining) if joining.unlisted => {
-                let reason = "the cluster does not list this node: add it there first";
+                let reason = "an operator to add this node, which is not in the cluster's member \
+                              list (`quorate member add`)";
                 reasons.push((own, reason.to_string()));
             }
             Stage::Joining(joining) => {
@@ -255,10 +267,10 @@ impl Replica {
         if !self.has_quorum(member) {
             reasons.extend(self.waits_for_quorum(member));
         }
-        let joins = "to take the state of the new cluster, and its rank";
+        let joins = "it must receive the new cluster's state and its vote";
         reasons.extend(self.node.awaited_voters.iter().map(|node| (*node, joins.to_owned())));
         if !self.node.schema_settled {
-            let reads = "to connect, and show that it reads the new words of this node's schema";
+            let reads = "it must be connected and support the 0.2 features in this node's schema";
             let awaited = self.node.who_may_not_read(&self.node.brought);
             reasons.extend(awaited.map(|node| (node, reads.to_owned())));
         }
@@ -275,28 +287,28 @@ impl Replica {
             let Some(mut reason) = self.why_needed(member, node) else { continue };
             if self.node.witness.is_aside(node) {
                 reason = format!(
-                    "{SET_ASIDE} its disk was put back to an earlier state, or its files were \
-                     copied: it waits until all other nodes are there"
+                    "{SET_ASIDE} its data directory was copied or restored from an old copy, so it \
+                     cannot vote yet. Start all other nodes"
                 );
             }
             reasons.push((node, reason));
         }
         for node in member.without_their_data(&self.node) {
-            let reason = "connected, but without the data it had, and its rank is needed: \
-                          start it with that data; if it is lost, only `recover` helps, which \
-                          forms the cluster again from this node";
+            let reason = "connected, but without its data, so it cannot vote. Start it or any \
+                          missing nodes with their data. Only if that data is gone, use `recover` \
+                          on this node, losing any commits that this node lacks";
             reasons.push((node, reason.to_string()));
         }
         let risk = member.commits_at_risk_aside(&self.node);
         reasons.extend(risk.map(|risk| (own, format!("a decision: {risk}"))));
         if let reason @ QuorumReason::Disputed { .. } = member.quorum_reason(&self.node) {
-            reasons.push((own, format!("an end of the dispute: {reason}")));
+            reasons.push((own, format!("the nodes to agree on the data: {reason}")));
         }
         if let reason @ QuorumReason::Arbiter { .. } = member.quorum_reason(&self.node) {
             reasons.push((own, format!("{PAIR_WAITS} {reason}")));
         }
         if self.node.vetoed {
-            reasons.push((own, "its quorum callback, which forbids commits".to_string()));
+            reasons.push((own, "its quorum callback to allow commits".to_string()));
         }
         reasons
     }
@@ -306,16 +318,13 @@ impl Replica {
         let node = &self.node;
         let wants_rank = member.wants_rank(node);
         let steps = [
-            (!member.is_current(), "a leader, and its newest entries"),
-            (member.is_overdue(), "the end of a large commit or schema change, which is overdue"),
-            (node.witness.would_be_doubted(), "its disk to store that it has caught up"),
+            (!member.is_current(), "a leader and the latest log entries"),
+            (member.is_overdue(), "a large commit or schema change to finish (it is overdue)"),
+            (node.witness.would_be_doubted(), "its disk to record that the node has caught up"),
             (!node.schema_settled, member.awaited_schema()),
-            (member.has_returned(node), "the log to say that it is there again"),
-            (wants_rank, "its rank, which the leader gives back last"),
-            (
-                !wants_rank && member.has_less_rank(node),
-                "its new rank, which the leader is to put in force",
-            ),
+            (member.has_returned(node), "the leader to log that this node has rejoined"),
+            (wants_rank, "the leader to restore its vote, the last step of joining"),
+            (!wants_rank && member.has_less_rank(node), "the leader to apply its new rank"),
         ];
         steps.into_iter().filter_map(|(is_open, reason)| is_open.then_some(reason))
     }

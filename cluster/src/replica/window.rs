@@ -203,7 +203,7 @@ pub(super) fn items(payload: &[u8]) -> Result<Vec<Item<'_>>, Malformed> {
     let mut reader = Reader::new(payload);
     let count = reader.u32()? as usize;
     if count > reader.remaining() / ITEM_BYTES_MIN {
-        return Err(Malformed { what: "window count", offset: 0 });
+        return Err(Malformed { what: "invalid number of items in a batch", offset: 0 });
     }
     let mut items = Vec::with_capacity(count);
     for _ in 0..count {
@@ -220,7 +220,7 @@ pub(super) fn is_transaction(id: TransactionId) -> bool {
 
 fn item(bytes: &[u8]) -> Result<Item<'_>, Malformed> {
     let Some((&kind, body)) = bytes.split_first() else {
-        return Err(Malformed { what: "empty window item", offset: 0 });
+        return Err(Malformed { what: "empty item in a batch", offset: 0 });
     };
     if kind == KIND_TRANSACTION {
         return Ok(Item::Transaction(body));
@@ -251,7 +251,7 @@ fn item(bytes: &[u8]) -> Result<Item<'_>, Malformed> {
         KIND_LEASE_GRANTED => Item::LeaseGranted(Holder::decode(&mut reader)?),
         KIND_LEASE_ENDED => Item::LeaseEnded(Index::decode(&mut reader)?),
         KIND_DICTIONARY => Item::Dictionary(reader.str()?),
-        _ => return Err(Malformed { what: "window item kind", offset: 0 }),
+        _ => return Err(Malformed { what: "unknown kind of item in a batch", offset: 0 }),
     };
     reader.finish()?;
     Ok(item)

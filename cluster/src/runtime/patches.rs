@@ -81,7 +81,7 @@ mod tests {
         let to = from.edit().set_keep("A", Some(("x", 5))).finish().unwrap();
         let request = ChangeRequest::new(dictionary_digest(from), to, None);
         let progress = format!("{:?}", runtime.replica.change(runtime.now(), &request, true));
-        assert!(progress.contains("node 1 is away or runs an older release"), "{progress}");
+        assert!(progress.contains("node 1 is unreachable or runs an older release"), "{progress}");
 
         runtime.transport().pretend_reads(NodeId(1), !READS_NEW_WORDS);
         runtime.transport().need_words(true);

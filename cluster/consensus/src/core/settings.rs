@@ -180,12 +180,12 @@ pub enum StartError {
 impl fmt::Display for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = match self {
-            Self::Entries => "the kept entries are not a log behind the image",
+            Self::Entries => "the log entries do not follow the state snapshot in order",
             Self::Config => "the configuration is not valid",
-            Self::Image => "the end of the image is not a place in a log",
+            Self::Image => "the state snapshot ends at an invalid log position",
             Self::Commit => "committed entries are missing",
         };
-        write!(f, "{what}; the stored state is damaged: rejoin without it, as a new incarnation")
+        write!(f, "the stored state is damaged: {what}")
     }
 }
 

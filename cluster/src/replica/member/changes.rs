@@ -104,16 +104,17 @@ impl Replica {
         let program = node.brought.in_words_of(data);
         let is_lost = data.serves(&program) && !request.wanted.serves(&program);
         if is_lost || data.renames_part_of(&request.wanted, &node.brought) {
-            let reason = "this node's program declares that, and would bring it back; change the \
-                          program's schema";
+            let reason = "this node's application declares what you are dropping or renaming, and \
+                          would add it again. Change the application's schema instead";
             return Progress::Refused(SchemaChangeError::Unsupported { reason: reason.into() });
         }
         if !request.was_sent.swap(true, Ordering::Relaxed)
             && let Some(id) = node.who_may_not_read(&request.wanted)
         {
             let reason = format!(
-                "node {id} is away or runs an older release, which cannot read rules of expiry or \
-                 nocase, vector, prefix and spatial indexes; start, upgrade or remove it"
+                "node {id} is unreachable or runs an older release. Expiry rules and nocase, \
+                 vector, prefix and spatial indexes need 0.2 on every node. Start or upgrade node \
+                 {id}"
             );
             return Progress::Refused(SchemaChangeError::Unavailable { reason });
         }

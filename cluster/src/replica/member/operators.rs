@@ -203,7 +203,7 @@ impl Member {
         } else if !self.core.connected_quorum() {
             Some(AdminError::NoQuorum { reason: self.why_no_quorum(node) })
         } else if !voter {
-            let reason = "it has no rank in the configuration".to_string();
+            let reason = "it currently has no vote".to_string();
             Some(AdminError::CannotLead { node: to, reason })
         } else {
             self.why_reserve(node, to).map(|reason| AdminError::CannotLead { node: to, reason })
@@ -226,8 +226,8 @@ impl Member {
             node.admin_answer(handover.token, AdminAnswer::Transferred);
         } else if node.now >= handover.give_up_at {
             self.operators.handover = None;
-            let reason =
-                "it did not win in time; its log may lag, or it is not reached".to_string();
+            let reason = "it did not win the election in time, and may be lagging or unreachable"
+                .to_string();
             node.admin_refused(
                 handover.token,
                 AdminError::CannotLead { node: handover.to, reason },

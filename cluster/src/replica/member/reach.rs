@@ -89,9 +89,23 @@ impl Member {
             QuorumReason::NotConnected { .. } => self.without_their_data(node),
             _ => Vec::new(),
         };
-        match lost[..] {
-            [] => reason.to_string(),
-            _ => format!("{reason}. These run already, without their data: {}", Nodes(&lost)),
+        match &reason {
+            _ if lost.is_empty() => reason.to_string(),
+            // No node is left to start, so the reason's own advice would not help.
+            QuorumReason::NotConnected { missing, .. }
+                if missing.iter().all(|id| lost.contains(id)) =>
+            {
+                format!(
+                    "the nodes needed for a quorum are running without their data: {}. Restart \
+                     them with it. Only if it is gone, use `recover` here, losing any commits that \
+                     this node lacks",
+                    Nodes(&lost)
+                )
+            }
+            _ => format!(
+                "{reason}. Already running, but without their data: {} (see `quorate status`)",
+                Nodes(&lost)
+            ),
         }
     }
 

@@ -230,10 +230,10 @@ impl Member {
     /// The step that this node waits for while its program's schema is not settled, for people.
     pub(in super::super) fn awaited_schema(&self) -> &'static str {
         if self.renewal.too_large.is_none() {
-            return "the log to take over its newer schema";
+            return "the cluster to apply this node's newer schema";
         }
-        "memory, as the records would take more under the new schema than segment_size_bytes \
-         allows: add less, delete records, or give all nodes a greater segment_size_bytes"
+        "memory: the records would need more under the new schema than segment_size_bytes allows. \
+         Delete records, or raise segment_size_bytes on all nodes"
     }
 
     /// The leader logs a schema change, unless the dictionary is not newer.
@@ -293,7 +293,10 @@ impl Member {
             _ => false,
         };
         if self.leading.is_some() {
-            warn!("the data does not fit into memory under the newer schema that a node wants");
+            warn!(
+                "schema change refused: the data would exceed the memory limit under the new \
+                 schema. Delete records, or raise the memory limit on all nodes"
+            );
             self.renewal.too_large = Some((digest, node.now));
         } else if !node.schema_settled && is_own() {
             self.renewal.too_large.get_or_insert((digest, node.now));
@@ -308,7 +311,7 @@ impl Member {
         index: Index,
         text: &str,
     ) -> Result<Option<Job>, Malformed> {
-        let wanted = parse(text).ok_or(malformed("a schema that is none"))?;
+        let wanted = parse(text).ok_or(malformed("an invalid schema"))?;
         let Some((next, dictionary)) = node.lineage.next(&wanted) else { return Ok(None) };
         let dictionary = Arc::new(dictionary.seen_by(&node.brought));
         let task = Task::Renew { index, dictionary: Arc::clone(&dictionary) };
@@ -339,7 +342,7 @@ impl Member {
                 self.renewal.has_dropped |= !wanted.is_as_stored();
             }
             Err(EvolveError::Memory) => {
-                return Err(malformed("a newer schema, and no memory for all records twice"));
+                return Err(malformed("not enough memory to copy all records for a schema change"));
             }
             Err(error) => {
                 node.applier.skip(index);

@@ -25,8 +25,8 @@ pub(super) const REPEATED_MAX: usize = 1 << 16;
 const UPLOAD_BYTES_PER_MS: usize = 8 << 10;
 
 /// The reason given for a dispute that only the leader has seen.
-const DISPUTED: &str = "the leader's state differs from that of other nodes, and no quorum has the \
-    same; its status says more";
+const DISPUTED: &str = "the leader's data differs from that of other nodes, and no quorum agrees \
+                        on one version. Run `quorate status` on the leader";
 
 impl Member {
     /// A local transaction asks to be committed.
@@ -175,7 +175,7 @@ impl Member {
                 CommitError::SegmentFull { used_bytes, needed_bytes, allowed_bytes }
             }
             RefusalReason::FencesFull => CommitError::Rejected {
-                reason: "too many outcomes of that node are waited for".into(),
+                reason: "too many outcome queries are pending for that node's transactions".into(),
             },
             RefusalReason::Disputed => {
                 node.counters.no_quorum += 1;
@@ -188,7 +188,7 @@ impl Member {
                 return self.roster_refused(node, sequence, |_| AdminError::WouldLoseQuorum(lack));
             }
             RefusalReason::Malformed => {
-                CommitError::Rejected { reason: "the leader could not read it".into() }
+                CommitError::Rejected { reason: "the leader could not decode the request".into() }
             }
         };
         self.refused_for_good(node, (sequence, error), term, reason);

@@ -66,7 +66,7 @@ impl Member {
         let voters = self.connected_voters(node);
         let fitter = voters.iter().find(|voter| node.level(voter.node) > node.level(id))?;
         Some(format!(
-            "it runs without a program, and a leader needs the procedures that node {} has",
+            "it runs without an application, and the leader needs the procedures that node {} has",
             fitter.node
         ))
     }
@@ -76,8 +76,8 @@ impl Member {
         let leader = self.core.leader()?.node;
         (node.level(leader) < Level::MAX).then(|| {
             format!(
-                "node {leader} leads without a program, and no voter that has the procedure has \
-                 taken over; start one"
+                "the leader, node {leader}, runs without an application, and no voter with the \
+                 procedure has taken over. Start a voter that has the procedure"
             )
         })
     }

@@ -119,7 +119,7 @@ impl Register {
 
     pub(super) fn note_lateness(&mut self, now: Ticks) {
         if self.failure.is_none() && self.asked_at.is_some_and(|at| now >= at + LATE_MS) {
-            self.fail("it has not answered for 3 s".to_owned());
+            self.fail("no answer for 3 s".to_owned());
         }
     }
 
@@ -165,7 +165,7 @@ impl Node {
             Ok(record) => record,
             Err(NoRecord::Empty) => return Ok(Found::Void),
             Err(NoRecord::OtherData) => {
-                return Err("its register holds other data; empty it, or use another one");
+                return Err("the arbiter's register holds other data. Use an empty register");
             }
         };
         if record.cluster != cluster_id {
@@ -173,7 +173,8 @@ impl Node {
             // over. Two pairs that run must not take it from each other in turn.
             return match self.register.newest {
                 None => Ok(Found::Void),
-                Some(_) => Err("another cluster has taken its register; give each pair its own"),
+                Some(_) => Err("another cluster has taken over the arbiter's register. Use a \
+                                separate register for each pair"),
             };
         }
         Ok(match record.epoch.compare(self.epoch) {
@@ -196,8 +197,9 @@ impl Node {
             && register.went_back.replace(round.register) != Some(round.register)
         {
             warn!(
-                "the arbiter shows an older record than before, as if restored from a copy; the \
-                 pair registers again once both nodes are connected. Never restore an arbiter"
+                "the arbiter returned an older record than before, and may have been restored from \
+                 an old copy. The pair registers again once both nodes are connected. Never \
+                 restore an arbiter"
             );
         }
         register.newest = Some(round);

@@ -83,7 +83,7 @@ impl Replica {
             return Err(without_arbiter(why));
         }
         if now >= give_up_at || !register.is_set {
-            return Err(without_arbiter("it did not take this node's record"));
+            return Err(without_arbiter("it did not accept this node's record"));
         }
         let (Found::Own(record) | Found::Later(record), true) =
             (register.found, register.is_idle(now))
@@ -125,15 +125,14 @@ impl Replica {
 
 fn without_arbiter(why: &str) -> AdminError {
     let what = format!(
-        "nothing was recovered, as the arbiter cannot be asked ({why}), and the other node may be \
-         committing alone. Bring the arbiter back; if it is lost too, switch the other node off \
-         for good, take the `arbiter` setting from this one, and use `recover` again"
+        "cannot recover: the arbiter is unavailable ({why}), and the other node may still be \
+         committing. Start the arbiter or repair the network, then retry"
     );
     AdminError::Invalid { what }
 }
 
 fn other_node_works() -> AdminError {
-    let what = "nothing was recovered, as the other node runs and has answered through the \
-                arbiter; repair the network between the two, and this node catches up by itself";
+    let what = "cannot recover: the other node is running and has answered through the arbiter. \
+                Repair the network between the two nodes, so that this node can catch up";
     AdminError::Invalid { what: what.to_owned() }
 }

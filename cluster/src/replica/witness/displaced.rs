@@ -101,7 +101,11 @@ impl Replica {
         let witness = &mut self.node.witness;
         witness.seen.insert(peer.node, Seen { is_older: true, ..seen });
         if witness.had_more(peer, says) {
-            warn!(node = peer.node.0, "a node came back with another disk than it had last");
+            warn!(
+                node = peer.node.0,
+                "a node reconnected with a different data directory than it last used, and is \
+                 suspected of data loss"
+            );
         }
     }
 

@@ -94,8 +94,15 @@ impl Replica {
         let says = self.node.witness.says;
         self.node.output(Output::Provenance(says));
         if self.node.witness.is_in_question() {
-            let why = if is_founding { "cluster was still forming" } else { "files were copied" };
-            warn!("this node's {why}: it takes no part until others know if it had more");
+            let why = if is_founding {
+                "stopped during the cluster's first start"
+            } else {
+                "may have been restored from an old copy"
+            };
+            warn!(
+                "this node {why}, and cannot vote until the other nodes have reported their log \
+                 positions"
+            );
             self.hold_back(true);
             self.look_at_testimonies(); // a single node has no witnesses to ask
         }
@@ -247,8 +254,8 @@ impl Replica {
         let Stage::Member(member) = &mut self.stage else { return };
         warn!(
             after_index = self.node.applier.applied().0,
-            "acknowledged commits may be lost: accept_loss_after has passed, and this node no \
-             longer waits for the nodes that may have the end of its log"
+            "acknowledged commits may be lost: accept_loss_after has expired, so this node \
+             continues without the nodes that may have its missing log entries"
         );
         member.accept_loss(&self.node);
     }
@@ -306,7 +313,11 @@ impl Replica {
         }
         if let Some(seen) = witness.seen.get_mut(&peer.node) {
             if !seen.is_older {
-                warn!(node = peer.node.0, "a node came back with less than it had");
+                warn!(
+                    node = peer.node.0,
+                    "a node reconnected with older data than it had before, and is suspected of \
+                     data loss"
+                );
             }
             // Runs that it skipped before this one prove nothing.
             witness.is_unstored |= !seen.is_older || seen.run < run;
@@ -352,7 +363,10 @@ impl Replica {
             }
             (Testimony::HadMore, Trust::Plain) => self.come_into_question(from),
             (Testimony::Replaced, Trust::InQuestion) => {
-                warn!("the cluster went on without this node, which takes its state anew");
+                warn!(
+                    "the cluster continued without this node, which now replaces its state with \
+                     the cluster's"
+                );
                 let (genesis, epoch) = (member.genesis().clone(), self.node.epoch);
                 self.be_reborn(genesis, epoch);
             }
@@ -377,7 +391,11 @@ impl Replica {
         if *testimony != Testimony::HadMore || !self.node.witness.has_run_before() {
             return;
         }
-        warn!(node = from.node.0, "this node's disk was put back, as another node knows");
+        warn!(
+            node = from.node.0,
+            "a peer's record shows that this node was restored from an old copy, so it rejoins \
+             with an empty state"
+        );
         if let Stage::Joining(joining) = &self.stage {
             return self.be_reborn(joining.genesis.clone(), self.node.epoch);
         }
@@ -423,8 +441,8 @@ impl Replica {
         debug_assert_eq!(self.node.witness.says.trust, Trust::Plain, "doubted a second time");
         warn!(
             node = from.node.0,
-            "this node's disk was put back to an earlier state, as another node knows: it takes no \
-             part until the others are there"
+            "a peer's record shows that this node was restored from an old copy, so it cannot vote \
+             yet. Start all other nodes"
         );
         self.trust(Trust::InQuestion);
         self.hold_back(true);
@@ -436,7 +454,7 @@ impl Replica {
         if !self.node.witness.is_in_question() {
             return;
         }
-        info!("this node takes part again, and fetches what its disk lacks");
+        info!("this node is taking part again, and is fetching any log entries that it lacks");
         self.trust(Trust::Cleared);
         self.hold_back(false);
     }

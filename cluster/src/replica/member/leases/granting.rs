@@ -274,7 +274,7 @@ impl Member {
             let peer = granting.peer(holder);
             if peer.barred_until <= node.now {
                 peer.barred_until = node.now + LEASE_WAIT_MS; // the grant is on its way
-                debug!(node = holder.identity.node.0, "a node gets a read lease");
+                debug!(node = holder.identity.node.0, "granting a read lease");
                 leading.log_own(node.now, &Item::LeaseGranted(holder));
             }
         }
@@ -311,8 +311,8 @@ impl Member {
 fn warn_of_older(node: NodeId) {
     warn!(
         node = node.0,
-        "current reads take a round trip, as a node is of an older release or has not been met; \
-         upgrade it, start it or remove it"
+        "current reads need a round trip, because a node runs an older release or has not \
+         connected yet. Start or upgrade that node"
     );
 }
 
@@ -321,10 +321,10 @@ fn warn_of_end(holder: Holder, is_slow: bool) {
     if is_slow {
         warn!(
             node,
-            "a node loses its read lease, as commits had to wait for it; its current reads now \
-             take a round trip, so check its load and its network"
+            "revoked the read lease of a node that delayed commits, so its current reads now need \
+             a round trip. Check its load and its network"
         );
     } else {
-        warn!(node, "a node's read lease ran out; commits waited up to 400 ms for that");
+        warn!(node, "a node's read lease expired, which delayed commits by up to 400 ms");
     }
 }

@@ -121,7 +121,11 @@ impl Member {
     /// The peers must not go on believing this node's last report.
     fn end_pairing(&mut self, node: &mut Node) {
         if std::mem::take(&mut self.pairing.was_paired) {
-            info!(target: AUDIT, node = node.identity().node.0, "this node has no arbiter now");
+            info!(
+                target: AUDIT,
+                node = node.identity().node.0,
+                "this node no longer uses an arbiter"
+            );
             node.broadcast(&PeerMessage::Pair(PairReport::default()));
             self.pairing.shown = Shown::default();
             self.pairing.leaderless_since = None;

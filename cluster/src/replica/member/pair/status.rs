@@ -86,23 +86,24 @@ impl Member {
         let failure = register.failure.as_deref().unwrap_or("no answer yet");
         let hold = self.pairing.hold;
         let why = if matches!(register.found, Found::Later(_)) || hold == Some(Hold::Recovered) {
-            "`recover` has run on the other node, so this node's data is outdated; start that node \
-             or repair the network, and this one rejoins it"
+            "`recover` has run on the other node, so this node's data is outdated. Start that node \
+             or repair the network, so that this node can rejoin"
                 .to_owned()
         } else if hold == Some(Hold::Outdated) {
-            "the arbiter shows that the pair has newer commits than this node, whose folder may be \
-             an old copy; start the other node, or if it is lost for good, use `recover`"
+            "the arbiter shows that the pair has newer commits than this node, whose data \
+             directory may be an old copy. Start the other node. Only if it is permanently lost, \
+             use `recover`, which loses those commits"
                 .to_owned()
         } else if hold.is_some() {
             format!(
-                "this node was alone before its restart, and has reached neither the other node \
-                 nor the arbiter since ({failure}); start either of them"
+                "this node ran without the other node before it restarted, and has reached neither \
+                 that node nor the arbiter since ({failure}). Start either of them"
             )
         } else if let Some((winner, _)) = self.pairing.shown.alone {
             format!(
-                "node {winner} went on alone and may have newer commits; start it or repair the \
-                 network, and this node catches up. Only if it is lost for good, use `recover`, \
-                 which gives up those commits"
+                "node {winner} continued by itself and may have newer commits. Start it or repair \
+                 the network. Only if it is permanently lost, use `recover`, which loses those \
+                 commits"
             )
         } else {
             let peer = self
@@ -111,15 +112,18 @@ impl Member {
                 .node;
             let logged = self.core.config().arbitration()?.register;
             let (cause, step) = match register.own().filter(|_| register.failure.is_none()) {
-                _ if !register.is_set => ("this node has no `arbiter` setting".into(), "set it"),
-                None => (format!("the arbiter cannot be asked ({failure})"), "the arbiter"),
+                _ if !register.is_set => {
+                    ("this node has no `arbiter` setting".into(), " or set `arbiter`")
+                }
+                None => (format!("the arbiter is unavailable ({failure})"), " or the arbiter"),
                 Some(record) if record.round.register == logged => return None,
                 Some(_) => (
                     "the arbiter is new or has lost its record of this pair".into(),
-                    "use `recover` if it is lost for good",
+                    ". Only if it is permanently lost, use `recover`, which loses any commits that \
+                     this node lacks",
                 ),
             };
-            format!("node {peer} is not connected, and {cause}; start node {peer}, or {step}")
+            format!("node {peer} is not connected, and {cause}. Start node {peer}{step}")
         };
         Some(QuorumReason::Arbiter { why })
     }
@@ -135,8 +139,8 @@ impl Member {
         if shown.alone.map(|(alone, _)| alone) != alone {
             shown.alone = alone.map(|alone| (alone, now));
             if let Some(alone) = alone {
-                let text = "the pair survives no further failure until the other node is back";
-                warn!(node = own, "node {alone} goes on alone; {text}");
+                let text = "The pair cannot survive another failure until the other node is back";
+                warn!(node = own, "node {alone} continues by itself. {text}");
             }
         }
         if shown.trouble.map(|(trouble, _)| trouble) != trouble {
@@ -148,7 +152,7 @@ impl Member {
             shown.logged = lasting;
         }
         if is_ready && !shown.was_ready {
-            let text = "the arbiter is ready: this node goes on if the other one fails";
+            let text = "the arbiter is ready: this node will continue if the other node fails";
             info!(target: AUDIT, node = own, "{text}");
             shown.logged = None;
         }
@@ -191,7 +195,7 @@ impl Member {
 
 /// The rest of a sentence whose subject is this node.
 fn describe(node: &Node, trouble: Trouble, is_alone: bool) -> String {
-    const STOPS: &str = "would stop if the other node failed";
+    const STOPS: &str = "would stop committing if the other node failed";
     match trouble {
         Trouble::Unreachable => {
             let why = node.register.failure.as_deref().unwrap_or("no answer yet");
@@ -199,25 +203,28 @@ fn describe(node: &Node, trouble: Trouble, is_alone: bool) -> String {
             format!("cannot use its arbiter, and {result}: {why}")
         }
         Trouble::NotSet => format!(
-            "has no `arbiter` setting although its pair has an arbiter, and {STOPS}; give it the \
-             setting, or take it from the other node too"
+            "has no `arbiter` setting although its pair has an arbiter, and {STOPS}. Set the same \
+             `arbiter` on both nodes"
         ),
         Trouble::NotSetAt(peer) => {
-            format!("{STOPS}, as node {peer} has no arbiter; give both nodes the same `arbiter`")
+            format!(
+                "{STOPS}, because node {peer} has no arbiter. Set the same `arbiter` on both nodes"
+            )
         }
         Trouble::OtherAt(peer) => format!(
-            "{STOPS}, as node {peer} reaches another arbiter; give both nodes the same `arbiter`"
+            "{STOPS}, because node {peer} uses another arbiter. Set the same `arbiter` on both \
+             nodes"
         ),
-        Trouble::NoPair => "does not use its arbiter, which serves exactly two voters of equal \
-                            rank; three voters need none, so remove the `arbiter` setting"
+        Trouble::NoPair => "does not use its arbiter, because an arbiter works only with exactly \
+                            two voters of equal rank. Remove the `arbiter` setting"
             .to_owned(),
         Trouble::Older(older) => format!(
-            "does not use its arbiter yet, as node {older} is of an older release or has not been \
-             met; upgrade, start or remove that node"
+            "does not use its arbiter yet, because node {older} runs an older release or has not \
+             connected yet. Start or upgrade that node"
         ),
         Trouble::NotRegistered => format!(
-            "{STOPS}, as the pair has not registered with its arbiter; check that both nodes are \
-             ready and reach it"
+            "{STOPS}, because the pair has not registered with its arbiter. Check that both nodes \
+             are ready and can reach the arbiter"
         ),
     }
 }
