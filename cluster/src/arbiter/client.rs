@@ -118,7 +118,8 @@ impl ArbiterClient {
         let (kind, payload) = greeted.map_err(|error| explain(&error))?;
         let (plain, is_believed) = calling.open(&payload);
         if !is_arbiter_greeting(kind, plain) {
-            let why = "a node listens at the arbiter's address; give that of `quorate arbiter`";
+            let why = "a node listens at the arbiter's address. Use the address of `quorate \
+                       arbiter`";
             return Err(why.to_owned());
         }
         match Verdict::decode(plain) {
@@ -129,7 +130,7 @@ impl ArbiterClient {
 
     fn dial(&mut self, deadline: Instant) -> Result<Stream, String> {
         let unreachable = |error: io::Error| {
-            format!("cannot connect to the arbiter: {error}; check that it runs")
+            format!("cannot connect to the arbiter: {error}. Check that it is running")
         };
         let address = self.address.as_ref().map_err(Clone::clone)?;
         let targets = match address {
@@ -138,7 +139,10 @@ impl ArbiterClient {
             _ => socket_addrs(address),
         };
         let targets = targets.map_err(|error| {
-            format!("the arbiter's name does not resolve: {error}; check the name, or give its IP")
+            format!(
+                "cannot resolve the arbiter's host name: {error}. Check the name, or use its IP \
+                 address"
+            )
         })?;
         let mut failure = io::Error::from(ErrorKind::NotFound);
         for (tried, target) in targets.iter().enumerate() {
@@ -241,12 +245,12 @@ impl Lookup {
 
 fn parse(address: &str, may_be_remote: bool) -> Result<Address, String> {
     let wrong =
-        |why| format!("the arbiter's address is wrong: {why}; give host:port or unix:/path");
+        |why| format!("the arbiter's address is invalid: {why}. Use host:port or unix:/path");
     let address = Address::given(address).map_err(wrong)?;
     if address.network() != NetworkType::Tcp {
-        Err(wrong("no arbiter listens over MPI"))
+        Err(wrong("an arbiter cannot be reached over MPI"))
     } else if !may_be_remote && !address.is_local() {
-        Err("the arbiter is beyond loopback, where plain TCP is open to anyone; give tls, or \
+        Err("the arbiter is beyond loopback, where plain TCP is open to anyone. Set tls, or \
              insecure if the network is trusted"
             .to_owned())
     } else {
@@ -257,14 +261,17 @@ fn parse(address: &str, may_be_remote: bool) -> Result<Address, String> {
 fn explain(error: &io::Error) -> String {
     match error.kind() {
         _ if TlsError::is(error) => {
-            format!("no secure connection to the arbiter ({error}); compare their settings of tls")
+            format!(
+                "the TLS connection to the arbiter failed ({error}). Compare the TLS settings of \
+                 the node and the arbiter"
+            )
         }
         ErrorKind::TimedOut => format!(
             "the arbiter did not answer within {} s; check its machine and the network",
             CALL_LIMIT.as_secs()
         ),
-        ErrorKind::InvalidData => "the answer is not an arbiter's; check the address, and that \
-                                   both use TLS or neither"
+        ErrorKind::InvalidData => "the reply did not come from an arbiter. Check the address, and \
+                                   that both sides use TLS or neither does"
             .to_owned(),
         _ => "the arbiter closed the connection; see its log".to_owned(),
     }

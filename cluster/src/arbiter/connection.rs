@@ -88,7 +88,9 @@ impl Connection {
 
     pub(super) fn next_frame(&mut self) -> io::Result<Option<(Kind, Vec<u8>)>> {
         let frame = self.incoming.next_frame(PAYLOAD_BYTES_MAX).map_err(|error| {
-            io::Error::other(format!("it sends no frame ({error}); perhaps only it uses TLS"))
+            io::Error::other(format!(
+                "invalid frame ({error}). Check that both sides use TLS or neither does"
+            ))
         })?;
         let frame = frame.map(|(header, payload)| (header.kind, payload.to_vec()));
         self.incoming.shrink_to(0);
@@ -110,7 +112,7 @@ impl Connection {
         if self.unsent.is_empty() {
             self.unsent = Vec::new();
         } else if self.unsent.len() > UNSENT_BYTES_MAX {
-            return Err(io::Error::other("it does not read its answers"));
+            return Err(io::Error::other("the client is not reading its replies"));
         }
         Ok(())
     }

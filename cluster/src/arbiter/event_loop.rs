@@ -37,7 +37,7 @@ const READS_PER_TURN: usize = 4;
 
 const READ_BYTES: usize = 4_096;
 
-const SPENT: &str = "it needs a new handshake";
+const SPENT: &str = "the connection needs a new handshake";
 
 /// What other threads send to the event loop.
 pub(super) enum Message {
@@ -163,7 +163,7 @@ impl EventLoop {
                 counts.entry(*network).or_insert((0, std::cmp::Reverse(*token))).0 += 1;
             }
             if let Some((_, oldest)) = counts.into_values().max() {
-                self.close(oldest.0, "too many connections have not said hello");
+                self.close(oldest.0, "too many connections have not completed the handshake");
             }
         }
         Ok(())
@@ -183,7 +183,7 @@ impl EventLoop {
                     State::AwaitHello | State::AwaitProof(_) => {
                         self.greet(token, kind, &payload)?
                     }
-                    _ => return Err(io::Error::other("it sends a frame out of turn")),
+                    _ => return Err(io::Error::other("the client sent an unexpected frame")),
                 }
             }
         }
@@ -195,7 +195,7 @@ impl EventLoop {
         let has_room = self.connections.len() - self.strangers.len() < self.limits.nodes;
         let connection = self.connections.get_mut(&token).expect("it has just been read");
         if connection.is_outdated {
-            return Err(io::Error::other("the arbiter's credentials have changed meanwhile"));
+            return Err(io::Error::other("the arbiter's credentials changed during the handshake"));
         }
         let Some(verdict) = connection.greet(kind, payload, &self.admission, has_room)? else {
             return Ok(());
@@ -209,7 +209,9 @@ impl EventLoop {
                 self.register.lock().callers.insert(token, (None, whence.into()));
                 return Ok(());
             }
-            Verdict::OtherProtocol => "it takes the arbiter for a node, or is of another version",
+            Verdict::OtherProtocol => {
+                "the client expected a node at this address, or runs an incompatible version"
+            }
             refusal => refusal.advice(),
         };
         self.note_refusal(&whence, why);
@@ -240,7 +242,10 @@ impl EventLoop {
                 connection.state = State::Swapping;
                 let (new, arrived) = (new.to_vec(), connection.since);
                 let swap = Swap { token, pair, expected: record, new, arrived };
-                return self.swaps.send(swap).map_err(|_| io::Error::other("the writer has ended"));
+                return self
+                    .swaps
+                    .send(swap)
+                    .map_err(|_| io::Error::other("the arbiter's writer thread has stopped"));
             }
         };
         drop(register);
@@ -272,7 +277,7 @@ impl EventLoop {
         self.close_spent();
         let Limits { handshake, silence, .. } = self.limits;
         let now = Instant::now();
-        self.close_all("it was silent for too long", |connection| {
+        self.close_all("the connection timed out", |connection| {
             now - connection.since >= if connection.is_admitted() { silence } else { handshake }
         });
     }
@@ -303,11 +308,11 @@ impl EventLoop {
         // A check of the port hangs up, which is no news.
         if matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof) {
             connection.state = State::Refused;
-            return self.close(token, "it hung up");
+            return self.close(token, "the client disconnected");
         }
         let whence = connection.stream.whence();
         if connection.refuse().is_err() {
-            self.close(token, "it hung up");
+            self.close(token, "the client disconnected");
         } else {
             self.ready.insert(token);
         }

@@ -55,7 +55,7 @@ pub enum ArbiterError {
     #[error(transparent)]
     Params(#[from] ParamsError),
     /// The address is taken, or is none of this machine.
-    #[error("cannot listen at {addr}: {source}; give a free address of this machine")]
+    #[error("cannot listen at {addr}: {source}. Use a free address of this machine")]
     Listen {
         /// The address given.
         addr: String,
@@ -63,7 +63,7 @@ pub enum ArbiterError {
         source: io::Error,
     },
     /// The folder is in use, holds something else, or cannot be opened.
-    #[error("cannot use the folder {}: {why}", folder.display())]
+    #[error("cannot use the data directory {}: {why}", folder.display())]
     Folder {
         /// The folder given.
         folder: PathBuf,
@@ -141,12 +141,12 @@ impl ArbiterParams {
         let refused = |why| ArbiterError::Address { addr: self.listen.clone(), why };
         let address = Address::given(&self.listen).map_err(refused)?;
         if address.network() != NetworkType::Tcp {
-            return Err(refused("an arbiter listens at host:port or unix:/path"));
+            return Err(refused("an arbiter's address must be host:port or unix:/path"));
         }
         if !self.insecure && self.tls.is_none() && !address.is_local() {
             return Err(refused(
-                "it is beyond loopback, where plain TCP is open to anyone; give tls, or insecure \
-                 if the network is trusted",
+                "this address is beyond loopback, where plain TCP is open to anyone. Set tls, or \
+                 insecure if the network is trusted",
             ));
         }
         let is_unverified = |tls: &TlsParams| tls.verify_mode == VerifyMode::None;

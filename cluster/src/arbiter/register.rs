@@ -150,7 +150,7 @@ impl Register {
             unread_for: entry.read_at.map(|at| at.elapsed()),
             connected: connected.remove(id).unwrap_or_default(),
         };
-        let hung = self.is_disk_hung().then(|| "a write does not return".to_owned());
+        let hung = self.is_disk_hung().then(|| "a disk write is not completing".to_owned());
         ArbiterStatus {
             pairs: self.entries.iter().map(pair).collect(),
             connections: self.callers.len(),

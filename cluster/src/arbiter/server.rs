@@ -58,16 +58,21 @@ impl Arbiter {
             .map_err(|source| ArbiterError::Listen { addr: address.to_string(), source })?;
         let (store, records) = open().map_err(|error| {
             let why = match error.kind() {
-                ErrorKind::AlreadyExists => format!("{error}; give each arbiter an empty folder"),
+                ErrorKind::AlreadyExists => {
+                    format!("{error}. Use a separate, empty directory for each arbiter")
+                }
                 _ => format!("{error}; check the path, its permissions and its disk"),
             };
             ArbiterError::Folder { folder: params.folder.clone(), why }
         })?;
         if params.tls.is_none() && (params.insecure || params.secret_optional) {
-            warn!("insecure: strangers may be able to change the records, and so split a pair");
+            warn!(
+                "insecure: unauthenticated clients may be able to change the records, which can \
+                 split a pair. Configure TLS or require a secret"
+            );
         }
         let connections_max = limits.nodes;
-        info!(%address, pairs = records.len(), connections_max, "the arbiter serves");
+        info!(%address, pairs = records.len(), connections_max, "the arbiter is listening");
         let register = Arc::new(Mutex::new(Register::new(records)));
         let ((messages, inbox), (to_writer, swaps)) = (unbounded(), unbounded());
         let mailbox = Mailbox { messages, waker };
@@ -78,7 +83,7 @@ impl Arbiter {
         let mut arbiter = Self { register, mailbox: mailbox.clone(), threads: Vec::new() };
         arbiter.spawn("quorate-arbiter", move || {
             if let Err(error) = event_loop.run(&inbox) {
-                error!(%error, "the arbiter cannot wait for its sockets, and has ended");
+                error!(%error, "the arbiter has stopped: polling its sockets failed");
             }
         })?;
         arbiter.spawn("quorate-records", move || {

@@ -74,8 +74,9 @@ impl Store {
             Err(_) if present.is_empty() => Default::default(),
             Err(why) => {
                 warn!(
-                    "all records are forgotten, because they may be outdated: {why}. Each pair \
-                     registers again once both of its nodes run; until then it survives no failure"
+                    "discarded all records, because they may be outdated: {why}. A pair cannot \
+                     survive a failure until both of its nodes are running and it has registered \
+                     again"
                 );
                 // Or a later start might trust them, after an error that has passed.
                 present.into_iter().try_for_each(|name| disk.remove(name))?;
@@ -89,7 +90,9 @@ impl Store {
     /// Whether the files may differ from the committed records. A commit repairs them.
     pub(super) fn needs_repair(&mut self) -> bool {
         if self.recent.is_some() && !self.disk.missing().is_empty() {
-            warn!("files of the arbiter's folder were deleted; it writes them again");
+            warn!(
+                "files in the arbiter's data directory were deleted, and are being written again"
+            );
             self.recent = None;
         }
         self.recent.is_none()
@@ -160,7 +163,8 @@ fn lock(path: &Path) -> io::Result<Folder> {
                 let name = entry.file_name().to_string_lossy().into_owned();
                 let is_file = entry.file_type()?.is_file();
                 if !NAMES.contains(&&*name) || !is_file && name != "lost+found" {
-                    let why = format!("it holds {}, which is no arbiter's", printable(&name));
+                    let why =
+                        format!("it contains {}, which is not an arbiter's file", printable(&name));
                     return Err(io::Error::new(ErrorKind::AlreadyExists, why));
                 }
             }
@@ -215,7 +219,7 @@ fn decode(content: &[u8]) -> Result<(u64, Records), Malformed> {
     let mut reader = Reader::new(content);
     let (magic, generation) = (reader.u64()?, reader.u64()?);
     if magic != MAGIC || generation > u64::MAX / 2 {
-        return Err(reader.malformed("no file of this version"));
+        return Err(reader.malformed("unsupported file format"));
     }
     let mut records = Records::new();
     while reader.remaining() > 0 {

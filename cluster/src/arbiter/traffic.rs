@@ -111,7 +111,7 @@ impl Direction {
     /// The number of the next record.
     fn advance(&mut self) -> io::Result<u64> {
         if self.sequence >= RECORDS_MAX {
-            return Err(io::Error::other("its keys are used up"));
+            return Err(io::Error::other("the connection's keys have reached their usage limit"));
         }
         self.sequence += 1;
         Ok(self.sequence - 1)

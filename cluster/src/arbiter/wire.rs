@@ -58,12 +58,15 @@ impl Verdict {
     pub(super) fn advice(self) -> &'static str {
         match self {
             Self::Welcome | Self::NoSecret => {
-                "the node and the arbiter have no secret in common; give the arbiter the nodes' \
-                 secret with --secret-file"
+                "the node and the arbiter have no secret in common. Pass the nodes' secret to the \
+                 arbiter with --secret-file"
             }
-            Self::OtherProtocol => "the arbiter speaks another version; update the older program",
+            Self::OtherProtocol => {
+                "the node and the arbiter use different protocol versions. Upgrade the older one"
+            }
             Self::NoNode => {
-                "the arbiter accepts only a node's certificate; make one with `quorate cert node`"
+                "the arbiter accepts only a node's certificate. Generate one with `quorate cert \
+                 node`"
             }
             Self::Full => {
                 "the arbiter has too many connections; raise its limit of open files, or use \

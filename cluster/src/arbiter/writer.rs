@@ -18,7 +18,7 @@ use super::wire::Answer;
 /// How often an idle writer checks its files, and retries a failing disk.
 const CHECK: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 1_000 });
 
-pub(super) const DISK_HANGS: &str = "the arbiter's disk does not answer; check that disk";
+pub(super) const DISK_HANGS: &str = "the arbiter's disk is not responding. Check that disk";
 
 /// A compare-and-swap that waits for the writer.
 #[derive(Debug)]
@@ -85,7 +85,9 @@ impl Writer {
             batch = Batch { changes: Records::new(), evicted: Vec::new(), swaps: 0, ..batch };
         }
         for pair in batch.evicted {
-            info!("the record of pair {pair:032x}, unread for longest, has made room for another");
+            info!(
+                "evicted the least recently read record, of pair {pair:032x}, to store a new one"
+            );
         }
         let refused = answers.iter().filter(|(_, answer)| answer.is_err()).count() as u64;
         let mut register = self.register.lock();
@@ -109,13 +111,15 @@ impl Writer {
             _ if error == before => {}
             Some(error) => error!(
                 %error,
-                "the arbiter cannot write, so no pair survives a failure now; free or repair its \
-                 disk, and it continues by itself"
+                "the arbiter cannot write, so no pair can survive a node failure. Free disk space \
+                 or repair the disk. The arbiter retries automatically"
             ),
-            None => info!("the arbiter writes again"),
+            None => info!("the arbiter can write again"),
         }
         error.map_or(Ok(()), |error| {
-            Err(format!("the arbiter cannot write: {error}; free or repair its disk"))
+            Err(format!(
+                "the arbiter cannot write: {error}. Free space on its disk, or repair the disk"
+            ))
         })
     }
 }

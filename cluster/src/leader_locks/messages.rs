@@ -132,18 +132,18 @@ wire_struct!(Grant { number, baton: short_bytes });
 wire_struct!(LockHolder { key, name, held_ms });
 wire_struct!(Asker { id, name });
 
-wire_enum!(Request, "no such request about locks", {
+wire_enum!(Request, "unknown kind of lock request", {
     0 => Step(step),
     1 => Holders(class: short_text),
 });
 
-wire_enum!(Wish, "no such wish for a lock", {
+wire_enum!(Wish, "unknown lock operation", {
     0 => Leave,
     1 => Wait { claim_wait_ms },
     2 => Keep { grant, held_ms, answered },
 });
 
-wire_enum!(Answer, "no such answer about locks", {
+wire_enum!(Answer, "unknown kind of lock reply", {
     0 => Outside,
     1 => Waiting(holder),
     2 => Granted { grant, last_waiter },
@@ -153,7 +153,7 @@ wire_enum!(Answer, "no such answer about locks", {
     6 => Full,
 });
 
-wire_enum!(Letter, "no such letter", {
+wire_enum!(Letter, "unknown kind of lock message", {
     0 => Ask { number, asker, request },
     1 => Answer { number, answer },
     2 => Ended(client),
@@ -171,10 +171,14 @@ impl Wire for ClientId {
 
 fn short_text(reader: &mut Reader<'_>) -> Result<String, Malformed> {
     let text = reader.str()?;
-    (text.len() <= PART_BYTES_MAX).then(|| text.to_owned()).ok_or(reader.malformed("a long name"))
+    (text.len() <= PART_BYTES_MAX)
+        .then(|| text.to_owned())
+        .ok_or(reader.malformed("a name that is too long"))
 }
 
 fn short_bytes(reader: &mut Reader<'_>) -> Result<Vec<u8>, Malformed> {
     let bytes = reader.bytes()?;
-    (bytes.len() <= PART_BYTES_MAX).then(|| bytes.to_vec()).ok_or(reader.malformed("a long baton"))
+    (bytes.len() <= PART_BYTES_MAX)
+        .then(|| bytes.to_vec())
+        .ok_or(reader.malformed("lock data that is too long"))
 }

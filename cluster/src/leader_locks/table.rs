@@ -268,7 +268,12 @@ impl<R> Lock<R> {
             }
             if let Some(holder) = self.holder(name, context.now_ms).filter(|_| at == 0) {
                 let Name { class, key } = name;
-                warn!(?class, ?key, holder = ?holder.name, "a silent client has lost its lock");
+                warn!(
+                    ?class,
+                    ?key,
+                    holder = ?holder.name,
+                    "released the lock of a client that stopped responding"
+                );
             }
             self.remove(context, at);
         }

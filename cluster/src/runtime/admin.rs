@@ -86,7 +86,7 @@ impl Runtime {
             AdminReply::Connection(token) => self.transport().certificate_at(token),
             AdminReply::Slot(_) => None,
         };
-        info!(target: AUDIT, %caller, from, certificate, ?request, "an operator asks");
+        info!(target: AUDIT, %caller, from, certificate, ?request, "received an operator request");
         let requests = &mut self.admin_requests;
         let token = requests.next_token;
         requests.next_token += 1;
@@ -139,18 +139,19 @@ impl Runtime {
         };
         let invalid = |what| Err(AdminError::Invalid { what });
         match Address::given(addr) {
-            Err(why) => invalid(format!("{addr:?} is no address: {why}")),
+            Err(why) => invalid(format!("{addr:?} is not a valid address: {why}")),
             Ok(Address::Zoned(..)) => invalid(format!(
-                "{addr:?} names a network interface, which each machine calls otherwise: give it \
-                 in the lists that the programs are opened with"
+                "{addr:?} names a network interface, whose name differs between machines. Set this \
+                 address in each node's own node list instead"
             )),
             Ok(address) if !self.allows_remote && !address.is_local() => invalid(format!(
-                "{addr:?} is beyond loopback, where plain TCP is open to anyone, and this node \
-                 was opened without ClusterParams.tls or insecure"
+                "{addr:?} is beyond loopback, where plain TCP is open to anyone. Use a loopback \
+                 address, or restart the nodes with `tls` (or `insecure` on a trusted network)"
             )),
-            Ok(address) if address.network() != self.network => {
-                invalid(format!("{addr:?} does not go with {:?}", self.network))
-            }
+            Ok(address) if address.network() != self.network => invalid(format!(
+                "{addr:?} does not match the cluster's network type, {:?}",
+                self.network
+            )),
             Ok(_) => Ok(()),
         }
     }

@@ -62,7 +62,8 @@ impl Runtime {
         match self.asker.start(&self.shared) {
             Ok(requests) => drop(requests.send(request)), // the thread lives as long as the sender
             Err(error) => {
-                self.shared.tell(Command::Arbiter(token, Err(format!("no thread: {error}"))));
+                self.shared
+                    .tell(Command::Arbiter(token, Err(format!("cannot start a thread: {error}"))));
             }
         }
     }

@@ -22,9 +22,9 @@ impl Peers {
         let tag = provenance.map(|provenance| provenance.tag);
         let what = match self.0.insert(peer.node, (peer, tag)) {
             None => "a peer is connected",
-            Some((before, _)) if before != peer => "a peer is back, without its earlier data",
-            Some((_, before)) if before != tag => "a peer is back after a restart",
-            Some(_) => "a peer is back",
+            Some((before, _)) if before != peer => "a peer reconnected without its earlier data",
+            Some((_, before)) if before != tag => "a peer reconnected after a restart",
+            Some(_) => "a peer reconnected",
         };
         info!(target: AUDIT, node = own.0, peer = peer.node.0, "{what}");
     }
@@ -36,9 +36,9 @@ impl Runtime {
         let (node, about) = (self.own.0, event.node().map(|node| node.0));
         match event {
             ClusterEvent::Formed => info!(target: AUDIT, node, "a new cluster is formed"),
-            ClusterEvent::Joining => info!(target: AUDIT, node, "asks the cluster for its state"),
+            ClusterEvent::Joining => info!(target: AUDIT, node, "requesting the cluster's state"),
             ClusterEvent::Disconnected(_) => {
-                info!(target: AUDIT, node, peer = about, "a peer is gone")
+                info!(target: AUDIT, node, peer = about, "a peer disconnected")
             }
             ClusterEvent::QuorumGained(_) => info!(target: AUDIT, node, "a quorum is connected"),
             ClusterEvent::RosterChanged { rank: None, .. } => {
@@ -46,7 +46,14 @@ impl Runtime {
             }
             ClusterEvent::RosterChanged { node: id, rank } => {
                 let addr = self.node_info(*id).map(|info| info.addr.as_str());
-                info!(target: AUDIT, node, member = about, rank, addr, "a member is listed");
+                info!(
+                    target: AUDIT,
+                    node,
+                    member = about,
+                    rank,
+                    addr,
+                    "a member was added or changed"
+                );
             }
             ClusterEvent::EpochChanged(epoch) => {
                 info!(target: AUDIT, node, %epoch, "the cluster was formed again by recover");

@@ -51,7 +51,8 @@ impl Question {
                 target: LOG,
                 limit_ms = self.limit_ms,
                 vetoed = self.vetoed,
-                "the quorum callback is late; its last verdict stands until it answers"
+                "the quorum callback has not returned in time. Its last result applies until it \
+                 does"
             );
         }
     }
@@ -93,7 +94,12 @@ impl Runtime {
             }
             ClusterEvent::Diverged(node) => {
                 let (node, diverged) = (self.own.0, node.0);
-                warn!(target: LOG, node, diverged, "a state differs from a quorum's");
+                warn!(
+                    target: LOG,
+                    node,
+                    diverged,
+                    "a node's data has diverged from that of a quorum"
+                );
             }
             _ => info!(target: LOG, node = self.own.0, ?event, "cluster event"),
         }

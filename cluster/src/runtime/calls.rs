@@ -117,7 +117,10 @@ impl Runner {
                 let _ = sender.send((context, batch));
                 self.batches.insert(context.queue, sender);
             }
-            Err(error) => warn!(%error, "no thread for procedures: calls wait for another leader"),
+            Err(error) => warn!(
+                %error,
+                "cannot start a thread for procedures: calls wait until another node is the leader"
+            ),
         }
     }
 }

@@ -39,7 +39,7 @@ const STALL_MS: Ticks = 500;
 const RATE_MS: Ticks = 1_000;
 
 /// The reason given for a disk that reports no error.
-const OVERDUE: &str = "a write or sync is overdue";
+const OVERDUE: &str = "a write or fsync is overdue";
 
 /// This node's own figures, and the last answers of the others.
 #[derive(Debug, Default)]
@@ -96,11 +96,15 @@ impl Checkups {
     fn note_overdue(&mut self, waited: Option<Duration>) {
         match (self.overdue_since, waited) {
             (None, Some(waited)) => {
-                warn!(?waited, "the disk does not answer; this node acknowledges nothing for now");
+                warn!(
+                    ?waited,
+                    "the disk is not responding, so this node cannot acknowledge commits. Check \
+                     the disk"
+                );
                 self.overdue_since = Some(unix_ms().saturating_sub(waited.as_millis() as u64));
             }
             (Some(_), None) => {
-                info!("the disk answers again");
+                info!("the disk is responding again");
                 self.overdue_since = None;
             }
             _ => {}
@@ -233,7 +237,7 @@ impl Runtime {
         {
             warn!(
                 "this node stores its data unencrypted, although node {node} encrypts the same \
-                 data; to encrypt it, stop it, run `quorate key change`, and start it with that key"
+                 data. Stop this node, run `quorate key change`, and start it with that key"
             );
         }
         let patient = self.checkups.nodes.entry(node).or_default();

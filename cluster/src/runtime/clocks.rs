@@ -96,8 +96,12 @@ impl Runtime {
                 in_words(own_ms.abs_diff(cluster_ms)),
                 if own_ms > cluster_ms { "ahead of" } else { "behind" },
                 match self.timing.is_disputed {
-                    true => "another node's, and no majority decides; check all machines' clocks",
-                    false => "the cluster's time; compare the clocks, and set the wrong one",
+                    true =>
+                        "another node's, and no majority agrees on the time. Check the clocks of \
+                         all machines",
+                    false =>
+                        "the cluster's time. Compare the machines' clocks and correct the wrong \
+                         one",
                 }
             ));
         }
@@ -105,8 +109,8 @@ impl Runtime {
         let leads = self.replica.core().is_some_and(|core| core.role() == Role::Leader);
         if leads && ahead_ms > SKEW_MAX_MS {
             found.push(format!(
-                "gives procedures a time that stands still, because the log is {} ahead of the \
-                 clocks; once those are right, run `quorate member reset-clock`",
+                "has frozen the time that procedures see, because the log is {} ahead of the \
+                 clocks. Check the clocks, then run `quorate member reset-clock`",
                 in_words(ahead_ms)
             ));
         }
@@ -116,7 +120,9 @@ impl Runtime {
     /// Carries out `AdminRequest::ResetClock`. It travels to the leader as a call.
     pub(super) fn begin_clock_reset(&self, token: u64) -> Result<(), AdminError> {
         if !self.do_all_tell_clocks() {
-            let what = "a node's release cannot reset the time, so upgrade all nodes".to_owned();
+            let what =
+                "a node runs an older release that cannot reset the clock. Upgrade all nodes"
+                    .to_owned();
             return Err(AdminError::Unsupported { what });
         }
         let (shared, node) = (Arc::clone(&self.shared), self.own);
@@ -135,9 +141,9 @@ impl Runtime {
             shared.tell(Command::AdminDone(token, answer));
         };
         let started = Thread::named("quorate-change").spawn(reset);
-        started
-            .map(drop)
-            .map_err(|why| AdminError::Unsupported { what: format!("no thread can start: {why}") })
+        started.map(drop).map_err(|why| AdminError::Unsupported {
+            what: format!("cannot start a thread: {why}"),
+        })
     }
 }
 

@@ -113,7 +113,7 @@ impl Callbacks {
         let call = |event: &ClusterEvent, info: &NodeInfo| {
             if catch_unwind(AssertUnwindSafe(|| notify(event, info))).is_err() {
                 board.panics.fetch_add(1, Ordering::Relaxed);
-                error!(?event, "the notify callback panicked; the node goes on");
+                error!(?event, "the notify callback panicked; the node continues");
             }
         };
         let dropped = board.dropped.swap(0, Ordering::Relaxed);
@@ -129,7 +129,7 @@ impl Callbacks {
         let answer = catch_unwind(AssertUnwindSafe(|| quorum(neighbours))).ok();
         if answer.is_none() {
             board.panics.fetch_add(1, Ordering::Relaxed);
-            error!("the quorum callback panicked; its last verdict stands");
+            error!("the quorum callback panicked; its last result still applies");
         }
         answer
     }

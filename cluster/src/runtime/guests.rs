@@ -121,7 +121,10 @@ impl Runtime {
         };
         match self.guest_server().map(|server| server.add_guest(arrival)) {
             Ok(presence) => self.guests.visits.push(Visit { presence, info, role, is_backup }),
-            Err(error) => warn!(%error, "no thread for a guest; closed its connection"),
+            Err(error) => warn!(
+                %error,
+                "closed a guest's connection: cannot start a thread for it"
+            ),
         }
     }
 
@@ -146,7 +149,7 @@ impl Runtime {
                 status.waiting_for.iter().map(|(node, why)| format!("node {node}: {why}"));
             let state = if status.quorum { "is not up to date" } else { "has no quorum" };
             let reasons = reasons.collect::<Vec<_>>().join("; ");
-            let waits = if reasons.is_empty() { "" } else { " and waits for " };
+            let waits = if reasons.is_empty() { "" } else { " and is waiting for " };
             format!("node {} {state}{waits}{reasons}", self.own)
         });
         let addresses = self.nodes.iter().flatten().map(|node| node.addr.clone()).collect();

@@ -134,7 +134,7 @@ impl Keeper {
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {
-            error!("the thread that stores the log panicked");
+            error!("the log writer thread panicked");
         }
     }
 
@@ -150,7 +150,7 @@ struct Guard(Arc<Shared>);
 impl Drop for Guard {
     fn drop(&mut self) {
         if thread::panicking() {
-            self.0.tell(Command::DiskFailed("the thread that stores panicked".to_owned()));
+            self.0.tell(Command::DiskFailed("the log writer thread panicked".to_owned()));
         }
     }
 }
@@ -216,7 +216,7 @@ impl Keeping {
             }
         };
         if let Some(failure) = failure {
-            error!(error = %failure, "this node can store nothing more");
+            error!(error = %failure, "this node is stopping: it can no longer write to its disk");
             self.shared.tell(Command::DiskFailed(failure.to_string()));
         }
     }
@@ -294,7 +294,11 @@ impl Keeping {
         let now = Instant::now();
         let next_at = now + self.tries.pause();
         let trouble = self.trouble.get_or_insert_with(|| {
-            warn!(%error, "this node stores nothing for now, and is silent until it can");
+            warn!(
+                %error,
+                "this node cannot write to its disk, and acknowledges no commits until a retry \
+                 succeeds"
+            );
             Trouble { since: now, next_at, is_told: false }
         });
         trouble.next_at = next_at;
@@ -310,7 +314,8 @@ impl Keeping {
 
     fn relax(&mut self) {
         self.tries.reset();
-        let trouble = self.trouble.take().inspect(|_| info!("this node stores again"));
+        let trouble =
+            self.trouble.take().inspect(|_| info!("this node can write to its disk again"));
         if self.note_shortage() || trouble.is_some_and(|trouble| trouble.is_told) {
             self.shared.tell(Command::DiskTrouble(self.shortage.clone()));
         }
@@ -323,8 +328,8 @@ impl Keeping {
             return false;
         }
         match &shortage {
-            Some(report) => warn!("{report}; free some room, or enlarge the disk"),
-            None => info!("the disk has room again"),
+            Some(report) => warn!("{report}. Free disk space or enlarge the disk"),
+            None => info!("the disk has free space again"),
         }
         self.shortage = shortage;
         true
@@ -403,7 +408,10 @@ impl Keeping {
                 Ok(())
             }
             Err(error) => {
-                warn!(%error, "no checkpoint was written; the log keeps what it has");
+                warn!(
+                    %error,
+                    "cannot write a checkpoint; the log keeps its entries until one succeeds"
+                );
                 self.storage.checkpoint_written(writer)
             }
         }
@@ -420,7 +428,10 @@ impl Keeping {
         };
         match written {
             Ok(()) => self.asks.reset(),
-            Err(error) => warn!(%error, "no checkpoint was written; the log keeps what it has"),
+            Err(error) => warn!(
+                %error,
+                "cannot write a checkpoint; the log keeps its entries until one succeeds"
+            ),
         }
         self.storage.checkpoint_written(writer)
     }
@@ -439,7 +450,7 @@ fn said_by_system(error: &LogError) -> String {
 
 /// Turns a temporary error into a permanent one, because the listener cannot wait any longer.
 fn lasting(error: LogError) -> LogError {
-    let what = "storing how the cluster begins";
+    let what = "storing the cluster's initial state";
     match error {
         LogError::Full { error }
         | LogError::Away { error, .. }

@@ -194,7 +194,7 @@ impl Runtime {
             (runtime, waited) = match runtime.wait_idle() {
                 Ok(back) => back,
                 Err(error) => {
-                    warn!(%error, "the listener ended");
+                    warn!(%error, "the event loop has stopped");
                     return Err(error);
                 }
             };
@@ -211,8 +211,10 @@ impl Runtime {
         };
         match &result {
             // `Ended`: the program closed its database.
-            Ok(()) | Err(ClusterError::Ended) => info!(node = runtime.own.0, "the listener ended"),
-            Err(error) => warn!(node = runtime.own.0, %error, "the listener ended"),
+            Ok(()) | Err(ClusterError::Ended) => {
+                info!(node = runtime.own.0, "the event loop has stopped")
+            }
+            Err(error) => warn!(node = runtime.own.0, %error, "the event loop has stopped"),
         }
         if !matches!(result, Err(ClusterError::Ended)) {
             runtime.farewell();

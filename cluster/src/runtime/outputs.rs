@@ -83,7 +83,12 @@ impl Runtime {
 
     fn reborn(&mut self, identity: Identity) {
         let node = self.own.0;
-        warn!(target: LOG, node, ?identity, "gives up its state for that of the others");
+        warn!(
+            target: LOG,
+            node,
+            ?identity,
+            "this node is replacing its state with that of the other nodes"
+        );
         self.shared.reborn(origin_of(identity, self.run));
         self.transport().reborn(identity);
     }

@@ -40,7 +40,7 @@ impl Runtime {
             match thread.spawn(move || obey(&orders, &newest, &applier, &shared)) {
                 Ok(_) => self.preparer.orders = Some(sender),
                 Err(error) => {
-                    warn!(target: LOG, %error, "no thread to prepare a schema change");
+                    warn!(target: LOG, %error, "cannot start a thread to prepare a schema change");
                     self.shared.tell(Command::Prepared(first.without_thread()));
                 }
             }
@@ -67,7 +67,7 @@ fn obey(orders: &Receiver<Order>, newest: &AtomicU64, applier: &Applier, shared:
         // Without an answer the change, and all changes after it, would wait for ever.
         let prepared = catch_unwind(AssertUnwindSafe(|| preparation.run(applier, &is_cancelled)));
         let prepared = prepared.unwrap_or_else(|_| {
-            error!(target: LOG, "the preparation of a schema change panicked; it is refused");
+            error!(target: LOG, "schema change refused: its preparation panicked");
             preparation.without_thread()
         });
         shared.tell(Command::Prepared(prepared));

@@ -93,16 +93,14 @@ impl Runtime {
         }
         match revocations.changed(database) {
             Ok(Some(list)) => {
-                info!(target: AUDIT, revoked = list.len(), "enforces a new list of revocations");
+                info!(target: AUDIT, revoked = list.len(), "enforcing a new list of revocations");
                 transport.set_revoked(list);
             }
             // The program has closed the database, and the node ends.
             Ok(None) | Err(Error::Connect(_) | Error::Begin(_)) => {}
             Err(why) => {
                 if !std::mem::replace(&mut revocations.is_unreadable, true) {
-                    error!(
-                        "{REVOKED_CLASS} cannot be read, so new revocations do not count: {why}"
-                    );
+                    error!("new revocations are not enforced: cannot read {REVOKED_CLASS}: {why}");
                 }
             }
         }
@@ -120,17 +118,21 @@ impl Runtime {
         let subject = subject.normal().map_err(invalid)?;
         let transport = self.transport.as_ref().ok_or(AdminError::Stopped)?;
         if !transport.verifies_certificates() {
-            return Err(invalid("this cluster checks no certificates; change the secret instead"));
+            return Err(invalid(
+                "this cluster does not verify certificates. Change the secret instead",
+            ));
         }
         if caller.is_meant_by(&subject) && is_revoked {
             return Err(invalid(format!(
-                "{subject} is the caller itself; ask with another operator's certificate, so that \
-                 one is left"
+                "cannot revoke {subject}, which this request itself uses. Retry with another \
+                 operator's certificate"
             )));
         }
         let is_older = |reads| reads != 0 && reads & READS_ROLES == 0;
         if let Some(node) = self.connected.iter().find(|node| is_older(transport.reads(**node))) {
-            let what = format!("node {node} runs a release without revocations, so upgrade it");
+            let what = format!(
+                "node {node} runs an older release that does not support revocations. Upgrade it"
+            );
             return Err(AdminError::Unsupported { what });
         }
         let (shared, database) = (Arc::clone(&self.shared), self.applier.database().clone());
@@ -146,9 +148,9 @@ impl Runtime {
             shared.tell(Command::AdminDone(token, answer));
         };
         let started = Thread::named("quorate-revoke").spawn(commit);
-        started
-            .map(drop)
-            .map_err(|why| AdminError::Unsupported { what: format!("no thread: {why}") })
+        started.map(drop).map_err(|why| AdminError::Unsupported {
+            what: format!("cannot start a thread: {why}"),
+        })
     }
 }
 
@@ -246,7 +248,9 @@ impl Entry {
         self.expect_sense(&read(tx).map_err(invalid)?)?;
         let newest = newest_number(tx).map_err(invalid)?;
         if newest >= RECORDS_MAX {
-            return Err(invalid(format!("the list has {RECORDS_MAX} entries; change the CA")));
+            return Err(invalid(format!(
+                "the revocation list is full ({RECORDS_MAX} entries). Replace the CA"
+            )));
         }
         let (kind, subject) = match &self.subject {
             Revoked::Serial(serial) | Revoked::Issued { serial, .. } => (SERIAL, serial),
@@ -281,10 +285,11 @@ fn create_class(shared: &Shared, database: &Database) -> Result<(), AdminError> 
     let from = database.dictionary();
     let to = from.including(&format!("class {REVOKED_CLASS} {{ {MEMBERS} }};")).map_err(invalid)?;
     let wanted = from.changed_to(&to, getrandom::u64().map_err(invalid)?);
-    let wanted = wanted.ok_or_else(|| invalid("the schema has no room for the list"))?;
+    let wanted = wanted
+        .ok_or_else(|| invalid("the schema cannot hold another class for the revocation list"))?;
     match shared.change_schema(from, wanted, None) {
         Ok(_) | Err(SchemaChangeError::Stale) => Ok(()),
-        Err(error) => Err(invalid(format!("the list could not be created: {error}"))),
+        Err(error) => Err(invalid(format!("cannot create the revocation list: {error}"))),
     }
 }
 

@@ -43,7 +43,9 @@ impl Shared {
         // An older node knows the thing by its first name only. If it dropped the thing and made
         // another of that name, the new name would pass to that one.
         if has_older && from.has_renames_in(&wanted) {
-            return Err(unavailable("a node runs version 0.1.0, which has no renames".into()));
+            return Err(unavailable(
+                "a node runs version 0.1.0, which does not support renaming. Upgrade it".into(),
+            ));
         }
         in_cluster(self, &Arc::new(ChangeRequest::new(dictionary_digest(from), wanted, condition)))
     }
@@ -56,7 +58,9 @@ impl Shared {
         change: &Change,
     ) -> Result<Index, SchemaChangeError> {
         let unreadable = || SchemaChangeError::Unsupported {
-            reason: "the node cannot read the new schema; run the same version in both".to_owned(),
+            reason: "the node cannot read the new schema. Run the same version on the guest and \
+                     the node"
+                .to_owned(),
         };
         let wanted = Dictionary::parse(&change.ddl).map_err(|_| unreadable())?;
         let condition =
@@ -83,9 +87,9 @@ pub(crate) fn expect_programs_kept(
     wanted: &Dictionary,
 ) -> Result<(), SchemaChangeError> {
     let reason = if let Some(name) = from.declared_loss(wanted) {
-        format!("{name} comes from a program's schema; drop it there")
+        format!("{name} is declared in an application's schema. Drop it there")
     } else if let Some(name) = from.declared_rename(wanted) {
-        format!("{name} comes from a program's schema; rename it there, with `was`")
+        format!("{name} is declared in an application's schema. Rename it there, with `was`")
     } else {
         return Ok(());
     };
@@ -130,7 +134,7 @@ fn in_cluster(shared: &Shared, request: &Arc<ChangeRequest>) -> Result<Index, Sc
                 std::thread::park_timeout(PAUSE_MAX.min(start.elapsed() / 20));
             }
             None if asked_at.is_none() => return Err(unavailable("the node has stopped".into())),
-            None => return Err(in_doubt("the node stopped while the change was under way")),
+            None => return Err(in_doubt("the node stopped while the change was in progress")),
         }
     }
     Err(in_doubt("no leader applied it within two minutes; see the log of the leader"))
@@ -147,8 +151,8 @@ fn all_can_drop(shared: &Shared) -> Result<(), SchemaChangeError> {
     match status.members.iter().find(|member| !is_later(member)) {
         None => Ok(()),
         Some(member) => Err(unavailable(format!(
-            "nothing is dropped while node {} is away or runs the first release; start, upgrade \
-             or remove it",
+            "dropping needs every node, and node {} is unreachable or runs the first release. \
+             Start or upgrade it",
             member.info.node_id
         ))),
     }

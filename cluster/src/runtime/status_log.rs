@@ -78,18 +78,23 @@ impl StatusLog {
         }
         if self.images_sent != images_sent {
             self.images_sent = images_sent;
-            info!(target: AUDIT, node = own.0, "sends its whole state to a peer");
-            info!(target: LOG, node = own.0, images_sent, "an image is on its way to another node");
+            info!(target: AUDIT, node = own.0, "sending a state snapshot to a peer");
+            info!(
+                target: LOG,
+                node = own.0,
+                images_sent,
+                "started a state transfer to another node"
+            );
         }
         if self.images_installed != images_installed {
             self.images_installed = images_installed;
             let index = replica.applied().0;
-            info!(target: AUDIT, node = own.0, index, "has received the whole state");
+            info!(target: AUDIT, node = own.0, index, "received a state snapshot");
             info!(
                 target: LOG,
                 node = own.0,
                 images_installed,
-                "an image took the place of this node's state"
+                "replaced this node's state with a state snapshot"
             );
         }
     }

@@ -29,8 +29,8 @@ impl Runtime {
             return keeper.set_aside(epoch.counter);
         }
         let text = format!(
-            "has no disk, and dropped commits up to log index {} that `recover` may have lost; \
-             check the data, and restart the node to end this warning",
+            "has no data directory, and discarded its commits up to log index {}, some of which \
+             `recover` may have lost. Check the data, then restart the node to clear this warning",
             self.replica.applied()
         );
         warn!("this node {text}");
@@ -45,13 +45,14 @@ impl Runtime {
         found.extend(self.runner.overrun().filter(|_| health.hindrance.is_none()));
         let transport = self.transport.as_ref();
         if let Some(why) = transport.and_then(|it| it.tls_failure()) {
-            let text = format!("would not start again with its present TLS files: {why}");
+            let text = format!("would fail to restart with its current TLS files: {why}");
             found.push(Warning::new(ProblemKind::Restart, text));
         }
         if let Some(node) = transport.and_then(|it| it.foreign_caller()) {
             let text = format!(
-                "is listed by node {node} of another cluster, and may have begun a second one \
-                 after losing its data; if so, save a backup and restart it with an empty directory"
+                "is listed by node {node} of another cluster, and may have started a second \
+                 cluster after losing its data. Compare `quorate status` on both nodes before \
+                 changing either"
             );
             found.push(Warning::new(ProblemKind::WrongAddress, text));
         }

@@ -65,8 +65,11 @@ impl Runtime {
     /// opened with another node's folder, that comes first: no waiting helps then.
     pub(super) fn reasons(&self, waiting_for: Vec<(NodeId, String)>) -> Vec<(NodeId, String)> {
         let of_folder = self.folder_of.filter(|_| !waiting_for.is_empty()).map(|other| {
-            let why = "open each node with its own folder, which node_id and durable name together";
-            (self.own, format!("the folder that it was opened with is that of node {other}; {why}"))
+            let why = "Check that `node_id` matches the data directory";
+            (
+                self.own,
+                format!("its own data directory: it was opened with that of node {other}. {why}"),
+            )
         });
         let explain = |(node, why): (NodeId, String)| {
             let more = if node == self.own {
@@ -87,7 +90,13 @@ impl Runtime {
             Address::listed(&info.addr).map_or_else(
                 |why| {
                     let (node, addr) = (info.node_id.0, &info.addr);
-                    warn!(target: LOG, node, ?addr, why, "no address to dial");
+                    warn!(
+                        target: LOG,
+                        node,
+                        ?addr,
+                        why,
+                        "cannot connect to a node: its address is invalid"
+                    );
                     Place::Unlisted
                 },
                 Place::At,
@@ -122,7 +131,7 @@ impl Runtime {
             let list = &*printable(&listed);
             if is_same_place(&listed, &own) {
                 if !is_first {
-                    info!(node, own, list, "the cluster's list has this node where it is now");
+                    info!(node, own, list, "this node's address now matches the member list");
                 }
                 return;
             }
@@ -135,9 +144,9 @@ impl Runtime {
                 node,
                 list,
                 own,
-                "the cluster's list has this node at another address than its own program: nodes \
-                 that look there will not find it; open it with the right one, or tell all nodes \
-                 with `quorate member address {node} {to}`"
+                "this node's address differs from the one in the member list, so other nodes may \
+                 not reach it. Restart it with the listed address, or run `quorate member address \
+                 {node} {to}`"
             );
         });
     }

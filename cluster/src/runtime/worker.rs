@@ -85,7 +85,12 @@ impl Runtime {
         match Thread::named("quorate-worker").spawn(work.clone()) {
             Ok(thread) => self.worker.thread = Some(thread),
             Err(error) => {
-                warn!(target: LOG, %error, "no thread for long work: heartbeats wait for it");
+                warn!(
+                    target: LOG,
+                    %error,
+                    "cannot start a helper thread: long work runs on the event loop and delays \
+                     heartbeats"
+                );
                 work();
             }
         }

@@ -18,7 +18,7 @@ pub(super) fn note(disk: &dyn Disk, is_there: bool) -> io::Result<()> {
 
 /// True if the note is there.
 pub(super) fn is_noted(disk: &dyn Disk) -> Result<bool, LogError> {
-    let failed = LogError::disk("looking for a note of a sync that failed");
+    let failed = LogError::disk("checking for an earlier fsync failure");
     match disk.open(NAME).and_then(|file| file.bytes()) {
         Ok(bytes) => Ok(bytes > 0),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),

@@ -98,14 +98,14 @@ impl Life {
         let mut reader = Reader::new(bytes);
         if reader.u8()? != VERSION {
             return Err(
-                reader.malformed("not the state of a cluster's node, or of a newer release")
+                reader.malformed("not the data of a cluster's node, or written by a newer release")
             );
         }
         let (incarnation, run, generation) = (reader.u128()?, reader.u32()?, reader.u32()?);
         let commit = EntryIndex(reader.u64()?);
         let (boot, is_sync) = (reader.u128()?, reader.u8()? != 0);
         let ending = usize::from(reader.u8()?);
-        let no_ending = reader.malformed("no such ending");
+        let no_ending = reader.malformed("unknown shutdown state");
         let ending = *ENDINGS.get(ending).ok_or(no_ending)?;
         let term = Term(reader.u64()?);
         let vote = match reader.u8()? {
@@ -184,7 +184,7 @@ pub(super) fn decode_entry(
             payload: Payload::from(reader.raw(reader.remaining())?),
         },
         CONFIG => Body::Config(wire::decode_config(&mut reader)?),
-        _ => return Err(reader.malformed("no such entry")),
+        _ => return Err(reader.malformed("unknown kind of log entry")),
     };
     reader.finish()?;
     Ok(Some(Entry { index, term, body }))

@@ -46,7 +46,11 @@ pub(super) fn read(disk: &dyn Disk, incarnation: u128) -> io::Result<Memory> {
     let (is_copy, mut memory) = match decoded {
         Ok(decoded) => decoded,
         Err(error) => {
-            warn!(%error, "the memory of other nodes cannot be read");
+            warn!(
+                %error,
+                "cannot read this node's record of its peers' log positions, so this node is \
+                 suspected of data loss"
+            );
             let incarnation = Incarnation(incarnation);
             return Ok(Memory { incarnation, is_in_question: true, ..Memory::default() });
         }
@@ -92,7 +96,7 @@ fn encode(memory: &Memory) -> Vec<u8> {
 fn decode(bytes: &[u8]) -> Result<Memory, Malformed> {
     let mut reader = Reader::new(bytes);
     if reader.u8()? != VERSION {
-        return Err(reader.malformed("of a newer release"));
+        return Err(reader.malformed("written by a newer release"));
     }
     let incarnation = Incarnation(reader.u128()?);
     let doubt = reader.u8()?;

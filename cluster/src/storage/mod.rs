@@ -228,7 +228,7 @@ impl Storage {
         }
         if self.memory.has_doubt() && !self.is_memory_stored {
             let stored = memory::write(&*self.disk, &self.memory);
-            stored.map_err(LogError::disk("noting that the log was cut"))?;
+            stored.map_err(LogError::disk("recording that the log was truncated"))?;
             self.is_memory_stored = true;
         }
         self.log.accept_cut()?;

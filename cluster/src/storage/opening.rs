@@ -220,9 +220,9 @@ impl Storage {
         if !self.is_contradicted() {
             return Ok(());
         }
-        let why = "this node stopped because the cluster contradicted its commits, and this folder \
-                   may be their only copy; nothing was changed; keep the folder, save its data \
-                   with `quorate backup save FOLDER FILE`, and open the node with a new folder";
+        let why = "this node stopped because the cluster contradicted its commits, and this data \
+                   directory may hold their only copy. Keep it, run `quorate backup save FOLDER \
+                   FILE`, then start the node with a new directory";
         Err(DurableError::Unfit { why: why.to_owned() })
     }
 
@@ -236,7 +236,8 @@ impl Storage {
         // Entries that were written and not waited for count from now on.
         self.log.sync()?;
         let known = memory::read(&*self.disk, self.life.incarnation);
-        self.memory = known.map_err(LogError::disk("reading the memory of other nodes"))?;
+        self.memory =
+            known.map_err(LogError::disk("reading the record of the peers' log positions"))?;
         let is_same = matches!(self.past, Past::Same { .. });
         let last = stored.log.entries.last().map(|entry| (entry.term, entry.index));
         let (term, end) = last.unwrap_or((stored.head.last_term, stored.last));
@@ -268,7 +269,7 @@ impl Storage {
         self.store_memory();
         if doubt::is_noted(&*self.disk)? {
             doubt::note(&*self.disk, false)
-                .map_err(LogError::disk("noting that the log is whole"))?;
+                .map_err(LogError::disk("recording that the log is complete"))?;
         }
         match self.note_cut() {
             Err(error) if !error.passes() => Err(error.into()),
@@ -282,8 +283,8 @@ impl Storage {
         if self.is_cut() {
             warn!(
                 last_entry = end.0,
-                "the log ends in a broken write, which was cut off: a power cut tore it, or it was \
-                 damaged later and may have held acknowledged commits"
+                "removed an incomplete write from the end of the log. Either a power failure \
+                 interrupted it, or it was damaged later and may have held acknowledged commits"
             );
         }
         // A term is stored before its entries.
@@ -295,7 +296,7 @@ impl Storage {
     /// Puts the stored state into an empty database, and notes nothing on disk.
     pub(crate) fn peek(&mut self, applier: &Applier) -> Result<Stored, DurableError> {
         if !matches!(self.past, Past::Same { .. } | Past::Doubtful) {
-            let why = "the node has no state; read the folder of another node".to_owned();
+            let why = "this node has no stored state. Use another node's data directory".to_owned();
             return Err(DurableError::Unfit { why });
         }
         let own = Arc::clone(applier.dictionary());

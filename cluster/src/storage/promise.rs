@@ -20,12 +20,14 @@ pub(super) fn write(disk: &dyn Disk, incarnation: u128, run: u32) -> Result<(), 
     let mut writer = Writer::new();
     writer.u128(incarnation);
     writer.u32(run);
-    placed::write(disk, NAME, &writer.finish()).map_err(LogError::disk("storing a promise"))
+    placed::write(disk, NAME, &writer.finish())
+        .map_err(LogError::disk("storing the bootstrap marker"))
 }
 
 /// The incarnation and run of the note. A copy does not count: the original may have got a state.
 pub(super) fn read(disk: &dyn Disk) -> Result<Option<(u128, u32)>, LogError> {
-    let found = placed::read(disk, NAME).map_err(LogError::disk("looking for a promise"))?;
+    let found =
+        placed::read(disk, NAME).map_err(LogError::disk("checking for the bootstrap marker"))?;
     let found = found.and_then(Result::ok).filter(|found| !found.is_copy);
     Ok(found.and_then(|found| {
         let mut reader = Reader::new(&found.content);
@@ -35,5 +37,5 @@ pub(super) fn read(disk: &dyn Disk) -> Result<Option<(u128, u32)>, LogError> {
 
 /// Empties the note, so that it does not count again if the node's state is deleted.
 pub(super) fn clear(disk: &dyn Disk) -> Result<(), LogError> {
-    disk.create(NAME, &[], 0).map(drop).map_err(LogError::disk("clearing a promise"))
+    disk.create(NAME, &[], 0).map(drop).map_err(LogError::disk("clearing the bootstrap marker"))
 }

@@ -152,7 +152,11 @@ impl Post {
             }
             Err(_) if self.has_warned.swap(true, SeqCst) => {}
             Err(error) => {
-                warn!(%error, "no thread for expiry: records stay until a commit gets one")
+                warn!(
+                    %error,
+                    "cannot start the expiry thread: expired records stay until a later commit \
+                     starts it"
+                )
             }
         }
     }
@@ -173,7 +177,7 @@ impl Timekeeper for Post {
             }
             let (start, (time, at)) = (*began.get_or_insert_with(Instant::now), *self.time.lock());
             if at > start && !time.has_quorum || start.elapsed() > PATIENCE || IS_LISTENER.get() {
-                let reason = "too few nodes have told their time, which TTL_clock_time needs";
+                let reason = "too few nodes have reported their clocks, which TTL_clock_time needs";
                 return Err(CommitError::NoQuorum { reason: reason.to_owned() });
             }
             self.ask_clocks();

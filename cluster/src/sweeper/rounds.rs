@@ -161,7 +161,7 @@ impl Rounds<'_> {
                 let is_ending = self.post.is_ended.load(SeqCst) || error == CommitError::Stopped;
                 if !is_ending && self.warned.is_none_or(|at| at.elapsed() > 60 * SLEEP_MAX) {
                     self.warned = Some(start);
-                    warn!(%error, "expired records could not be deleted; the sweeper tries again");
+                    warn!(%error, "expired records could not be deleted; retrying");
                 }
                 return SLEEP_MAX;
             }

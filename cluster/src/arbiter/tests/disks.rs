@@ -134,7 +134,7 @@ fn a_copied_or_restored_folder_is_forgotten_with_a_warning() {
         drop(arbiter);
         let _arbiter = log.of(|| site.start());
         assert_eq!(read(client, 1).unwrap(), "again");
-        assert_eq!(log.count(&["all records are forgotten", "is a copy"]), 1, "{}", log.text());
+        assert_eq!(log.count(&["discarded all records", "is a copy"]), 1, "{}", log.text());
     }
 }
 

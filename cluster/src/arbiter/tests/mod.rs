@@ -87,7 +87,7 @@ fn a_swap_needs_the_present_record_and_survives_a_restart_over_any_transport() {
             }
         }
         let client = &mut site.client_of(&params);
-        assert!(read(client, 1).unwrap_err().contains("check that it runs"), "{way}");
+        assert!(read(client, 1).unwrap_err().contains("Check that it is running"), "{way}");
         let arbiter = site.start();
         assert_eq!(read(client, 1).unwrap(), "", "{way}");
         assert_eq!(swap(client, 1, "", "a").unwrap(), "a");
