@@ -12,7 +12,7 @@ use thiserror::Error;
 /// Nothing was changed by reading them. Their source is at fault: a peer is disconnected, a file is
 /// damaged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("malformed bytes at offset {offset}: {what}; nothing was changed, refuse their source")]
+#[error("malformed bytes at offset {offset}: {what}")]
 pub struct Malformed {
     /// The fault, or the thing that was expected.
     pub what: &'static str,
@@ -184,7 +184,7 @@ impl<'a> Reader<'a> {
         let length = self.u32()? as usize;
         if length > self.remaining() {
             self.offset = start;
-            return Err(self.malformed("a length greater than what follows"));
+            return Err(self.malformed("a length that exceeds the remaining bytes"));
         }
         self.raw(length)
     }
@@ -200,7 +200,7 @@ impl<'a> Reader<'a> {
     /// Takes `length` bytes, without copying them.
     pub fn raw(&mut self, length: usize) -> Result<&'a [u8], Malformed> {
         if length > self.remaining() {
-            return Err(self.malformed("the end came too early"));
+            return Err(self.malformed("unexpected end of data"));
         }
         let taken = &self.bytes[self.offset..self.offset + length];
         self.offset += length;
@@ -214,7 +214,7 @@ impl<'a> Reader<'a> {
         let count = self.u32()? as usize;
         if count.saturating_mul(item_bytes.max(1)) > self.remaining() {
             self.offset = start;
-            return Err(self.malformed("a count greater than what follows can hold"));
+            return Err(self.malformed("a count that exceeds the remaining bytes"));
         }
         Ok(count)
     }

@@ -250,8 +250,8 @@ impl Dictionary {
         &self.name
     }
 
-    /// True if its stored text has words that version 0.1.0 cannot read. A cluster takes such a
-    /// schema only once all its members read them.
+    /// True if its stored text uses schema features of 0.2, which 0.1.0 cannot read. A cluster
+    /// accepts such a schema only once all its members support them.
     pub fn has_new_words(&self) -> bool {
         self.has_expiry() || self.has_derived_keys()
     }

@@ -15,7 +15,7 @@ use crate::Value;
 #[non_exhaustive]
 pub enum ValueError {
     /// The value is of another type than the field.
-    #[error("{place} is of type {expected} but got {got}; nothing was changed, convert the value")]
+    #[error("{place} is of type {expected} but got {got}; nothing was changed")]
     WrongType {
         /// The class and field.
         place: String,
@@ -24,15 +24,15 @@ pub enum ValueError {
         /// The value that was given.
         got: String,
     },
-    /// A field of a record does not fit the type that the program has for it.
+    /// A field of a record does not fit the application's type for it.
     #[error(
-        "{place} holds {got}, which is no {expected}; nothing was changed, make the program's \
-         type and the dictionary agree"
+        "{place} holds {got}, which cannot be read as {expected}; nothing was changed. Make the \
+         application's type match the schema"
     )]
     NotInProgram {
         /// The class and field.
         place: String,
-        /// The program's type.
+        /// The application's type.
         expected: &'static str,
         /// The value that the record holds.
         got: String,
@@ -56,7 +56,7 @@ pub enum ValueError {
         expected: String,
     },
     /// More bytes than the field, or a record as a whole, can hold.
-    #[error("{place}: {got_bytes} bytes are more than {expected} holds; nothing was changed")]
+    #[error("{place}: {got_bytes} bytes do not fit in {expected}; nothing was changed")]
     TooLong {
         /// The class and field.
         place: String,
@@ -65,7 +65,7 @@ pub enum ValueError {
         /// How many bytes were given.
         got_bytes: usize,
     },
-    /// Another number of values than fields, array elements or key parts.
+    /// The wrong number of values for the fields, array elements or key parts.
     #[error("{place} takes {expected} values but got {got}; nothing was changed")]
     WrongLength {
         /// The class, field or index.
@@ -75,8 +75,8 @@ pub enum ValueError {
         /// How many were given.
         got: usize,
     },
-    /// The number of no member of the enum.
-    #[error("{place}: {got} is no member of enum {expected}; nothing was changed")]
+    /// A number that is not a member of the enum.
+    #[error("{place}: {got} is not a member of enum {expected}; nothing was changed")]
     UnknownMember {
         /// The class and field.
         place: String,
@@ -86,7 +86,7 @@ pub enum ValueError {
         got: String,
     },
     /// The class has no field with this number or name.
-    #[error("class {class} has no field {field}; nothing was changed, see the dictionary")]
+    #[error("class {class} has no field {field}; nothing was changed")]
     UnknownField {
         /// The class.
         class: String,
@@ -95,8 +95,8 @@ pub enum ValueError {
     },
     /// A value for an `autoid` field, which only the class's counter fills.
     #[error(
-        "{place} is filled by the counter of its class but got {got}; nothing was changed, \
-         leave it out (or 0 or null) on insert and unchanged on update"
+        "{place} is an autoid, which the database assigns, but got {got}; nothing was changed. \
+         Omit it (or pass 0 or null) on insert, and leave it unchanged on update"
     )]
     AutoidGiven {
         /// The class and field.
@@ -105,7 +105,7 @@ pub enum ValueError {
         got: String,
     },
     /// The value of an `autoid` field of a record that is not committed yet.
-    #[error("{place} has no value before the record is committed; read it after the commit")]
+    #[error("{place} has no value until the record is committed. Read it after the commit")]
     AutoidUnassigned {
         /// The class and field.
         place: String,

@@ -47,15 +47,20 @@ pub struct Keep {
     pub count: u64,
 }
 
-/// Why a text is no time for `expires`.
+/// Why a text is not a valid duration for `expires`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DurationError {
     /// It is not a whole number with a unit.
-    #[error("a time is a whole number and a unit, as in `30 s`: ns, us, ms, s, min, h or d")]
+    #[error(
+        "a duration must be a whole number and a unit (ns, us, ms, s, min, h or d), as in `30 s`"
+    )]
     Malformed,
     /// It is longer than a `datetime` reaches.
-    #[error("a time is at most 292 years; null in its field keeps a record for ever")]
+    #[error(
+        "a duration can be at most 292 years. To keep a record for ever, set its expiry field to \
+         null"
+    )]
     TooLong,
 }
 
@@ -124,7 +129,7 @@ impl Dictionary {
     }
 }
 
-/// Reads a time as it stands behind `after` in a schema, such as `30 s` or `500ms`.
+/// Parses a duration as it follows `after` in a schema, such as `30 s` or `500ms`.
 ///
 /// # Errors
 ///

@@ -521,11 +521,11 @@ fn take_part(
         Type::Unsigned(bytes) => Value::Unsigned(take_unsigned(reader, *bytes)?),
         Type::Float => match float_value(take_unsigned(reader, 4)? as u32) {
             Some(value) => Value::Float(value),
-            None => return wrong("a float in another than its one form"),
+            None => return wrong("a float that is not in canonical form"),
         },
         Type::Double => match double_value(take_unsigned(reader, 8)?) {
             Some(value) => Value::Double(value),
-            None => return wrong("a double in another than its one form"),
+            None => return wrong("a double that is not in canonical form"),
         },
         Type::Char(_) | Type::String => match String::from_utf8(take_terminated(reader)?) {
             Ok(text) => Value::Text(text),
@@ -541,7 +541,7 @@ fn take_part(
         Type::Enum(id) => {
             let number = take_signed(reader, 4)? as i32;
             if dictionary.enums[id.0 as usize].member(number).is_none() {
-                return wrong("the number of no enum member");
+                return wrong("an unknown enum member");
             }
             Value::Enum(number)
         }
@@ -558,7 +558,7 @@ fn take_part(
             }
         }
         Type::Blob | Type::Struct(_) => {
-            return wrong("a part of a type that no key has");
+            return wrong("a key part of an unsupported type");
         }
     })
 }
@@ -646,7 +646,7 @@ fn take_terminated(reader: &mut Reader<'_>) -> Result<Vec<u8>, Malformed> {
             0 => match reader.u8()? {
                 0 => return Ok(bytes),
                 0xFF => bytes.push(0),
-                _ => return Err(reader.malformed("an escape that is none")),
+                _ => return Err(reader.malformed("an invalid escape sequence")),
             },
             byte => bytes.push(byte),
         }

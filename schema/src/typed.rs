@@ -173,7 +173,7 @@ pub trait Class: Sized + 'static {
     }
 
     /// Where the fields of this type stand in `class`, which may have more of them: the dictionary
-    /// of a cluster can be newer than the program.
+    /// of a cluster can be newer than the application.
     fn places(class: &ClassDef) -> Result<Vec<FieldId>, ValueError> {
         let place = |name: &&str| {
             class.field(name).map(|(field, _)| field).ok_or_else(|| {
@@ -238,13 +238,13 @@ pub trait Field<K = kind::Natural>: Sized {
     /// True if there are structs in it, so that the next two do something.
     const HAS_STRUCTS: bool = false;
 
-    /// A value of the data, of this type there, with the structs of the program.
+    /// Converts a stored value of this type to the form of the application's structs.
     fn from_data(value: Value, ty: &Type, dictionary: &Dictionary) -> Value {
         let _ = (ty, dictionary);
         value
     }
 
-    /// Converts a value with the program's structs to the form of the data's field of this type.
+    /// Converts a value with the application's structs to the form of a stored field of this type.
     fn for_data(value: Value, ty: &Type, dictionary: &Dictionary) -> Value {
         let _ = (ty, dictionary);
         value
@@ -252,13 +252,13 @@ pub trait Field<K = kind::Natural>: Sized {
 }
 
 /// A type whose values are never null, so that `Option` of it is a nullable field.
-#[diagnostic::on_unimplemented(message = "`{Self}` cannot stand in an `Option` field")]
+#[diagnostic::on_unimplemented(message = "`{Self}` cannot be used in an `Option` field")]
 pub trait NotNull<K = kind::Natural>: Field<K> {}
 
 /// A type that can be an item of a vector or array.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be an item of a vector or array field",
-    note = "items are never null, and are no arrays themselves"
+    note = "items cannot be null, and cannot be arrays themselves"
 )]
 pub trait Item<K = kind::Natural>: Field<K> {}
 

@@ -37,7 +37,7 @@ pub enum Language {
     C,
     /// `NAME.hpp`, in C++17.
     Cpp,
-    /// The functions that programs for eXtremeDB call.
+    /// The functions that applications written for eXtremeDB call.
     ExtremeDb {
         /// Text fields take any bytes, not only UTF-8.
         bytes: bool,
@@ -50,7 +50,7 @@ pub enum Language {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct File {
-    /// Its name, without a folder.
+    /// Its name, without a directory.
     pub name: String,
     /// Its content.
     pub text: String,
@@ -67,7 +67,7 @@ impl File {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CompileError {
-    /// The text is no schema.
+    /// The text is not a valid schema.
     #[error(transparent)]
     Schema(#[from] SchemaErrors),
     /// The language cannot express these declarations. They are in the order of the text.
@@ -87,7 +87,7 @@ pub fn compile(text: &str, language: Language) -> Result<Vec<File>, CompileError
     };
     let mut names = Names::default();
     if text.contains('\0') {
-        let why = "has a zero byte in its schema, where C would end the text; write it as \\0";
+        let why = "has a zero byte in its schema, which would end the string in C. Write it as \\0";
         names.refuse(places::Place::Database, why);
     }
     let files = match language {

@@ -66,14 +66,14 @@ impl Names {
         let other = self.known.insert((scope.to_owned(), name.clone()), place.path());
         let fault = match (flaw(&name), other) {
             (Some(flaw), _) => format!("is {flaw}"),
-            (None, Some(other)) => format!("{} needs too", described(&other)),
+            (None, Some(other)) => format!("{} also needs", described(&other)),
             (None, None) => return name,
         };
         let remedy = match place {
-            Place::Database => "choose another name",
-            _ => "rename it, and keep existing data with `was`",
+            Place::Database => "Choose another name",
+            _ => "Rename it, and keep existing data with `was`",
         };
-        self.refuse(place, &format!("needs the name `{name}`, which {fault}; {remedy}"));
+        self.refuse(place, &format!("needs the name `{name}`, which {fault}. {remedy}"));
         name
     }
 
@@ -108,8 +108,8 @@ fn described(path: &[String]) -> String {
 
 pub(crate) fn flaw(name: &str) -> Option<&'static str> {
     match name.as_bytes() {
-        [] | [b'0'..=b'9', ..] => Some("no identifier"),
-        _ if !name.chars().all(is_name_char) => Some("no identifier"),
+        [] | [b'0'..=b'9', ..] => Some("not a valid identifier"),
+        _ if !name.chars().all(is_name_char) => Some("not a valid identifier"),
         [b'_', b'_' | b'A'..=b'Z', ..] => Some("reserved for the compiler"),
         _ if name.starts_with("quorate_") || name.starts_with("QUORATE_") => {
             Some("reserved for the library")

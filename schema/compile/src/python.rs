@@ -73,19 +73,19 @@ impl<'d> Writer<'d> {
     fn check(&mut self, name: &str, place: Place<'_>) {
         let is_member = matches!(place, Place::Member(..));
         let fault = if KEYWORDS.split(' ').any(|word| word == name) {
-            "is a keyword of Python"
+            "is a Python keyword"
         } else if !name.starts_with(|first: char| first.is_ascii_alphabetic())
             || !name.chars().all(|sign| sign.is_ascii_alphanumeric() || sign == '_')
         {
-            "is no public name in Python"
+            "is not a valid public name in Python"
         } else if is_member && self.types.contains(name) {
             "would hide the type of that name in Python"
         } else if !is_member && (name == "SCHEMA" || BUILTINS.contains(&name)) {
-            "has a name that the module needs"
+            "has a name that the generated module uses"
         } else {
             return;
         };
-        self.names.refuse(place, &format!("{fault}; rename it, and keep existing data with `was`"));
+        self.names.refuse(place, &format!("{fault}. Rename it, and keep existing data with `was`"));
     }
 
     fn begin(&mut self, name: &str, fields: impl Iterator<Item = &'d FieldDef>) {
@@ -115,7 +115,8 @@ impl<'d> Writer<'d> {
             if class.field(&index.name).is_some() {
                 self.names.refuse(
                     place,
-                    "is a field and an index, but one attribute in Python; rename the index",
+                    "is both a field and an index, which would be the same attribute in Python. \
+                     Rename the index",
                 );
             }
             let declaration = self.index(class, index);

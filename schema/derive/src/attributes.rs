@@ -106,7 +106,7 @@ impl TypeAttributes {
                 } else if is_class && meta.path.is_ident("index") {
                     let index = index(&meta)?;
                     if index.clustered && read.indexes.iter().any(|other| other.clustered) {
-                        return Err(meta.error("a class is clustered by one index at most"));
+                        return Err(meta.error("a class can have only one `clustered` index"));
                     }
                     read.indexes.push(index);
                 } else if is_class && meta.path.is_ident("expires") {
@@ -141,7 +141,10 @@ impl FieldAttributes {
                     read.default = Some(default(meta.value()?.parse()?)?);
                 } else if let Some(kind) = kind(&meta).filter(|_| is_field) {
                     if read.kind.replace(kind?).is_some() {
-                        return Err(meta.error("a field has one kind"));
+                        return Err(meta.error(
+                            "a field can have only one of `autoid`, `char`, `binary`, `blob`, \
+                             `date`, `time` and `datetime`",
+                        ));
                     }
                 } else if is_field {
                     let known = "expected `name`, `was`, `default`, `autoid`, `char`, `binary`, \
@@ -189,10 +192,10 @@ fn index(meta: &ParseNestedMeta<'_>) -> Result<Index> {
             syn::parenthesized!(content in meta.input);
             let parts = Punctuated::<Part, Token![,]>::parse_terminated(&content)?;
             if parts.is_empty() {
-                return Err(meta.error("an index has at least one field"));
+                return Err(meta.error("an index needs at least one field"));
             }
             if key.replace((kind, parts.into_iter().collect())).is_some() {
-                return Err(meta.error(format!("an index is one {ANY_KIND}")));
+                return Err(meta.error(format!("an index can have only one {ANY_KIND}")));
             }
         } else {
             let known = format!("expected `name`, `unique`, `clustered`, {ANY_KIND}");

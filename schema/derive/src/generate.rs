@@ -154,13 +154,16 @@ pub(crate) fn enumeration(input: &DeriveInput) -> Result<TokenStream> {
     let schema = &attributes.schema;
     let ident = &input.ident;
     let Data::Enum(data) = &input.data else {
-        return Err(Error::new(ident.span(), "`Enum` is derived for enums"));
+        return Err(Error::new(ident.span(), "`Enum` can only be derived for enums"));
     };
     let mut variants = Vec::new();
     let mut names = Vec::new();
     for variant in &data.variants {
         if !matches!(variant.fields, Fields::Unit) {
-            return Err(Error::new(variant.ident.span(), "members of an enum hold no data"));
+            return Err(Error::new(
+                variant.ident.span(),
+                "the variants of an `Enum` cannot hold data",
+            ));
         }
         let read = FieldAttributes::read(&variant.attrs, false)?;
         let name = read.name.map_or(variant.ident.unraw().to_string(), |name| name.value());
@@ -204,7 +207,7 @@ pub(crate) fn enumeration(input: &DeriveInput) -> Result<TokenStream> {
 /// The fields of a struct; only structs with named fields have any, and none is generic.
 fn fields<'i>(input: &'i DeriveInput, schema: &TokenStream) -> Result<Vec<Field<'i>>> {
     if !input.generics.params.is_empty() {
-        let message = "a class or struct of a dictionary has no parameters";
+        let message = "a `Class` or `Struct` cannot have generic parameters";
         return Err(Error::new(input.ident.span(), message));
     }
     let Data::Struct(data) = &input.data else {

@@ -8,7 +8,7 @@ use syn::{Data, DataStruct, DeriveInput, Error, Fields, Result};
 use crate::attributes::{FieldAttributes, TypeAttributes};
 
 const DECLARES_NOTHING: &str =
-    "a view declares nothing: `was`, `drop` and `default` are the class's";
+    "a view cannot have `was`, `drop` or `default`. Put them on the class";
 
 pub(crate) fn view(input: &DeriveInput) -> Result<TokenStream> {
     let (ident, generics) = (&input.ident, &input.generics);
@@ -19,7 +19,12 @@ pub(crate) fn view(input: &DeriveInput) -> Result<TokenStream> {
     let of = match (generics.params.len(), generics.lifetimes().count()) {
         (0, _) => quote!(#ident),
         (1, 1) => quote!(#ident<'__record>),
-        _ => return Err(Error::new(ident.span(), "a view has no parameter but one lifetime")),
+        _ => {
+            return Err(Error::new(
+                ident.span(),
+                "a view cannot have generic parameters other than one lifetime",
+            ));
+        }
     };
     let Data::Struct(DataStruct { fields: Fields::Named(fields), .. }) = &input.data else {
         return Err(Error::new(ident.span(), "expected a struct with named fields"));

@@ -18,7 +18,7 @@ pub struct StructField {
 }
 
 /// The struct with these fields, made from a struct of the data. If the data's struct lacks one of
-/// them, the result is no valid value of the program's type. For generated code.
+/// them, the result is not a valid value of the application's type. For generated code.
 pub fn struct_from_data(
     value: Value,
     ty: &Type,
@@ -35,8 +35,8 @@ pub fn struct_from_data(
     Value::Struct(fields.iter().map(take).collect::<Option<_>>().unwrap_or_default())
 }
 
-/// The struct as the data has it, from one with these fields. Fields that the program does not know
-/// have the values of a new record. For generated code.
+/// The struct as the data has it, from one with these fields. Fields that the application does not
+/// know have the values of a new record. For generated code.
 pub fn struct_for_data(
     value: Value,
     ty: &Type,

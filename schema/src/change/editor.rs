@@ -24,7 +24,7 @@ use crate::{Dictionary, FieldDef, IndexForm, MAX_DDL_BYTES};
 /// Names are exact, also in case. A mistake, such as a class that does not exist, is reported by
 /// [`Editor::finish`].
 #[derive(Clone, Debug)]
-#[must_use = "`finish` gives the changed dictionary"]
+#[must_use = "`finish` returns the changed dictionary"]
 pub struct Editor<'d> {
     from: &'d Dictionary,
     pub(super) schema: Declarations,
@@ -185,7 +185,7 @@ impl<'d> Editor<'d> {
             let class = &mut editor.schema.classes[at];
             let at = field_position(class, field)?;
             if class.fields[at].ty.name.text != "double" {
-                return Err(format!("`{field}` is no double"));
+                return Err(format!("`{field}` is not a `double`"));
             }
             class.fields[at].ty = TypeSyntax::of("double", TypeSyntax::named("numeric"));
             Ok(())
@@ -352,7 +352,7 @@ impl<'d> Editor<'d> {
         }
         let checked = check(&self.schema, errors)?;
         if checked.to_ddl().len() > MAX_DDL_BYTES {
-            errors.add(&NOWHERE, format!("a text of more than {MAX_DDL_BYTES} bytes"));
+            errors.add(&NOWHERE, format!("the schema is longer than {MAX_DDL_BYTES} bytes"));
         }
         Some(checked)
     }
@@ -433,7 +433,7 @@ impl<'d> Editor<'d> {
 
     fn label(&mut self, key: (String, String), label: &str) {
         if label.contains('\0') {
-            self.mistakes.push(format!("the name {label:?} has a NUL"));
+            self.mistakes.push(format!("the name {label:?} contains a NUL character"));
         }
         self.labels().insert(key, label.to_owned());
     }

@@ -46,7 +46,8 @@ impl Dictionary {
             .flat_map(|name| std::iter::once(name).chain(&name.was));
         for Name { text, span, .. } in names.filter(|name| editor.schema.uses(&name.text)) {
             let message = format!(
-                "database `{}` uses the name `{text}` for something else; rename one of them",
+                "database `{}` already uses the name `{text}` for something else. Rename one of \
+                 them",
                 self.name
             );
             errors.add(span, message);

@@ -105,7 +105,7 @@ impl Dictionary {
         let (old, mut lines) = (self.as_stored(), Vec::new());
         let new = newer.in_words_of(&old);
         let text = |rule: Option<Rule<'_>>| {
-            rule.map_or("no such rule".to_owned(), |rule| format!("`{}`", rule.text()))
+            rule.map_or("no rule".to_owned(), |rule| format!("`{}`", rule.text()))
         };
         for (class, named) in new.classes.iter().zip(&newer.classes) {
             let Some(same) = old.namesake(class) else { continue };
@@ -113,7 +113,7 @@ impl Dictionary {
                 if old.rule(same.id, kind) != new.rule(class.id, kind) {
                     let (had, has) = (self.rule(same.id, kind), newer.rule(class.id, kind));
                     let (name, had, has) = (&named.name, text(had), text(has));
-                    lines.push(format!("expiry of class {name}: it had {had}, and has {has} now"));
+                    lines.push(format!("expiry of class {name} changed from {had} to {has}"));
                 }
             }
         }

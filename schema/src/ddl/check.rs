@@ -97,7 +97,7 @@ pub(crate) fn dictionary(
 
 fn database_name(declarations: &Declarations, errors: &mut Errors<'_>) -> Option<String> {
     for again in declarations.databases.iter().skip(1) {
-        errors.add(&again.span, "a text declares one database");
+        errors.add(&again.span, "a schema can declare only one database");
     }
     let first = declarations.databases.first();
     if first.is_none() && !declarations.incomplete {
@@ -130,7 +130,7 @@ fn check_limits(declarations: &Declarations, errors: &mut Errors<'_>) {
 
 fn check_name(name: &Name, errors: &mut Errors<'_>) {
     if name.text.len() > MAX_NAME_BYTES && !name.is_quoted {
-        errors.add(&name.span, format!("a name of more than {MAX_NAME_BYTES} bytes"));
+        errors.add(&name.span, format!("the name is longer than {MAX_NAME_BYTES} bytes"));
     }
 }
 
@@ -150,15 +150,15 @@ fn enumeration(id: EnumId, syntax: &EnumSyntax, errors: &mut Errors<'_>) -> Enum
         let span = number.as_ref().map_or(&name.span, |number| &number.span);
         let value = number.as_ref().map_or(next, |number| number.value);
         if name.text == "null" {
-            errors.add(&name.span, "`null` is a word of the language");
+            errors.add(&name.span, "`null` is a reserved word");
         }
         if !names.insert(name.text.as_str()) {
             errors.add(&name.span, format!("member `{}` is declared twice", name.text));
         }
         match i32::try_from(value) {
-            Err(_) => errors.add(span, format!("{value} does not fit 32 bits, signed")),
+            Err(_) => errors.add(span, format!("{value} does not fit a signed 32-bit integer")),
             Ok(_) if !numbers.insert(value) => {
-                errors.add(span, format!("{value} is the number of two members"));
+                errors.add(span, format!("two members have the number {value}"));
             }
             Ok(value) => members.push((name.text.clone(), value)),
         }
@@ -218,7 +218,7 @@ fn class(
     for (number, (field, written)) in class.fields.iter().zip(&syntax.fields).enumerate() {
         if field.ty == Type::Autoid {
             if class.autoid.is_some() {
-                errors.add(&written.name.span, "a class has one autoid at most");
+                errors.add(&written.name.span, "a class can have only one autoid");
             } else {
                 class.autoid = Some(FieldId(number as u32));
             }
@@ -252,7 +252,7 @@ fn check_index_names(syntax: &ClassSyntax, errors: &mut Errors<'_>) {
         let name = index.name.text.as_str();
         check_name(&index.name, errors);
         if fields.contains(name) && !index.name.is_quoted {
-            errors.add(&index.name.span, format!("`{name}` is the name of a field already"));
+            errors.add(&index.name.span, format!("`{name}` is already the name of a field"));
         } else if !names.insert(name) {
             errors.add(&index.name.span, format!("index `{name}` is declared twice"));
         }
@@ -266,13 +266,13 @@ fn clustered_index(class: &ClassSyntax, errors: &mut Errors<'_>) -> Option<usize
     for (position, index) in class.indexes.iter().enumerate() {
         let Some(span) = &index.clustered else { continue };
         if !index.tree {
-            let message = "a hash index has no order in which records could be kept";
-            let hint = "write `tree` for `hash`, or leave `clustered` out";
+            let message = "a hash index has no order, so it cannot be `clustered`";
+            let hint = "use `tree` instead of `hash`, or remove `clustered`";
             errors.add_with_hint(span, message, Some(hint.to_owned()));
         } else if let Some(first) = first {
             let (class, first) = (&class.name.text, &class.indexes[first].name.text);
-            let message = format!("class `{class}` is clustered by `{first}` already");
-            let hint = "records have one order: keep `clustered` on the index that is scanned most";
+            let message = format!("class `{class}` is already clustered by `{first}`");
+            let hint = "keep `clustered` only on the index that is scanned most";
             errors.add_with_hint(span, message, Some(hint.to_owned()));
         } else {
             first = Some(position);
@@ -319,8 +319,8 @@ fn mark_numeric(class: &mut ClassDef, syntax: &ClassSyntax, past: &Past, errors:
         let was = past.was((Scope::Class(class.id.0 as usize), Kind::Field, at));
         let mark = Mark::Numeric(was.last().unwrap_or(&field.name.text)).event();
         if class.events.len() >= MAX_EVENTS || mark.name.len() > MAX_NAME_BYTES {
-            let message =
-                "`double<numeric>` counts as an event and needs a short name; say `double`";
+            let message = "cannot use `double<numeric>`: the field's name is too long, or the \
+                           class has too many events (each such field counts as one). Use `double`";
             errors.add(&field.name.span, message);
         } else if class.events.iter().all(|event| event.name != mark.name) {
             class.events.push(mark);

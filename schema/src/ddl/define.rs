@@ -40,7 +40,7 @@ impl Definitions {
         let shown = start..start + text[start..end].trim_end().len();
         let directive = directive(&text[start..end]);
         if directive == "include" {
-            let hint = "put the text of that file here".to_owned();
+            let hint = "paste the contents of that file here".to_owned();
             errors.add_with_hint(&shown, "`#include` is not supported", Some(hint));
             return end;
         }
@@ -51,8 +51,8 @@ impl Definitions {
         };
         match (directive, name) {
             ("define", Some((_, behind))) if text[behind..].starts_with('(') => {
-                let hint = "write out what it stands for".to_owned();
-                let message = "a definition with parameters is not supported";
+                let hint = "expand it by hand".to_owned();
+                let message = "a macro with parameters is not supported";
                 errors.add_with_hint(&shown, message, Some(hint));
             }
             ("define", Some((name, _))) => {
@@ -80,11 +80,13 @@ impl Definitions {
             ("endif", None) if !self.open.is_empty() => {
                 self.open.pop();
             }
-            ("else" | "endif", _) => errors.add(&shown, "there is no `#ifdef` for this"),
+            ("else" | "endif", _) => errors.add(&shown, "this directive has no matching `#ifdef`"),
             _ => {
                 let hint =
-                    "there are #define, #undef, #ifdef, #ifndef, #else and #endif".to_owned();
-                let message = "this line for a preprocessor is not supported";
+                    "the supported directives are #define, #undef, #ifdef, #ifndef, #else and \
+                     #endif"
+                        .to_owned();
+                let message = "this preprocessor directive is not supported";
                 errors.add_with_hint(&shown, message, Some(hint));
             }
         }
@@ -94,7 +96,7 @@ impl Definitions {
     /// The text has ended.
     pub(crate) fn end(&self, errors: &mut Errors<'_>) {
         for open in &self.open {
-            errors.add(open, "there is no `#endif` for this");
+            errors.add(open, "this directive has no matching `#endif`");
         }
     }
 
@@ -137,7 +139,7 @@ impl<'d> Uses<'d> {
     fn expand(&mut self, token: &Token) -> Result<(), TooMany> {
         *self.used += 1; // also what stands for nothing, or a few lines would take for ever
         if *self.used > MAX_TOKENS {
-            return Err(TooMany(format!("definitions stand for more than {MAX_TOKENS} tokens")));
+            return Err(TooMany(format!("macros expand to more than {MAX_TOKENS} tokens")));
         }
         let defined = match token {
             Token::Word(name) => self.by_name.get_key_value(name),
@@ -146,7 +148,7 @@ impl<'d> Uses<'d> {
         match defined {
             Some((name, meaning)) if !self.within.contains(&name.as_str()) => {
                 if self.within.len() == MAX_DEPTH {
-                    return Err(TooMany(format!("definitions nest deeper than {MAX_DEPTH}")));
+                    return Err(TooMany(format!("macros nest deeper than {MAX_DEPTH}")));
                 }
                 self.within.push(name);
                 for token in meaning {

@@ -44,8 +44,8 @@ pub struct SchemaError {
 
 /// All errors of one DDL text; at least one. No dictionary was made.
 ///
-/// `Debug` is for people, too: a program shows that if its `main` returns the error, or if it
-/// panics with it.
+/// `Debug` is human-readable too, because an application prints it if its `main` returns the error,
+/// or if it panics with it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SchemaErrors {
     errors: Vec<SchemaError>,
@@ -65,7 +65,7 @@ struct Excerpt {
 }
 
 impl SchemaErrors {
-    /// A last line for programs that show these errors to people. `Debug` ends with it.
+    /// A last line for applications that show these errors to people. `Debug` ends with it.
     pub const SEE_ALSO: &str = "Quorate's docs/reference/schema.md describes the schema language";
 
     /// The errors, in order of their places; at most 100.
@@ -89,8 +89,8 @@ impl SchemaErrors {
         self.render_first(source_name, self.errors.len())
     }
 
-    /// The same of the first `count` errors, and how many more there are. A text that is no schema
-    /// at all has errors in each line.
+    /// Renders the first `count` errors, and says how many more there are. A text that is not a
+    /// schema at all has errors in each line.
     pub fn render_first(&self, source_name: &str, count: usize) -> String {
         let whole = Source::from(self.text.as_str());
         let mut drawn: String = self

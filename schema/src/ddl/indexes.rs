@@ -51,7 +51,7 @@ pub(super) fn index(
     let mut parts: Vec<Found<'_>> = Vec::with_capacity(syntax.parts.len());
     for written in &syntax.parts {
         if let (Some(span), false) = (&written.descending, syntax.tree) {
-            errors.add(span, "a hash index has no order");
+            errors.add(span, "a hash index has no order, so it cannot use `desc`");
         }
         let Some(found) = follow(written, class, structs, errors) else { continue };
         // `tree<name nocase, name>` orders the texts that differ only in case.
@@ -107,7 +107,7 @@ fn follow<'a>(
         if let Some(item) = ty.item()
             && (list.replace((ty, path.len())).is_some() || item.item().is_some())
         {
-            let message = "a key cannot lead through a vector or array inside another";
+            let message = "a key cannot use a vector or array that is nested in another";
             let hint = "keep the inner elements in one vector, or in a class of their own";
             errors.add_with_hint(&name.span, message, Some(hint.to_owned()));
             return None;
@@ -128,7 +128,10 @@ fn follow<'a>(
             (Type::Blob, _) => errors.add(&name.span, "a blob cannot be part of a key"),
             (_, true) => return Some(Found { written: part, path, ty, list }),
             (_, false) => {
-                errors.add(&name.span, format!("`{}` is no struct and has no fields", name.text));
+                errors.add(
+                    &name.span,
+                    format!("`{}` is not a struct, so it has no fields", name.text),
+                );
             }
         }
         break;
@@ -151,7 +154,7 @@ fn derivation(syntax: &IndexSyntax, parts: &[Found<'_>]) -> Result<Derivation, F
     let mut derivation = Derivation { form: syntax.form, ..Derivation::default() };
     for (at, part) in parts.iter().enumerate().filter(|(_, part)| part.written.nocase.is_some()) {
         if !matches!(part.ty.item().unwrap_or(part.ty), Type::Char(_) | Type::String) {
-            return part.fault("is no text, so it cannot be `nocase`", "leave `nocase` out");
+            return part.fault("is not text, so it cannot be `nocase`", "remove `nocase`");
         }
         derivation.nocase |= 1 << at;
     }
@@ -168,17 +171,17 @@ fn elements(syntax: &IndexSyntax, parts: &[Found<'_>], to: &mut Derivation) -> R
     for (at, part) in parts.iter().enumerate() {
         let Some((ty, depth)) = part.list else { continue };
         if *first.get_or_insert(&part.path[..depth]) != &part.path[..depth] {
-            let hint = "give each an index of its own, or make them one vector of structs";
+            let hint = "index each one separately, or combine them into one vector of structs";
             return part.fault("is a second vector or array in this key", hint);
         }
         if matches!(ty, Type::Array(_, count) if *count as usize > MAX_INDEXED_ELEMENTS) {
             let what =
-                format!("has more than the {MAX_INDEXED_ELEMENTS} elements that an index takes");
+                format!("has more than the {MAX_INDEXED_ELEMENTS} elements that an index accepts");
             return part.fault(&what, "keep the elements in a class of their own");
         }
         if let Some(span) = &syntax.clustered {
-            let message = "a record has a place for each element in this index, but one in memory";
-            return Err((span.clone(), message.to_owned(), "leave `clustered` out"));
+            let message = "an index on the elements of a vector or array cannot be `clustered`";
+            return Err((span.clone(), message.to_owned(), "remove `clustered`"));
         }
         to.elements |= 1 << at;
         to.depth = depth;
@@ -195,7 +198,7 @@ fn prefix(parts: &[Found<'_>]) -> Result<(), Fault> {
         if are_booleans { before } else { parts }.iter().find(|it| it.list.is_some())
     {
         let hint = "use a `tree`, which has a key for each element";
-        return part.fault("has many values, and a prefix index has one key for a record", hint);
+        return part.fault("has many values, but a prefix index has only one key per record", hint);
     }
     let searched = match (last.ty, before.last()) {
         (Type::Char(_) | Type::String | Type::Binary(_) | Type::Vector(_) | Type::Array(..), _) => {
@@ -203,16 +206,19 @@ fn prefix(parts: &[Found<'_>]) -> Result<(), Fault> {
         }
         (Type::Signed(_) | Type::Unsigned(_), Some(address)) => match address.ty {
             Type::Unsigned(_) | Type::Binary(_) => 2,
-            _ => return address.fault("is no address: that is `unsigned` or `binary`", HINT),
+            _ => {
+                return address
+                    .fault("is not an address, which must be `unsigned` or `binary`", HINT);
+            }
         },
-        _ => return last.fault("has no prefixes to search for", HINT),
+        _ => return last.fault("cannot be searched by prefix", HINT),
     };
     ascending(&parts[parts.len() - searched..], "is searched by prefix, so it cannot be `desc`")
 }
 
 fn spatial(syntax: &IndexSyntax, parts: &[Found<'_>]) -> Result<(), Fault> {
     const HINT: &str = "write `spatial<x, y>` or `spatial<x0, y0, x1, y1>`, or name an array of \
-                        such numbers; compare further dimensions in the program";
+                        such numbers. Compare further dimensions in the application";
     let mut count = parts.len();
     for part in parts {
         let ty = match part.single() {
@@ -223,15 +229,18 @@ fn spatial(syntax: &IndexSyntax, parts: &[Found<'_>]) -> Result<(), Fault> {
             ty => ty,
         };
         if !matches!(ty, Some(Type::Signed(_) | Type::Unsigned(_) | Type::Float | Type::Double)) {
-            return part.fault("is no coordinate: that is one integer, `float` or `double`", HINT);
+            return part.fault(
+                "is not a coordinate, which must be a single integer, `float` or `double`",
+                HINT,
+            );
         }
     }
     if count != 2 && count != 4 {
-        let message = format!("a spatial index has 2 or 4 coordinates in a plane, not {count}");
+        let message = format!("a spatial index must have 2 or 4 coordinates, not {count}");
         return Err((parts[0].written.span(), message, HINT));
     }
     if syntax.unique {
-        let hint = "leave `unique` out, and add a `unique hash` of the coordinates";
+        let hint = "remove `unique`, and add a `unique hash` of the coordinates";
         return Err((
             syntax.name.span.clone(),
             "a spatial index cannot be unique".to_owned(),
@@ -243,5 +252,5 @@ fn spatial(syntax: &IndexSyntax, parts: &[Found<'_>]) -> Result<(), Fault> {
 
 fn ascending(parts: &[Found<'_>], what: &str) -> Result<(), Fault> {
     let descending = parts.iter().find(|part| part.written.descending.is_some());
-    descending.map_or(Ok(()), |part| part.fault(what, "leave `desc` out"))
+    descending.map_or(Ok(()), |part| part.fault(what, "remove `desc`"))
 }

@@ -131,7 +131,7 @@ impl Dictionary {
     }
 
     /// True if `TTL_clock_time` or `TTL_count` added this field of one of its classes. The database
-    /// fills it, and programs need not show it. It is among the [`Dictionary::live_fields`].
+    /// fills it, and applications need not show it. It is among the [`Dictionary::live_fields`].
     pub fn is_hidden(&self, class: &ClassDef, FieldId(at): FieldId) -> bool {
         let kind = match class.fields.get(at as usize) {
             Some(FieldDef { ty: Type::DateTime, nullable: true, .. }) => RuleKind::Expires,

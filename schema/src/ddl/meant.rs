@@ -76,7 +76,7 @@ pub(crate) fn of_three_words([first, second, third]: [&str; 3]) -> Option<String
     match first {
         "repeated" => Some(format!("did you mean `vector<{second}> {third}`?")),
         "struct" | "enum" | "class" | "const" | "required" | "static" | "public" | "private" => {
-            Some(format!("leave `{first}` out: `{second} {third}`"))
+            Some(format!("remove `{first}`: `{second} {third}`"))
         }
         _ => type_named(&format!("{first} {second}"))
             .or_else(|| (!is_type(first) && is_type(second)).then(|| type_first(second, first))),
@@ -85,7 +85,7 @@ pub(crate) fn of_three_words([first, second, third]: [&str; 3]) -> Option<String
 
 /// The hint for a field whose name was written before its type.
 pub(crate) fn type_first(ty: &str, name: &str) -> String {
-    format!("the type stands first: `{ty} {name}`")
+    format!("the type comes first: `{ty} {name}`")
 }
 
 fn look_up(names: &[(&str, &str)], name: &str) -> Option<String> {

@@ -10,20 +10,24 @@ const INDEXES: &[(&str, &str)] =
 
 /// Words before an index, or in one.
 const OF_INDEXES: &[(&str, &str)] = &[
-    ("userdef", "keep what the order is to be by in a field, with a `tree`"),
-    ("collate", "use `nocase`, or keep the text as it is to be sorted in a field, with a `tree`"),
+    ("userdef", "store the sort key in a field, and index it with a `tree`"),
+    ("collate", "use `nocase`, or store the sort key in a field and index it with a `tree`"),
 ];
 
 const TYPES: &[(&str, &str)] = &[
     ("sequence", "use `vector<type>`, or a class with a record for each value"),
-    ("rect", "only a field can be one, as in `rect<double> r;`; elsewhere use a `struct`"),
+    (
+        "rect",
+        "use `rect` only as the type of a field, as in `rect<double> r;`. Elsewhere, use a \
+         `struct`",
+    ),
     ("numeric", "use `signed<8>` and count the smallest unit, or `double`"),
     ("decimal", "use `signed<8>` and count the smallest unit, or `double`"),
 ];
 
 const EVENTS: &[(&str, &str)] = &[
-    ("delete_all", "use `delete`, which is told of each record"),
-    ("checkpoint", "use `new` and `update`, which are told at the commit"),
+    ("delete_all", "use `delete`, which fires for each record"),
+    ("checkpoint", "use `new` and `update`, which fire at commit"),
 ];
 
 const MEMBERS: &[(&str, &str)] = &[("history", "keep former states in a class of their own")];

@@ -78,13 +78,14 @@ pub(crate) fn parse_declarations(
     let mut errors = Errors::new(text);
     let mut parsed = None;
     if text.len() > MAX_DDL_BYTES {
-        errors.add(&(0..0), format!("a text of more than {MAX_DDL_BYTES} bytes"));
+        errors.add(&(0..0), format!("the schema is longer than {MAX_DDL_BYTES} bytes"));
     } else {
         let tokens = token::tokens(text, &mut errors);
         let mut written = parse::declarations(&tokens, &mut errors);
         if let Some(database) = database {
             for own in std::mem::replace(&mut written.databases, vec![Name::new(database)]) {
-                errors.add(&own.span, "an included text has no `declare database`; remove it");
+                errors
+                    .add(&own.span, "an included schema cannot have `declare database`. Remove it");
             }
         }
         oids::resolve(&mut written, &mut errors);

@@ -23,7 +23,7 @@ const MAX_DEPTH: usize = 8;
 pub(crate) fn resolve(declarations: &mut Declarations, errors: &mut Errors<'_>) {
     let Declarations { oids, structs, classes, has_auto_oid, incomplete, .. } = declarations;
     for again in oids.iter().skip(1) {
-        errors.add(&again.span, "a text declares one oid");
+        errors.add(&again.span, "a schema can declare only one oid");
     }
     let named_by = match oids.first() {
         Some(declared) => Some(declared.text.as_str()),
@@ -45,7 +45,7 @@ pub(crate) fn resolve(declarations: &mut Declarations, errors: &mut Errors<'_>) 
             if let Some(part) = parts.iter().find(|part| part.has_list) {
                 errors.add(
                     &span,
-                    format!("an oid is one key, and `{}` has many values", part.text()),
+                    format!("an oid must be a single key, but `{}` has many values", part.text()),
                 );
             }
             add(class, &declared.text, parts, &span);
@@ -55,8 +55,8 @@ pub(crate) fn resolve(declarations: &mut Declarations, errors: &mut Errors<'_>) 
                 add(class, "autoid", vec![PartSyntax::of(path)], &span);
             }
         } else if !*incomplete {
-            let hint = "`autoid;` gives each record a number without that".to_owned();
-            let message = "`oid` wants a `declare oid <struct>;`";
+            let hint = "add that declaration, or use `autoid;` to number the records".to_owned();
+            let message = "`oid` requires `declare oid <struct>;`";
             errors.add_with_hint(&span, message, Some(hint));
         }
     }

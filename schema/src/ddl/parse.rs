@@ -282,7 +282,7 @@ impl Parser<'_, '_> {
         name.was = self.former_names()?;
         let default = if self.take_sign('=') { Some(self.literal()?) } else { None };
         if *self.peek() == Token::Sign(',') {
-            let hint = "declare each field by itself, with its type and a `;`";
+            let hint = "declare each field separately, with its type and a `;`";
             return self.expected(&["`;`"], Some(hint.to_owned()));
         }
         match (&count, &default) {
@@ -415,7 +415,7 @@ impl Parser<'_, '_> {
         let mut names = Vec::new();
         while self.peek_word() == Some("was") {
             self.advance();
-            names.push(self.name("the name that it had before")?);
+            names.push(self.name("the former name")?);
         }
         Ok(names)
     }
@@ -435,7 +435,7 @@ impl Parser<'_, '_> {
     fn dropped(&mut self, kind: &str) -> Parsed<Name> {
         self.advance();
         if let Some(other @ ("index" | "event" | "list" | "enum" | "struct")) = self.peek_word() {
-            let hint = format!("leave the {other} out: it holds no values");
+            let hint = format!("remove the {other}: it holds no values, so it needs no `drop`");
             return self.expected(&[&format!("`{kind}`")], Some(hint));
         }
         self.word(kind)?;

@@ -125,13 +125,13 @@ fn former_names<'n>(
         let Some(before) = taken.insert(&former.text, owner) else { continue };
         let hint = if std::ptr::eq(before, *owner) {
             let is_dropped = dropped.iter().any(|dropped| std::ptr::eq(dropped, *owner));
-            format!("once is enough: `{}`", each_once(owner, is_dropped))
+            format!("list each name once: `{}`", each_once(owner, is_dropped))
         } else {
             // As the schema named it in which both things were there, the later one by this name.
             let is_former = |name: &str| all.iter().any(|(former, _)| former.text == name);
             let is_name = |name: &str| things.iter().any(|(_, thing)| thing.text == name);
             let later = later_name(&former.text, |name| is_former(name) || is_name(name));
-            format!("the data has the later one of them as `{later}`")
+            format!("the later of the two is stored as `{later}`, so use that name for it")
         };
         let message = format!("`{}` is named twice", former.text);
         errors.add_with_hint(&former.span, message, Some(hint));
@@ -144,7 +144,10 @@ fn former_names<'n>(
         let last = if name.was.len() == 1 { 1 } else { name.was.len().saturating_sub(1) };
         let same = name.was[..last].iter().find(|former| former.text == name.text);
         if let Some(same) = same.filter(|_| !name.is_quoted || name.was.len() > 1) {
-            errors.add(&same.span, format!("`{}` has that name now", name.text));
+            errors.add(
+                &same.span,
+                format!("`{}` is the current name, so it cannot be a former name", name.text),
+            );
         }
     }
     taken
@@ -167,7 +170,7 @@ fn each_once(name: &Name, is_dropped: bool) -> String {
 
 fn check_length(errors: &mut Errors<'_>, name: &Name, text: &str) {
     if text.len() > MAX_NAME_BYTES {
-        errors.add(&name.span, format!("a name of more than {MAX_NAME_BYTES} bytes: `{text}`"));
+        errors.add(&name.span, format!("the name is longer than {MAX_NAME_BYTES} bytes: `{text}`"));
     }
 }
 
@@ -182,9 +185,9 @@ fn check_circles(errors: &mut Errors<'_>, things: &[(Place, &Name)]) {
         }
         let is_back = name.was.last().is_some_and(|was| was.text == first) && name.text != first;
         if is_back {
-            let message = format!("`{first}` and `{}` take each other's names", name.text);
-            let hint = "take a new name for one of them: without `was` the schema would say the \
-                        opposite";
+            let message = format!("`{first}` and `{}` cannot swap names", name.text);
+            let hint = "choose a new name for one of them. If `was` were removed later, each name \
+                        would refer to the other's data";
             errors.add_with_hint(&name.span, message, Some(hint.to_owned()));
         }
     }

@@ -78,22 +78,22 @@ pub(super) fn check(syntax: &ClassSyntax, class: &ClassDef, errors: &mut Errors<
                 did_you_mean(text, class.fields.iter().map(|field| &*field.name)),
             ),
             Some(ty) if *kind == RuleKind::Expires && *ty != Type::DateTime => (
-                format!("`expires` needs a `datetime`, and `{text}` is none"),
+                format!("`expires` needs a `datetime` field, but `{text}` has another type"),
                 Some("`keep 1000 by<field>` works with other types".to_owned()),
             ),
             Some(Type::Vector(_) | Type::Array(..)) => {
-                (format!("`keep` needs one value of each record, and `{text}` has many"), None)
+                (format!("`keep` needs one value per record, but `{text}` has many"), None)
             }
             _ if *kind == RuleKind::Keep && *limit == 0 => (
                 "a count of 0 would delete every record".to_owned(),
-                Some("leave the rule out to keep them all".to_owned()),
+                Some("remove the rule to keep all records".to_owned()),
             ),
             _ if *limit == 0 && is_hidden_name(text) => (
                 "a time of 0 would delete every record".to_owned(),
-                Some("leave the rule out to keep them all".to_owned()),
+                Some("remove the rule to keep all records".to_owned()),
             ),
             _ if syntax.tree_of(text).is_none() => {
-                (format!("`{word}` needs the tree of `{text}`; remove the rule first"), None)
+                (format!("`{word}` needs a tree index on `{text}`. Remove the rule first"), None)
             }
             _ => continue,
         };

@@ -32,7 +32,7 @@ pub(crate) fn check_shapes(
         let values: u64 =
             class.fields.iter().map(|field| shapes.values(&field.ty)).fold(0, u64::saturating_add);
         if values > MAX_VALUES {
-            let message = format!("a record has at most {MAX_VALUES} values");
+            let message = format!("a record can have at most {MAX_VALUES} values");
             shapes.errors.add(&syntax.name.span, message);
         }
         if !class.local {

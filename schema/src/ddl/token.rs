@@ -44,7 +44,7 @@ impl Token {
             Token::Float(text) => format!("number {text}"),
             Token::Text(_) => "text in quotes".to_owned(),
             Token::Sign(sign) => format!("`{sign}`"),
-            Token::Bad => "characters that form no token".to_owned(),
+            Token::Bad => "invalid characters".to_owned(),
             Token::End => "the end of the text".to_owned(),
         }
     }
@@ -146,7 +146,7 @@ fn word(input: &mut Input<'_>) -> Result<Token, EmptyError> {
         .parse_next(input)
 }
 
-/// Whether a name may have this character behind its first, which is a letter or `_`.
+/// Whether a name may have this character after its first, which is a letter or `_`.
 #[inline]
 pub fn is_name_char(char: char) -> bool {
     if char.is_ascii() {
@@ -224,11 +224,11 @@ fn sign(input: &mut Input<'_>) -> Result<Token, EmptyError> {
 /// A hint for a character that has a meaning in other languages.
 fn instead_of(char: char) -> &'static str {
     match char {
-        '(' | ')' => "sizes and types stand in `<>`, as in `char<20>`",
+        '(' | ')' => "sizes and types go in `<>`, as in `char<20>`",
         ':' => "a field is declared as in `string name;`, with the type first",
-        '?' | '|' => "`nullable` before its type lets a field be null",
+        '?' | '|' => "to allow null, write `nullable` before the field's type",
         '*' | '&' => "`ref<class>` refers to a record of the class",
-        '`' => "a name in backticks ends on its line, with another backtick",
+        '`' => "close the name with another backtick on the same line",
         _ => "names are made of letters, 0-9 and _",
     }
 }
@@ -239,15 +239,15 @@ fn skip_bad_characters(text: &str, input: &mut Input<'_>, errors: &mut Errors<'_
     let line_bytes = rest.find('\n').unwrap_or(rest.len());
     let char = rest.chars().next().expect("the end of the text was seen before");
     let (length, message, hint) = if rest.starts_with("/*") {
-        (rest.len(), "a comment that is not closed".to_owned(), "close it with `*/`")
+        (rest.len(), "unterminated comment".to_owned(), "close it with `*/`")
     } else if char == '"' || char == '\'' {
-        let message = "text that is not closed on its line, or has an unknown escape";
+        let message = "the quoted text is not closed on its line, or has an unknown escape";
         (line_bytes, message.to_owned(), "escapes are \\n \\r \\t \\0 \\\\ \\' \\\"")
     } else {
         // SQL has sizes in parentheses, and they would have errors of their own.
         let closed = rest[..line_bytes].find(')').filter(|_| char == '(').map(|at| at + 1);
         let length = closed.unwrap_or(char.len_utf8());
-        (length, format!("the character {char:?} has no meaning here"), instead_of(char))
+        (length, format!("unexpected character {char:?}"), instead_of(char))
     };
     let shown = if rest.starts_with("/*") { 2 } else { length };
     errors.add_with_hint(&(start..start + shown), message, Some(hint.to_owned()));

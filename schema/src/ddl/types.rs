@@ -46,11 +46,12 @@ pub(crate) const TYPE_WORDS: &[&str] = &[
 ];
 
 /// The types, as a hint.
-pub(crate) const KNOWN_TYPES: &str = "there are int1, int2, int4, int8, uint1, uint2, uint4, \
-    uint8, float, double, bool, string, char<n>, binary, blob, date, time, datetime, autoid, \
-    ref<class>, vector<type>, and the enums and structs that are declared";
+pub(crate) const KNOWN_TYPES: &str = "the types are int1, int2, int4, int8, uint1, uint2, uint4, \
+                                      uint8, float, double, bool, string, char<n>, binary, blob, \
+                                      date, time, datetime, autoid, ref<class>, vector<type>, and \
+                                      the enums and structs that are declared";
 
-const ONLY_PLAIN_NUMERIC: &str = "only a single value of a class can be `double<numeric>`";
+const ONLY_PLAIN_NUMERIC: &str = "`double<numeric>` cannot be used in a struct, vector or array";
 
 /// Words that may name no declaration because they begin one, or a member.
 const OTHER_WORDS: &[&str] = &[
@@ -117,7 +118,7 @@ impl<'d> Names<'d> {
         if name.is_quoted && is_of_type && !self.namesakes.contains_key(text) {
             self.namesakes.insert(text, named);
         } else if is_reserved(text) && !name.is_quoted {
-            errors.add(&name.span, format!("`{text}` is a word of the language"));
+            errors.add(&name.span, format!("`{text}` is a reserved word"));
         } else if self.by_name.contains_key(text) {
             errors.add(&name.span, format!("`{text}` is declared twice"));
         } else {
@@ -157,7 +158,7 @@ impl Types<'_, '_, '_> {
         };
         let nullable = syntax.nullable;
         if nullable && ty == Type::Autoid {
-            self.errors.add(&syntax.name.span, "an autoid is never null");
+            self.errors.add(&syntax.name.span, "an autoid cannot be nullable");
         }
         let default = self.default(syntax, &ty, in_class);
         FieldDef { name, ty, nullable, default }
@@ -174,14 +175,14 @@ impl Types<'_, '_, '_> {
         }
         let ty = self.resolve(&syntax.ty, &syntax.name.text)?;
         if ty == Type::Autoid && !in_class {
-            self.errors.add(&syntax.ty.name.span, "only a class has an autoid, not a struct");
+            self.errors.add(&syntax.ty.name.span, "only a class can have an autoid, not a struct");
             return None;
         }
         let Some(count) = &syntax.count else {
             return Some(ty);
         };
         if !(1..=MAX_ARRAY).contains(&count.value) {
-            let message = format!("an array has 1 to {MAX_ARRAY} elements");
+            let message = format!("an array must have 1 to {MAX_ARRAY} elements");
             let hint = Some("use `vector<type>` for any number of values".to_owned());
             self.errors.add_with_hint(&count.span, message, hint);
             return None;
@@ -257,7 +258,8 @@ impl Types<'_, '_, '_> {
                 Some(Type::Char(limit.min(MAX_VARIABLE_BYTES as u32)))
             }
             None if matches!(name, "TTL_count" | "TTL_clock_time") => {
-                let message = format!("`{name}` needs a number, or a name that `#define` gave one");
+                let message =
+                    format!("`{name}` needs a number, or a macro that `#define` sets to a number");
                 self.errors.add(&syntax.name.span, message);
                 None
             }
@@ -303,7 +305,7 @@ impl Types<'_, '_, '_> {
         if syntax.argument.is_none() {
             return Some(());
         }
-        let message = format!("`{}` takes nothing in `<>`", syntax.name.text);
+        let message = format!("`{}` does not accept an argument in `<>`", syntax.name.text);
         self.errors.add(&syntax.name.span, message);
         None
     }
@@ -377,7 +379,7 @@ impl Types<'_, '_, '_> {
         }
         match self.resolve(item, "")? {
             Type::Autoid => {
-                self.errors.add(&item.name.span, "there are no vectors of autoids");
+                self.errors.add(&item.name.span, "a vector cannot hold autoids");
                 None
             }
             item => Some(Type::Vector(Box::new(item))),
@@ -429,7 +431,7 @@ fn literal_value(ty: &Type, literal: &Literal, enums: &[EnumDef]) -> Result<Valu
     match (ty, literal) {
         (Type::Boolean, Literal::Word(word)) if word == "true" => Ok(Value::Boolean(true)),
         (Type::Boolean, Literal::Word(word)) if word == "false" => Ok(Value::Boolean(false)),
-        (Type::Boolean, _) => mismatch("the default of a boolean is `true` or `false`"),
+        (Type::Boolean, _) => mismatch("the default of a boolean must be `true` or `false`"),
         (Type::Signed(bytes) | Type::Unsigned(bytes), Literal::Number(number)) => {
             match integer(ty, *number) {
                 Some(plain) => Ok(plain.to_value()),
@@ -439,7 +441,7 @@ fn literal_value(ty: &Type, literal: &Literal, enums: &[EnumDef]) -> Result<Valu
                 }
             }
         }
-        (Type::Signed(_) | Type::Unsigned(_), _) => mismatch("the default is a whole number"),
+        (Type::Signed(_) | Type::Unsigned(_), _) => mismatch("the default must be a whole number"),
         (Type::Float, Literal::Number(_) | Literal::Float(_)) => {
             match with_standard_floats(|| float_text(literal).parse::<f32>()) {
                 Ok(value) if value.is_finite() => Ok(Value::Float(value)),
@@ -452,35 +454,37 @@ fn literal_value(ty: &Type, literal: &Literal, enums: &[EnumDef]) -> Result<Valu
                 _ => mismatch("the number does not fit a double"),
             }
         }
-        (Type::Float | Type::Double, _) => mismatch("the default is a number"),
+        (Type::Float | Type::Double, _) => mismatch("the default must be a number"),
         (Type::Char(limit), Literal::Text(text)) if text.len() > *limit as usize => {
             mismatch(&format!("{} bytes do not fit char<{limit}>", text.len()))
         }
         (Type::Char(_) | Type::String, Literal::Text(text)) => Ok(Value::Text(text.clone())),
-        (Type::Char(_) | Type::String, _) => mismatch("the default is text in quotes"),
+        (Type::Char(_) | Type::String, _) => mismatch("the default must be text in quotes"),
         (Type::Binary(Some(limit)), Literal::Text(text)) if text.len() > *limit as usize => {
             mismatch(&format!("{} bytes do not fit binary<{limit}>", text.len()))
         }
         (Type::Binary(_) | Type::Blob, Literal::Text(text)) => {
             Ok(Value::Bytes(text.as_bytes().to_vec()))
         }
-        (Type::Binary(_) | Type::Blob, _) => mismatch("the default is text in quotes"),
+        (Type::Binary(_) | Type::Blob, _) => mismatch("the default must be text in quotes"),
         (Type::Date | Type::Time | Type::DateTime, Literal::Number(number)) => {
             time_value(ty, *number).ok_or_else(|| Mismatch {
                 message: format!("{number} is out of range"),
                 hint: None,
             })
         }
-        (Type::Date, _) => mismatch("the default is a number of days since 1970-01-01"),
-        (Type::Time, _) => mismatch("the default is a number of nanoseconds since midnight"),
+        (Type::Date, _) => mismatch("the default must be a number of days since 1970-01-01"),
+        (Type::Time, _) => mismatch("the default must be a number of nanoseconds since midnight"),
         (Type::DateTime, _) => {
-            mismatch("the default is `now`, or a number of nanoseconds since 1970-01-01")
+            mismatch("the default must be `now`, or a number of nanoseconds since 1970-01-01")
         }
         (Type::Enum(id), literal) => member_value(&enums[id.0 as usize], literal),
-        (Type::Ref(_), _) => mismatch("a reference has no default but null"),
-        (Type::Autoid, _) => mismatch("an autoid has no default: its counter fills it"),
+        (Type::Ref(_), _) => mismatch("the default of a reference can only be null"),
+        (Type::Autoid, _) => {
+            mismatch("an autoid cannot have a default, because the database assigns it")
+        }
         (Type::Struct(_) | Type::Vector(_) | Type::Array(..), _) => {
-            mismatch("structs, vectors and arrays have no default of their own")
+            mismatch("structs, vectors and arrays cannot have a default")
         }
     }
 }
@@ -496,10 +500,10 @@ fn member_value(declared: &EnumDef, literal: &Literal) -> Result<Value, Mismatch
         }
         Literal::Number(number) => {
             let member = i32::try_from(*number).ok().filter(|n| declared.member(*n).is_some());
-            (member, format!("enum `{name}` has no member of number {number}"), None)
+            (member, format!("enum `{name}` has no member with the number {number}"), None)
         }
         Literal::Float(_) | Literal::Text(_) => {
-            (None, format!("the default is a member of `{name}`"), None)
+            (None, format!("the default must be a member of `{name}`"), None)
         }
     };
     member.map(Value::Enum).ok_or(Mismatch { message, hint })

@@ -274,8 +274,8 @@ fn put_short(
 }
 
 pub(super) fn no_key_in_plane(site: &Site<'_>) -> ValueError {
-    let problem = "a spatial index has no key to look for; search it with `overlapping`, \
-                   `within`, `containing` or `nearest`";
+    let problem = "a spatial index cannot be searched by key, only with `overlapping`, `within`, \
+                   `containing` or `nearest`";
     ValueError::WrongSearch { place: site.path(), problem: problem.to_owned() }
 }
 
@@ -368,7 +368,8 @@ impl<'a> Maker<'a> {
     fn check_elements(&self) -> Result<(), Refusal> {
         let count = self.list().and_then(|list| list.count()).unwrap_or(0);
         if count > MAX_INDEXED_ELEMENTS {
-            let problem = format!("it takes at most {MAX_INDEXED_ELEMENTS} elements, not {count}");
+            let problem =
+                format!("it accepts at most {MAX_INDEXED_ELEMENTS} elements, not {count}");
             return Err(Refusal { part: self.first_element_part(), problem });
         }
         // Each key repeats the other parts, so a small record could ask for gigabytes.

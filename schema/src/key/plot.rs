@@ -115,7 +115,7 @@ impl Plot {
             if whole.abs() > MAX_EXACT.into() {
                 return refuse(
                     at,
-                    format!("a whole coordinate must be within 2^53, but is {whole}"),
+                    format!("an integer coordinate must be within 2^53, but is {whole}"),
                 );
             }
         }

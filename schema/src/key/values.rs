@@ -60,7 +60,7 @@ impl<'a> KeyPart<'a> {
 /// [`Value`], or an `Option` of them, where `None` is null.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be a part of a key",
-    note = "give a date, a time or an enum member as a `Value`"
+    note = "pass a date, a time or an enum member as a `Value`"
 )]
 pub trait KeyValue {
     /// The part, without a copy.

@@ -92,8 +92,8 @@ impl Dictionary {
             return Ok(got - 1);
         }
         let problem = format!(
-            "a search for prefixes needs a `prefix` index, or a `tree` with ascending text or \
-             bytes at the last value given, but this is `{}`",
+            "a prefix search needs a `prefix` index, or a `tree` whose last searched field is \
+             ascending text or bytes, but the index is `{}`",
             self.index_ddl(index)
         );
         Err(ValueError::WrongSearch { place: place(), problem })

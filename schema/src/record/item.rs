@@ -226,7 +226,7 @@ pub(super) fn check_nulls<'a>(
     let bytes = reader.raw(bits.div_ceil(8))?;
     match bytes.last() {
         Some(last) if bits % 8 != 0 && last >> (bits % 8) != 0 => {
-            Err(reader.malformed("null bits of no field"))
+            Err(reader.malformed("null bits that belong to no field"))
         }
         _ => Ok(bytes),
     }

@@ -276,7 +276,7 @@ impl Layout {
         let used_bits = self.null_bits % 8;
         if used_bits != 0 && image[self.null_bytes() - 1] >> used_bits != 0 {
             let offset = self.null_bytes() - 1;
-            return Err(Malformed { what: "null bits of no field", offset });
+            return Err(Malformed { what: "null bits that belong to no field", offset });
         }
         let mut end = 0;
         for number in 0..self.variables {

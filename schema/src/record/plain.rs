@@ -157,7 +157,7 @@ impl<'a> Plain<'a> {
                 let declared = &dictionary.enums[id.0 as usize];
                 match declared.member(read_signed(image) as i32) {
                     Some(_) => Ok(()),
-                    None => wrong("the number of no enum member"),
+                    None => wrong("an unknown enum member"),
                 }
             }
             Type::Float | Type::Double => {
@@ -165,7 +165,7 @@ impl<'a> Plain<'a> {
                 if again.as_slice() == image {
                     Ok(())
                 } else {
-                    wrong("not-a-number in another than its one form")
+                    wrong("a NaN that is not in canonical form")
                 }
             }
             Type::Char(limit) if image.len() > *limit as usize => wrong("text over its limit"),

@@ -4,8 +4,8 @@ use super::{Field, FieldPlace};
 use crate::ddl::quoted;
 use crate::{ClassDef, Dictionary, FieldId, RecordRef, Value, ValueError};
 
-/// A value as DDL writes it, for a default that is a constant or enum member of the program. For
-/// generated code. A value that has no literal becomes text that the parser refuses.
+/// A value as DDL writes it, for a default that is a constant or enum member of the application.
+/// For generated code. A value that has no literal becomes text that the parser refuses.
 pub fn literal<T: Field>(value: &T) -> String {
     match value.to_value() {
         Value::Null => "null".to_owned(),

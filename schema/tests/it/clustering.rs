@@ -43,7 +43,7 @@ fn clustered_counts_and_inclusive_is_only_accepted() {
 fn a_clustered_hash_index_and_a_second_clustered_index_are_errors() {
     for (members, message) in [
         ("clustered hash<a> x;", "a hash index has no order"),
-        ("clustered tree<a> x; clustered tree<b> y;", "class `A` is clustered by `x` already"),
+        ("clustered tree<a> x; clustered tree<b> y;", "class `A` is already clustered by `x`"),
     ] {
         let text = text(members);
         let errors = Dictionary::parse(&text).unwrap_err();

@@ -248,13 +248,13 @@ fn wrong_values_are_named() {
     let text = |text: &str| Value::Text(text.to_owned());
     let cases = [
         ("name", Value::Signed(1), "Airport.name is of type string but got signed 1"),
-        ("icao", text("EDDFX"), "Airport.icao: 5 bytes are more than char<4> holds"),
+        ("icao", text("EDDFX"), "Airport.icao: 5 bytes do not fit in char<4>"),
         ("icao", Value::Null, "Airport.icao of type char<4> is not nullable"),
-        ("digest", Value::Bytes(vec![0; 17]), "17 bytes are more than binary<16> holds"),
+        ("digest", Value::Bytes(vec![0; 17]), "17 bytes do not fit in binary<16>"),
         ("legacy_id", Value::Signed(-1), "signed -1 does not fit unsigned<8>"),
-        ("main_surface", Value::Enum(3), "3 is no member of enum Surface"),
+        ("main_surface", Value::Enum(3), "3 is not a member of enum Surface"),
         ("opens", Value::Time(86_400_000_000_000), "does not fit time"),
-        ("id", Value::Unsigned(7), "is filled by the counter of its class"),
+        ("id", Value::Unsigned(7), "is an autoid, which the database assigns"),
         ("position", Value::Struct(vec![]), "Airport.position takes 3 values but got 0"),
         (
             "position",

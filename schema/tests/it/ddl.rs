@@ -220,13 +220,13 @@ fn limits_are_held() {
         (class(repeat(4_096, |n| format!("int4 f{n};"))), "more than 4096 fields"),
         (class(repeat(257, |n| format!("tree<x> i{n};"))), "more than 256 indexes"),
         (class(repeat(257, |n| format!("event <new> e{n};"))), "more than 256 events"),
-        (class(format!("int4 {};", "n".repeat(256))), "a name of more than 255 bytes"),
+        (class(format!("int4 {};", "n".repeat(256))), "the name is longer than 255 bytes"),
         (class(format!("tree<{}x> i;", "x,".repeat(500_000))), "more than 16 parts"),
         (
             format!("declare database d; enum E {{ {} }};", repeat(4_097, |n| format!("M{n},"))),
             "more than 4096 members",
         ),
-        (" ".repeat((16 << 20) + 1), "a text of more than 16777216 bytes"),
+        (" ".repeat((16 << 20) + 1), "the schema is longer than 16777216 bytes"),
     ];
     for (text, expected) in beyond {
         let errors = Dictionary::parse(&text).unwrap_err();

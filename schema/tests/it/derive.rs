@@ -216,7 +216,10 @@ fn another_dictionary_is_noticed() {
         .image;
     let error = LocalVisit::from_record(&RecordRef::new(&other, visit, &image)).unwrap_err();
     let message = error.to_string();
-    assert!(message.starts_with("Visit.airport holds text \"x\", which is no "), "{message}");
+    assert!(
+        message.starts_with("Visit.airport holds text \"x\", which cannot be read as "),
+        "{message}"
+    );
     let without = other.class_by_name("Other").unwrap();
     assert!(matches!(LocalVisit::check(without), Err(ValueError::UnknownField { .. })));
 }
@@ -242,8 +245,8 @@ fn errors_of_the_whole_show_the_ddl() {
         [
             "8 bytes do not fit char<2>",
             "a replicated class refers to the local class `Visit`",
-            "`name` is no struct and has no fields",
-            "`tags` is no coordinate: that is one integer, `float` or `double`",
+            "`name` is not a struct, so it has no fields",
+            "`tags` is not a coordinate, which must be a single integer, `float` or `double`",
             "unknown class `Airport`",
         ]
     );

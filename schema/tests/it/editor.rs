@@ -170,7 +170,7 @@ fn mistakes_are_told_without_a_text() {
         (from.edit().add_class("A", &[field("a", Type::Date)]), "`A` is declared twice"),
         (from.edit().add_field("A", &field("v", deep)), "types nest deeper"),
         (from.edit().add_field("A", &endless), "does not fit a double"),
-        (from.edit().rename_class("A", "a\0"), "has a NUL"),
+        (from.edit().rename_class("A", "a\0"), "contains a NUL"),
     ] {
         let error = editor.finish().unwrap_err().to_string();
         assert!(error.contains(told) && !error.contains("line"), "{error}");

@@ -61,7 +61,7 @@ fn mistakes_are_named() {
         ("expires<a> 30 s;", "`after`"),
         ("expires<a> after 1.5 s;", "a whole number and a unit"),
         ("expires<a> after 200000 d;", "292 years"),
-        ("expires<a>; TTL_clock_time 1 s;", "one rule by time"),
+        ("expires<a>; TTL_clock_time 1 s;", "one expiry rule by time"),
         ("TTL_clock_time 5000;", "a unit"),
         ("TTL_clock_time 0 s;", "every record"),
         ("TTL_count MANY;", "needs a number"),
@@ -98,7 +98,7 @@ fn a_struct_and_the_editor_say_what_the_text_does() {
         assert_eq!(from.edit().set_expires("A", None).set_keep("A", None).finish().unwrap(), plain);
     }
     let refused = ruled.edit().drop_index("A", "keep_order").finish().unwrap_err();
-    assert!(refused.to_string().contains("remove the rule first"));
+    assert!(refused.to_string().contains("Remove the rule first"));
     assert!(plain.edit().set_expires("A", Some(("a", Duration::MAX))).finish().is_err());
     let renamed = ruled.edit().rename_field("A", "a", "Last Seen").finish().unwrap();
     assert_eq!(

@@ -74,30 +74,35 @@ fn names_that_say_nothing_are_refused() {
     let cases = [
         (
             "class A { date b was a; date c was a; };",
-            "`a` is named twice (the data has the later one of them as `a__2`)",
+            "`a` is named twice (the later of the two is stored as `a__2`, so use that name for \
+             it)",
         ),
         (
             "class A { date c was a; date b was a__2; date d was a; date a__3; };",
-            "`a` is named twice (the data has the later one of them as `a__4`)",
+            "`a` is named twice (the later of the two is stored as `a__4`, so use that name for \
+             it)",
         ),
         (
             "class A { date d was a; date c was a; date b was a__2; };",
-            "(the data has the later one of them as `a__3`)",
+            "(the later of the two is stored as `a__3`, so use that name for it)",
         ),
         (
             "class A { date d was a was b was a; };",
-            "`a` is named twice (once is enough: `d was b was a`)",
+            "`a` is named twice (list each name once: `d was b was a`)",
         ),
-        ("class A { date b was a was b was a was b; };", "(once is enough: `b was a was b`)"),
-        ("class A { date x; drop field c was a was c was a; };", "(once is enough: `c was a`)"),
+        ("class A { date b was a was b was a was b; };", "(list each name once: `b was a was b`)"),
+        (
+            "class A { date x; drop field c was a was c was a; };",
+            "(list each name once: `c was a`)",
+        ),
         ("class A { date b was a; drop field a; };", "`a` is named twice"),
         ("class B was A { date a; }; drop class A;", "`A` is named twice"),
-        ("class A { date b was b; };", "`b` has that name now"),
-        ("class A { date b was b was a; };", "`b` has that name now"),
-        ("class A { date a was b; date b was a; };", "take each other's names (take a new name"),
-        ("class A { date a was b; date b was c; date c was a; };", "take each other's names"),
-        ("class A { date a; drop index by_a; };", "leave the index out: it holds no values"),
-        ("class A { date a; }; drop enum E;", "leave the enum out: it holds no values"),
+        ("class A { date b was b; };", "`b` is the current name"),
+        ("class A { date b was b was a; };", "`b` is the current name"),
+        ("class A { date a was b; date b was a; };", "cannot swap names (choose a new name"),
+        ("class A { date a was b; date b was c; date c was a; };", "cannot swap names"),
+        ("class A { date a; drop index by_a; };", "remove the index: it holds no values"),
+        ("class A { date a; }; drop enum E;", "remove the enum: it holds no values"),
     ];
     for (text, expected) in cases {
         let told = errors(text);

@@ -56,26 +56,26 @@ fn types_of_other_languages_lead_to_those_of_this_one() {
 #[test]
 fn types_are_listed_once_where_nothing_is_like_the_name() {
     let told = told("geometry x; polygon y;");
-    assert!(told[0].1.starts_with("there are int1, int2, int4, int8, "), "{told:?}");
+    assert!(told[0].1.starts_with("the types are int1, int2, int4, int8, "), "{told:?}");
     assert_eq!(told[1], ("unknown type `polygon`".to_owned(), String::new()));
 }
 
 #[test]
 fn fields_as_other_languages_write_them() {
     let cases = [
-        ("icao string;", "the type stands first: `string icao`"),
-        ("size integer;", "the type stands first: `integer size`"),
-        ("id integer primary key;", "the type stands first: `integer id`"),
-        ("name string not null;", "the type stands first: `string name`"),
+        ("icao string;", "the type comes first: `string icao`"),
+        ("size integer;", "the type comes first: `integer size`"),
+        ("id integer primary key;", "the type comes first: `integer id`"),
+        ("name string not null;", "the type comes first: `string name`"),
         ("unsigned int x;", "did you mean `uint4` or `uint8`?"),
         ("unsigned long long x;", "did you mean `uint8`?"),
         ("double precision x;", "did you mean `double`?"),
         ("repeated string tags = 3;", "did you mean `vector<string> tags`?"),
-        ("struct Text t;", "leave `struct` out: `Text t`"),
-        ("enum Gauge g = narrow;", "leave `enum` out: `Gauge g`"),
-        ("varchar(20) x;", "sizes and types stand in `<>`, as in `char<20>`"),
+        ("struct Text t;", "remove `struct`: `Text t`"),
+        ("enum Gauge g = narrow;", "remove `enum`: `Gauge g`"),
+        ("varchar(20) x;", "sizes and types go in `<>`, as in `char<20>`"),
         ("x: String,", "a field is declared as in `string name;`, with the type first"),
-        ("string? x;", "`nullable` before its type lets a field be null"),
+        ("string? x;", "to allow null, write `nullable` before the field's type"),
         ("A *next;", "`ref<class>` refers to a record of the class"),
     ];
     for (member, expected) in cases {

@@ -75,7 +75,8 @@ impl<'d> Writer<'d> {
 
     fn part(&mut self, part: &Part<'_>) {
         if self.header.len() > HEADER_BYTES_MAX {
-            let why = "needs a header of more than 64 MiB; use quorate.h, which takes names";
+            let why = "needs a header of more than 64 MiB. Use quorate.h instead, which accesses \
+                       fields by name";
             return self.names.refuse(Place::Database, why);
         }
         self.getters(part);

@@ -66,7 +66,7 @@ impl Writer<'_> {
             .strip_prefix(['k', 'n'])
             .is_some_and(|at| at.parse::<u8>().is_ok_and(|at| at < 16));
         if is_key || VARIABLES.contains(&name) {
-            let why = "has the name of a variable in generated code; rename it, and keep existing \
+            let why = "has the name of a variable in generated code. Rename it, and keep existing \
                        data with `was`";
             self.names.refuse(Place::Type(name), why);
         }

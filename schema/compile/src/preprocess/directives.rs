@@ -83,7 +83,9 @@ impl<'f> Reader<'f> {
                 self.directive(name, rest, depth)?;
             }
         }
-        open.pop().map_or(Ok(()), |it| Err(Fault::at(&it.start, "there is no `#endif` for this")))
+        open.pop().map_or(Ok(()), |it| {
+            Err(Fault::at(&it.start, "this directive has no matching `#endif`"))
+        })
     }
 
     fn spend(&mut self, token: &Token, bytes: usize) -> Result<(), Fault> {
@@ -94,7 +96,10 @@ impl<'f> Reader<'f> {
             (_, true) => format!("{MAX_DDL_BYTES} bytes"),
             _ => return Ok(()),
         };
-        Err(Fault::at(token, format!("with its files and definitions, the schema exceeds {limit}")))
+        Err(Fault::at(
+            token,
+            format!("the schema exceeds {limit} with its included files and macros"),
+        ))
     }
 
     /// Follows `#if` and its family. False for any other directive.
@@ -104,7 +109,7 @@ impl<'f> Reader<'f> {
         rest: &[Token],
         open: &mut Vec<Condition>,
     ) -> Result<bool, Fault> {
-        let stray = || Fault::at(name, "there is no `#if` for this");
+        let stray = || Fault::at(name, "this directive has no matching `#if`");
         match &*name.text {
             "if" | "ifdef" | "ifndef" => {
                 let is_reached = open.last().is_none_or(|condition| condition.counts);
@@ -116,7 +121,7 @@ impl<'f> Reader<'f> {
                 let condition = open.last_mut().ok_or_else(stray)?;
                 if name.is("else") && rest.first().is_some_and(|word| word.is("if")) {
                     self.has_new_directives = true;
-                    return Err(Fault::at(name, "`#else` takes no condition; write `#elif`"));
+                    return Err(Fault::at(name, "`#else` takes no condition. Write `#elif`"));
                 }
                 if std::mem::replace(&mut condition.has_else, name.is("else")) {
                     return Err(Fault::at(name, "only `#endif` can follow `#else`"));
@@ -165,7 +170,7 @@ impl<'f> Reader<'f> {
             if unknown.is("defined") {
                 return Err(Fault::at(
                     unknown,
-                    "a definition cannot hold `defined`; write it here",
+                    "a macro cannot contain `defined`. Write it in the condition itself",
                 ));
             }
             *unknown = unknown.with_number(0);
@@ -175,7 +180,9 @@ impl<'f> Reader<'f> {
         }
         let (value, length) = evaluate(&tokens, false)?;
         match tokens.get(length) {
-            Some(more) => Err(Fault::at(more, format!("`{}` follows the condition", more.text))),
+            Some(more) => {
+                Err(Fault::at(more, format!("unexpected `{}` after the condition", more.text)))
+            }
             None => Ok(value != 0),
         }
     }
@@ -197,7 +204,10 @@ impl<'f> Reader<'f> {
             ("error", _) => return Err(Fault::at(name, format!("#error {}", spelled(rest)))),
             (other, _) => {
                 let known = "#define, #undef, #include, #if and its family, #error, #pragma once";
-                return Err(Fault::at(name, format!("this #{other} is none of {known}")));
+                return Err(Fault::at(
+                    name,
+                    format!("this #{other} is not supported. The supported directives are {known}"),
+                ));
             }
         }
         Ok(())
@@ -215,8 +225,8 @@ impl<'f> Reader<'f> {
             return Ok(());
         }
         if depth == DEPTH_MAX {
-            let advice = "if they include each other, guard them with #ifndef";
-            return Err(Fault::at(name, format!("files nest deeper than {DEPTH_MAX}; {advice}")));
+            let advice = "If they include each other, guard them with #ifndef";
+            return Err(Fault::at(name, format!("files nest deeper than {DEPTH_MAX}. {advice}")));
         }
         if self.paths.len() > INCLUDES_MAX {
             return Err(Fault::at(name, format!("more than {INCLUDES_MAX} files are included")));
@@ -246,7 +256,7 @@ impl<'f> Reader<'f> {
         let meaning = match self.definitions.get(&token.text) {
             Some(Some(meaning)) if !within.contains(&token.text) => Rc::clone(meaning),
             Some(None) => {
-                let why = "has parameters, which is not supported; write out what it stands for";
+                let why = "is a macro with parameters, which is not supported. Expand it by hand";
                 return Err(Fault::at(&token, format!("`{}` {why}", token.text)));
             }
             _ => {
@@ -255,7 +265,7 @@ impl<'f> Reader<'f> {
             }
         };
         if within.len() == DEPTH_MAX {
-            return Err(Fault::at(&token, format!("definitions nest deeper than {DEPTH_MAX}")));
+            return Err(Fault::at(&token, format!("macros nest deeper than {DEPTH_MAX}")));
         }
         within.push(token.text);
         for part in meaning.iter() {

@@ -48,7 +48,7 @@ pub(super) fn evaluate(tokens: &[Token], is_in_angles: bool) -> Result<(i128, us
 }
 
 pub(super) fn undefined(name: &Token) -> Fault {
-    Fault::at(name, format!("`{}` is no number; give it one with #define", name.text))
+    Fault::at(name, format!("`{}` is not a number. Define it with #define", name.text))
 }
 
 impl Parser<'_> {
@@ -98,7 +98,7 @@ impl Parser<'_> {
             let inner = Context { counts: context.counts && !is_decided, ..self.deeper(context)? };
             let right = self.binary(level + 1, inner)?;
             if context.counts && right == 0 && matches!(sign, "/" | "%") {
-                return Err(self.fault("a division by zero"));
+                return Err(self.fault("division by zero"));
             }
             left = self.checked(apply(sign, left, right), context)?;
         }
@@ -141,7 +141,7 @@ impl Parser<'_> {
         }
         let value = digits.parse().ok();
         if digits.starts_with('0') && value > Some(7) {
-            let why = "is octal in C, and decimal in a schema; write it without the leading zero";
+            let why = "is octal in C, but decimal in a schema. Write it without the leading zero";
             return Err(self.fault(format!("{digits} {why}")));
         }
         Ok(value)

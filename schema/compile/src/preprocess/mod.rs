@@ -75,8 +75,8 @@ pub fn compile_with_includes(
     let read = reader.read(text, 0);
     let Err(CompileError::Schema(errors)) = direct else {
         // The schema's parser passes over an `#elif` in a branch that does not count.
-        let why = "this #elif is ignored, as in earlier releases; to make it count, begin with \
-                   `#if defined(NAME)` or `#if !defined(NAME)`";
+        let why = "this #elif is ignored, as in earlier releases. To make it take effect, begin \
+                   the block with `#if defined(NAME)` or `#if !defined(NAME)`";
         let warning = reader.taken_elif.map(|at| told(&reader.paths, at, "warning", why));
         return direct.map(|files| Compiled { files, warning });
     };

@@ -97,18 +97,18 @@ fn errors_name_file_and_line() {
     let cases = [
         ("#include \"none\"", "in/none cannot be read"),
         ("#include \"x\"", "files nest deeper than 32"),
-        ("#if 1", "no `#endif`"),
-        ("#endif", "no `#if`"),
+        ("#if 1", "no matching `#endif`"),
+        ("#endif", "no matching `#if`"),
         ("#if", "condition is missing"),
-        ("#if 1 2\n#endif", "`2` follows"),
+        ("#if 1 2\n#endif", "unexpected `2` after the condition"),
         ("#if defined(\n#endif", "name is missing"),
         ("#error too old", "#error too old"),
-        ("#pragma pack", "none of"),
-        ("class A { char<N+1> a; };", "`N` is no number"),
+        ("#pragma pack", "#pragma is not supported"),
+        ("class A { char<N+1> a; };", "`N` is not a number"),
         ("class A { char<1/0> a; };", "division by zero"),
         ("class A { char<(1 << 63) * 2> a; };", "64 bits"),
         ("class A { char<010+1> a; };", "octal"),
-        ("class A { char<(1> a; };", "`a` is no number"),
+        ("class A { char<(1> a; };", "`a` is not a number"),
         ("class A { nothing a; };", "nothing"),
         ("class t { int1 a; };", "`t` has the name of a variable"),
     ];
@@ -129,7 +129,7 @@ fn all_growth_has_a_limit() {
     let files = [("in/x", &*tree), ("in/y", &*"#include \"z\"\n".repeat(100)), ("in/z", "")];
     let cases = [
         (long, "bytes"),
-        (format!("{chain}C0"), "definitions nest deeper"),
+        (format!("{chain}C0"), "macros nest deeper"),
         (format!("#if {}1", "(".repeat(10_000)), "expression nests deeper"),
         ("#include \"x\"".to_owned(), "more than 4096 files"),
     ];

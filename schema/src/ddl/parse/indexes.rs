@@ -77,10 +77,10 @@ impl Parser<'_, '_> {
         self.advance();
         if kind == "kdtree" && parts.len() != 2 {
             // Four fields would be a point in four dimensions, not a box.
-            let hint = "index two numbers, and compare the other fields in the program";
+            let hint = "index two numbers, and compare the other fields in the application";
             self.errors.add_with_hint(
                 &parts[0].span(),
-                "a `kdtree` has 2 fields",
+                "a `kdtree` must have 2 fields",
                 Some(hint.to_owned()),
             );
             return Err(Lost);
@@ -125,11 +125,11 @@ impl Parser<'_, '_> {
             count = self.number()?;
         }
         if count.value != 2 {
-            let hint =
-                "keep further dimensions in fields of their own, and compare them in the program";
+            let hint = "keep further dimensions in fields of their own, and compare them in the \
+                        application";
             self.errors.add_with_hint(
                 &count.span,
-                "a `rect` has 2 dimensions",
+                "a `rect` must have 2 dimensions",
                 Some(hint.to_owned()),
             );
             return Err(Lost);

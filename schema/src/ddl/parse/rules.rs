@@ -37,7 +37,8 @@ impl Parser<'_, '_> {
             }
         };
         if class.rules.iter().any(|rule| rule.kind == kind) {
-            self.errors.add(&word.span, "a class has one rule by time and one by count at most");
+            self.errors
+                .add(&word.span, "a class can have only one expiry rule by time and one by count");
             return Err(Lost);
         }
         class.rules.push(RuleSyntax { kind, field, limit });
@@ -48,7 +49,7 @@ impl Parser<'_, '_> {
         self.sign('<')?;
         let field = self.any_name("the name of a field")?;
         if !self.take_sign('>') {
-            let hint = "a rule goes by one field of the class itself, in ascending order";
+            let hint = "a rule must use a single top-level field of the class, in ascending order";
             return self.expected(&["`>`"], Some(hint.to_owned()));
         }
         Ok(field)
