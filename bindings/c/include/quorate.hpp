@@ -17,7 +17,7 @@
 
 #include "quorate.h"
 
-// gcc compares the parameters of templates with the program's later globals, such as `con`.
+// gcc compares the parameters of templates with the application's later globals, such as `con`.
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wshadow"
 
@@ -95,7 +95,7 @@ class Options {
 
     // The library would take a null pointer for the defaults, and store nothing on disk.
     const quorate_options *given() const {
-        if (!raw_) throw Misuse("the options were moved away; nothing was opened");
+        if (!raw_) throw Misuse("not opened: the options object was moved from");
         return raw();
     }
 
@@ -115,7 +115,7 @@ class Transaction {
     }
 
     quorate_con *raw() const {
-        if (!con_) throw NoTransaction("the transaction has ended; begin another");
+        if (!con_) throw NoTransaction("the transaction has ended. Begin a new one");
         return con_;
     }
 

@@ -1,4 +1,4 @@
-// What the code of `quorate schema compile` builds on. Programs use only the first part.
+// What the code of `quorate schema compile` builds on. Applications use only the first part.
 
 #ifndef QUORATE_TYPED_H
 #define QUORATE_TYPED_H
@@ -51,7 +51,7 @@ enum quorate_wrap_it_in_QUORATE_SOME : uintptr_t {};
     __extension__ int wrap_it_in_QUORATE_SOME[0];                                                  \
     const void *guard
 #else
-// It holds for the rest of the program's file, so it must not be an error.
+// It holds for the rest of the application's file, so it must not be an error.
 #pragma GCC diagnostic warning "-Wmissing-braces"
 #define QUORATE_GUARD const struct quorate_wrap_it_in_QUORATE_SOME *guard
 #endif
@@ -101,7 +101,7 @@ QUORATE_INLINE double quorate_typed_double(const quorate_record *record, size_t 
     return number;
 }
 
-// A program that is linked with -Ofast would convert a subnormal float to zero, in both directions.
+// An application linked with -Ofast would convert a subnormal float to zero, in both directions.
 QUORATE_INLINE double quorate_typed_widen(float number) {
     uint32_t bits;
     memcpy(&bits, &number, sizeof bits);
@@ -127,7 +127,7 @@ QUORATE_INLINE quorate_value quorate_typed_span(const quorate_record *record, si
     return quorate_bytes(record->bytes + header + start, end - start);
 }
 
-// Whether the program's type, of `size` bytes, holds a value exactly. The field may be wider now.
+// Whether the caller's type, of `size` bytes, holds a value exactly. The field may be wider now.
 QUORATE_INLINE bool quorate_typed_fits(const quorate_value *value, uint32_t kind, size_t size) {
     if (kind == QUORATE_SIGNED || kind == QUORATE_UNSIGNED) {
         uint64_t most = UINT64_MAX >> (64 - 8 * size + (kind == QUORATE_SIGNED));
@@ -142,7 +142,7 @@ QUORATE_INLINE bool quorate_typed_fits(const quorate_value *value, uint32_t kind
                                     value->as.d);
 }
 
-// QUORATE_NOT_FOUND for a null that the program expects. Without success the value is zero.
+// QUORATE_NOT_FOUND for a null that the application expects. Without success the value is zero.
 QUORATE_OUTLINE int quorate_typed_get(const quorate_record *record, const char *path,
                                       const size_t *at, size_t count, uint32_t kind, size_t size,
                                       bool nullable, quorate_value *value) {
@@ -155,13 +155,13 @@ QUORATE_OUTLINE int quorate_typed_get(const quorate_record *record, const char *
     if (result != QUORATE_OK) return result;
     if (is_null && nullable) return QUORATE_NOT_FOUND;
     snprintf(message, sizeof message,
-             "%.300s holds %s that this program's older schema does not allow; nothing was "
-             "changed, build the program with the current schema",
+             "%.300s holds %s that this application's older schema does not allow; nothing was "
+             "changed. Rebuild the application with the current schema",
              path, is_null ? "a null" : "a value");
     return quorate_fail(NULL, QUORATE_BAD_VALUE, message);
 }
 
-// For getters without a result: what a program computes from a false zero must not be stored.
+// For getters without a result: what a caller computes from a false zero must not be stored.
 QUORATE_OUTLINE quorate_value quorate_typed_read(const quorate_record *record, const char *path,
                                                  const size_t *at, size_t count, uint32_t kind,
                                                  size_t size, bool nullable) {
@@ -195,8 +195,7 @@ QUORATE_INLINE void *quorate_typed_room(quorate_arena *arena, const void *source
     if (arena->result != QUORATE_OK) return NULL;
     block = (quorate_field *)malloc((count + 1) * sizeof *block);
     if (!block) {
-        arena->result =
-            quorate_fail(NULL, QUORATE_SYSTEM, "malloc has failed; nothing was changed");
+        arena->result = quorate_fail(NULL, QUORATE_SYSTEM, "malloc failed; nothing was changed");
         return NULL;
     }
     memcpy(block, &arena->blocks, sizeof(void *));
@@ -218,8 +217,8 @@ QUORATE_INLINE bool quorate_typed_given(quorate_arena *arena, const void *guard,
     if (guard)
         arena->result = quorate_fail(
             NULL, QUORATE_MISUSE,
-            "a field that is nullable or has a default got a bare value; nothing was changed, "
-            "wrap it in QUORATE_SOME");
+            "a field that is nullable or has a default got a bare value; nothing was changed. "
+            "Wrap it in QUORATE_SOME");
     return state != 0;
 }
 

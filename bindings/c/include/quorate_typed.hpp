@@ -15,7 +15,7 @@
 #include "quorate.hpp"
 #include "quorate_typed.h"
 
-// gcc compares the parameters of templates with the program's later globals, such as `con`.
+// gcc compares the parameters of templates with the application's later globals, such as `con`.
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wshadow"
 
@@ -391,7 +391,7 @@ template <class Class, class... Codecs> class Index {
     class Key {
       public:
         template <class... Parts> Key(const Parts &...parts) : count_(sizeof...(Parts)) {
-            static_assert(sizeof...(Parts) <= sizeof...(Codecs), "the index has fewer parts");
+            static_assert(sizeof...(Parts) <= sizeof...(Codecs), "the key has too many parts");
             fill<0>(parts...);
         }
 
@@ -427,7 +427,7 @@ template <class Class, class... Codecs> class Index {
 
     // The first record with this key.
     template <class... Parts> std::optional<Class> find(const Parts &...parts) const {
-        static_assert(sizeof...(Parts) == sizeof...(Codecs), "find takes a whole key");
+        static_assert(sizeof...(Parts) == sizeof...(Codecs), "find needs a complete key");
         return typed::found<Class>(quorate_find, con_, index_, Key(parts...).values_,
                                    sizeof...(Parts));
     }

@@ -3,7 +3,8 @@
 use crate::results::{Answer, Failure, QUORATE_UNSUPPORTED};
 
 pub(crate) fn lacks<T>(feature: &str) -> Answer<T> {
-    let text = format!("this library was built without the feature {feature}; install a full one");
+    let text =
+        format!("this library was built without the feature {feature}. Install a full build");
     Err(Failure::new(QUORATE_UNSUPPORTED, text))
 }
 
@@ -89,7 +90,7 @@ pub(crate) mod extension {
         type Print = unsafe extern "C" fn(*const c_char, ...) -> *mut c_char;
         const MPRINTF: usize = 69;
         const SQLITE_ERROR: c_int = 1;
-        let why = c"this library was built without the feature sql; install a full one";
+        let why = c"this library was built without the feature sql. Install a full build";
         if !text.is_null() && !table.is_null() {
             // SAFETY: SQLite gives its `sqlite3_api_routines`, and a place for the text.
             unsafe { *text = (*table.cast::<Print>().add(MPRINTF))(why.as_ptr()) };

@@ -21,7 +21,7 @@ pub type OnRead =
     Option<unsafe extern "C" fn(buffer: *mut c_void, room: usize, context: *mut c_void) -> c_int>;
 
 /// Replaces the content by `wanted` if it equals `expected`, in one atomic step for both machines.
-/// Returns 1 once `wanted` is durable, 0 if the content was another, or a negative errno.
+/// Returns 1 once `wanted` is durable, 0 if the content was different, or a negative errno.
 pub type OnSwap = Option<
     unsafe extern "C" fn(
         expected: *const c_void,
@@ -97,9 +97,10 @@ fn judge(name: &str, result: Option<c_int>, most: usize) -> io::Result<usize> {
     Err(io::Error::other(format!("{name} returned {result}: {why}")))
 }
 
-/// Gives a pair the program's own tie-breaker in place of the option "arbiter": one register that
-/// both machines reach, and that never goes back to an earlier content. A thread of the library
-/// reads it once a second, and writes at most 256 bytes once a minute. See operating/pairs.md.
+/// Gives a pair the application's own tie-breaker in place of the option "arbiter": one register
+/// that both machines reach, and that never goes back to an earlier content. A thread of the
+/// library reads it once a second, and writes at most 256 bytes once a minute. See
+/// operating/pairs.md.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_options_tie_breaker(
     options: *mut Options,

@@ -58,7 +58,7 @@ fn read(paths: &[&Path], given: &Given) -> Answer<Backup<'static>> {
 
 /// Writes a backup to a new file, whole or not at all, while the database is in use. `index` may be
 /// null, and gets the backup's log index. `since` is 0, or on disk the index of an earlier backup,
-/// for only the commits after it. If the folder has a key, the backup is encrypted with it.
+/// for only the commits after it. If the data directory has a key, the backup is encrypted with it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_backup(
     db: *mut Db,
@@ -109,7 +109,7 @@ unsafe fn backup(
 
 /// As `quorate_open`, with the schema and data of `count` files: a full backup, and its increments
 /// in order. A "folder" must hold no database yet. The options "key" and "former_key" read
-/// encrypted backups, and "key" encrypts the folder.
+/// encrypted backups, and "key" encrypts the data directory.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_restore(
     name: *const c_char,
@@ -133,7 +133,10 @@ pub unsafe extern "C" fn quorate_restore(
                 Db::own(&plan, gate, |options| {
                     let backup = read(&paths, given)?;
                     if only_reads && !backup.is_encrypted() {
-                        return Err(bad("a key needs encrypted backups or the option folder"));
+                        return Err(bad(
+                            "the option key is set, but the backup is not encrypted and the option \
+                             folder is not set",
+                        ));
                     }
                     Ok(Database::restore(name, backup, options)?)
                 })

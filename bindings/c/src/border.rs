@@ -24,8 +24,8 @@ pub(crate) fn border(body: impl FnOnce() -> Answer) -> c_int {
 pub(crate) fn panicked(panic: &(dyn Any + Send)) -> Failure {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     let text = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or("no details");
-    let advice = "roll back, and please report it";
-    Failure::new(QUORATE_INTERNAL, format!("a bug in Quorate: {text}; {advice}"))
+    let advice = "Roll back, and please report this";
+    Failure::new(QUORATE_INTERNAL, format!("a bug in Quorate: {text}. {advice}"))
 }
 
 /// Runs long work in a thread of ours, and waits for it. There it has a whole stack, no signal
@@ -39,7 +39,7 @@ pub(crate) fn aside<T: Send>(work: impl FnOnce() -> Answer<T> + Send) -> Answer<
 }
 
 pub(crate) fn no_thread(why: std::io::Error) -> Failure {
-    Failure::new(QUORATE_SYSTEM, format!("no thread can start: {why}; nothing was changed"))
+    Failure::new(QUORATE_SYSTEM, format!("cannot start a thread: {why}; nothing was changed"))
 }
 
 /// Runs work that may recurse deeply: here if the stack has room, and otherwise aside.

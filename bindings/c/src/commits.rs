@@ -18,7 +18,7 @@ use crate::readiness::Readiness;
 use crate::results::{Failure, QUORATE_FORGOTTEN, QUORATE_NOT_FOUND, QUORATE_OK, QUORATE_PENDING};
 use crate::transactions::{CommitId, Receipt, commit_options};
 
-/// A commit that is under way.
+/// A commit that is in progress.
 pub struct Ticket {
     /// Shared with the connection, whose last commit it may be.
     handle: Arc<Mutex<CommitHandle>>,
@@ -100,7 +100,8 @@ pub unsafe extern "C" fn quorate_outcome(db: *mut Db, id: CommitId, index: *mut 
             Outcome::Committed(at) => index.set(at.0),
             Outcome::NotCommitted => return Ok(QUORATE_NOT_FOUND),
             Outcome::Forgotten | Outcome::Unknown => {
-                let text = "the outcome is no longer known; read the records that it would write";
+                let text = "the outcome of the commit is no longer known. Read its records to see \
+                            whether it took effect";
                 return Err(Failure::new(QUORATE_FORGOTTEN, text));
             }
         }
@@ -160,7 +161,7 @@ pub unsafe extern "C" fn quorate_ticket_wait(
 }
 
 /// Gives a descriptor for `poll` or `epoll`. When it is readable, call `quorate_ticket_wait` with
-/// a timeout of 0 and no receipt; after `QUORATE_PENDING` go on watching. Do not read or close it,
+/// a timeout of 0 and no receipt; after `QUORATE_PENDING` keep watching. Do not read or close it,
 /// and stop watching it before `quorate_ticket_free`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_ticket_fd(ticket: *mut Ticket, fd: *mut c_int) -> c_int {
@@ -178,7 +179,7 @@ pub unsafe extern "C" fn quorate_ticket_fd(ticket: *mut Ticket, fd: *mut c_int) 
     })
 }
 
-/// Frees a ticket. Its commit goes on.
+/// Frees a ticket. Its commit continues.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_ticket_free(ticket: *mut Ticket) -> c_int {
     // SAFETY: the rules.

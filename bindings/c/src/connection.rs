@@ -99,10 +99,10 @@ impl Con {
     #[inline(always)]
     pub(crate) fn tx(&self) -> Answer<Tx> {
         self.tx.ok_or_else(|| match self.seat {
-            Some(_) => no_transaction("no transaction is open", "call quorate_begin first"),
+            Some(_) => no_transaction("no transaction is open", "Call quorate_begin first"),
             None => no_transaction(
-                "the record of a change has no transaction",
-                "read its handle in a transaction of your own connection",
+                "a record from a feed has no transaction",
+                "Pass its handle to quorate_read in a transaction on your own connection",
             ),
         })
     }
@@ -118,7 +118,7 @@ impl Con {
         if stamp >= self.first {
             return Ok(());
         }
-        let advice = "keep a record's handle or key, and read it again";
+        let advice = "Keep the record's handle or key, and read it again";
         Err(no_transaction("the transaction of this record or cursor has ended", advice))
     }
 
@@ -151,14 +151,20 @@ impl Con {
         let seat = self.own_seat()?;
         match self.tx {
             None => Ok(seat),
-            Some(_) => Err(Failure::misuse("a transaction is open, so commit or roll back first")),
+            Some(_) => {
+                Err(Failure::misuse("a transaction is open").advise("Commit or roll back first"))
+            }
         }
     }
 
     #[inline(always)]
     fn own_seat(&self) -> Answer<*mut Seat> {
-        let lent =
-            || Failure::misuse("the library ends this transaction, which it has only lent to you");
+        let lent = || {
+            Failure::misuse(
+                "this call is not allowed in a transaction that the library begins and ends for \
+                 you",
+            )
+        };
         self.seat.filter(|_| !self.is_lent).map(NonNull::as_ptr).ok_or_else(lent)
     }
 
@@ -308,7 +314,7 @@ impl Drop for Con {
 
 #[cold]
 fn no_transaction(what: &str, advice: &str) -> Failure {
-    Failure::new(QUORATE_NO_TRANSACTION, format!("{what}; nothing was changed, {advice}"))
+    Failure::new(QUORATE_NO_TRANSACTION, format!("{what}; nothing was changed. {advice}"))
 }
 
 /// Makes a connection. Each thread needs its own, and should keep it.

@@ -38,10 +38,10 @@ pub(crate) fn open_node(
     let settings = Settings::from_file(file)?;
     settings.expect_none_of(given)?;
     if let Some(key) = ["log_level", "log_format"].into_iter().find(|key| settings.is_given(key)) {
-        return Err(settings.refuse(key, "a C program calls quorate_on_log instead").into());
+        return Err(settings.refuse(key, "in C, call quorate_on_log instead").into());
     }
     if plan.tie_breaker.is_some() && settings.is_given(ARBITER.name) {
-        let why = "give this or call quorate_options_tie_breaker, not both";
+        let why = "set this or call quorate_options_tie_breaker, not both";
         return Err(settings.refuse(ARBITER.name, why).into());
     }
     let (own_plan, own_gate) = (plan.clone(), gate.clone());

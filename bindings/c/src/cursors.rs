@@ -62,8 +62,10 @@ impl Walk {
 
     fn index(&mut self) -> Answer<&mut (Cursor<'static>, Found)> {
         match self {
-            Walk::Class(_) => Err(Failure::misuse("a scan only goes forward, so use an index")),
-            Walk::Search(_) => Err(Failure::misuse("a search only goes forward")),
+            Walk::Class(_) => {
+                Err(Failure::misuse("a scan can only move forward").advise("Use an index instead"))
+            }
+            Walk::Search(_) => Err(Failure::misuse("a search cursor can only move forward")),
             Walk::Index(index) => Ok(index),
         }
     }
@@ -80,7 +82,10 @@ impl Con {
         let (con, stamp) = (self.shell.pointer(), self.shell.stamp());
         let Cursors { slots, free } = &mut self.held().cursors;
         if free.is_empty() && slots.len() == OPEN_MAX {
-            let text = format!("{OPEN_MAX} cursors are open; close some with quorate_cursor_close");
+            let text = format!(
+                "too many open cursors (the limit is {OPEN_MAX}). Close some with \
+                 quorate_cursor_close"
+            );
             return Err(Failure::new(QUORATE_TOO_LARGE, text));
         }
         let slot = free.pop().unwrap_or_else(|| {
@@ -200,7 +205,9 @@ pub unsafe extern "C" fn quorate_prefix(
             ([], 0) => Ok(all),
             (key, 0) => Ok(all.prefix(key)?),
             ([leading @ .., Value::Text(text)], _) => Ok(all.text_prefix(leading, text)?),
-            _ => Err(Failure::value("with QUORATE_TEXT_PREFIX the key must end with a text")),
+            _ => Err(Failure::value(
+                "with QUORATE_TEXT_PREFIX the last part of the key must be text",
+            )),
         })
     };
     // SAFETY: the rules.

@@ -64,7 +64,7 @@ impl Db {
         let given = &plan.params.given;
         let mut options = plan.params.of_owner()?;
         if plan.tie_breaker.is_some() {
-            given.expect_no(ARBITER, "give this or call quorate_options_tie_breaker, not both")?;
+            given.expect_no(ARBITER, "set this or call quorate_options_tie_breaker, not both")?;
         }
         let of_monitor = MonitorOptions::default().with_insecure(given.is_on(STATUS_INSECURE));
         let monitor = given.text(STATUS).map(|port| quorate_monitor::open(port, of_monitor));
@@ -97,7 +97,7 @@ pub(crate) fn not_opened(why: impl std::fmt::Display) -> Failure {
 
 pub(crate) fn parse(schema: &str) -> Answer<Dictionary> {
     let advice =
-        if schema.contains(';') { "" } else { "\ngive the schema's text, not a file name" };
+        if schema.contains(';') { "" } else { "\nPass the schema's text, not a file name" };
     Dictionary::parse(schema)
         .map_err(|why| Failure::new(QUORATE_BAD_SCHEMA, format_args!("{why}{advice}")))
 }
@@ -247,9 +247,9 @@ pub unsafe extern "C" fn quorate_stop(db: *mut Db) -> c_int {
     unsafe { leave(db, Connection::stop) }
 }
 
-/// Takes this node and its vote out of the cluster, which goes on. The data stays readable until
-/// `quorate_close`. Fails with `QUORATE_NO_QUORUM`, and stays a member, if the other working nodes
-/// would be no quorum.
+/// Takes this node and its vote out of the cluster, which keeps running. The data stays readable
+/// until `quorate_close`. Fails with `QUORATE_NO_QUORUM`, and stays a member, if the other working
+/// nodes would be no quorum.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_detach(db: *mut Db) -> c_int {
     // SAFETY: the rules.

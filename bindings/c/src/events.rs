@@ -10,9 +10,9 @@ use crate::options::{Options, Plan, planning};
 use crate::pointers::null;
 use crate::results::for_c;
 
-/// The event of a new link to the node.
+/// The node has connected.
 pub const QUORATE_EVENT_CONNECTED: u32 = 1;
-/// The link to the node is lost.
+/// The connection to the node is lost.
 pub const QUORATE_EVENT_DISCONNECTED: u32 = 2;
 /// The cluster has formed.
 pub const QUORATE_EVENT_FORMED: u32 = 3;
@@ -20,13 +20,13 @@ pub const QUORATE_EVENT_FORMED: u32 = 3;
 pub const QUORATE_EVENT_JOINING: u32 = 4;
 /// The node has joined.
 pub const QUORATE_EVENT_JOINED: u32 = 5;
-/// The node has left in order.
+/// The node has left cleanly.
 pub const QUORATE_EVENT_LEFT: u32 = 6;
-/// The node was added to the list, removed from it, or changed in it.
+/// The node was added to the member list, removed from it, or changed in it.
 pub const QUORATE_EVENT_ROSTER: u32 = 7;
 /// The node's rank is now `number`.
 pub const QUORATE_EVENT_RANK: u32 = 8;
-/// The node leads; -1 if none does.
+/// The node is the leader; -1 if there is none.
 pub const QUORATE_EVENT_LEADER: u32 = 9;
 /// This node and those connected to it are a quorum.
 pub const QUORATE_EVENT_QUORUM_GAINED: u32 = 10;
@@ -34,7 +34,7 @@ pub const QUORATE_EVENT_QUORUM_GAINED: u32 = 10;
 pub const QUORATE_EVENT_QUORUM_LOST: u32 = 11;
 /// A state transfer has done `number` of `total` bytes.
 pub const QUORATE_EVENT_TRANSFER: u32 = 12;
-/// A stop goes on without the node, which is silent.
+/// A cluster stop continues without the node, which does not respond.
 pub const QUORATE_EVENT_DEPARTED: u32 = 13;
 /// Two processes claim to be the node.
 pub const QUORATE_EVENT_DUPLICATE: u32 = 14;
@@ -57,7 +57,7 @@ pub struct CEvent {
     total: u64,
 }
 
-/// Hears of the events of a cluster, one after the other.
+/// Receives the events of a cluster, one after the other.
 pub type OnEvent = Option<unsafe extern "C" fn(event: *const CEvent, context: *mut c_void)>;
 
 /// Gets the ids of the other connected nodes. It returns 0 if this node must not lead or commit.

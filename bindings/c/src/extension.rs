@@ -101,9 +101,9 @@ fn programs_sqlite() -> Answer<Library> {
             Library::from_routines(routines)
         }
     };
-    let advice = "link with -lsqlite3, or first give sqlite3_quorate_init to \
+    let advice = "Link with -lsqlite3, or first pass sqlite3_quorate_init to \
                   sqlite3_auto_extension and open \":memory:\"";
-    found.map_err(|why| Failure::new(QUORATE_UNSUPPORTED, format!("{why}; {advice}")))
+    found.map_err(|why| Failure::new(QUORATE_UNSUPPORTED, format!("{why}. {advice}")))
 }
 
 /// The files of a database, once a VFS has them. A VFS lasts, so they are closed with this.

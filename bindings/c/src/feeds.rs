@@ -209,7 +209,7 @@ pub unsafe extern "C" fn quorate_subscribe(
 
 /// Gives the next change, or `QUORATE_PENDING` after `timeout_ms`; -1 waits without a limit.
 /// `QUORATE_LAGGED` follows an overflow, a state transfer or a change of the schema: read the data
-/// anew through `state`. `QUORATE_END` follows the last change of a closed database.
+/// again through `state`. `QUORATE_END` follows the last change of a closed database.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_feed_next(
     feed: *mut Feed,

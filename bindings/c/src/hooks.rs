@@ -54,7 +54,11 @@ struct Log {
 fn hooks() -> Answer<MutexGuard<'static, Hooks>> {
     static ALL: [Mutex<Hooks>; 32] = [const { Mutex::new(Hooks { log: None, thread: None }) }; 32];
     let own = ALL.get(forks::depth() as usize).map(lock);
-    own.ok_or_else(|| Failure::misuse("a process that is 32 forks deep has no such callbacks"))
+    own.ok_or_else(|| {
+        Failure::misuse(
+            "these callbacks are not available in a process that is 32 or more forks deep",
+        )
+    })
 }
 
 pub(crate) fn announce_thread(name: &str) {
@@ -117,7 +121,8 @@ impl Log {
         let thread = Thread::named("quorate-logs").spawn(move || {
             for (level, line, dropped) in waiting {
                 if dropped > 0 {
-                    let text = format!("{dropped} lines are missing: the callback was too slow");
+                    let text =
+                        format!("{dropped} log lines were dropped: the callback was too slow");
                     say(QUORATE_LOG_WARNING, for_c(&text));
                 }
                 say(level, line);
@@ -137,7 +142,7 @@ pub unsafe extern "C" fn quorate_on_log(
 ) -> c_int {
     border(|| {
         if callback.is_some() && !(QUORATE_LOG_ERROR..=QUORATE_LOG_DEBUG).contains(&level) {
-            return Err(Failure::misuse(format_args!("the log has no level {level}")));
+            return Err(Failure::misuse(format_args!("unknown log level {level}")));
         }
         prepare();
         let new = Log::start(callback, Context::new(context))?;

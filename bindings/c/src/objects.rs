@@ -88,10 +88,13 @@ fn refusal<T: Object>(found: u64) -> Failure {
     match found ^ tag_of::<T>() {
         BUSY => Failure::misuse(format_args!("another call is using this {name}")),
         difference if difference >> 32 == 0 => {
-            let advice = "nothing was changed, open or attach in this one";
-            Failure::new(QUORATE_FORKED, format!("this {name} is of the parent process; {advice}"))
+            let advice = "nothing was changed. Open or attach the database in this process";
+            Failure::new(
+                QUORATE_FORKED,
+                format!("this {name} belongs to the parent process; {advice}"),
+            )
         }
-        _ => Failure::misuse(format_args!("this {name} is closed, or is no {name}")),
+        _ => Failure::misuse(format_args!("this {name} is closed or invalid")),
     }
 }
 
@@ -217,7 +220,7 @@ pub(crate) unsafe fn making<T>(
 ) -> std::ffi::c_int {
     border(|| {
         // SAFETY: the rules.
-        let place = unsafe { Out::new(place, "the result's place") }?;
+        let place = unsafe { Out::new(place, "output argument") }?;
         place.set(ptr::null_mut());
         place.set(make()?);
         Ok(QUORATE_OK)

@@ -54,7 +54,7 @@ pub(crate) unsafe fn planning(
     border(|| change(&mut lock(&unsafe { object(options) }?.shared()?.0)).map(|()| QUORATE_OK))
 }
 
-/// Makes the options of a database alone in memory.
+/// Makes the options of a standalone database in memory.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_options_new(options: *mut *mut Options) -> c_int {
     // SAFETY: the rules.
@@ -78,7 +78,7 @@ pub unsafe extern "C" fn quorate_options_set(
 }
 
 /// Adds a node, as "host:port", to the cluster's list. All nodes have the same list, and "node_id"
-/// is the own place in it, from 0. `rank` is the node's voting weight, usually 1.
+/// is this node's position in it, from 0. `rank` is the node's voting weight, usually 1.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_options_node(
     options: *mut Options,
@@ -109,7 +109,7 @@ pub unsafe extern "C" fn quorate_options_cancel(options: *mut Options) -> c_int 
     }
 }
 
-/// Frees options. The databases that were opened with them go on.
+/// Frees options. The databases that were opened with them stay open.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_options_free(options: *mut Options) -> c_int {
     // SAFETY: the rules.

@@ -40,7 +40,7 @@ impl Params {
     pub(crate) fn given_for(&self, way: Way) -> Answer<&Given> {
         self.given.expect(way)?;
         match self.calls.iter().find(|(_, ways)| !ways.contains(&way)) {
-            Some((call, _)) => Err(bad(format_args!("{call} is not for {way}"))),
+            Some((call, _)) => Err(bad(format_args!("{call} does not apply to {way}"))),
             None => Ok(&self.given),
         }
     }
@@ -59,7 +59,7 @@ impl Params {
         }
         let mut options = Options::from(DatabaseParams::default().with_half_of_memory());
         if !self.nodes.is_empty() {
-            given.expect_no(NODES, "give this or call quorate_options_node, not both")?;
+            given.expect_no(NODES, "set this or call quorate_options_node, not both")?;
             if !given.has(NODE_ID) {
                 return Err(bad("quorate_options_node needs the option node_id"));
             }
@@ -79,7 +79,7 @@ pub(crate) fn apply<'a>(
     for text in texts {
         // The text is not shown: it may be part of a secret.
         let pair = text.split_once('=');
-        let (name, value) = pair.ok_or_else(|| bad("each option has the form name=value"))?;
+        let (name, value) = pair.ok_or_else(|| bad("each option must have the form name=value"))?;
         given.set(name, value)?;
     }
     if options.cluster.is_none() {

@@ -31,7 +31,7 @@ impl<'d> Path<'d> {
     ) -> Answer<Self> {
         let (unknown, mut at) = (|| unknown_field(&class.name, text), at.iter());
         let uneven =
-            || Failure::misuse(format_args!("{text} needs one number in `at` for each []"));
+            || Failure::misuse(format_args!("{text} needs one position in `at` for each []"));
         let (field, mut rest) = leading(&class.fields, text).ok_or_else(unknown)?;
         let (mut ty, mut steps) = (&class.fields[field].ty, SmallVec::new());
         while !rest.is_empty() {

@@ -77,7 +77,9 @@ pub(crate) fn utf8<'a>(bytes: &'a [u8], what: &str) -> Answer<&'a str> {
 pub(crate) fn expect_flags(flags: u32, known: u32) -> Answer<()> {
     match flags & !known {
         0 => Ok(()),
-        other => Err(Failure::misuse(format_args!("this function has no flag {other:#x}"))),
+        other => {
+            Err(Failure::misuse(format_args!("this function does not accept the flag {other:#x}")))
+        }
     }
 }
 

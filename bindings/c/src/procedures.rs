@@ -20,7 +20,7 @@ use crate::transactions::Receipt;
 use crate::values::{CValue, QUORATE_BYTES};
 
 /// Works in the open transaction of `con`, and returns 0 to commit. It may run again after a
-/// conflict, and in several threads at once. `arguments` is not aligned. To give the caller a
+/// conflict, and in several threads concurrently. `arguments` is not aligned. To give the caller a
 /// reason, return `quorate_fail(con, QUORATE_PROCEDURE_FAILED, "reason")`.
 pub type Procedure = Option<
     unsafe extern "C" fn(
@@ -83,7 +83,7 @@ pub unsafe extern "C" fn quorate_options_procedure(
     let add = |plan: &mut Plan, name: &str| {
         procedure.ok_or_else(|| null("procedure"))?;
         if plan.procedures.contains_key(name) {
-            return Err(bad(format_args!("there is a procedure {name:?} already")));
+            return Err(bad(format_args!("a procedure named {name:?} is already registered")));
         }
         plan.procedures.insert(name.to_owned(), (procedure, Context::new(context)));
         plan.params.note("a procedure", &[Way::Alone, Way::Node, Way::BesideFile]);
@@ -100,7 +100,10 @@ pub unsafe extern "C" fn quorate_reply(con: *mut Con, bytes: *const c_void, size
         // SAFETY: the rules.
         let (given, bytes) = unsafe { (object(con)?, array(bytes.cast::<u8>(), size, "bytes")?) };
         if RUNNING.get() != Some(con) {
-            return Err(Failure::misuse("only a procedure replies, on the connection that it got"));
+            return Err(Failure::misuse(
+                "quorate_reply can only be called in a procedure, on the connection that was \
+                 passed to it",
+            ));
         }
         given.with(|con| {
             let (total, limit_bytes) = ((con.reply.len() + size) as u64, CALL_BYTES_CEILING as u64);
@@ -139,9 +142,8 @@ pub unsafe extern "C" fn quorate_call(
             )
         };
         if RUNNING.get().is_some() {
-            return Err(Failure::misuse(
-                "a procedure cannot wait for another, so call its function",
-            ));
+            return Err(Failure::misuse("quorate_call cannot be used in a procedure")
+                .advise("Call the other procedure's function directly"));
         }
         let mut options = CallOptions::default().max_bytes(CALL_BYTES_CEILING);
         (options.limit, options.run_limit) = (limit(limit_ms), limit(limit_ms));

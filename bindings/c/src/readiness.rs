@@ -31,7 +31,10 @@ impl Readiness {
         quorate::forks::reserve_stdio();
         let made = EventFd::from_value_and_flags(1, EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK);
         let descriptor = Arc::new(made.map_err(|why| {
-            Failure::new(QUORATE_SYSTEM, format!("no descriptor: {why}; {subject} goes on"))
+            Failure::new(
+                QUORATE_SYSTEM,
+                format!("cannot create a file descriptor: {why}; {subject} continues"),
+            )
         })?);
         let waker = Waker::from(Arc::new(Signal(Arc::downgrade(&descriptor))));
         Ok(Readiness { descriptor, waker })

@@ -30,7 +30,7 @@ pub struct CHandle {
 }
 
 /// A record in a transaction. It shows that transaction's later writes too, may be copied, and
-/// needs no freeing. Programs use `handle`, and leave the rest to generated code.
+/// needs no freeing. Applications use `handle`, and leave the rest to generated code.
 #[derive(Clone, Copy)]
 #[repr(C)]
 pub struct CRecord {
@@ -87,13 +87,13 @@ impl Scopes {
     pub(crate) fn check(self, given: CHandle) -> Answer<Handle> {
         let (handle, scope) = (given.unchecked(), given.scope);
         if handle.is_provisional() && scope != self.new {
-            let text = "the handle is of another transaction's new record; nothing was changed, \
-                        call quorate_resolve right after that transaction's commit";
+            let text = "the handle belongs to a record that another transaction inserted; nothing \
+                        was changed. Call quorate_resolve right after that transaction's commit";
             return Err(Failure::new(QUORATE_NO_TRANSACTION, text));
         }
         if !handle.is_provisional() && scope != self.data && scope != 0 && self.data != 0 {
-            let text = "the owner has returned with other data since this handle was read; \
-                        nothing was changed, look the record up again";
+            let text = "the owner process has restarted with different data since this handle was \
+                        read; nothing was changed. Look the record up again";
             return Err(Failure::new(QUORATE_GONE, text));
         }
         Ok(handle)
@@ -124,7 +124,9 @@ impl CRecord {
     #[inline]
     pub(crate) fn with<R>(&self, body: impl FnOnce(&mut Con) -> Answer<R>) -> Answer<R> {
         if self.con.is_null() {
-            return Err(Failure::misuse("the record is empty, as after a search without a result"));
+            return Err(Failure::misuse(
+                "the record is empty, for example because a search found nothing",
+            ));
         }
         // SAFETY: the rules.
         unsafe { object(self.con) }?

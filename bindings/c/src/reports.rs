@@ -16,7 +16,7 @@ unsafe fn report(db: *mut Db, text: *mut *mut c_char, write: fn(&Database) -> St
             let db = object(db)?.shared()?;
             let text = roomy(|| Ok(write(&db.database)))?;
             let copy = nix::libc::strndup(text.as_ptr().cast(), text.len());
-            let failure = || Failure::new(QUORATE_SYSTEM, "there is no memory for the text");
+            let failure = || Failure::new(QUORATE_SYSTEM, "out of memory for the returned text");
             (!copy.is_null()).then_some(copy).ok_or_else(failure)
         })
     }

@@ -12,9 +12,9 @@ pub const QUORATE_OK: c_int = 0;
 pub const QUORATE_NOT_FOUND: c_int = 1;
 /// There are no more records, rows or changes.
 pub const QUORATE_END: c_int = 2;
-/// Nothing has come within the time limit. Ask again.
+/// Nothing arrived within the time limit. Call again.
 pub const QUORATE_PENDING: c_int = 3;
-/// A feed has dropped changes that were not read in time. Read the data anew.
+/// A feed has dropped changes that were not read in time. Read the data again.
 pub const QUORATE_LAGGED: c_int = 4;
 /// A null pointer, a closed object, an unknown flag, or a call at the wrong time.
 pub const QUORATE_MISUSE: c_int = -1;
@@ -28,7 +28,7 @@ pub const QUORATE_BAD_VALUE: c_int = -4;
 pub const QUORATE_DUPLICATE: c_int = -5;
 /// The record was deleted.
 pub const QUORATE_GONE: c_int = -6;
-/// The transaction or the database only reads.
+/// The transaction or the database is read-only.
 pub const QUORATE_READ_ONLY: c_int = -7;
 /// Not committed, because of a concurrent transaction. Run it again.
 pub const QUORATE_CONFLICT: c_int = -8;
@@ -46,11 +46,11 @@ pub const QUORATE_TOO_LARGE: c_int = -13;
 pub const QUORATE_NO_QUORUM: c_int = -14;
 /// Not committed, because the disk has failed or is full.
 pub const QUORATE_NOT_STORED: c_int = -15;
-/// It may have committed, or commit yet. Ask `quorate_outcome` before you run it again.
+/// It may have committed, or may still commit. Call `quorate_outcome` before you run it again.
 pub const QUORATE_IN_DOUBT: c_int = -16;
 /// It has committed, but not all nodes show it yet. Do not run it again.
 pub const QUORATE_NOT_EVERYWHERE: c_int = -17;
-/// Not committed, because a question for its outcome came first.
+/// Not committed, because its outcome was queried before it could commit.
 pub const QUORATE_FENCED: c_int = -18;
 /// Not done: the cluster has refused it.
 pub const QUORATE_REJECTED: c_int = -19;
@@ -103,7 +103,7 @@ thread_local! {
 /// valid until the thread's next error.
 #[unsafe(no_mangle)]
 pub extern "C" fn quorate_message() -> *const c_char {
-    let ending = c"there are no messages while a thread ends".as_ptr();
+    let ending = c"no message is available while the thread is exiting".as_ptr();
     LAST.try_with(|last| last.borrow().1.as_ptr()).unwrap_or(ending)
 }
 
@@ -139,6 +139,12 @@ impl Failure {
     #[cold]
     pub(crate) fn value(what: impl Display) -> Failure {
         Failure::new(QUORATE_BAD_VALUE, format_args!("{what}; nothing was changed"))
+    }
+
+    /// Appends the next step, which is a sentence of its own.
+    #[cold]
+    pub(crate) fn advise(self, step: impl Display) -> Failure {
+        Failure::new(self.code(), format_args!("{}. {step}", self.message()))
     }
 
     pub(crate) fn code(&self) -> c_int {
@@ -233,7 +239,7 @@ impl From<Error> for Failure {
             }
             QUORATE_NOT_FRESH => {
                 let message = error.to_string();
-                let message = message.replace("ask for local freshness", "give QUORATE_LOCAL");
+                let message = message.replace("ask for local freshness", "pass QUORATE_LOCAL");
                 Failure::new(QUORATE_NOT_FRESH, message)
             }
             code => Failure::new(code, error),

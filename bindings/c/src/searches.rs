@@ -151,7 +151,9 @@ pub unsafe extern "C" fn quorate_cursor_distance(
 ) -> c_int {
     let read = |con: &mut Con, cursor: &CCursor| {
         let known = if let Walk::Search(it) = con.walk(cursor)? { it.distance() } else { None };
-        known.ok_or_else(|| Failure::misuse("only a record of quorate_nearest has a distance"))
+        known.ok_or_else(|| {
+            Failure::misuse("only a record returned by a quorate_nearest cursor has a distance")
+        })
     };
     border(|| {
         // SAFETY: the rules.

@@ -68,7 +68,8 @@ impl Session {
 
     pub(crate) fn step(&mut self) -> Answer {
         self.row.clear();
-        let none = || Failure::misuse("no statement runs, so call quorate_sql_run first");
+        let none =
+            || Failure::misuse("no statement is running").advise("Call quorate_sql_run first");
         let stepped = roomy(|| {
             let this = &mut *self;
             let Some(row) = this.rows.as_mut().ok_or_else(none)?.next()? else {
@@ -83,8 +84,10 @@ impl Session {
 
     pub(crate) fn column(&self, column: usize) -> Answer<CValue> {
         let missing = || match self.row.len() {
-            0 => Failure::misuse("there is no row, so call quorate_sql_step first"),
-            count => Failure::misuse(format_args!("a row of {count} has no column {column}")),
+            0 => Failure::misuse("there is no current row").advise("Call quorate_sql_step first"),
+            count => {
+                Failure::misuse(format_args!("there is no column {column} in a row of {count}"))
+            }
         };
         Ok(match self.row.get(column).ok_or_else(missing)? {
             SqlValue::Null => CValue::null(),
@@ -113,7 +116,7 @@ fn parameter(value: &CValue) -> Answer<SqlValue<'_>> {
         Input::Plain(KeyPart::Double(number)) => SqlValue::Real(number),
         Input::Plain(KeyPart::Text(text)) => SqlValue::Text(text.into()),
         Input::Plain(KeyPart::Bytes(bytes)) => SqlValue::Blob(bytes.into()),
-        _ => return Err(Failure::value("SQL takes only null, numbers, text and bytes")),
+        _ => return Err(Failure::value("SQL accepts only null, numbers, text and bytes")),
     })
 }
 

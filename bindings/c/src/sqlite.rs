@@ -8,13 +8,13 @@ use crate::extension;
 use crate::objects::object;
 use crate::pointers::string;
 
-/// Gives the program's own SQLite a VFS with the files of this database, so that it opens
+/// Gives the application's own SQLite a VFS with the files of this database, so that it opens
 /// "file:app?vfs=quorate" if `vfs` is "quorate". A second call with that name replaces the database
 /// for new connections. `quorate_close` undoes this call, even if it gives `QUORATE_BUSY`: the
 /// connections of SQLite then fail, and must still be closed.
 ///
-/// It takes the SQLite that last ran `sqlite3_quorate_init`, or else the shared library that the
-/// program is linked with. That SQLite must stay loaded.
+/// It uses the SQLite that last ran `sqlite3_quorate_init`, or else the shared library that the
+/// application is linked with. That SQLite must stay loaded.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_sqlite_register(db: *mut Db, vfs: *const c_char) -> c_int {
     // SAFETY: the rules.

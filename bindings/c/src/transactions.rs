@@ -80,7 +80,7 @@ fn freshness(flags: u32) -> Answer<Option<Freshness>> {
         0 => Ok(None),
         QUORATE_CURRENT => Ok(Some(Freshness::Current)),
         QUORATE_LOCAL => Ok(Some(Freshness::Local)),
-        _ => Err(Failure::misuse("the flags have both QUORATE_CURRENT and QUORATE_LOCAL")),
+        _ => Err(Failure::misuse("QUORATE_CURRENT and QUORATE_LOCAL cannot be combined")),
     }
 }
 
@@ -252,8 +252,8 @@ fn rolled_back(code: c_int) -> Answer {
     static HAS_WARNED: AtomicBool = AtomicBool::new(false);
     let told = |result: &str| {
         format!(
-            "nothing was written, because the function of quorate_transact returned {result}; \
-             return 0 to commit, or a number from 100 on to roll back on purpose"
+            "nothing was written, because the function passed to quorate_transact returned \
+             {result}. Return 0 to commit, or 100 or more to roll back on purpose"
         )
     };
     if code == QUORATE_END {

@@ -128,7 +128,11 @@ impl CValue {
                 QUORATE_REF => return Ok(Input::Ref(r#as.handle)),
                 QUORATE_LIST => return array(r#as.items, *size, what).map(Input::List),
                 QUORATE_STRUCT => return array(r#as.members, *size, what).map(Input::Struct),
-                _ => return Err(Failure::value(format_args!("`{what}` has no kind {kind}"))),
+                _ => {
+                    return Err(Failure::value(format_args!(
+                        "`{what}` has the unknown kind {kind}"
+                    )));
+                }
             }
         }))
     }
@@ -150,7 +154,9 @@ impl Converter<'_> {
             Failure::value(format_args!("{what} is of type {ty} but got {got}"))
         };
         match (given.input(what)?, ty) {
-            (Input::Plain(part), _) => plain(ty, part).ok_or_else(|| wrong("a number beyond it")),
+            (Input::Plain(part), _) => {
+                plain(ty, part).ok_or_else(|| wrong("a number that is out of range"))
+            }
             (Input::Ref(handle), Type::Ref(_)) if handle.is_nothing() => Ok(Value::Null),
             (Input::Ref(handle), Type::Ref(class)) => match self.scopes.check(handle)? {
                 handle if handle.class == *class => Ok(Value::Ref(handle.reference())),

@@ -172,7 +172,8 @@ pub unsafe extern "C" fn quorate_set_at(
 }
 
 /// Replaces `removed` items of a vector, from `position` on, with `added` `items`. `SIZE_MAX` is
-/// the vector's end. The other items stay whole, also with members that the program does not know.
+/// the vector's end. The other items stay whole, also with members that the application does not
+/// know.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_splice(
     record: *const CRecord,
@@ -193,7 +194,7 @@ pub unsafe extern "C" fn quorate_splice(
             let converter = con.converter();
             changes.edit(con, path, at, true, |ty, old| {
                 let Type::Vector(ty) = ty else {
-                    return Err(Failure::value(format_args!("{path} is no vector")));
+                    return Err(Failure::value(format_args!("{path} is not a vector")));
                 };
                 let mut all = if let Value::List(all) = old { all } else { Vec::new() };
                 let start = if position == usize::MAX { all.len() } else { position };

@@ -1,4 +1,4 @@
-// Quorate for C programs that were written for eXtremeDB. It fits their source, not their binaries.
+// Quorate for C applications written for eXtremeDB. It is source compatible, not binary compatible.
 // The manual's page is compatibility/extremedb-c.md. quorate_message() explains each error.
 
 #ifndef QUORATE_MCO_H
@@ -153,7 +153,7 @@ enum {
     MCO_RT_OPTION_CLASS_LOAD_MERGE,
     MCO_RT_OPTION_DATETIME_PRECISION,
     MCO_RT_OPTION_UNIX_SHM_MASK,
-    // With 1, a node takes writes after mco_cluster_detach. They never reach the cluster.
+    // With 1, a node accepts writes after mco_cluster_detach. They never reach the cluster.
     QUORATE_MCO_DETACHED_WRITES = 1000
 };
 
@@ -271,9 +271,9 @@ MCO_RET mco_db_open_dev(const char *name, mco_dictionary_h dictionary, const mco
                         mco_size_t count, const mco_db_params_t *params);
 // Only the device's size counts: the library allocates the memory itself.
 MCO_RET mco_db_extend_dev(const char *name, const mco_device_t *device);
-// Writes one snapshot of all classes but local ones, while other connections go on.
+// Writes one snapshot of all classes but local ones, while other connections keep working.
 MCO_RET mco_db_save(void *stream, mco_stream_write writer, mco_db_h db);
-// Opens a new database with all data of an image, or none. It reads nothing behind the image.
+// Opens a new database with all data of an image, or none. It reads nothing after the image.
 MCO_RET mco_db_load(void *stream, mco_stream_read reader, const char *name,
                     mco_dictionary_h dictionary, const mco_device_t *devices, uint2 count,
                     const mco_db_params_t *params);
@@ -289,7 +289,7 @@ MCO_RET mco_trans_rollback(mco_trans_h t);
 MCO_RET mco_trans_checkpoint(mco_trans_h t);
 MCO_RET mco_trans_upgrade(mco_trans_h t);
 MCO_RET mco_trans_type(mco_trans_h t, MCO_TRANS_TYPE *type);
-// Returns the level of before, or 0 after an error.
+// Returns the previous level, or 0 after an error.
 MCO_TRANS_ISOLATION_LEVEL mco_trans_set_default_isolation_level(mco_db_h db,
                                                                 MCO_TRANS_ISOLATION_LEVEL level);
 // The error that keeps the transaction from committing, or MCO_S_OK.
@@ -364,7 +364,7 @@ static inline MCO_RET mco_db_page_size(mco_db_h db, uint2 *bytes) {
     return MCO_S_OK;
 }
 
-// Programs choose their devices by the first two answers, so those name the plainest kind.
+// Applications choose their devices by the first two flags, so those select plain memory.
 static inline void mco_get_runtime_info(mco_runtime_info_t *info) {
     const mco_runtime_info_t answers = {0, 0, 1, 1, 1};
     if (info) {
@@ -456,7 +456,7 @@ MCO_RET quorate_mco_register(mco_trans_h, unsigned event, void (*)(void), void *
                              MCO_HANDLING_ORDER);
 MCO_RET quorate_mco_unregister(mco_trans_h, unsigned event, void (*)(void));
 
-// A program that is linked with -Ofast would convert a subnormal float to zero.
+// An application that is linked with -Ofast would convert a subnormal float to zero.
 static inline double quorate_mco_widen(float number) {
     uint32_t bits;
     memcpy(&bits, &number, sizeof bits);

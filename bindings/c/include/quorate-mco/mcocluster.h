@@ -1,4 +1,4 @@
-// Clusters for the programs of mco.h. For a size or time, 0 chooses Quorate's default.
+// Clusters for applications that use mco.h. For a size or time, 0 chooses Quorate's default.
 
 #ifndef QUORATE_MCOCLUSTER_H
 #define QUORATE_MCOCLUSTER_H
@@ -87,7 +87,7 @@ MCO_RET mco_cluster_listen(mco_db_h db);
 MCO_RET mco_cluster_stop(mco_db_h db);
 // Afterwards the node only reads, unless QUORATE_MCO_DETACHED_WRITES is set.
 MCO_RET mco_cluster_detach(mco_db_h db);
-// A null `cluster` stands for the parameters of the last time.
+// A null `cluster` reuses the previous parameters.
 MCO_RET mco_cluster_attach(mco_db_h db, const mco_cluster_params_t *cluster);
 // `count` gives the room in `nodes`, and gets the number written. This node is among them.
 MCO_RET mco_cluster_get_active_nodes(mco_db_h db, mco_cluster_node_info_t *nodes, uint2 *count);

@@ -123,5 +123,6 @@ fn slot<T>(all: &mut Vec<Option<T>>, number: u32) -> &mut Option<T> {
 }
 
 fn missing(name: &str) -> Failure {
-    refused(E_UNSUPPORTED, format_args!("the database has no `{name}`, so compile its own schema"))
+    refused(E_UNSUPPORTED, format_args!("the database has no `{name}`"))
+        .advise("Rebuild the application with the database's schema")
 }

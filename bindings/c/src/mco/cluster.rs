@@ -90,7 +90,10 @@ impl Node {
                 _ => return,
             };
             if let Err(mpsc::TrySendError::Full(_)) = sender.try_send((code, node.clone())) {
-                tracing::warn!("a notification is dropped, as mco_cluster_listen takes none");
+                tracing::warn!(
+                    "dropped a cluster notification: mco_cluster_listen is not running or is too \
+                     slow"
+                );
             }
         }));
         let name = &instance.name;
@@ -148,7 +151,7 @@ unsafe extern "C" fn quorate_mco_cluster_listen(db: *mut Session) -> c_int {
         let notices = node
             .notices
             .try_lock()
-            .ok_or_else(|| refused(E_CLUSTER_BUSY, "another call is listening"))?;
+            .ok_or_else(|| refused(E_CLUSTER_BUSY, "mco_cluster_listen is already running"))?;
         loop {
             match (notices.recv_timeout(GLANCE), node.settings.notify) {
                 (Ok((code, about)), Some((notify, context))) => {
@@ -205,7 +208,8 @@ unsafe extern "C" fn quorate_mco_cluster_attach(
         let old = Node::of(&instance)?;
         let settings = params.map_or_else(|| Ok(old.settings.clone()), NodeParams::settings)?;
         if !old.has_ended() {
-            return Err(refused(E_CLUSTER_BUSY, "the node is attached, so detach it first"));
+            return Err(refused(E_CLUSTER_BUSY, "the node is already attached")
+                .advise("Call mco_cluster_detach first"));
         }
         db.with(Session::release)?;
         aside(|| {

@@ -103,7 +103,8 @@ fn keys(tx: Tx, index: &IndexDef, record: &Record<'_>) -> impl Iterator<Item = V
 }
 
 fn nowhere() -> Failure {
-    refused(E_CURSOR_INVALID, "the cursor is at no object, so move it or search again")
+    refused(E_CURSOR_INVALID, "the cursor is not positioned on an object")
+        .advise("Move it or search again")
 }
 
 impl Place {
@@ -144,7 +145,7 @@ impl Place {
         if self.index.is_some_and(|own| ptr::eq(own, name)) {
             return Ok(());
         }
-        Err(refused(E_CURSOR_MISMATCH, "the cursor is of another index"))
+        Err(refused(E_CURSOR_MISMATCH, "the cursor belongs to another index"))
     }
 
     fn is_of(&self, session: &Session) -> bool {
@@ -378,7 +379,11 @@ unsafe extern "C" fn quorate_mco_search(
                 // SAFETY: the rules.
                 return unsafe { Place::given(cursor) }?.next_match(session, tx, name);
             }
-            _ => return Err(Failure::value("a tree has MCO_LT to MCO_GT, and a hash MCO_EQ")),
+            _ => {
+                return Err(Failure::value(
+                    "a tree index supports only MCO_LT to MCO_GT, and a hash index only MCO_EQ",
+                ));
+            }
         };
         let (found, place) = (if operation < EQ { part.last() } else { part.first() }, start()?);
         (place.only_equal, place.is_behind_last) = (is_hash, operation >= EQ);
@@ -455,7 +460,7 @@ unsafe extern "C" fn quorate_mco_from_cursor(
 ) -> c_int {
     let object = |place: &Place| {
         if !ptr::eq(place.class, class) {
-            return Err(refused(E_CURSOR_MISMATCH, "the cursor is of another class"));
+            return Err(refused(E_CURSOR_MISMATCH, "the cursor belongs to another class"));
         }
         t.with(|session, tx| {
             if place.is_of(session) && place.object.stamp == session.shell.stamp() {

@@ -36,7 +36,8 @@ pub(super) fn begin(instance: &Instance, file: PathBuf) -> Answer<()> {
     }
     let original = instance.database()?;
     let (copy, copied_at) = copy_of(instance, &original).map_err(|why| {
-        let text = "the node is detached but takes no writes, as its data was not copied";
+        let text =
+            "the node is detached but accepts no writes, because its data could not be copied";
         Failure::new(E_CLUSTER, format_args!("{text}: {why}"))
     })?;
     let mut detached = instance.detached.write();
@@ -61,8 +62,8 @@ pub(super) fn end(instance: &Instance) {
     let (name, file) = (&instance.name, detached.file.display());
     let dropped = format!("the writes to `{name}` since mco_cluster_detach are not in the cluster");
     warn_aloud(&match detached.save() {
-        Ok(()) => format!("{dropped}; mco_db_load reads the data with them from {file}"),
-        Err(why) => format!("{dropped}, and are lost, as {file} was not written: {why}"),
+        Ok(()) => format!("{dropped}. To read them, call mco_db_load on {file}"),
+        Err(why) => format!("{dropped}, and are lost, because {file} could not be written: {why}"),
     });
 }
 

@@ -85,7 +85,7 @@ pub(super) fn announce(object: Obj, change: EventKind, when: c_int) -> Answer {
     let (instance, class, t) = object.with(|session, tx| {
         session.writing(tx)?.drafts.record(tx, object.handle())?;
         if session.handlers == NESTED_MAX {
-            return Err(refused(E_TRANSACT, "event handlers call each other without end"));
+            return Err(refused(E_TRANSACT, "event handlers are nested too deeply"));
         }
         session.handlers += 1;
         Ok((Arc::clone(&session.instance), object.class(tx), session.trans()))
@@ -105,7 +105,7 @@ pub(super) fn announce(object: Obj, change: EventKind, when: c_int) -> Answer {
         {
             let code = (handler.function)(t, &mut { object }, kind, handler.context as *mut c_void);
             if code != S_OK {
-                let text = format!("the handler of `{}` returned {code}; roll back", event.name);
+                let text = format!("the handler of `{}` returned {code}. Roll back", event.name);
                 return Err(Failure::new(if code > 0 { code } else { E_TRANSACT }, text));
             }
         }
@@ -128,7 +128,7 @@ unsafe extern "C" fn quorate_mco_register(
     call(|| {
         let (function, context) = (function.ok_or_else(|| null("handler"))?, context as usize);
         if !matches!(when, BEFORE | AFTER) {
-            return Err(Failure::value("`when` is MCO_BEFORE_UPDATE or MCO_AFTER_UPDATE"));
+            return Err(Failure::value("`when` must be MCO_BEFORE_UPDATE or MCO_AFTER_UPDATE"));
         }
         t.with(|session, tx| {
             session.writing(tx)?;
@@ -190,7 +190,8 @@ fn subscribe(instance: &Instance, id: u32) -> Answer<Feed> {
         })?;
         return Ok(Feed { changes, opening });
     }
-    Err(Failure::value(format_args!("there is no event {id}, so give one of the MCO_EVENT_ names")))
+    Err(Failure::value(format_args!("there is no event {id}"))
+        .advise("Pass one of the generated MCO_EVENT_ constants"))
 }
 
 #[unsafe(no_mangle)]

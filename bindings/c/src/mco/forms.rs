@@ -21,7 +21,7 @@ pub(super) struct Key {
 
 #[cold]
 pub(super) fn other_type(name: &str) -> Failure {
-    let text = "does not fit the type that this program was compiled with";
+    let text = "does not fit the type that this application was compiled with";
     refused(E_UNSUPPORTED, format_args!("`{name}` {text}"))
 }
 
@@ -105,7 +105,7 @@ pub(super) fn number(
     })
 }
 
-const USE_BYTES: &str = "compile the schema with --bytes to store any bytes";
+const USE_BYTES: &str = "To store arbitrary bytes, compile the schema with --bytes";
 
 fn unpadded<'b>(ty: &Type, form: u8, bytes: &'b [u8], name: &str) -> Answer<&'b [u8]> {
     if form != b'c' {
@@ -136,11 +136,10 @@ fn before_zero<'b>(
     if start.first().map_or_else(|| !is_old_text(), u8::is_ascii_control)
         || start.iter().any(is_binary)
     {
-        return Err(Failure::value(format_args!(
-            "`{name}` {WHY}, but more bytes follow; give the text's length, or {USE_BYTES}"
-        )));
+        let failure = Failure::value(format_args!("`{name}` {WHY}, but more bytes follow"));
+        return Err(failure.advise("Pass the text's length").advise(USE_BYTES));
     }
-    let warning = || format!("bytes are ignored, because `{name}` {WHY}; {USE_BYTES}");
+    let warning = || format!("bytes are ignored, because `{name}` {WHY}. {USE_BYTES}");
     LOGGED.call_once(|| tracing::warn!("{}", warning()));
     // It may be binary data that begins like text, and a program for mco.h sets up no log.
     // A length that is one too great is only logged.
@@ -158,7 +157,7 @@ pub(super) fn expect_size(ty: &Type, size: usize, name: &str) -> Answer<()> {
     if size <= limit {
         return Ok(());
     }
-    Err(Failure::value(format_args!("`{name}` takes at most {limit} bytes, not {size}")))
+    Err(Failure::value(format_args!("`{name}` can hold at most {limit} bytes, not {size}")))
 }
 
 pub(super) fn text(ty: &Type, form: u8, bytes: &[u8], name: &str) -> Answer<Value> {
@@ -171,7 +170,7 @@ fn owned(ty: &Type, bytes: &[u8], name: &str) -> Answer<Value> {
     match ty {
         Type::Char(_) | Type::String => match str::from_utf8(bytes) {
             Ok(text) => Ok(Value::Text(text.to_owned())),
-            Err(_) => Err(Failure::value(format_args!("`{name}` is not UTF-8; {USE_BYTES}"))),
+            Err(_) => Err(Failure::value(format_args!("`{name}` is not UTF-8")).advise(USE_BYTES)),
         },
         Type::Binary(_) | Type::Blob => Ok(Value::Bytes(bytes.to_vec())),
         _ => Err(other_type(name)),
@@ -192,7 +191,7 @@ impl Key {
 
     fn booleans(&self) -> Answer<Value> {
         let count = u16::try_from(self.bits).map(usize::from);
-        let count = count.map_err(|_| Failure::value("a mask has from 0 to 65535 bits"))?;
+        let count = count.map_err(|_| Failure::value("a mask must have 0 to 65535 bits"))?;
         // SAFETY: only C makes a key, under the rules.
         let mask = unsafe { array(self.data, count.div_ceil(8), "key") }?;
         Ok(Value::List((0..count).map(|at| (mask[at / 8] >> (at % 8) & 1 == 1).into()).collect()))

@@ -32,14 +32,18 @@ pub(super) fn prepare(instance: &Instance, database: &Database) {
     register(GROW_BY, u64::saturating_add);
     let bytes = instance.extended_to_bytes.load(Relaxed);
     if bytes > 0 && database.grow_segment(|_| bytes).is_err() {
-        tracing::warn!("the database has its first size again, as the process lacks addresses");
+        tracing::warn!(
+            "the database is back at its original size: not enough address space to repeat \
+             mco_db_extend_dev"
+        );
     }
 }
 
 fn too_much(left_bytes: u64) -> String {
     let left_bytes = left_bytes / SEGMENT_PER_DEVICE;
     format!(
-        "the database can grow by {left_bytes} more bytes only, so open it with a larger device"
+        "the database can grow by only {left_bytes} more bytes. Reopen it with a larger memory \
+         device"
     )
 }
 
@@ -52,7 +56,8 @@ unsafe extern "C" fn quorate_mco_db_extend_dev(
         // SAFETY: the rules.
         let (name, size) = unsafe { (string(name, "name")?, Device::memory_size(device)?) };
         let unknown = || {
-            refused(E_NOINSTANCE, format_args!("`{name}` is not open here, so open it or connect"))
+            refused(E_NOINSTANCE, format_args!("`{name}` is not open in this process"))
+                .advise("Open it or connect to it first")
         };
         let instance = Instance::named(name).ok_or_else(unknown)?;
         aside(|| extend(&instance, (size as u64).saturating_mul(SEGMENT_PER_DEVICE)))
@@ -65,13 +70,14 @@ fn extend(instance: &Instance, more_bytes: u64) -> Answer {
         return ask(&database, GROW_BY, more_bytes, "the database's owner");
     }
     let grown = database.grow_segment(|now| now.saturating_add(more_bytes));
-    let bytes = grown.map_err(|left| refused(E_NOMEM, too_much(left)))?;
+    let refusal = |left| Failure::new(E_NOMEM, format_args!("not extended: {}", too_much(left)));
+    let bytes = grown.map_err(refusal)?;
     instance.extended_to_bytes.fetch_max(bytes, Relaxed);
     let node = instance.node.lock().clone();
     if node.is_none_or(|node| node.has_ended()) {
         return Ok(S_OK);
     }
-    ask(&database, GROW_TO, bytes, "the leader, whose size counts,")
+    ask(&database, GROW_TO, bytes, "the leader, whose size applies,")
 }
 
 fn ask(database: &Database, procedure: &str, bytes: u64, whom: &str) -> Answer {
@@ -79,9 +85,10 @@ fn ask(database: &Database, procedure: &str, bytes: u64, whom: &str) -> Answer {
     let (code, why) = match call.wait() {
         Ok(_) | Err(CallError::ResultLost { .. }) => return Ok(S_OK),
         Err(CallError::Failed { message }) => (E_NOMEM, message),
-        Err(CallError::UnknownProcedure { .. }) => {
-            (E_UNSUPPORTED, "its program lacks this call, so restart it with more memory".into())
-        }
+        Err(CallError::UnknownProcedure { .. }) => (
+            E_UNSUPPORTED,
+            "its application does not support this call. Restart it with more memory".into(),
+        ),
         Err(other) => {
             let failure = Failure::from(other);
             (failure.code(), failure.message().to_owned())

@@ -52,8 +52,8 @@ fn not_saved(error: BackupError) -> Failure {
         BackupError::Write(why) => why.to_string(),
         other => other.to_string(),
     };
-    let advice = "discard what was written, and save again";
-    Failure::new(E_WRITE_STREAM, format_args!("not saved, as the stream failed: {why}; {advice}"))
+    let advice = "Discard what was written, and save again";
+    Failure::new(E_WRITE_STREAM, format_args!("not saved: the stream failed: {why}. {advice}"))
 }
 
 #[unsafe(no_mangle)]
@@ -102,7 +102,8 @@ fn expect_schema(saved: &Dictionary, program: &Dictionary) -> Answer<()> {
     if diff.changes().is_empty() && saved.serves(program) {
         return Ok(());
     }
-    let text = "not loaded, as the image has another schema; load it with the schema that saved it";
+    let text =
+        "not loaded: the image has a different schema. Load it with the schema that saved it";
     Err(Failure::new(E_LOAD_DICT, format!("{text}\n{}", saved.diff(program)).trim_end()))
 }
 
@@ -111,11 +112,12 @@ fn not_loaded(error: RestoreError) -> Failure {
         RestoreError::Read(why) => (E_READ_STREAM, format!("the stream failed: {why}")),
         RestoreError::Cut { .. } => (E_READ_STREAM, error.to_string()),
         RestoreError::Image(ImageError::Memory) => {
-            (E_NOMEM, "the data does not fit, so give a larger device".to_owned())
+            return refused(E_NOMEM, "not loaded: the data does not fit")
+                .advise("Pass a larger memory device");
         }
         RestoreError::KeyNeeded => {
-            let why = "the image is encrypted, so give a persistent device and its cipher_key";
-            (E_LOAD_DATA, why.to_owned())
+            return refused(E_LOAD_DATA, "not loaded: the image is encrypted")
+                .advise("Pass a persistent device and the image's cipher_key");
         }
         RestoreError::Schema(_) => (E_LOAD_DICT, error.to_string()),
         RestoreError::NotEmpty => (E_DISK, error.to_string()),

@@ -52,8 +52,8 @@ impl Instance {
     ) -> Answer<Arc<Instance>> {
         let mut all = ALL.lock();
         if all.iter().any(|other| other.is_named(name)) {
-            let text = format_args!("`{name}` is open already, so connect to it");
-            return Err(refused(E_INSTANCE_DUPLICATE, text));
+            let text = format_args!("`{name}` is already open");
+            return Err(refused(E_INSTANCE_DUPLICATE, text).advise("Call mco_db_connect instead"));
         }
         let new = Arc::new(Instance {
             name: name.into(),
@@ -83,7 +83,10 @@ impl Instance {
         let options =
             AttachOptions::default().with_max_connections(4096).with_transaction_limit_ms(0);
         let database = Database::attach(name, options).map_err(|why| {
-            refused(E_NOINSTANCE, format_args!("`{name}` is not open in this process, and {why}"))
+            refused(
+                E_NOINSTANCE,
+                format_args!("`{name}` is not open here, and attaching to it failed: {why}"),
+            )
         })?;
         let entered = Instance::enter(name, Turns::at_owner(&database)?, Some(database));
         entered.or_else(|why| Instance::named(name).ok_or(why))
@@ -127,8 +130,8 @@ impl Instance {
     pub(super) fn close(&self) -> Answer {
         let sessions = self.sessions.lock();
         if *sessions > 0 {
-            let text = format_args!("`{}` has {} connections, so disconnect", self.name, *sessions);
-            return Err(refused(E_OPENED_SESSIONS, text));
+            let text = format_args!("`{}` still has {} connections", self.name, *sessions);
+            return Err(refused(E_OPENED_SESSIONS, text).advise("Call mco_db_disconnect first"));
         }
         aside(|| {
             if let Ok(database) = self.database() {

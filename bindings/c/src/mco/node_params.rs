@@ -70,13 +70,14 @@ impl NodeParams {
     pub(super) fn settings(&self) -> Answer<Settings> {
         let wrong = |text| Err(refused(E_CLUSTER_INVALID_PARAMETER, text));
         if self.nodes.is_null() || !(1..=NODES_MAX).contains(&self.n_nodes) {
-            return wrong("`nodes` and `n_nodes` must give 1 to MCO_MAX_CLUSTER_SIZE nodes");
+            return wrong("`nodes` and `n_nodes` must list 1 to MCO_MAX_CLUSTER_SIZE nodes");
         }
         if self.mode_mask & !(EARLY_DATA_SEND | DEBUG_OUTPUT) != 0 {
-            return wrong("mode_mask has a bit that mcocluster.h does not name");
+            return wrong("mode_mask has a bit that mcocluster.h does not define");
         }
         if !self.ssl_params.is_null() {
-            return wrong("there are no ssl_params, so name the files for TLS in QUORATE_OPTIONS");
+            let failure = refused(E_CLUSTER_INVALID_PARAMETER, "ssl_params is not supported");
+            return Err(failure.advise("Set the TLS files in QUORATE_OPTIONS"));
         }
         // SAFETY: only C makes this struct, under the rules.
         let node = |at: u16| unsafe {

@@ -71,7 +71,7 @@ pub(super) unsafe fn text_in<'a>(buffer: *const [u8; 256], what: &str) -> Answer
     // SAFETY: the rules. The search ends at the zero.
     unsafe {
         if !(0..256).any(|at| (*buffer)[at] == 0) {
-            return Err(Failure::value(format_args!("`{what}` has no closing zero")));
+            return Err(Failure::value(format_args!("`{what}` is not null-terminated")));
         }
         utf8(CStr::from_ptr(buffer.cast()).to_bytes(), what)
     }
@@ -81,8 +81,9 @@ fn on_disk(file: &str, flags: c_int) -> Answer<Durability> {
     let folder = format!("{file}.quorate");
     match Path::new(&folder).exists() {
         true if flags & TRUNCATE != 0 => {
-            let text = format_args!("MCO_FILE_OPEN_TRUNCATE deletes no data, so remove {folder}");
-            Err(refused(E_UNSUPPORTED, text))
+            let text = "MCO_FILE_OPEN_TRUNCATE is not supported for an existing database";
+            let step = format_args!("Clear the flag, or remove {folder} to discard all its data");
+            Err(refused(E_UNSUPPORTED, text).advise(step))
         }
         false if flags & EXISTING != 0 => Err(refused(E_DISK, format_args!("{folder} is missing"))),
         _ => Ok(Durability::sync(folder).fields_by_name()),
@@ -99,7 +100,9 @@ impl Device {
         unsafe {
             match ((*device).kind, (*device).assignment) {
                 (CONV | NAMED, DATABASE) if (*device).size > 0 => Ok((*device).size),
-                _ => Err(Failure::value("give memory with MCO_MEMORY_ASSIGN_DATABASE and a size")),
+                _ => Err(Failure::value(
+                    "the device must be memory with MCO_MEMORY_ASSIGN_DATABASE and a size above 0",
+                )),
             }
         }
     }
@@ -118,7 +121,7 @@ impl Plan {
             (string(schema, "dictionary")?.to_owned(), given(params, "params")?, devices)
         };
         if params.mode_mask & !HARMLESS_MODES != 0 {
-            return Err(refused(E_UNSUPPORTED, "mode_mask has a bit that mco.h does not name"));
+            return Err(refused(E_UNSUPPORTED, "mode_mask has a bit that mco.h does not define"));
         }
         let (mut options, mut size, mut is_shared) = (Options::default(), 0_usize, false);
         for device in devices.iter().map(|device| device.as_ptr()) {
@@ -139,14 +142,16 @@ impl Plan {
             }
         }
         if !params.cipher_key.is_null() {
-            let why = "cipher_key encrypts files only, so give a persistent device";
+            let why = "cipher_key requires a persistent device, because it only encrypts files";
             let disk = options.durability.as_mut().ok_or_else(|| refused(E_UNSUPPORTED, why))?;
             // SAFETY: the rules.
             let key = unsafe { CStr::from_ptr(params.cipher_key) };
             disk.key = Some(Key::parse(key.to_bytes()).map_err(Failure::value)?);
         }
         if size == 0 {
-            return Err(Failure::value("no device gives MCO_MEMORY_ASSIGN_DATABASE a size"));
+            return Err(Failure::value(
+                "no memory device has MCO_MEMORY_ASSIGN_DATABASE and a size above 0",
+            ));
         }
         let sized = |size: usize| {
             let bytes = SEGMENT_PER_DEVICE * (size as u64).clamp(1 << 19, 16 << 30);

@@ -83,7 +83,7 @@ fn cached<K: PartialEq, V>(
 
 #[cold]
 pub(super) fn beyond(item: usize, count: usize) -> Failure {
-    refused(E_INDEXLIMIT, format_args!("there is no item {item} among {count}"))
+    refused(E_INDEXLIMIT, format_args!("there is no item {item} in a list of {count}"))
 }
 
 #[cold]

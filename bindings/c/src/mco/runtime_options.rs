@@ -17,9 +17,9 @@ static HAS_DETACHED_WRITES: AtomicBool = AtomicBool::new(false);
 const FIXED: [(&str, Option<c_int>, &str); 9] = [
     ("MCO_RT_OPTION_EXTHEAPS", Some(0), "the library allocates its own memory"),
     ("MCO_RT_OPTION_DB_SAVE_CRC", Some(1), "an image always has checksums"),
-    ("MCO_RT_OPTION_MARK_LAST_OBJ", Some(0), "there is no transaction logging for programs"),
+    ("MCO_RT_OPTION_MARK_LAST_OBJ", Some(0), "there is no transaction logging for applications"),
     ("MCO_RT_CRC_ALGORITHM", None, "all files use CRC-32C"),
-    ("MCO_RT_MAX_PATRICIA_DEPTH", None, "a patricia index has no limit of depth"),
+    ("MCO_RT_MAX_PATRICIA_DEPTH", None, "a patricia index has no depth limit"),
     ("MCO_RT_MAX_DYNAMIC_PIPES", Some(0), "there are no pipe devices"),
     ("MCO_RT_OPTION_CLASS_LOAD_MERGE", Some(0), "there is no mco_class_load"),
     (
@@ -48,7 +48,7 @@ extern "C" fn quorate_mco_runtime_setoption(option: c_int, value: c_int) -> c_in
 fn set(option: c_int, value: c_int) -> Answer {
     if option == DETACHED_WRITES {
         if !matches!(value, 0 | 1) {
-            return Err(refused(E_ILLEGAL_PARAM, "QUORATE_MCO_DETACHED_WRITES takes 0 or 1"));
+            return Err(refused(E_ILLEGAL_PARAM, "QUORATE_MCO_DETACHED_WRITES must be 0 or 1"));
         }
         HAS_DETACHED_WRITES.store(value == 1, Relaxed);
         return Ok(S_OK);
@@ -56,7 +56,7 @@ fn set(option: c_int, value: c_int) -> Answer {
     match usize::try_from(option).ok().and_then(|at| FIXED.get(at)) {
         Some((_, held, _)) if *held == Some(value) => Ok(S_OK),
         Some((name, _, why)) => {
-            Err(refused(E_UNSUPPORTED, format_args!("{name} is not set, as {why}")))
+            Err(refused(E_UNSUPPORTED, format_args!("cannot set {name}: {why}")))
         }
         None => Err(refused(E_ILLEGAL_PARAM, format_args!("there is no runtime option {option}"))),
     }
@@ -68,6 +68,8 @@ pub(super) fn has_detached_writes() -> Answer<bool> {
         b"" => Ok(HAS_DETACHED_WRITES.load(Relaxed)),
         b"0" => Ok(false),
         b"1" => Ok(true),
-        _ => Err(refused(E_ILLEGAL_PARAM, format_args!("{DETACHED_WRITES_VARIABLE} takes 0 or 1"))),
+        _ => {
+            Err(refused(E_ILLEGAL_PARAM, format_args!("{DETACHED_WRITES_VARIABLE} must be 0 or 1")))
+        }
     }
 }

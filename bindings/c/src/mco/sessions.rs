@@ -128,8 +128,9 @@ impl Session {
 
     #[inline(always)]
     pub(super) fn expect_idle(&self) -> Answer<()> {
-        let text = "this connection has an open transaction, so commit or roll back first";
-        self.tx.map_or(Ok(()), |_| Err(refused(E_TRANSACT, text)))
+        let text = "this connection has an open transaction";
+        self.tx
+            .map_or(Ok(()), |_| Err(refused(E_TRANSACT, text).advise("Commit or roll back first")))
     }
 
     /// Lets go of the database. The next transaction connects again.
@@ -260,7 +261,8 @@ impl Session {
     #[inline]
     pub(super) fn writing(&mut self, tx: Tx) -> Answer<&mut Work> {
         if tx.access() == Access::ReadOnly {
-            return Err(refused(E_ACCESS, "the transaction only reads, so upgrade it first"));
+            return Err(refused(E_ACCESS, "the transaction is read-only")
+                .advise("Call mco_trans_upgrade first"));
         }
         self.expect_sound()?;
         self.shell.advance();
@@ -334,7 +336,9 @@ impl Obj {
     #[inline(always)]
     pub(super) fn with<R>(&self, body: impl FnOnce(&mut Session, Tx) -> Answer<R>) -> Answer<R> {
         if self.session.is_null() {
-            return Err(Failure::misuse("the handle is empty, as after a search without a result"));
+            return Err(Failure::misuse(
+                "the handle is empty, for example because a search found nothing",
+            ));
         }
         Trans(self.session).session(|session| {
             body(session, session.tx.filter(|_| self.stamp >= session.first).ok_or_else(ended)?)

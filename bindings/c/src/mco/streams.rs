@@ -92,10 +92,10 @@ impl Write for Stream {
         let written = self.call(from[..from.len().min(CALL_BYTES_MAX)].to_vec())?.len();
         self.single_bytes = if written == 1 && from.len() > 1 { self.single_bytes + 1 } else { 0 };
         match written {
-            0 => Err(io::Error::other("it wrote no byte")),
+            0 => Err(io::Error::other("it wrote 0 bytes")),
             _ if self.single_bytes >= SINGLE_BYTES_MAX => Err(io::Error::other(
-                "it keeps returning 1; return the number of bytes, as fwrite(from, 1, size, file) \
-                 does",
+                "it keeps returning 1, but must return the number of bytes, as fwrite(from, 1, \
+                 size, file) does",
             )),
             written => Ok(written),
         }

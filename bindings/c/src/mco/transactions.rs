@@ -19,9 +19,8 @@ pub(super) const REPEATABLE_READ: c_int = 2;
 const SERIALIZABLE: c_int = 4;
 
 /// The library's own text advises a call that `mco.h` lacks.
-const DOUBT: &str = "may have committed or commit yet, as the disk or the other nodes did not \
-                     answer in time; once commits succeed again, read its data to see whether it \
-                     must run again";
+const DOUBT: &str = "may or may not commit: the disk or the other nodes did not respond in time. \
+                     Once commits succeed again, read its data to see whether it must be repeated";
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn quorate_mco_trans_start_ex(
@@ -35,7 +34,7 @@ unsafe extern "C" fn quorate_mco_trans_start_ex(
         // SAFETY: the rules.
         let (db, t) = unsafe { (object(db)?, Out::new(t, "t")?) };
         if !matches!((kind, level), (READ_ONLY..=EXCLUSIVE, 0..=REPEATABLE_READ | SERIALIZABLE)) {
-            return Err(Failure::value("there is no such type of transaction or isolation level"));
+            return Err(Failure::value("unknown transaction type or isolation level"));
         }
         db.with(|session| {
             let access = if kind == READ_ONLY { Access::ReadOnly } else { Access::ReadWrite };
@@ -61,7 +60,7 @@ unsafe extern "C" fn quorate_mco_trans_set_default_isolation_level(
     let mut before = 0;
     call(|| {
         if !matches!(level, 1..=REPEATABLE_READ | SERIALIZABLE) {
-            return Err(Failure::value("there is no such isolation level"));
+            return Err(Failure::value("unknown isolation level"));
         }
         // SAFETY: the rules.
         before = unsafe { object(db) }?.with(|it| Ok(std::mem::replace(&mut it.level, level)))?;
@@ -92,7 +91,8 @@ impl Session {
         let instance = Arc::clone(&self.instance);
         let _kept = instance.detached.read();
         if self.is_outdated() && self.tx(t)?.access() == Access::ReadWrite {
-            return Err(refused(E_CONFLICT, "the node has attached meanwhile, so run it again"));
+            return Err(refused(E_CONFLICT, "not committed: the node has attached meanwhile")
+                .advise("Retry the transaction"));
         }
         self.submit(t)
     }
@@ -111,7 +111,8 @@ impl Session {
                 match self.instance.original().map(|database| database.outcome(id)) {
                     Ok(Ok(Outcome::Committed(_))) => {}
                     Ok(Ok(Outcome::NotCommitted)) => {
-                        return Err(refused(E_CONFLICT, "the commit was lost, so run it again"));
+                        let failure = refused(E_CONFLICT, "the commit was lost");
+                        return Err(failure.advise("Retry the transaction"));
                     }
                     _ => {
                         return Err(Failure::new(
@@ -169,7 +170,8 @@ unsafe extern "C" fn quorate_mco_trans_checkpoint(t: Trans) -> c_int {
 #[unsafe(no_mangle)]
 unsafe extern "C" fn quorate_mco_trans_upgrade(t: Trans) -> c_int {
     let failed = |why: &str| {
-        refused(E_UPGRADE_FAILED, format_args!("{why}, so roll back and start with MCO_UPDATE"))
+        refused(E_UPGRADE_FAILED, format_args!("not upgraded: {why}"))
+            .advise("Roll back, and start the transaction with MCO_UPDATE")
     };
     call(|| {
         t.session(|session| {
@@ -179,14 +181,14 @@ unsafe extern "C" fn quorate_mco_trans_upgrade(t: Trans) -> c_int {
                     .instance
                     .turns
                     .take()
-                    .map_err(|_| failed("no turn to write can come"))?;
+                    .map_err(|_| failed("the write lock cannot be acquired"))?;
                 if session.has_turn && !session.tx(t)?.is_newest() {
                     session.pass_turn();
                     return Err(failed("another transaction has committed since this one began"));
                 }
                 if !session.upgrade() {
                     return Err(failed(
-                        "the reads of this serializable transaction were not noted",
+                        "a read-only serializable transaction does not track its reads",
                     ));
                 }
             }

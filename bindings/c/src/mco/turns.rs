@@ -61,9 +61,8 @@ impl Turns {
         let mut holder = self.holder.lock();
         while holder.is_some() {
             if *holder == this {
-                let text =
-                    "this thread writes on another connection, so end that transaction first";
-                return Err(refused(E_TRANSACT, text));
+                let text = "this thread has a write transaction on another connection";
+                return Err(refused(E_TRANSACT, text).advise("Commit or roll it back first"));
             }
             self.passed.wait(&mut holder);
         }
@@ -97,6 +96,6 @@ impl Turns {
 }
 
 fn lost(why: &SlotError) -> Failure {
-    let advice = "so close all connections and connect again";
-    refused(E_NOINSTANCE, format_args!("the database's owner is gone ({why}), {advice}"))
+    refused(E_NOINSTANCE, format_args!("the database's owner is gone ({why})"))
+        .advise("Close all connections and connect again")
 }

@@ -91,7 +91,7 @@ impl Place {
     ) -> Answer<bool> {
         self.expect_index(name)?;
         if !(EXACT..=PREFIX).contains(&self.operation.into()) {
-            let text = "next_match follows exact_match, prefix_match or longest_match";
+            let text = "next_match must follow exact_match, prefix_match or longest_match";
             return Err(refused(E_CURSOR_INVALID, text));
         }
         let Some(from) = self.handle(session, tx)? else { return Ok(false) };
@@ -116,7 +116,8 @@ impl Place {
             return Err(other_type(&index.def.name));
         }
         if !matches!(operation, EQ | OVERLAP | CONTAIN | NEIGHBOURHOOD) {
-            let text = "an rtree has MCO_EQ, MCO_OVERLAP, MCO_CONTAIN and MCO_NEIGHBOURHOOD";
+            let text =
+                "an rtree supports only MCO_EQ, MCO_OVERLAP, MCO_CONTAIN and MCO_NEIGHBOURHOOD";
             return Err(Failure::value(text));
         }
         self.keep([0, 1, 2, 3].map(|at| key[at].bits.to_ne_bytes()).as_flattened());
@@ -170,8 +171,8 @@ impl Place {
         if kept[SIDES..] == self.sides_of(session, tx, &record)? {
             return Ok(());
         }
-        let text = "the cursor's object has moved in the rtree, so search again";
-        Err(refused(E_CURSOR_INVALID, text))
+        let text = "the cursor's object has moved in the rtree";
+        Err(refused(E_CURSOR_INVALID, text).advise("Search again"))
     }
 
     fn sides_of(&self, session: &mut Session, tx: Tx, record: &Record<'_>) -> Answer<[u8; SIDES]> {
