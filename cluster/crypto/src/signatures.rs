@@ -88,8 +88,7 @@ impl KeyProvider for KeyReader {
                 .find_map(|curve| read_pkcs8(&as_pkcs8(curve, bytes).ok()?)),
             _ => read_pkcs8(bytes),
         };
-        let unknown =
-            "the private key is none of RSA (2048 to 4096 bits), P-256, P-384 and Ed25519";
+        let unknown = "the private key must be RSA (2048 to 4096 bits), P-256, P-384 or Ed25519";
         Ok(Arc::new(key.ok_or_else(|| Error::General(unknown.to_owned()))?))
     }
 }
@@ -137,7 +136,7 @@ impl Signer for Chosen {
             }
             Key::Ed25519(pair) => Ok(pair.sign(message).as_ref().to_vec()),
         };
-        signed.map_err(|_| Error::General("the private key made no signature".to_owned()))
+        signed.map_err(|_| Error::General("signing with the private key failed".to_owned()))
     }
 
     fn scheme(&self) -> SignatureScheme {

@@ -135,9 +135,9 @@ impl Secrets {
     pub(crate) fn add_role(&mut self, role: UserRole, secret: &Secret) -> Result<(), ParamsError> {
         let refused = |why: String| ParamsError::RoleSecret { role, why };
         let key = secret.key("").map_err(|_| {
-            let (bytes, advice) = (secret.0.len(), "`openssl rand -hex 32` makes a good one");
+            let (bytes, advice) = (secret.0.len(), "Generate one with `openssl rand -hex 32`");
             refused(format!(
-                "has {bytes} bytes, but {BYTES_MIN} to {BYTES_MAX} are needed; {advice}"
+                "has {bytes} bytes, but {BYTES_MIN} to {BYTES_MAX} are needed. {advice}"
             ))
         })?;
         let mark = Proved::of(None, &key).mark;
@@ -145,11 +145,13 @@ impl Secrets {
             |(of, key): &(_, &Key)| *of != Some(role) && Proved::of(*of, key).mark == mark;
         if let Some((other, _)) = self.all().find(is_taken) {
             let other = other.map_or("the cluster".to_owned(), |role| format!("the role {role}"));
-            return Err(refused(format!("is also that of {other}; give each a secret of its own")));
+            return Err(refused(format!(
+                "is the same as that of {other}. Use a different secret for each"
+            )));
         }
         if self.of_roles.iter().filter(|(of, _)| *of == role).count() >= OF_A_ROLE_MAX {
             return Err(refused(
-                "is given three times; give the present and the former one".into(),
+                "is set three times. Set at most two: the current one and the previous one".into(),
             ));
         }
         self.of_roles.push((role, key));

@@ -22,13 +22,13 @@ const FILE: &str = ".secret";
 /// The secret if no folder can keep it: only this process knows it.
 static UNKEPT: OnceLock<String> = OnceLock::new();
 
-/// The secret of this user, for clusters whose nodes are all programs of one user on one machine,
-/// as in tests: `ClusterParams::with_secret(user_secret())`. It is drawn when it is asked for the
-/// first time, and kept in `.quorate` in the user's home.
+/// The secret of this user, for clusters whose nodes are all applications of one user on one
+/// machine, as in tests: `ClusterParams::with_secret(user_secret())`. It is generated on first use,
+/// and kept in `.quorate` in the user's home.
 ///
-/// Nodes and operators without a secret of their own show this one where a secret is demanded. So
-/// the user's other programs can connect to such a cluster as if it had none, and other users
-/// cannot.
+/// Nodes and operators without a secret of their own present this one where a secret is required.
+/// So the user's other applications can connect to such a cluster as if it had none, and other
+/// users cannot.
 pub fn user_secret() -> String {
     if let Some(known) = known().into_iter().next() {
         return known;
@@ -36,7 +36,7 @@ pub fn user_secret() -> String {
     let drawn = format!("{:032x}", random().expect("the system has random bits"));
     let kept = folders().into_iter().find_map(|folder| keep(&folder, &drawn).ok());
     kept.unwrap_or_else(|| {
-        warn!("there is no folder to keep the user's secret in: only this process knows it");
+        warn!("cannot store the user's secret in any directory, so only this process knows it");
         UNKEPT.get_or_init(|| drawn).clone()
     })
 }

@@ -16,12 +16,12 @@ pub(crate) enum TlsError {
     Session(#[from] Error),
     /// The connection ended before the session began.
     #[error(
-        "TLS: the other side ended the handshake without a word; see its log, and whether it uses \
-         TLS at all"
+        "TLS: the other side closed the connection during the handshake. Check that it uses TLS, \
+         and see its log"
     )]
     CutOff,
     /// The peer keeps sending records without application data.
-    #[error("TLS: the other side sends much and says nothing")]
+    #[error("TLS: the other side sent too many records without data")]
     Wordless,
 }
 
@@ -42,29 +42,29 @@ impl From<TlsError> for io::Error {
 pub(crate) fn told(error: &Error) -> String {
     match error {
         Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
-            "the other side does not speak TLS; all nodes must, or none".to_owned()
+            "the other side does not use TLS. Enable TLS on all nodes or on none".to_owned()
         }
-        Error::NoCertificatesPresented => "the other side shows no certificate".to_owned(),
+        Error::NoCertificatesPresented => "the other side presented no certificate".to_owned(),
         Error::PeerIncompatible(why) => {
-            format!("no version or cipher that both sides allow ({why:?})")
+            format!("the two sides have no TLS version or cipher in common ({why:?})")
         }
         Error::AlertReceived(alert) => format!(
-            "the other side refuses the certificate shown to it, or the parameters ({alert:?}); \
-             its log says more"
+            "the other side rejected this side's certificate or TLS parameters ({alert:?}). See \
+             its log"
         ),
         Error::InvalidCertificate(error) => match error {
             CertificateError::UnknownIssuer => {
-                "the certificate was issued by none of the CAs in ca_file_pem".to_owned()
+                "the certificate was not issued by any CA in ca_file_pem".to_owned()
             }
             CertificateError::ExpiredContext { time, not_after } => {
                 let hours = time.as_secs().saturating_sub(not_after.as_secs()) / 3_600;
                 format!("the certificate expired {hours} hours ago")
             }
             CertificateError::NotValidYetContext { .. } => {
-                "the certificate is not valid yet; compare the clocks".to_owned()
+                "the certificate is not valid yet. Check the system clocks".to_owned()
             }
             CertificateError::Other(error) => error.to_string(),
-            other => format!("the certificate is no good: {other}"),
+            other => format!("the certificate is invalid: {other}"),
         },
         other => other.to_string(),
     }

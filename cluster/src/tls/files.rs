@@ -115,7 +115,7 @@ impl Tls {
         chain: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<Validity, String> {
-        let (end, between) = chain.split_first().ok_or("it shows no certificate")?;
+        let (end, between) = chain.split_first().ok_or("it presented no certificate")?;
         let judged = self.configs.verifier.judge(end, between, now, KeyUsage::client_auth());
         judged.map_err(|error| told(&error))
     }
@@ -279,7 +279,9 @@ fn check_own(
     if own.is_named_by(end) || verifier.mode == VerifyMode::Pinned {
         Ok(validity)
     } else {
-        Err(format!("it does not have the name {own}, by which the others know its owner"))
+        Err(format!(
+            "the certificate does not have the name {own}, which peers use to identify its owner"
+        ))
     }
 }
 

@@ -85,7 +85,7 @@ impl CertificateInfo {
 
     /// Fails for a limit that is not understood, so that no limit is ever ignored.
     pub(crate) fn of(certificate: &CertificateDer<'_>) -> Result<Self, String> {
-        let no_good = |error| format!("the certificate is no good: {error}");
+        let no_good = |error| format!("the certificate is invalid: {error}");
         let end = EndEntityCert::try_from(certificate).map_err(no_good)?;
         let (begin, finish) = dates(certificate).map_err(no_good)?;
         let is_named = |role: &UserRole| {
@@ -94,7 +94,8 @@ impl CertificateInfo {
         let role = UserRole::ALL.into_iter().rev().find(is_named);
         let classes = end.valid_uri_names().filter_map(limit).collect::<Result<Vec<_>, _>>()?;
         if !classes.is_empty() && role != Some(UserRole::Reader) {
-            return Err("the certificate lists classes, which only a reader's may".to_owned());
+            return Err("the certificate lists classes, which is allowed only for the role reader"
+                .to_owned());
         }
         let name =
             common_name(end.subject()).or_else(|| end.valid_dns_names().next().map(From::from));

@@ -54,8 +54,8 @@ pub(super) fn certificates(value: &Path) -> Result<Vec<CertificateDer<'static>>,
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
     match found {
         Ok(found) if !found.is_empty() => Ok(found),
-        Ok(_) if has(&pem, "PRIVATE KEY") => Err("there is a key in it and no certificate".into()),
-        Ok(_) => Err("there is no certificate in it, in PEM".into()),
+        Ok(_) if has(&pem, "PRIVATE KEY") => Err("it contains a key but no certificate".into()),
+        Ok(_) => Err("it contains no certificate in PEM format".into()),
         Err(_) => Err(DAMAGED.into()),
     }
 }
@@ -64,19 +64,19 @@ pub(super) fn certificates(value: &Path) -> Result<Vec<CertificateDer<'static>>,
 pub(super) fn key(value: &Path) -> Result<PrivateKeyDer<'static>, String> {
     let pem = read(value)?;
     if has(&pem, "ENCRYPTED") {
-        return Err("the key in it is encrypted, and a node cannot ask for its password; write \
-                    it without one: openssl pkey -in OLD -out NEW"
+        return Err("the key is encrypted, and a node cannot prompt for its password. Decrypt it \
+                    with `openssl pkey -in OLD -out NEW`"
             .into());
     }
     match PrivateKeyDer::pem_slice_iter(&pem).next() {
         Some(Ok(key)) => Ok(key),
         Some(Err(_)) => Err(DAMAGED.into()),
-        None if has(&pem, "CERTIFICATE") => Err("there is a certificate in it and no key".into()),
-        None => Err("there is no key in it, in PEM".into()),
+        None if has(&pem, "CERTIFICATE") => Err("it contains a certificate but no key".into()),
+        None => Err("it contains no key in PEM format".into()),
     }
 }
 
-const DAMAGED: &str = "it is no whole text in PEM: a line of it is missing or damaged";
+const DAMAGED: &str = "it is not valid PEM: a line is missing or damaged";
 
 /// Reads the file at a path, or returns the text itself with its line breaks and indentation
 /// repaired.
@@ -91,11 +91,9 @@ fn read(value: &Path) -> Result<Vec<u8>, String> {
     match opened.and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)) {
         Ok(_) => Ok(bytes),
         Err(error) if is_path(value) => Err(error.to_string()),
-        Err(_) => {
-            Err("this is not the path of a file; a key or certificate can be given as text, \
-                       but whole, with its lines BEGIN and END"
-                .into())
-        }
+        Err(_) => Err("this is not the path of a file. To pass a key or certificate as text, \
+            include its BEGIN and END lines"
+            .into()),
     }
 }
 
@@ -156,11 +154,11 @@ mod tests {
         let cases = [
             (text.replace("PRIVATE", "ENCRYPTED PRIVATE"), "is encrypted"),
             (text.replacen('\n', "\nProc-Type: 4,ENCRYPTED\n\n", 1), "is encrypted"),
-            (text.replace('\n', ""), "no whole text"),
-            (text.replace("-----END", ""), "no whole text"),
-            (text.replace("\nM", "\n*"), "no whole text"),
-            (certificate, "a certificate in it and no key"),
-            (text.replace("PRIVATE", "PUBLIC"), "no key in it"),
+            (text.replace('\n', ""), "not valid PEM"),
+            (text.replace("-----END", ""), "not valid PEM"),
+            (text.replace("\nM", "\n*"), "not valid PEM"),
+            (certificate, "a certificate but no key"),
+            (text.replace("PRIVATE", "PUBLIC"), "no key in PEM format"),
         ];
         let path = folder.path().join("key");
         for (text, why) in cases {
@@ -170,7 +168,7 @@ mod tests {
                 assert!(error.contains(why), "{error}, not {why}");
             }
         }
-        assert!(certificates(Path::new(&text)).unwrap_err().contains("a key in it"));
+        assert!(certificates(Path::new(&text)).unwrap_err().contains("a key but no certificate"));
     }
 
     #[test]

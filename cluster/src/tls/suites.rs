@@ -53,7 +53,7 @@ fn find(name: &str) -> Result<SupportedCipherSuite, String> {
     found.map(|(_, suite)| **suite).ok_or_else(|| {
         let known: Vec<&str> = SUITES.iter().map(|(name, _)| *name).collect();
         let name = pem::shown_names(name);
-        format!("there is no cipher {name:?}; there are {}", known.join(", "))
+        format!("there is no cipher {name:?}. Choose from: {}", known.join(", "))
     })
 }
 

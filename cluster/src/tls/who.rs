@@ -121,7 +121,7 @@ impl Authorities {
     /// The dates of this very certificate, if it is listed and valid now.
     fn expect_listed(&self, end: &CertificateDer<'_>, now: UnixTime) -> Result<Dates, Error> {
         let Some(at) = self.certificates.iter().position(|one| **one == **end) else {
-            return Err(refusal("the certificate is none of those in ca_file_pem".to_owned()));
+            return Err(refusal("the certificate is not listed in ca_file_pem".to_owned()));
         };
         let (time, (not_before, not_after)) = (now, self.dates[at]);
         if time < not_before {
@@ -132,7 +132,10 @@ impl Authorities {
         }
         let role = CertificateInfo::of(end).map_err(refusal)?.role;
         if let Some(role) = role.filter(|role| *role < UserRole::Operator) {
-            let why = format!("the certificate is a {role}'s, and a pinned one acts as every node");
+            let why = format!(
+                "a certificate for the role {role} cannot be pinned, because a pinned certificate \
+                 can act as any node"
+            );
             return Err(refusal(why));
         }
         Ok((not_before, not_after))
@@ -201,14 +204,14 @@ impl Verifier {
         let shown = 1 + between.len();
         if shown > self.depth {
             return Err(refusal(format!(
-                "{shown} certificates are shown, more than verify_depth ({}) allows",
+                "the chain has {shown} certificates, more than verify_depth ({}) allows",
                 self.depth
             )));
         }
         let bytes = end.len() + between.iter().map(|one| one.len()).sum::<usize>();
         if bytes > self.list_bytes {
             return Err(refusal(format!(
-                "{bytes} bytes of certificates are shown, more than max_cert_list_bytes ({}) \
+                "the chain has {bytes} bytes of certificates, more than max_cert_list_bytes ({}) \
                  allows",
                 self.list_bytes
             )));
@@ -268,7 +271,10 @@ fn explained(error: webpki::Error) -> Error {
         webpki::Error::MaximumPathDepthExceeded => {
             refusal("the chain to the CA is longer than verify_depth allows".to_owned())
         }
-        other => refusal(format!("{}; `quorate cert node` makes one that fits", no_good(&other))),
+        other => refusal(format!(
+            "{}. Generate a suitable one with `quorate cert node`",
+            no_good(&other)
+        )),
     }
 }
 
@@ -276,25 +282,24 @@ fn explained(error: webpki::Error) -> Error {
 fn no_good(error: &webpki::Error) -> String {
     let why = match error {
         webpki::Error::CaUsedAsEndEntity => {
-            "the certificate is that of a CA, as plain `openssl req -x509` makes it, and a node \
-             shows one that its CA issued"
+            "the certificate is that of a CA (the default of `openssl req -x509`), not one issued \
+             by a CA"
         }
         webpki::Error::EndEntityUsedAsCa => {
-            "the certificate was issued with that of a node, which is no CA"
+            "the certificate was issued by a node's certificate, which is not a CA"
         }
         webpki::Error::RequiredEkuNotFoundContext(_) | webpki::Error::EmptyEkuExtension => {
-            "the certificate is not for both servers and clients (its extended key usage), and \
-             nodes are both"
+            "the certificate's extended key usage must allow both servers and clients"
         }
         webpki::Error::UnsupportedCertVersion => {
-            "the certificate is of an old version, as `openssl x509 -req` makes it without \
-             extensions, and has no names"
+            "the certificate uses an old X.509 version that has no names (the default of `openssl \
+             x509 -req` without extensions)"
         }
         webpki::Error::UnsupportedSignatureAlgorithmContext(_)
         | webpki::Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
-            "the certificate is signed in a way that is not accepted, perhaps with SHA-1"
+            "the certificate uses an unsupported signature algorithm, such as SHA-1"
         }
-        other => return format!("the certificate is no good: {other}"),
+        other => return format!("the certificate is invalid: {other}"),
     };
     why.to_owned()
 }
@@ -356,7 +361,9 @@ impl ServerCertVerifier for Verifier {
         let is_named = names.iter().any(|name| *name == expected || any && is_node(name));
         if !is_named && self.mode != VerifyMode::Pinned {
             let names = if names.is_empty() { "nobody".to_owned() } else { names.join(", ") };
-            return Err(refusal(format!("the certificate is of {names}, not of {expected}")));
+            return Err(refusal(format!(
+                "the certificate was issued to {names}, not to {expected}"
+            )));
         }
         Ok(ServerCertVerified::assertion())
     }

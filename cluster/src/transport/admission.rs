@@ -224,7 +224,7 @@ impl Transport {
         (link.provenance, link.segment_bytes) = (peer.provenance, Some(peer.segment_bytes));
         if link.opened(peer.channel, peer.process()) {
             self.unread.extend(link.tokens.into_iter().flatten());
-            info!(node = identity.node.0, ?identity, "link is up");
+            info!(node = identity.node.0, ?identity, "connected to a node");
             self.events.push_back(LinkEvent::Up(identity));
         }
     }

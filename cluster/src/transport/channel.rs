@@ -72,7 +72,7 @@ impl Channel {
         fill(&mut self.reader, length, 4, end)?;
         let bytes = length.iter().fold(0, |all, byte| all << 8 | usize::from(*byte));
         if bytes > MESSAGE_BYTES_MAX {
-            return Err(io::Error::other("a message that is too long"));
+            return Err(io::Error::other("received a message that is too long"));
         }
         fill(&mut self.reader, message, bytes, end)?;
         length.clear();

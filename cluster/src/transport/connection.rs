@@ -117,33 +117,33 @@ pub(super) enum Heard {
 pub(super) enum Ended {
     #[error("{0}")]
     Io(#[from] io::Error),
-    #[error("the other side closed it")]
+    #[error("the other side closed the connection")]
     Closed,
-    #[error("it runs an older release, which cannot read the schema; upgrade it")]
+    #[error("it runs an older release, which cannot read the schema. Upgrade it")]
     Older,
-    #[error("not a frame: {0}")]
+    #[error("invalid frame: {0}")]
     Frame(#[from] FrameError),
-    #[error("not a message: {0}")]
+    #[error("invalid message: {0}")]
     Message(#[from] Malformed),
-    #[error("a frame that does not belong here")]
+    #[error("received an unexpected frame")]
     OutOfPlace,
     #[error(transparent)]
     Misplaced(#[from] Misplaced),
-    #[error("a welcome from another node than the one dialled")]
+    #[error("a different node answered at this address")]
     OtherNode,
-    #[error("an arbiter listens there, not a node; take the address out of the list of nodes")]
+    #[error("this is the address of an arbiter, not of a node. Remove it from the node list")]
     Arbiter,
-    #[error("nothing was heard for too long")]
+    #[error("timed out waiting for the other side")]
     Silence,
-    #[error("too much waits to be sent")]
+    #[error("the send queue is full")]
     Overflow,
     #[error("refused: {0}")]
     Refused(RejectReason),
-    #[error("too many connections that have not said hello")]
+    #[error("too many connections have not completed their handshake")]
     Crowded,
-    #[error("replaced by a newer one")]
+    #[error("replaced by a newer connection")]
     Replaced,
-    #[error("the node has another address now")]
+    #[error("the node's address has changed")]
     Moved,
     #[error("this node belongs to another cluster or epoch now")]
     OtherLife,

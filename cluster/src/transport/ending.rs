@@ -97,10 +97,10 @@ impl Transport {
         }
         match down {
             Some((identity, _)) => {
-                info!(node = node.0, ?identity, %ended, "link is down");
+                info!(node = node.0, ?identity, %ended, "disconnected from a node");
                 self.events.push_back(LinkEvent::Down(identity));
             }
-            None => debug!(node = node.0, %ended, "no link yet"),
+            None => debug!(node = node.0, %ended, "not connected yet"),
         }
     }
 

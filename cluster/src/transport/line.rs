@@ -148,7 +148,7 @@ impl Line {
         let frame = self.incoming.next_frame(PAYLOAD_BYTES_MAX).map_err(io::Error::other)?;
         let Some((header, payload)) = frame else { return Ok(None) };
         if header.kind != Kind::Guest || header.stamp.connection_epoch != self.connection_epoch {
-            return Err(io::Error::other("a frame that does not belong here"));
+            return Err(io::Error::other("received an unexpected frame"));
         }
         Ok(Some(payload))
     }
@@ -265,7 +265,7 @@ impl Transport {
         let mut line = Line::new(socket, connection_epoch, incoming, outgoing);
         line.pass = Some(pass);
         let Caller { name, address: from, role, serial, .. } = line.caller();
-        info!(caller = %name, from, %role, serial, "a guest came");
+        info!(caller = %name, from, %role, serial, "a guest connected");
         Some(line)
     }
 

@@ -244,7 +244,7 @@ impl Link {
             }
             failed => {
                 let why = failed.err().map_or("no address".to_owned(), |error| error.to_string());
-                self.failure = Some(format!("looking up {address}: {why}"));
+                self.failure = Some(format!("cannot resolve {address}: {why}"));
                 self.dial_at = now + self.pause_ms;
                 None
             }

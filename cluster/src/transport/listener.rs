@@ -157,7 +157,7 @@ impl fmt::Display for Listener {
                 f.write_str(&addresses.collect::<Vec<_>>().join(" and "))
             }
             Kind::Unix(listener) => write!(f, "{listener}"),
-            Kind::Mpi(_) => f.write_str("its rank"),
+            Kind::Mpi(_) => f.write_str("its MPI rank"),
         }
     }
 }
@@ -179,15 +179,18 @@ fn bind_all(
         // Prefer "address in use": an operator can do something about that.
         let is_taken = |(_, error): &(_, io::Error)| error.kind() == io::ErrorKind::AddrInUse;
         let worst = refused.iter().position(is_taken).unwrap_or(0);
-        let none = || io::Error::new(io::ErrorKind::NotFound, "the name leads to no address");
+        let none = || io::Error::new(io::ErrorKind::NotFound, "the name resolves to no address");
         return Err(refused.into_iter().nth(worst).map_or_else(none, |(_, error)| error));
     }
     for (at, error) in refused {
         if error.kind() == io::ErrorKind::AddrInUse {
-            warn!(%address, %at, "another process has one of the node's addresses: nodes that \
-                  dial it there reach that process");
+            warn!(
+                %address, %at,
+                "another process is using one of this node's addresses, so nodes that connect to \
+                 that address reach the wrong process"
+            );
         } else {
-            debug!(%address, %at, %error, "this address of the node's is not used");
+            debug!(%address, %at, %error, "cannot listen on one of this node's addresses");
         }
     }
     Ok(bound)

@@ -115,10 +115,10 @@ impl Transport {
         }
         let at = &self.listener;
         let does_not =
-            format!("it is to connect to this node, which listens at {at}, and does not");
+            format!("it must connect to this node at {at}. Check that node {node} is running");
         Some(match &self.stranger {
             None => does_not,
-            Some(why) => format!("{does_not}; the last connection of a stranger ended: {why}"),
+            Some(why) => format!("{does_not}. The last unidentified connection failed: {why}"),
         })
     }
 
@@ -242,15 +242,16 @@ impl Transport {
             Some(std::cmp::Ordering::Less) => {
                 warn!(
                     node = node.0, %theirs, %ours,
-                    "the cluster was formed again, in another epoch"
+                    "the cluster was recovered without this node and has a newer epoch"
                 );
                 self.events.push_back(LinkEvent::NewerEpoch { node, epoch: theirs });
             }
             Some(_) => {}
             None => error!(
                 node = node.0, %theirs, %ours,
-                "the cluster was formed again twice, from two survivors; stop one of the two \
-                 halves, and start its nodes anew without state"
+                "the cluster has split: it was recovered twice, from different survivors. Stop one \
+                 half and restart its nodes with empty data directories. This loses all commits \
+                 that only that half has"
             ),
         }
     }
@@ -261,7 +262,10 @@ impl Transport {
         if !link.claim.refused(nonce, self.now, heard) {
             return;
         }
-        warn!(node = node.0, "another process claims the id of a connected node; stop one of them");
+        warn!(
+            node = node.0,
+            "another process is using the id of a connected node. Stop one of the two"
+        );
         self.events.push_back(LinkEvent::Duplicate { node });
         // Notify the id's holder too.
         let token = link.tokens[0].filter(|_| link.up);
@@ -275,7 +279,7 @@ impl Transport {
         let own = self.settings.card.identity.node;
         // This node is certainly alive right now.
         if self.own_claim.refused(nonce, self.now, Ticks::MAX) {
-            warn!("another process claims the id of this node; stop one of the two");
+            warn!("another process is using the id of this node. Stop one of the two");
             self.events.push_back(LinkEvent::Duplicate { node: own });
         }
     }
@@ -301,7 +305,7 @@ impl Transport {
             self.unread.push_back(token);
         }
         if let Some((identity, _)) = down {
-            info!(node = node.0, ?identity, "link to a removed node ended");
+            info!(node = node.0, ?identity, "disconnected from a removed node");
             self.events.push_back(LinkEvent::Down(identity));
         }
     }

@@ -42,7 +42,7 @@ impl Transport {
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                 Err(error) => {
                     // Out of descriptors, say. The readiness event is spent, so come back.
-                    warn!(%error, "accepting failed; trying again");
+                    warn!(%error, "cannot accept a connection, retrying");
                     self.accept_at = self.now + ACCEPT_PAUSE_MS;
                     return;
                 }
@@ -55,7 +55,7 @@ impl Transport {
     fn admit(&mut self, socket: Socket, caller: Caller) {
         if !self.has_room(caller) {
             if self.stranger_log.allows(self.now) {
-                warn!(?caller, "too many connections from there, closed at once");
+                warn!(?caller, "refused a connection: too many from the same source");
             }
             return;
         }
@@ -69,7 +69,7 @@ impl Transport {
         socket.prepare(&self.settings.options);
         let socket = match self.secure(socket, None) {
             Ok(socket) => socket,
-            Err(error) => return debug!(%error, ?caller, "closed a connection at once"),
+            Err(error) => return debug!(%error, ?caller, "closed a new connection"),
         };
         if let Some(token) = self.adopt(socket, State::AwaitHello) {
             self.connection(token).caller = caller;
@@ -90,7 +90,7 @@ impl Transport {
         let token = Token(self.next_token);
         self.next_token += 1;
         if let Err(error) = socket.register(&self.registry, token) {
-            warn!(%error, "a connection cannot be watched; closed");
+            warn!(%error, "closed a connection that cannot be polled");
             return None;
         }
         self.connections.insert(token, Connection::new(token, socket, state, self.now));

@@ -62,7 +62,10 @@ impl Told {
 pub(crate) fn possible_keep_alive(wanted_s: u64) -> Duration {
     let can_s = if cfg!(target_os = "linux") { LINUX_KEEP_ALIVE_S_MAX } else { u64::MAX };
     if wanted_s > can_s {
-        warn!(wanted_s, can_s, "keep_alive_time_s is more than this system can do; it takes less");
+        warn!(
+            wanted_s,
+            can_s, "keep_alive_time_s exceeds the system's maximum, which is used instead"
+        );
     }
     Duration::from_secs(wanted_s.min(can_s))
 }
@@ -92,8 +95,8 @@ impl SocketOptions {
                     what,
                     wanted,
                     got,
-                    "the system gives sockets smaller buffers than the parameters say: raise its \
-                     limits (Linux: net.core.wmem_max, net.core.rmem_max), or give no sizes"
+                    "socket buffers are smaller than configured. Raise the system's limits (Linux: \
+                     net.core.wmem_max, net.core.rmem_max), or leave the sizes unset"
                 );
             }
         }
@@ -122,7 +125,7 @@ impl SocketOptions {
         if let Err(error) = result
             && self.told.is_news(setting)
         {
-            warn!(?setting, %error, "an option of sockets cannot be set; they go without");
+            warn!(?setting, %error, "cannot set a socket option, continuing without it");
         }
     }
 }

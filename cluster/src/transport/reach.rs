@@ -46,9 +46,9 @@ fn warn_of(nodes: &[Address], at: &str) {
     if let Some((node, address)) = found {
         warn!(
             listens = at, %node, %address,
-            "this node listens where only its own machine reaches it, and another node is \
-             elsewhere; give it an address to listen at, such as 0.0.0.0 and its port \
-             (ClusterParams::with_listen, listen= in Python), or fix how its name resolves"
+            "nodes on other machines cannot connect: this node listens only on loopback. Set a \
+             listen address such as 0.0.0.0:PORT (ClusterParams::with_listen, listen= in Python), \
+             or fix how its host name resolves"
         );
     }
 }

@@ -93,7 +93,10 @@ impl Transport {
             Received::Proof(peer) => self.proved(token, peer),
             Received::Duplicate => {
                 let node = self.settings.card.identity.node;
-                warn!("a node says that another process claims the id of this one; stop one");
+                warn!(
+                    "a peer reports that another process is using the id of this node. Stop one of \
+                     the two"
+                );
                 self.events.push_back(LinkEvent::Duplicate { node });
             }
             Received::Checkup(node, checkup) => {

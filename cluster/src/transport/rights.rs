@@ -153,7 +153,7 @@ impl Transport {
             return Err(ReloadError::NeedsRestart { what: "whether and how TLS is verified" });
         }
         if secrets.are_demanded() != self.settings.secrets.are_demanded() {
-            return Err(ReloadError::NeedsRestart { what: "whether a secret is demanded" });
+            return Err(ReloadError::NeedsRestart { what: "whether a secret is required" });
         }
         let roles = secrets.roles();
         info!(target: AUDIT, ?roles, "certificates and secrets were read again");
@@ -229,7 +229,10 @@ impl Transport {
     fn review(&mut self) {
         self.rights.generation = self.settings.tls.as_ref().map_or(0, Tls::generation);
         if self.settings.tls.as_ref().is_some_and(|tls| self.rights.has_revoked_node(tls.chain())) {
-            error!("this node's own certificate is revoked, so it gets no new link; renew it");
+            error!(
+                "this node cannot make new connections to peers: its certificate is revoked. \
+                 Install a new certificate"
+            );
         }
         for mut issued in std::mem::take(&mut self.rights.issued) {
             let Some(pass) = issued.pass.upgrade() else { continue };
@@ -253,7 +256,7 @@ impl Transport {
         {
             // The other connections of a link end with the first.
             if self.connections.contains_key(&token) {
-                info!(target: AUDIT, node = node.0, "closed the link to a node: {why}");
+                info!(target: AUDIT, node = node.0, "closed the connection to a node: {why}");
                 self.end(token, &Ended::Distrusted(why));
             }
         }

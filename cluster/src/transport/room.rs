@@ -117,7 +117,10 @@ impl StrangerLogLimit {
     pub(crate) fn allows(&mut self, now: Ticks) -> bool {
         if now >= self.since + LOG_PERIOD_MS {
             if self.suppressed > 0 {
-                warn!(connections = self.suppressed, "closed more connections of strangers");
+                warn!(
+                    connections = self.suppressed,
+                    "closed more unidentified connections than were logged"
+                );
             }
             *self = Self { since: now, logged: 0, suppressed: 0 };
         }

@@ -61,7 +61,7 @@ impl Transport {
         let mut frame = FrameWriter::new();
         encode_for(connection.reads, message, &mut frame);
         if frame.payload_bytes() > PAYLOAD_BYTES_MAX {
-            warn!(to = to.node.0, bytes = frame.payload_bytes(), "too long to send, dropped");
+            warn!(to = to.node.0, bytes = frame.payload_bytes(), "dropped an oversized message");
             return;
         }
         if self.is_overflowing(connection) {

@@ -339,6 +339,6 @@ mod tests {
             node.read(&mut [0; 100], 0).err()
         });
         let ended = ended.unwrap().to_string();
-        assert!(ended.contains("says nothing"), "{ended}");
+        assert!(ended.contains("records without data"), "{ended}");
     }
 }

@@ -85,7 +85,7 @@ impl fmt::Display for FileListener {
 pub(super) fn bind(path: &Path) -> io::Result<FileListener> {
     let folder = path.parent().unwrap_or(path);
     if !folder.is_dir() {
-        return Err(explain(io::ErrorKind::NotFound, format!("no folder {}", folder.display())));
+        return Err(explain(io::ErrorKind::NotFound, format!("no directory {}", folder.display())));
     }
     let _turn = lock(folder);
     remove_left_behind(path)?;
@@ -124,12 +124,12 @@ fn remove_left_behind(path: &Path) -> io::Result<()> {
     if !found.is_socket() {
         let what = match found {
             _ if found.is_file() => "a file",
-            _ if found.is_dir() => "a folder",
+            _ if found.is_dir() => "a directory",
             _ if found.is_symlink() => "a symbolic link",
             _ if found.is_fifo() => "a fifo",
             _ => "a device",
         };
-        let text = format!("{what} is there, no socket; remove it, or choose another path");
+        let text = format!("the path is {what}, not a socket. Remove it, or choose another path");
         return Err(explain(io::ErrorKind::AlreadyExists, text));
     }
     let caller = RawSocket::new(Domain::UNIX, Type::STREAM, None)?;
@@ -144,7 +144,7 @@ fn remove_left_behind(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         // Another user's socket, or a datagram socket.
         Err(error) => {
-            Err(explain(error.kind(), format!("a socket is there that may be in use: {error}")))
+            Err(explain(error.kind(), format!("the path is a socket that may be in use: {error}")))
         }
     }
 }

@@ -63,8 +63,8 @@ fn other_user(user: Uid) -> io::Error {
         ""
     };
     let text = format!(
-        "the process at the other end belongs to user {user}{hint}, and this one to user {}; \
-         without TLS only one user's nodes meet at a unix socket, unless `insecure` is set",
+        "the other process belongs to user {user}{hint}, and this one to user {}. To connect \
+         different users over a unix socket, use TLS or set `insecure`",
         geteuid()
     );
     io::Error::new(io::ErrorKind::PermissionDenied, text)

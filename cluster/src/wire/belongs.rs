@@ -13,10 +13,10 @@ use super::frame::Stamp;
 #[non_exhaustive]
 pub enum Misplaced {
     /// The frame's connection epoch is not the one agreed in the handshake.
-    #[error("a frame of another connection")]
+    #[error("received a frame of another connection")]
     OtherConnection,
     /// Both sides belong to a cluster by now, but the clusters or their epochs differ.
-    #[error("a frame of another cluster")]
+    #[error("received a frame of another cluster")]
     OtherCluster,
 }
 

@@ -123,7 +123,7 @@ pub(super) fn decode_members(reader: &mut Reader<'_>) -> Result<Vec<Member>, Mal
         return Err(reader.malformed("members out of order"));
     }
     if members.iter().all(|member| member.rank == 0) {
-        return Err(reader.malformed("members without any rank"));
+        return Err(reader.malformed("no member has a vote"));
     }
     Ok(members)
 }

@@ -239,7 +239,7 @@ impl Hello {
     /// Reads a hello. A later version may append fields, which stay unread.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         if reader.u64()? != MAGIC {
-            return Err(reader.malformed("a hello starts with QUORATE1"));
+            return Err(reader.malformed("a hello must start with QUORATE1"));
         }
         let hello = Self {
             version_min: reader.u16()?,
@@ -270,7 +270,7 @@ impl Welcome {
     pub fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let version = reader.u16()?;
         if !(VERSION_MIN..=VERSION).contains(&version) {
-            return Err(reader.malformed("welcomed in a version that was not offered"));
+            return Err(reader.malformed("the peer chose a protocol version that was not offered"));
         }
         let card = Card::decode(reader)?;
         let connection_epoch = reader.u64()?;

@@ -267,7 +267,7 @@ impl Wire for ImagePiece {
         let (id, number, total_bytes) = (ImageId::decode(reader)?, reader.u64()?, reader.u64()?);
         let head = if number == 0 { Some(Box::new(ImageHead::decode(reader)?)) } else { None };
         if head.as_ref().is_some_and(|head| !COUNTED.contains(&head.last_term.0)) {
-            return Err(reader.malformed("no term has this number"));
+            return Err(reader.malformed("a term out of range"));
         }
         Ok(Self { id, number, total_bytes, head, bytes: Wire::decode(reader)? })
     }
@@ -285,7 +285,7 @@ impl Wire for Genesis {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let (cluster_id, members) = (reader.u128()?, decode_members(reader)?);
         if members.windows(2).any(|pair| pair[0].identity.node == pair[1].identity.node) {
-            return Err(reader.malformed("a cluster begins with one life of each node"));
+            return Err(reader.malformed("the initial member list names a node twice"));
         }
         let addresses = members.iter().map(|_| String::decode(reader)).collect::<Result<_, _>>()?;
         Ok(Self { cluster_id, members, addresses, dictionary: reader.u128()? })
@@ -293,11 +293,11 @@ impl Wire for Genesis {
 }
 
 fn counted_term(reader: &mut Reader<'_>) -> Result<Term, Malformed> {
-    counted(reader, "no term has this number").map(Term)
+    counted(reader, "a term out of range").map(Term)
 }
 
 fn counted_entry(reader: &mut Reader<'_>) -> Result<EntryIndex, Malformed> {
-    counted(reader, "no entry has this number").map(EntryIndex)
+    counted(reader, "an entry index out of range").map(EntryIndex)
 }
 
 fn counted(reader: &mut Reader<'_>, error: &'static str) -> Result<u64, Malformed> {

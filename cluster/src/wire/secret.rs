@@ -34,7 +34,7 @@ pub(super) fn decode_offer(reader: &mut Reader<'_>) -> Result<Option<Offer>, Mal
     match reader.u8().unwrap_or(0) {
         0 => Ok(None),
         said @ (1 | 2) => Ok(Some(Offer { random: reader.u128()?, demands: said == 2 })),
-        _ => Err(reader.malformed("neither with a secret nor without")),
+        _ => Err(reader.malformed("an invalid secret flag")),
     }
 }
 

@@ -172,7 +172,7 @@ impl Exchange {
         let head = match Head::decode(&bytes) {
             Ok(head) => head,
             Err(malformed) => {
-                warn!(from, what = malformed.what, "not a message of a node");
+                warn!(from, what = malformed.what, "ignored an invalid MPI message");
                 return Ok(());
             }
         };
@@ -200,7 +200,7 @@ impl Exchange {
             Kind::Data => {
                 let length = bytes.len() - HEAD_BYTES;
                 if stream.unread_bytes + stream.untold_bytes + length > WINDOW_BYTES {
-                    warn!(from, "more than there was room for; closed");
+                    warn!(from, "closed an MPI stream: the sender exceeded the receive buffer");
                     (stream.has_ended, is_ending) = (true, true);
                 } else if length > 0 {
                     stream.unread_bytes += length;

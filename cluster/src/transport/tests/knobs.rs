@@ -94,7 +94,7 @@ fn an_unsupported_socket_option_is_logged_and_breaks_no_connection() {
     each_socket(&net, |socket| assert_eq!(socket.tcp_keepalive_time().unwrap(), keep_alive));
     #[cfg(target_os = "linux")]
     assert_eq!(log.text().matches("keep_alive_time_s").count(), 2, "once a node: {}", log.text());
-    assert_eq!(log.text().matches("smaller buffers").count(), 2, "once a node: {}", log.text());
+    assert_eq!(log.text().matches("buffers are smaller").count(), 2, "once a node: {}", log.text());
 }
 
 /// How many bytes are accepted for a peer that reads nothing, before it is disconnected.

@@ -68,7 +68,7 @@ impl AdminHello {
     /// Reads a hello. A later version may append fields, which stay unread.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         if reader.u64()? != MAGIC {
-            return Err(reader.malformed("an admin hello starts with QUORADM1"));
+            return Err(reader.malformed("an admin hello must start with QUORADM1"));
         }
         let (version_min, version_max) = (reader.u16()?, reader.u16()?);
         let (reads, offer) = (decode_reads(reader), decode_offer(reader)?);
@@ -99,7 +99,7 @@ impl AdminWelcome {
     pub fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let version = reader.u16()?;
         if !(VERSION_MIN..=VERSION).contains(&version) {
-            return Err(reader.malformed("welcomed in a version that was not offered"));
+            return Err(reader.malformed("the peer chose a protocol version that was not offered"));
         }
         Ok(Self { version, node: NodeId(reader.u32()?), connection_epoch: reader.u64()? })
     }

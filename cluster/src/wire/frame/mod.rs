@@ -123,7 +123,7 @@ pub struct Header {
 #[non_exhaustive]
 pub enum FrameError {
     /// The length is beyond the limit.
-    #[error("a frame of {length} bytes where at most {limit} are allowed")]
+    #[error("a frame of {length} bytes exceeds the limit of {limit}")]
     TooLong {
         /// The length claimed.
         length: usize,
@@ -131,7 +131,7 @@ pub enum FrameError {
         limit: usize,
     },
     /// No such kind.
-    #[error("no frame is of kind {kind}")]
+    #[error("unknown frame kind {kind}")]
     UnknownKind {
         /// The kind claimed.
         kind: u8,
@@ -143,7 +143,7 @@ pub enum FrameError {
         flags: u8,
     },
     /// Another version of the protocol.
-    #[error("protocol version {version} is not spoken here")]
+    #[error("protocol version {version} is not supported")]
     UnknownVersion {
         /// The version claimed.
         version: u16,
@@ -152,7 +152,7 @@ pub enum FrameError {
     #[error("the checksum does not match")]
     Checksum,
     /// The compressed payload is invalid, or does not expand to the claimed length.
-    #[error("a compressed payload that does not fill the length it claims")]
+    #[error("the compressed payload is invalid or has the wrong length")]
     Compression,
 }
 

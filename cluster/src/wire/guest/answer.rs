@@ -41,7 +41,7 @@ impl Answer {
     }
 }
 
-wire_cases!(Answer, "no answer to a guest", {
+wire_cases!(Answer, "unknown answer to a guest", {
     1 (low_water, id: transaction_id) => [Self::Reserved(id, low_water)],
     2 (index: log_index, applied_by) => [Self::Commit(Ok(Acknowledged { index, applied_by }))],
     3 (error) => [Self::Commit(Err(error))],
@@ -67,7 +67,7 @@ wire_cases!(Answer, "no answer to a guest", {
     },
 });
 
-wire_cases!(CommitError, "no error of a commit", {
+wire_cases!(CommitError, "unknown commit error", {
     1 () => [Self::Conflict],
     2 (floor: log_index) => [Self::SnapshotTooOld { floor }],
     3 (used_bytes, needed_bytes, allowed_bytes)
@@ -87,7 +87,7 @@ wire_cases!(CommitError, "no error of a commit", {
     other => Self::Rejected { reason: other.to_string() },
 });
 
-wire_cases!(SchemaChangeError, "no error of a schema change", {
+wire_cases!(SchemaChangeError, "unknown schema change error", {
     1 () => [Self::Stale],
     2 (reason: text) => [Self::Unsupported { reason }],
     3 (reason: text) => [Self::Unavailable { reason }],
@@ -101,7 +101,7 @@ wire_cases!(SchemaChangeError, "no error of a schema change", {
 });
 
 // A procedure's own messages arrive unchanged, as they do on a node, since programs parse them.
-wire_cases!(CallError, "no error of a call", {
+wire_cases!(CallError, "unknown call error", {
     1 (message) => [Self::Failed { message }],
     2 (message) => [Self::Panicked { message }],
     3 (name) => [Self::UnknownProcedure { name }],

@@ -243,7 +243,7 @@ impl FromNode {
     }
 }
 
-wire_cases!(FromGuest, "no message of a guest", {
+wire_cases!(FromGuest, "unknown message from a guest", {
     1 (visit) => [Self::Visit(visit)],
     2 (at_ms) => [Self::Ping(at_ms)],
     3 (id: transaction_id) => [Self::Heard(id)],
@@ -268,7 +268,7 @@ wire_cases!(FromGuest, "no message of a guest", {
     18 (token, topic) => [Self::Ask(token, Request::Report(topic))],
 });
 
-wire_enum!(FromNode, "no message of a node to a guest", {
+wire_enum!(FromNode, "unknown message from a node to a guest", {
     1 => Admitted(admitted),
     2 => UnknownClass { name: text, known: names },
     3 => Unable(why: text),

@@ -108,18 +108,18 @@ wire_struct!(Offer {
     clock_ns
 });
 
-wire_enum!(Welcome, "no welcome of a worker", {
+wire_enum!(Welcome, "unknown welcome message for a worker", {
     1 => Offer(offer),
     2 => Refused(why),
 });
 
-wire_enum!(Topic, "no topic of a report", {
+wire_enum!(Topic, "unknown report topic", {
     1 => Figures,
     2 => Status,
     3 => Stop,
 });
 
-wire_enum!(Report, "no report to a worker", {
+wire_enum!(Report, "unknown report for a worker", {
     1 => Done,
     2 => Part,
     3 => NotListening,
