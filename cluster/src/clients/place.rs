@@ -34,7 +34,7 @@ const OLDER: &str = "an older release";
 pub enum ShareError {
     /// Another database of this user has the name.
     #[error(
-        "another process or database shares {name:?} already; attach to it, or choose another name"
+        "another process or database already shares {name:?}. Attach to it, or choose another name"
     )]
     #[non_exhaustive]
     Taken {
@@ -42,25 +42,28 @@ pub enum ShareError {
         name: String,
     },
     /// The first release has the name, and workers cannot attach to it.
-    #[error("{name:?} is open in a process with an older release of quorate; end that first")]
+    #[error(
+        "cannot share {name:?}: a process with an older release of quorate has it open. Stop that \
+         process first"
+    )]
     #[non_exhaustive]
     OlderRelease {
         /// The name.
         name: String,
     },
-    /// No folder is private to this user.
+    /// No directory is private to this user.
     #[error(
-        "{name:?} cannot be shared, as there is no folder for this user alone: {why}; mend one of \
-         them, or set {VARIABLE} to a folder of yours"
+        "cannot share {name:?}: no directory is private to this user ({why}). Fix one of them, or \
+         set {VARIABLE} to a private directory"
     )]
     #[non_exhaustive]
     NoFolder {
         /// The name.
         name: String,
-        /// What is wrong with each folder.
+        /// What is wrong with each directory.
         why: String,
     },
-    /// The system gives no file, socket or thread.
+    /// The operating system refused a file, socket or thread.
     #[error("the database cannot be shared: {0}")]
     Io(#[from] io::Error),
 }
@@ -71,7 +74,7 @@ pub enum ShareError {
 pub enum AttachError {
     /// No process of this user shares a database of this name.
     #[error(
-        "no process of user {user} shares a database {name:?} (looked in {}); start its owner \
+        "no process of user {user} shares a database {name:?} (looked in {}). Start its owner \
          first, as the same user", folders.join("; ")
     )]
     #[non_exhaustive]
@@ -80,13 +83,13 @@ pub enum AttachError {
         name: String,
         /// This process's user id.
         user: u32,
-        /// The folders that were searched, each with the reason if it was passed over.
+        /// The directories that were searched, each with the reason if it was passed over.
         folders: Vec<String>,
     },
     /// The owner lays its memory out in another way.
     #[error(
-        "the owner uses {theirs} of quorate, and this process {ours}; use the same one in both, \
-         or visit its cluster as a guest"
+        "cannot attach: the owner uses {theirs} of quorate, but this process uses {ours}. Use the \
+         same build in both, or visit the owner's cluster as a guest"
     )]
     #[non_exhaustive]
     OtherBuild {
@@ -96,7 +99,10 @@ pub enum AttachError {
         ours: String,
     },
     /// The owner did not answer within the time limit.
-    #[error("the owner did not answer in time; check that it is not stopped, or allow more time")]
+    #[error(
+        "cannot attach: the owner did not answer in time. Check that its process is not suspended, \
+         or raise the timeout"
+    )]
     TimedOut,
     /// The database parameters cannot work.
     #[error(transparent)]
@@ -118,7 +124,7 @@ impl From<io::Error> for AttachError {
         match error.kind() {
             ErrorKind::WouldBlock => Self::TimedOut,
             kind @ ErrorKind::UnexpectedEof => {
-                Self::Io(io::Error::new(kind, "the owner closed the connection; see its log"))
+                Self::Io(io::Error::new(kind, "the owner closed the connection. See its log"))
             }
             _ => Self::Io(error),
         }

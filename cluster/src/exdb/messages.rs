@@ -45,10 +45,10 @@ pub enum SlotError {
     #[error("the database is being closed or restored")]
     Shut,
     /// The owner is no program for eXtremeDB.
-    #[error("the owner gives no connection slots")]
+    #[error("the owner does not provide connection slots")]
     NoTable,
     /// The worker has lost its owner.
-    #[error("the connection to the owner has ended")]
+    #[error("the connection to the owner was lost")]
     Lost,
     /// The owner is frozen or overloaded.
     #[error("the owner did not answer in time")]

@@ -101,7 +101,7 @@ impl Alone {
         let ((sender, receiver), engine) = (mpsc::channel(), self.engine.clone());
         let thread = Thread::named("quorate-procedures");
         thread.spawn(move || queue.serve(&engine, &receiver)).map_err(|error| {
-            let message = format!("no thread for procedures: {error}; the call was not run");
+            let message = format!("call not run: cannot start a thread for procedures: {error}");
             CallError::Refused { message }
         })?;
         Ok(sender)

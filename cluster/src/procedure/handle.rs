@@ -16,12 +16,12 @@ use super::{CallError, CallResult};
 
 pub(crate) type Called = Result<CallResult, CallError>;
 
-/// A call under way, from [`Database::call_async`](crate::Database::call_async).
+/// A call in progress, from [`Database::call_async`](crate::Database::call_async).
 ///
 /// It is a [`Future`] that needs no runtime: the thread that completes the call wakes the waker
-/// itself. That is usually the listener, so a waker must return quickly and must not wait for the
-/// database. Dropping the handle lets the call go on unobserved.
-#[must_use = "the outcome of the call is heard here only"]
+/// itself. That is usually the event loop, so a waker must return quickly and must not wait for the
+/// database. Dropping the handle lets the call continue unobserved.
+#[must_use = "the outcome of the call is only available through this handle"]
 pub struct CallHandle {
     /// None once a poll has returned the outcome.
     meeting: Option<Arc<Meeting>>,
@@ -85,9 +85,9 @@ impl CallHandle {
         })
     }
 
-    /// The call's id; only a node gives one, unless it refuses the call at once. Asking for its
-    /// [outcome](crate::Database::outcome) withdraws a call that is not done yet: the handle then
-    /// gives [`CallError::NotDone`].
+    /// The call's id; only a node assigns one, unless it refuses the call immediately. Asking for
+    /// its [outcome](crate::Database::outcome) withdraws a call that is not done yet: the handle
+    /// then gives [`CallError::NotDone`].
     pub fn id(&self) -> Option<TransactionId> {
         self.id
     }

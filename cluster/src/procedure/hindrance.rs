@@ -14,7 +14,7 @@ use crate::health::Hindrance;
 /// A shorter wait is ordinary on a busy machine.
 const REPORTED_FROM: Duration = Duration::from_millis(200);
 
-/// The place where a program reports hindrances, from
+/// The place where an application reports hindrances, from
 /// [`CallContext::hindrances`](super::CallContext::hindrances). Any thread may use a clone.
 #[derive(Clone, Debug, Default)]
 pub struct Hindrances(Arc<Mutex<Vec<(Instant, &'static str)>>>);

@@ -72,14 +72,14 @@ impl CallContext<'_> {
         self.time_ms
     }
 
-    /// How often the cluster was formed again by [`Cluster::recover`](crate::Cluster::recover); 0
-    /// for a database alone. A new epoch may lack calls that an older epoch acknowledged.
+    /// How often the cluster was recovered by [`Cluster::recover`](crate::Cluster::recover); 0 for
+    /// a standalone database. A new epoch may lack calls that an older epoch acknowledged.
     pub fn epoch(&self) -> u64 {
         self.batch.epoch
     }
 
-    /// The term of the leader that runs the call; 0 for a database alone. Within an epoch it grows
-    /// with each election, and the writes of a run are logged in this term or not at all.
+    /// The term of the leader that runs the call; 0 for a standalone database. Within an epoch it
+    /// grows with each election, and the writes of a run are logged in this term or not at all.
     pub fn term(&self) -> u64 {
         self.batch.term
     }
@@ -123,7 +123,7 @@ impl fmt::Debug for CallContext<'_> {
 #[non_exhaustive]
 pub struct CallOptions {
     /// How long the caller waits for the outcome; default none: as long as a commit may take. A
-    /// database alone never waits, so it has no use for this.
+    /// standalone database never waits, so it has no use for this.
     pub limit: Option<Duration>,
     /// How long the procedure itself may run; default [`RUN_LIMIT`].
     pub run_limit: Option<Duration>,
@@ -184,28 +184,31 @@ pub enum CallError {
         message: String,
     },
     /// The procedure panicked.
-    #[error("the procedure panicked: {message}; nothing was written, mend it")]
+    #[error("the procedure panicked: {message}; nothing was written")]
     Panicked {
         /// The panic's message.
         message: String,
     },
-    /// The node that leads has no procedure of this name.
-    #[error("the leader has no procedure {name:?}; nothing was written, register it on every node")]
+    /// The leader has no procedure of this name.
+    #[error("call not run: the leader has no procedure {name:?}. Register it on every node")]
     UnknownProcedure {
         /// The name.
         name: String,
     },
     /// The procedure ran for too long.
     #[error(
-        "the procedure ran for more than {limit_ms} ms; nothing was written, let it do less at \
-         once or give it more time (CallOptions::run_limit)"
+        "call not committed: the procedure ran for more than {limit_ms} ms. Do less work per call, \
+         or raise CallOptions::run_limit"
     )]
     TimedOut {
         /// Its limit.
         limit_ms: u32,
     },
     /// The arguments, the answer, or the write set is too large.
-    #[error("{what} of the call takes {bytes} bytes, more than {limit_bytes}; nothing was written")]
+    #[error(
+        "call not committed: {} is {bytes} bytes, over the limit of {limit_bytes}",
+        part_name(what)
+    )]
     TooLarge {
         /// The part that is too large.
         what: &'static str,
@@ -215,20 +218,17 @@ pub enum CallError {
         limit_bytes: u64,
     },
     /// The leader gave up, since the call conflicted with other transactions each time it ran.
-    #[error(
-        "the call conflicted with other transactions again and again; nothing was written, \
-             call it again"
-    )]
+    #[error("call not committed: it repeatedly conflicted with other transactions. Retry the call")]
     Conflict,
     /// A request for the call's outcome fenced it; or it failed, and this node learned of that from
-    /// an image (state transfer), which does not hold the reason.
-    #[error("call {0} was given up, or failed for an unknown reason; nothing was written")]
+    /// a state snapshot, which does not hold the reason.
+    #[error("call {0} was not committed: it was withdrawn, or failed for an unknown reason")]
     NotDone(TransactionId),
-    /// The call is done, but its answer is lost: this node learned of it from an image (state
-    /// transfer), or this guest lost its node meanwhile.
+    /// The call is done, but its answer is lost: this node learned of it from a state snapshot, or
+    /// this guest lost its node meanwhile.
     #[error(
-        "the call is done at index {index} and visible here, but its answer is lost; do not call \
-         it again, read the records that it wrote"
+        "the call committed at index {index} and is visible here, but its answer was lost. Do not \
+         call it again: read the records that it wrote"
     )]
     ResultLost {
         /// The call's log index.
@@ -236,12 +236,12 @@ pub enum CallError {
     },
     /// The outcome was not known in time. The call may still succeed.
     #[error(
-        "the outcome of call {0} is not known, as the other nodes did not answer in time; it may \
-         be done or be done yet, so ask for its outcome by its id before calling again"
+        "the outcome of call {0} is not known: the other nodes did not answer in time. It may have \
+         committed or may still commit. Look up its outcome by its id before calling again"
     )]
     InDoubt(TransactionId),
     /// Nothing can be logged now.
-    #[error("no quorum: {reason}; nothing was written, call again once there is a quorum")]
+    #[error("call not committed: {reason}")]
     NoQuorum {
         /// Why, for people.
         reason: String,
@@ -249,23 +249,24 @@ pub enum CallError {
     /// The commit of the call's writes was refused for another reason.
     #[error(transparent)]
     Commit(CommitError),
-    /// A database alone could not begin or end the call's transaction; or a guest is read-only,
-    /// or its node runs a release that takes no calls of guests.
+    /// A standalone database could not begin or end the call's transaction; or a guest is
+    /// read-only, or its node runs a release that accepts no calls from guests.
     #[error("{message}")]
     Refused {
         /// Why.
         message: String,
     },
     /// The node was stopped.
-    #[error("the node is stopped; the call was not run, call on another node")]
+    #[error("call not run: the node is stopped. Call another node")]
     Stopped,
-    /// No thread runs the listener.
-    #[error("no listener is running; call listen() in a thread, or spawn_listener(), first")]
+    /// No thread runs the event loop.
+    #[error("the event loop is not running. Call listen() in a thread, or spawn_listener(), first")]
     NotListening,
-    /// Too many calls of `call_async`, or too many bytes of arguments, are under way on this node.
+    /// Too many calls of `call_async`, or too many bytes of arguments, are in progress on this
+    /// node.
     #[error(
-        "{calls} calls with {bytes} bytes of arguments are under way, and there is no room for \
-         this call; it was not run, call again when some are answered"
+        "call not run: {calls} calls with {bytes} bytes of arguments are already in progress. \
+         Retry when some have finished"
     )]
     Busy {
         /// How many calls.
@@ -310,6 +311,15 @@ pub(crate) const WRITES: &str = "what was written";
 
 /// The parts of a call that can be too large, by their number in messages and in the log.
 pub(crate) const PARTS: [&str; 3] = [ARGUMENTS, ANSWER, WRITES];
+
+/// A part's name in a message. The constants are values of a public field, so they cannot change.
+fn part_name(what: &str) -> &str {
+    match what {
+        ARGUMENTS => "the input",
+        WRITES => "the write set",
+        other => other,
+    }
+}
 
 /// A call as it is sent to the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]

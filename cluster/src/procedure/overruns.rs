@@ -46,7 +46,7 @@ impl Overruns {
             let Running { name, deadline } = &*running.lock();
             let over = Some(deadline.as_ref()?.elapsed()).filter(|over| *over >= REPORTED_FROM)?;
             let text = format!(
-                "holds up calls: procedure {name:?} is {} s past its time limit; if it does not \
+                "is blocking calls: procedure {name:?} is {} s past its time limit. If it does not \
                  return, run `quorate member transfer`",
                 over.as_secs()
             );

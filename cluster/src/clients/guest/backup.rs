@@ -55,8 +55,8 @@ impl ClusterBackup {
         })
     }
 
-    /// Encrypts the backup as it arrives. Without this it is plain, even if the node's folder is
-    /// encrypted: a node's key never leaves it.
+    /// Encrypts the backup as it arrives. Without this it is plain, even if the node's data
+    /// directory is encrypted: a node's key never leaves it.
     #[must_use]
     pub fn with_key(mut self, key: Key) -> Self {
         accept_for_backup(&key); // the node's data may have it
@@ -86,7 +86,8 @@ impl ClusterBackup {
         Ok(info)
     }
 
-    /// Whether the backup that was written is plain, although the node's folder is encrypted.
+    /// Whether the backup that was written is plain, although the node's data directory is
+    /// encrypted.
     pub fn lacks_key(&self) -> bool {
         self.is_node_encrypted && self.key.is_none()
     }
@@ -123,7 +124,11 @@ impl Passing<'_> {
             }
             FromNode::Reached(_) => self.backup.is_whole = true,
             FromNode::Unable(why) => return Err(io::Error::other(why)),
-            _ => return Err(io::Error::other("the node sent something else than a backup")),
+            _ => {
+                return Err(io::Error::other(
+                    "the node sent an unexpected message during the backup",
+                ));
+            }
         }
         Ok(!self.backup.is_whole)
     }
@@ -145,7 +150,7 @@ fn broken(error: AdminClientError) -> io::Error {
             format!("the connection to {addr} broke ({kind})")
         }
         AdminClientError::TimedOut { addr, waited_ms } => {
-            format!("nothing more came from {addr} for {waited_ms} ms")
+            format!("no data received from {addr} for {waited_ms} ms")
         }
         other => other.to_string(),
     })

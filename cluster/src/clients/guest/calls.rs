@@ -70,7 +70,7 @@ impl Call {
             }
             Answer::Call(result) => return Some(result),
             Answer::Outcome(Ok(Outcome::Committed(index))) => CallError::ResultLost { index },
-            _ => self.unanswered("the node's answer makes no sense".to_owned()),
+            _ => self.unanswered("the node sent an invalid response".to_owned()),
         }))
     }
 

@@ -168,7 +168,7 @@ impl Commit {
             }
             (Answer::Commit(Err(error @ CommitError::NotListening)), _) => self.again(error),
             (Answer::Outcome(Ok(Outcome::NotCommitted)), _) => {
-                self.again(no_quorum("the node did not get it through"))
+                self.again(no_quorum("the node could not commit the transaction"))
             }
             (Answer::Outcome(Ok(Outcome::Committed(index))), _) if self.everywhere => {
                 Heard::Ended(Err(CommitError::NotEverywhere { index, missing: Vec::new() }))
@@ -178,7 +178,7 @@ impl Commit {
                 Heard::Ended(result)
             }
             (Answer::Outcome(Ok(_)), _) | (_, Stage::Unwritten | Stage::Handed { .. }) => {
-                Heard::Ended(Err(self.unanswered("the node's answer makes no sense".to_owned())))
+                Heard::Ended(Err(self.unanswered("the node sent an invalid response".to_owned())))
             }
             (_, Stage::Reserved(id, _) | Stage::Submitted(id) | Stage::InDoubt(id)) => {
                 self.stage = Stage::InDoubt(id);
@@ -287,7 +287,8 @@ impl Waiting {
         self.shrunk.wait_while_for(&mut amount, is_full, limit);
         if is_full(&mut amount) {
             return Err(CommitError::overloaded(format_args!(
-                "{} commits of this process wait for its node; wait for some before the next",
+                "{} commits of this process are waiting for its node. Wait for some to finish, \
+                 then retry",
                 amount.0
             )));
         }

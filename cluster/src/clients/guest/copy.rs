@@ -52,7 +52,8 @@ enum Stage {
 
 /// Parses the schema that a node sent.
 pub(super) fn parse(ddl: &str) -> io::Result<Dictionary> {
-    let unreadable = "this program cannot read the cluster's schema, and may be too old";
+    let unreadable =
+        "this application cannot read the cluster's schema. Its release of Quorate may be too old";
     Dictionary::parse_kept(ddl).map_err(|_| io::Error::other(unreadable))
 }
 
@@ -106,13 +107,15 @@ impl Copy {
     pub(super) fn piece(&mut self, piece: &[u8]) -> io::Result<Option<u64>> {
         let Stage::Building(mut builder) = std::mem::replace(&mut self.stage, Stage::Waiting)
         else {
-            return Err(io::Error::other("a piece of no image"));
+            return Err(io::Error::other(
+                "received part of a state snapshot that had not been started",
+            ));
         };
         let pushed = builder.push(piece);
         self.expect_room(builder.used_bytes())?;
         pushed.map_err(of_image)?;
         if builder.index() > Some(INDEX_MAX) {
-            return Err(io::Error::other("an image at an index that cannot be"));
+            return Err(io::Error::other("received a state snapshot with an invalid log index"));
         }
         if !builder.is_complete() {
             let objects = builder.objects();
@@ -169,7 +172,7 @@ impl Copy {
             return self.perform(step);
         }
         if self.backlog_bytes > BACKLOG_BYTES_MAX {
-            return Err(io::Error::other("too many commits came during a schema change"));
+            return Err(io::Error::other("too many commits arrived during a schema change"));
         }
         let bytes = content_bytes + size_of::<(Step, usize)>();
         self.backlog_bytes += bytes;
@@ -244,7 +247,7 @@ fn of_image(error: ImageError) -> io::Error {
 }
 
 fn out_of_order() -> io::Error {
-    io::Error::other("a commit that is out of order")
+    io::Error::other("received a commit out of order")
 }
 
 #[cfg(test)]

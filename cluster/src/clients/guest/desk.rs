@@ -169,7 +169,7 @@ impl Desk {
         let problem = state.trouble.clone().or_else(|| match age {
             Some(age) if age <= AGE_MAX => None,
             Some(age) => Some(format!(
-                "the data may be {} s old: the database at {} is silent, or far ahead",
+                "the data may be {} s old: the database at {} is not responding, or is far ahead",
                 age.as_secs(),
                 state.address
             )),
@@ -228,7 +228,7 @@ impl Desk {
     /// See [`Database::change_schema`](crate::Database::change_schema).
     pub(crate) fn change(&self, change: Change) -> Result<Index, SchemaChangeError> {
         if self.read_only {
-            let reason = "this guest or worker is read-only; open it without read_only".to_owned();
+            let reason = "this guest or worker is read-only. Open it without read_only".to_owned();
             return Err(SchemaChangeError::Unsupported { reason });
         }
         let slot = Slot::new();
@@ -269,8 +269,8 @@ impl Desk {
 
     fn may_call(&self) -> Result<(), CallError> {
         if self.read_only {
-            let message =
-                "this guest or worker is read-only; nothing was written, leave out read_only";
+            let message = "call not run: this guest or worker is read-only. Open it without \
+                read_only to call procedures";
             return Err(CallError::Refused { message: message.to_owned() });
         }
         self.expect_rights()

@@ -15,15 +15,18 @@ pub enum GuestError {
     #[error(transparent)]
     Connect(AdminClientError),
     /// The node runs a release without guests.
-    #[error("the node at {addr} runs a release without guests; upgrade it, or visit another node")]
+    #[error(
+        "the node at {addr} runs a release that does not support guests. Upgrade it, or visit \
+         another node"
+    )]
     Unsupported {
         /// The node's address.
         addr: String,
     },
     /// The node has reached its limit of guests.
     #[error(
-        "the node at {addr} takes no more guests: its max_guests is {limit}; end another visit, \
-         visit another node, or raise that parameter"
+        "the node at {addr} accepts no more guests: its max_guests is {limit}. Close another \
+         guest, visit another node, or raise max_guests"
     )]
     TooManyGuests {
         /// The node's address.
@@ -31,8 +34,8 @@ pub enum GuestError {
         /// [`ClusterParams::max_guests`](crate::ClusterParams::max_guests).
         limit: u32,
     },
-    /// The caller's certificate does not list all the classes that it asks for.
-    #[error("the node at {addr} refuses the visit: {why}")]
+    /// The caller's certificate does not list all requested classes.
+    #[error("the node at {addr} denied access: {why}")]
     #[non_exhaustive]
     Denied {
         /// The node's address.
@@ -41,7 +44,7 @@ pub enum GuestError {
         why: String,
     },
     /// A chosen class is not in the cluster's schema.
-    #[error("the cluster has no class {name}; choose among {}", known.join(", "))]
+    #[error("the cluster has no class {name}. Choose from: {}", known.join(", "))]
     UnknownClass {
         /// The name given.
         name: String,
@@ -49,7 +52,7 @@ pub enum GuestError {
         known: Vec<String>,
     },
     /// The node cannot serve a guest now.
-    #[error("the node at {addr} cannot serve the guest: {why}; try again, or visit another node")]
+    #[error("the node at {addr} cannot serve the guest: {why}. Retry, or visit another node")]
     Unable {
         /// The node's address.
         addr: String,
@@ -57,7 +60,7 @@ pub enum GuestError {
         why: String,
     },
     /// The connection ended, or the data could not be loaded, before all of it had arrived.
-    #[error("the visit to {addr} ended before the data was here: {why}; nothing was opened")]
+    #[error("cannot load the data from {addr}: {why}")]
     Broken {
         /// The node's address.
         addr: String,
@@ -66,8 +69,8 @@ pub enum GuestError {
     },
     /// The node did not answer, or no more data came, within the time limit.
     #[error(
-        "nothing more came from {addr} for {waited_ms} ms; nothing was opened, check that the \
-         node runs its listener, or allow more time"
+        "cannot load the data from {addr}: nothing received for {waited_ms} ms. Check that the \
+         node's event loop is running, or raise the timeout"
     )]
     TimedOut {
         /// The node's address.
@@ -76,32 +79,32 @@ pub enum GuestError {
         waited_ms: u64,
     },
     /// The cluster's data is larger than the guest may hold.
-    #[error("{}; nothing was opened, {MORE_ROOM}", TooSmall { allowed_bytes: *allowed_bytes })]
+    #[error("{}. {MORE_ROOM}", TooSmall { allowed_bytes: *allowed_bytes })]
     TooSmall {
-        /// The most that the guest's records may take: 65 % of its segment. `None` if the system
-        /// refused the memory below that limit.
+        /// The most that the guest's records may take: 65 % of its memory limit. `None` if the
+        /// system refused the memory below that limit.
         allowed_bytes: Option<u64>,
     },
     /// The database parameters cannot work.
     #[error(transparent)]
     Database(#[from] quorate_engine::OpenError),
     /// [`Canceller::cancel`](crate::Canceller::cancel) was called before the data was here.
-    #[error("the visit was cancelled before the data was here; nothing was opened")]
+    #[error("the visit was cancelled before the data was loaded")]
     Cancelled,
-    /// The operating system gives no thread or descriptor.
-    #[error("cannot start the guest: {0}; nothing was opened")]
+    /// The operating system refused a thread or a file descriptor.
+    #[error("cannot start the guest: {0}")]
     Io(#[source] io::Error),
 }
 
 /// The remedy for [`TooSmall`].
 pub(super) const MORE_ROOM: &str =
-    "visit with fewer classes, or with more memory and a greater segment_size_bytes";
+    "Visit with fewer classes, or with more memory and a larger segment_size_bytes";
 
 /// The cause of [`GuestError::TooSmall`], which also ends a visit later: no other node would help.
 #[derive(Clone, Copy, Debug, Error)]
-#[error("the guest is too small for the cluster's data: {}", match allowed_bytes {
+#[error("the cluster's data does not fit in the guest: {}", match allowed_bytes {
     Some(bytes) => format!("its segment_size_bytes allows {bytes} bytes of records"),
-    None => "the system gives it no more memory".to_owned(),
+    None => "the operating system refused to allocate more memory".to_owned(),
 })]
 pub(super) struct TooSmall {
     pub(super) allowed_bytes: Option<u64>,

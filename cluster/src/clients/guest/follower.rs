@@ -122,7 +122,7 @@ impl Follower {
             let has_read = match self.talk().map_err(io::Error::downcast::<TooSmall>) {
                 Ok(has_read) => has_read,
                 Err(Ok(too_small)) => {
-                    warn!(why = %too_small, "the guest follows the cluster no longer");
+                    warn!(why = %too_small, "the guest has stopped following the cluster");
                     self.desk.state().too_small = Some(too_small);
                     return;
                 }
@@ -139,7 +139,7 @@ impl Follower {
             let left = due.map_or(TICK, |due| due.saturating_duration_since(Instant::now()));
             let timeout = if has_read || has_moved { Duration::ZERO } else { left.min(TICK) };
             if let Err(error) = self.watch.wait(timeout) {
-                return warn!(%error, "the guest cannot wait for its node, and follows no longer");
+                return warn!(%error, "the guest has stopped following the cluster: polling failed");
             }
         }
     }
@@ -222,13 +222,13 @@ impl Follower {
             | FromNode::Named(..)
             | FromNode::Committed { .. }
             | FromNode::Clock(_) => {
-                return Err(io::Error::other("a message for a worker"));
+                return Err(io::Error::other("the node sent a message that is meant for a worker"));
             }
             FromNode::Admitted(_)
             | FromNode::UnknownClass { .. }
             | FromNode::Unable(_)
             | FromNode::Denied(_) => {
-                return Err(io::Error::other("the node answered a visit twice"));
+                return Err(io::Error::other("the node answered the guest's handshake twice"));
             }
         }
         Ok(())
@@ -306,7 +306,7 @@ impl Follower {
         if let Err(error) = identified.and_then(|()| self.watch.add(&mut line)) {
             return self.lose(&error.to_string());
         }
-        info!(node = node.0, address, "the guest follows a node");
+        info!(node = node.0, address, "the guest connected to a node");
         self.desk.announce(|state| {
             (state.node, state.address, state.is_revoked) = (Some(node), address, false);
         });
@@ -319,7 +319,7 @@ impl Follower {
         self.wait_longer();
         self.desk.announce(|state| {
             let address = &state.address;
-            warn!(address, why, "the guest lost its node, and looks for another");
+            warn!(address, why, "the guest lost its node and is looking for another");
             state.trouble = Some(format!("the guest lost its node at {address}: {why}"));
             state.first_loss.get_or_insert_with(|| why.to_owned());
             state.node = None;
@@ -350,7 +350,7 @@ impl Follower {
             }
             None | Some(Err(TryRecvError::Empty)) => return false,
             Some(Err(TryRecvError::Disconnected)) => {
-                Err(NotFound { why: "no thread can be started".to_owned(), is_revoked: false })
+                Err(NotFound { why: "cannot start a thread".to_owned(), is_revoked: false })
             }
             Some(Ok(result)) => result,
         };
@@ -363,7 +363,7 @@ impl Follower {
             Err(NotFound { why, is_revoked }) if self.line.is_none() => {
                 let mut state = self.desk.state();
                 state.is_revoked = is_revoked;
-                state.trouble = Some(format!("the guest finds no node ({why})"));
+                state.trouble = Some(format!("the guest cannot find a usable node ({why})"));
             }
             Ok(_) | Err(_) => {}
         }
@@ -404,8 +404,8 @@ impl Drop for Follower {
     fn drop(&mut self) {
         self.line = None;
         self.desk.announce(|state| {
-            let ended = "the guest follows the cluster no longer";
-            let why = state.too_small.map(|cause| format!("{cause}; {ended}, {MORE_ROOM}"));
+            let ended = "the guest has stopped following the cluster";
+            let why = state.too_small.map(|cause| format!("{ended} because {cause}. {MORE_ROOM}"));
             let why = why.as_deref().unwrap_or(ended);
             state.questions.drain(..).for_each(|question| self.questions.add(question));
             state.first_loss.get_or_insert_with(|| why.to_owned());

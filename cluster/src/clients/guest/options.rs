@@ -51,8 +51,8 @@ impl GuestOptions {
     }
 
     /// Holds only these classes: no record of another one is sent, and using one is
-    /// [`Error::NotChosen`](quorate_engine::Error::NotChosen). Without any name the guest gets the
-    /// schema alone.
+    /// [`Error::NotChosen`](quorate_engine::Error::NotChosen). Without any name the guest gets only
+    /// the schema.
     #[must_use]
     pub fn with_classes<S: Into<String>>(mut self, classes: impl IntoIterator<Item = S>) -> Self {
         self.classes = Some(classes.into_iter().map(Into::into).collect());
@@ -75,7 +75,7 @@ impl GuestOptions {
         self
     }
 
-    /// If true, commits that write replicated classes end with
+    /// If true, commits that write replicated classes fail with
     /// [`CommitError::ReadOnlyGuest`](quorate_engine::CommitError::ReadOnlyGuest). That guards
     /// against mistakes; only the role reader takes the right away.
     #[must_use]

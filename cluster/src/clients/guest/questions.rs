@@ -327,7 +327,8 @@ impl Questions {
             if now < queued_deadline(&question, stuck_at) && !is_refused {
                 self.queued.push_back(question);
             } else if let (Reply::Commit(_), None) = (&question.reply, trouble) {
-                let cause = "earlier commits of this process took all its time; try again later";
+                let cause = "the commit timed out while waiting for earlier commits of this \
+                             process. Retry later";
                 let refusal = Answer::Commit(Err(CommitError::overloaded(cause)));
                 Question { progress: Progress::Answered(Index(0), refusal), ..question }
                     .pass_on(Index(0));
@@ -412,15 +413,18 @@ fn send_request(line: &mut Line, token: u64, mut request: Request) -> io::Result
 /// The answer in place of a node whose release would not understand the request.
 fn refusal(question: &Question, takes_changes: bool, takes_calls: bool) -> Option<Answer> {
     let older = |lack| {
-        format!("the guest's node runs a release that {lack} upgrade it, or visit another node")
+        format!(
+            "the guest's node runs a release that does not accept {lack} from guests. Upgrade it, \
+             or visit another node"
+        )
     };
     match question.reply {
         Reply::Change { .. } if !takes_changes => {
-            let reason = older("changes no schema for guests;");
+            let reason = older("schema changes");
             Some(Answer::Change(Err(SchemaChangeError::Unsupported { reason })))
         }
         Reply::Call(Call { is_sent: false, .. }) | Reply::Service(_) if !takes_calls => {
-            let message = older("takes no calls of guests; nothing was written,");
+            let message = format!("call not run: {}", older("calls"));
             Some(Answer::Call(Err(CallError::Refused { message })))
         }
         _ => None,

@@ -73,7 +73,11 @@ pub(super) fn round(
                 format!("{addr}: the certificate was revoked")
             }
             // The advice after the cause is meant for the caller of `visit`.
-            Err(error) => error.to_string().split("; ").next().unwrap_or_default().to_owned(),
+            Err(error) => {
+                let text = error.to_string();
+                let mut parts = text.split("; ").flat_map(|part| part.split(". "));
+                parts.next().unwrap_or_default().to_owned()
+            }
         });
     }
     Err(NotFound { why: failures.join("; "), is_revoked })
@@ -128,6 +132,6 @@ pub(super) fn knock(
         Ok(FromNode::UnknownClass { name, known }) => Err(GuestError::UnknownClass { name, known }),
         Ok(FromNode::Unable(why)) => Err(GuestError::Unable { addr, why }),
         Ok(FromNode::Denied(why)) => Err(GuestError::Denied { addr, why }),
-        _ => Err(GuestError::Broken { addr, why: "the node's answer makes no sense".to_owned() }),
+        _ => Err(GuestError::Broken { addr, why: "the node sent an invalid response".to_owned() }),
     }
 }

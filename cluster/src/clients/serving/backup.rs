@@ -24,15 +24,15 @@ const FRESH_LIMIT: Duration = Duration::from_secs(5);
 /// password, and a sync of gigabytes takes minutes.
 const PATIENCE: Duration = Duration::from_secs(600);
 
-const GAVE_WAY: &str = "commits needed the memory that the backup held; write it to a faster \
-                        destination, or give the node more memory";
+const GAVE_WAY: &str = "the node aborted the backup to free memory for commits. Write the backup \
+    to a faster destination, or give the node more memory";
 
 /// Sends it in a thread of its own, since writing a backup blocks. The node limits their number.
 pub(super) fn start(host: Host, mut line: Line, admitted: Admitted) -> io::Result<()> {
     let (mut watch, _) = Watch::new()?;
     let run = move || {
         if let Err(why) = send(&host, &mut line, &mut watch, admitted) {
-            info!(from = line.whence(), %why, "a guest is gone");
+            info!(from = line.whence(), %why, "a guest disconnected");
         }
     };
     Thread::named("quorate-backup").spawn(run).map(drop)
@@ -50,7 +50,7 @@ fn send(host: &Host, line: &mut Line, watch: &mut Watch, mut admitted: Admitted)
     *trouble = trouble.take().or_else(|| Some(lag(host)?.to_string()));
     let (is_current, database) = (trouble.is_none(), host.applier.database());
     let mut sender = Sender { host, line, watch };
-    host.caller.audit("sends a backup");
+    host.caller.audit("sending a backup");
     sender.send(&FromNode::Admitted(admitted), 0)?;
     let index = match backup_giving_way(database, None, &mut sender) {
         Ok(info) => info.index,
@@ -102,7 +102,7 @@ impl Sender<'_> {
             self.watch.add(self.line)?;
             self.watch.wait(TICK)?;
         }
-        Err(io::Error::other("it stopped taking its backup, or the node has ended"))
+        Err(io::Error::other("the guest stopped reading its backup, or the node has stopped"))
     }
 }
 

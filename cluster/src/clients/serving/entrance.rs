@@ -164,7 +164,7 @@ impl Running {
         let room = if self.present + self.newcomers.len() < WORKERS_MAX {
             expect_spare_descriptors(channel.socket().as_raw_fd())
         } else {
-            Err(format!("it has {WORKERS_MAX} workers already"))
+            Err(format!("it already has {WORKERS_MAX} workers"))
         };
         if let Err(why) = room {
             channel.send(&encoded(&Welcome::Refused(why.clone())), &[])?;
@@ -225,7 +225,7 @@ impl Running {
         let (since, _) = decoded(&channel.receive()?).map_err(io::Error::other)?;
         self.backups.retain(|(thread, _)| !thread.is_finished());
         if self.backups.len() >= BACKUPS_MAX {
-            let why = format!("the owner writes {BACKUPS_MAX} backups already; try again later");
+            let why = format!("the owner is already writing {BACKUPS_MAX} backups. Retry later");
             return channel.send(&encoded(&Report::Failed(why)), &[]);
         }
         channel.socket().set_write_timeout(Some(BACKUP_PATIENCE))?;
@@ -234,7 +234,7 @@ impl Running {
         let run = move || {
             let report = backup_report(write(since, &mut Parts(&channel)));
             if let Err(why) = report.and_then(|report| channel.send(&encoded(&report), &[])) {
-                debug!(%why, "a worker has not taken its whole backup");
+                debug!(%why, "a worker did not read its whole backup");
                 let _ = channel.socket().shutdown(Shutdown::Both);
             }
         };
@@ -250,10 +250,10 @@ impl Running {
         match renewed {
             Ok(None) => {}
             Ok(Some(listener)) => {
-                info!("the socket for workers was removed, and has been made again");
+                info!("the socket for workers was removed and has been recreated");
                 self.listener = (Unshared::new(&listener), listener);
             }
-            Err(why) => self.warn("the socket for workers was removed, so none can attach", &why),
+            Err(why) => self.warn("workers cannot attach: their socket was removed", &why),
         }
     }
 
@@ -267,12 +267,12 @@ impl Running {
                     BrokenPipe | ConnectionReset | NotConnected | UnexpectedEof
                 ) =>
             {
-                debug!(%why, "a worker has not attached");
+                debug!(%why, "a worker failed to attach");
             }
             Err(why) if why.raw_os_error() == Some(nix::libc::EMFILE) => {
-                self.warn("a worker's connection is refused; raise `ulimit -n`", &why);
+                self.warn("refused a worker's connection. Raise `ulimit -n`", &why);
             }
-            Err(why) => self.warn("a worker's connection is refused", &why),
+            Err(why) => self.warn("refused a worker's connection", &why),
         }
     }
 
@@ -289,7 +289,7 @@ fn backup_report(written: Result<BackupInfo, BackupError>) -> io::Result<Report>
     Ok(match written {
         Ok(BackupInfo { index, state_hash, .. }) => Report::BackedUp { index, state_hash },
         Err(BackupError::Write(error)) if error.kind() == io::ErrorKind::OutOfMemory => {
-            Report::Failed("the owner's commits needed the memory that the backup held".to_owned())
+            Report::Failed("the owner aborted the backup to free memory for commits".to_owned())
         }
         Err(BackupError::Write(error)) => return Err(error),
         Err(BackupError::NoLog) => Report::NoLog,

@@ -20,9 +20,8 @@ pub(super) const TAKES_A_TURN: usize = 4096;
 /// The pause before a guest that fell behind gets its next image.
 const PAUSE: Duration = Duration::from_millis(250);
 
-pub(super) const TOO_OLD: &str = "\
-    its schema has rules of expiry, or nocase, vector, prefix or spatial indexes, which the \
-    guest's release cannot read; upgrade the guest";
+pub(super) const TOO_OLD: &str = "its schema uses expiry rules or nocase, vector, prefix or \
+    spatial indexes, which the guest's release cannot read. Upgrade the guest";
 
 /// The data on its way to the guest.
 pub(super) struct Feed {
@@ -61,7 +60,7 @@ impl Feed {
                 Some(Tapped::Ended(end)) => {
                     self.tap = None;
                     if end == TapEnd::Behind {
-                        warn!(from = line.whence(), "a guest fell behind, and starts again");
+                        warn!(from = line.whence(), "a guest fell behind and must reload its data");
                         self.next_tap_at = Instant::now() + PAUSE;
                     }
                 }

@@ -110,7 +110,7 @@ fn expect_spare_descriptors(socket: std::os::fd::RawFd) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "it keeps the last of its {limit} file descriptors for its disk and for operators; raise \
-         its `ulimit -n`"
+        "it has nearly used up its {limit} file descriptors, and reserves the rest for storage and \
+         operators. Raise its `ulimit -n`"
     ))
 }

@@ -207,7 +207,7 @@ impl Shared {
             let look = || watch.wait(Duration::ZERO).is_ok() && watch.has_ready();
             let has_come = may_spin && spin.briefly(look);
             if !has_come && let Err(error) = watch.wait(timeout) {
-                warn!(%error, "cannot wait for the sockets of clients");
+                warn!(%error, "cannot poll client sockets");
                 std::thread::park_timeout(STANDBY);
             }
         });

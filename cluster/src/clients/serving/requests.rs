@@ -42,7 +42,7 @@ const RESERVED: Duration = Duration::from_secs(30);
 /// How long a client that is gone has to ask another node for the outcomes of its commits.
 const GRACE: Duration = Duration::from_secs(10);
 
-const NO_WORKER: &str = "the guest is no worker";
+const NO_WORKER: &str = "the guest sent a request that only workers may send";
 
 /// The reserved ids, by sequence.
 type Reserved = Mutex<BTreeMap<u64, Reservation>>;
@@ -113,7 +113,9 @@ impl Requests {
 
     pub(super) fn hear(&mut self, message: FromGuest) -> io::Result<()> {
         match message {
-            FromGuest::Visit(_) => return Err(io::Error::other("it began a second visit")),
+            FromGuest::Visit(_) => {
+                return Err(io::Error::other("the client repeated its handshake"));
+            }
             FromGuest::Wish(_) | FromGuest::Piece(_) | FromGuest::WantsLease => {
                 return Err(io::Error::other(NO_WORKER));
             }
@@ -126,7 +128,7 @@ impl Requests {
             FromGuest::Identify(id) => Arc::make_mut(&mut self.client).id = ClientId(id),
             FromGuest::Goodbye => {
                 self.departure = Departure::Ended;
-                return Err(io::Error::other("it said goodbye"));
+                return Err(io::Error::other("the client closed its database"));
             }
             FromGuest::Heard(id) => {
                 let mut reserved = self.reserved.lock();
@@ -189,7 +191,7 @@ impl Requests {
 
     fn expect_room(&self) -> io::Result<()> {
         if self.under_way.len() >= REQUESTS_MAX {
-            return Err(io::Error::other("it has too many requests under way"));
+            return Err(io::Error::other("the client has too many requests in progress"));
         }
         Ok(())
     }
@@ -252,7 +254,9 @@ impl Requests {
 
     fn reserve(&self) -> io::Result<Answer> {
         let ids = self.common.node.reservations();
-        let ids = ids.ok_or_else(|| io::Error::other("a request for a node"))?;
+        let ids = ids.ok_or_else(|| {
+            io::Error::other("the client sent a cluster request to a standalone database")
+        })?;
         let mut reserved = self.reserved.lock();
         if reserved.len() >= REQUESTS_MAX
             && let Some((oldest, _)) = reserved.pop_first()
@@ -281,7 +285,7 @@ impl Requests {
         }
         let Common { node, procedures, budget, .. } = &*self.common;
         let reserved = id.map(|id| {
-            let reason = "the call's id is reserved no longer".into();
+            let reason = "the reservation of the call's id has expired. Retry the call".into();
             let low_water = spend(&self.reserved, id).ok_or(CallError::NoQuorum { reason });
             low_water.map(|low_water| (id, low_water))
         });
@@ -338,7 +342,7 @@ impl Requests {
             }
             Answer::Change(changed)
         };
-        let reason = "the node has too many requests under way".to_owned();
+        let reason = "the node has too many requests in progress".to_owned();
         let busy = Answer::Change(Err(SchemaChangeError::Unavailable { reason }));
         self.in_job(&self.common.changes, work, busy)
     }
@@ -381,7 +385,7 @@ impl Awaited {
                 // The connection is about to end, and the client then asks the next node.
                 Err(FreshError::Stopped) => return None,
                 Err(FreshError::NoQuorum { reason }) => Err(reason.to_string()),
-                Err(other) => Err(format!("the guest's node says: {other}")),
+                Err(other) => Err(format!("the guest's node reports: {other}")),
             })),
             Self::Call(handle) => match Pin::new(handle).poll(&mut Context::from_waker(waker)) {
                 Poll::Ready(result) => Some(Answer::Call(result)),

@@ -124,14 +124,14 @@ impl Task for Stage {
             Self::Arriving(arriving) => {
                 let from = arriving.host.caller.address.clone();
                 arriving.turn(context).unwrap_or_else(|why| {
-                    info!(from, %why, "a guest is gone");
+                    info!(from, %why, "a guest disconnected");
                     (Self::Gone, Next::Never)
                 })
             }
             Self::Following(mut following) => match following.turn(context) {
                 Ok(next) => (Self::Following(following), next),
                 Err(why) => {
-                    info!(from = following.host.caller.address, %why, "a guest is gone");
+                    info!(from = following.host.caller.address, %why, "a guest disconnected");
                     (Self::Leaving(following), Next::Again)
                 }
             },
@@ -151,7 +151,7 @@ impl Arriving {
         context.watch(line)?;
         let visit = match line.next_payload()?.map(FromGuest::decode) {
             Some(Ok(FromGuest::Visit(visit))) => visit,
-            Some(_) => return Err(io::Error::other("its first message is no visit")),
+            Some(_) => return Err(io::Error::other("its first message is not a guest handshake")),
             None => {
                 let next = if line.read()? { Next::Again } else { Next::After(TICK) };
                 return Ok((Stage::Arriving(self), next));
@@ -250,13 +250,13 @@ impl Host {
             dictionary.class_by_name(name).is_some() && !self.caller.may_read(name)
         };
         let wanted = match (&visit.classes, visit.holds) {
-            _ if self.wants_backup => "all, as a backup does",
+            _ if self.wants_backup => "all classes, which a backup needs",
             (Some(names), None) => names.iter().find(is_closed)?,
             // These guests would take the other classes for empty.
-            (None, holds) if holds.is_some() || !self.knows_roles => "all",
+            (None, holds) if holds.is_some() || !self.knows_roles => "all classes",
             _ => return None,
         };
-        let why = format!("the certificate allows to read {listed}, and not {wanted}");
+        let why = format!("the certificate allows reading only {listed}, not {wanted}");
         self.caller.audit(&format!("refused a guest: {why}"));
         Some(if self.knows_roles { FromNode::Denied(why) } else { FromNode::Unable(why) })
     }
@@ -265,19 +265,19 @@ impl Host {
 fn admit(host: &Host, visit: &Visit, (cluster_id, standing): (Option<u128>, Standing)) -> FromNode {
     let unable = |why: &str| FromNode::Unable(why.to_owned());
     let Some(cluster_id) = cluster_id else {
-        return unable("it does not hold the state of a cluster yet");
+        return unable("it does not have the cluster's data yet");
     };
     // It may have missed a revocation, or not know that its log's last one is committed. Operators
     // still need its data, to save a cluster that does not come back.
     let Caller { role, serial, .. } = &host.caller;
     if host.node.is_opening() && serial.is_some() && *role < UserRole::Operator {
         return unable(
-            "it has not caught up since its start, and serves only operators until then",
+            "it is still catching up after starting, and serves only operators until then",
         );
     }
     match (visit.holds, &standing.trouble) {
         (Some((other, _)), _) if other != cluster_id => {
-            return unable("it belongs to another cluster than the one whose data the guest has");
+            return unable("it belongs to a different cluster than the guest's data");
         }
         (Some((_, index)), _) if index > host.applier.applied() => {
             return unable("its data is older than the guest's");

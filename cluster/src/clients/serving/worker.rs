@@ -144,7 +144,7 @@ impl Task for Stage {
                 Ok(next) => next,
                 Err(why) => {
                     let process = attached.worker.process;
-                    debug!(process, %why, "a worker's connection has ended");
+                    debug!(process, %why, "a worker disconnected");
                     if attached.requests.departure == Departure::Ended {
                         return Next::Never;
                     }
@@ -258,7 +258,7 @@ impl Attached {
     fn check(&mut self, asked: Asked, last_piece: Arc<[u8]>) -> io::Result<()> {
         // The worker may have given up some, and sent others in their place.
         if self.commits >= 16 * COMMITS_MAX {
-            return Err(io::Error::other("it has too many commits under way"));
+            return Err(io::Error::other("the worker has too many commits in progress"));
         }
         self.commits += 1;
         let mut long = std::mem::take(&mut self.pieces);
@@ -392,7 +392,7 @@ impl Attached {
         };
         // Stopping waits for the other nodes.
         let jobs = if topic == Topic::Stop { &self.common.changes } else { &self.common.reports };
-        let busy = Report::Failed("it has too many requests under way".to_owned());
+        let busy = Report::Failed("the owner has too many requests in progress".to_owned());
         self.requests.answer_by_job(token, jobs, work, Answer::Report(busy))
     }
 
@@ -419,7 +419,7 @@ fn answer(token: u64, answer: Answer) -> FromNode {
 }
 
 fn late() -> CommitError {
-    CommitError::overloaded("the owner did not get to the commit in time; try again later")
+    CommitError::overloaded("the owner could not process the commit in time. Retry later")
 }
 
 /// One transaction's events or numbers can be longer than a frame.

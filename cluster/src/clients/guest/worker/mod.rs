@@ -43,8 +43,8 @@ impl AttachOptions {
         self
     }
 
-    /// How long a commit, call or fresh read waits for an owner that is silent or away, and for the
-    /// outcome of a commit whose owner was lost; default 10 s.
+    /// How long a commit, call or fresh read waits for an owner that is not responding or down, and
+    /// for the outcome of a commit whose owner was lost; default 10 s.
     #[must_use]
     pub fn with_timeout(self, timeout: Duration) -> Self {
         Self { guest: self.guest.with_timeout(timeout), ..self }

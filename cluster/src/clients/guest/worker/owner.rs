@@ -79,7 +79,7 @@ impl OwnerLink {
             return Err(ClusterError::Alone);
         }
         if self.desk.read_only {
-            let why = "a read-only worker cannot stop the node; use close() to detach this worker";
+            let why = "a read-only worker cannot stop the node. Use close() to detach this worker";
             return Err(ClusterError::Owner { why: why.to_owned() });
         }
         match self.report(Topic::Stop, LIMIT_MAX) {

@@ -70,7 +70,7 @@ impl Met {
                 Ok(Self { channel, path, offer, asked_at, offered_at, has_same_clock })
             }
             Welcome::Refused(why) => {
-                Err(io::Error::other(format!("the owner takes no more workers: {why}")).into())
+                Err(io::Error::other(format!("the owner accepts no more workers: {why}")).into())
             }
         }
     }
@@ -155,13 +155,13 @@ impl Tether {
         let Met { channel, path, offer, asked_at, offered_at, has_same_clock } = met;
         let (cluster_id, node) = offer.node.unzip();
         if node.is_none() != self.link.is_alone {
-            let why = "one owner was a node and the other is alone; start the worker again";
+            let why = "the owner changed between standalone and cluster mode. Restart the worker";
             return Err(io::Error::other(why).into());
         }
         let is_same_cluster = node.is_some() && cluster_id == self.history.map(|(id, _)| id);
         if is_same_cluster && offer.index < self.attachment.database().visible_index() {
-            let why = "the owner's data is older than the worker's; if its folder was put back, \
-                       start the worker again";
+            let why = "the owner's data is older than the worker's. If its data directory was \
+                       restored from an old copy, restart the worker";
             return Err(io::Error::other(why).into());
         }
         let history = cluster_id.map(|id| (id, offer.epoch));
@@ -187,7 +187,10 @@ impl Tether {
         let shares_lease = has_same_clock || self.link.is_alone;
         self.attachment.share_lease(shares_lease);
         if !shares_lease {
-            warn!("current reads ask the owner each time, as it is in another time namespace");
+            warn!(
+                "every current read needs a request to the owner, which is in another time \
+                 namespace"
+            );
         }
         let freshness = self.freshness.unwrap_or(Freshness::of_number(offer.freshness));
         self.recency.govern(self.attachment.database(), freshness);
@@ -220,7 +223,7 @@ impl Tether {
                 if own.direct.is_none() { MOMENT } else { due.saturating_duration_since(now) };
             drop(own);
             if !has_more && let Err(error) = watch.wait(left) {
-                return warn!(%error, "the worker cannot wait for its owner, and commits no longer");
+                return warn!(%error, "the worker can no longer commit: polling failed");
             }
         }
     }
@@ -380,7 +383,9 @@ impl Tether {
                     state.confirmed_at.max(standing.trouble.is_none().then_some(asked_at));
                 state.trouble = standing.trouble;
             }
-            _ => return Err(io::Error::other("a message for a guest with a copy")),
+            _ => {
+                return Err(io::Error::other("the owner sent a message that is meant for a guest"));
+            }
         }
         Ok(())
     }
@@ -394,7 +399,7 @@ impl Tether {
         self.end_current_reads();
         // Closing is not enough, since the socket has a second descriptor.
         let _ = self.sockets.unwatch(&mut line);
-        info!(name = self.link.name, %why, "the worker lost its owner, and waits for its return");
+        info!(name = self.link.name, %why, "the worker lost its owner and is waiting for it");
         self.desk.announce(|state| {
             state.node = None;
             state.has_owner = false;
@@ -432,7 +437,7 @@ impl Tether {
 /// Even after a panic no thread is left waiting, and the data is not reported as current.
 impl Drop for Tether {
     fn drop(&mut self) {
-        const WHY: &str = "the worker is attached no longer";
+        const WHY: &str = "the worker is no longer attached";
         self.end_current_reads();
         if let Some(mut line) = self.line.take() {
             if self.desk.state().is_leaving {
