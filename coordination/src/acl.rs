@@ -111,7 +111,7 @@ pub struct Acl {
 }
 
 impl Acl {
-    /// Read the data, list the children, hear of changes.
+    /// Read the data, list the children, be notified of changes.
     pub const READ: i32 = 1;
     /// Set the data.
     pub const WRITE: i32 = 2;

@@ -13,7 +13,7 @@ use crate::leader;
 use crate::options::TreeOptions;
 use crate::tree::{Indexes, Tree, TreeWriter};
 
-/// The tree of a database, on this node. Cheap to clone.
+/// The znode tree of a database, on this node. Cheap to clone.
 ///
 /// It keeps the database open and runs one thread, until its last clone and all its servers and
 /// sessions are dropped.
@@ -24,7 +24,7 @@ pub struct Coordination {
 }
 
 impl Coordination {
-    /// Registers the tree's procedures and starts its heartbeat. Does not block.
+    /// Registers the znode tree's procedures and starts its heartbeat. Does not block.
     ///
     /// Call it on every node of a cluster, also on nodes without clients: each may become the
     /// leader, which does all writes.
@@ -47,7 +47,7 @@ impl Coordination {
         Ok(Self { _heartbeat: Arc::new(Heartbeat::start(&node)?), node })
     }
 
-    /// The database that holds the tree.
+    /// The database that holds the znode tree.
     pub fn database(&self) -> &Database {
         &self.node.database
     }
@@ -57,7 +57,7 @@ impl Coordination {
         self.node.mode()
     }
 
-    /// The tree as a transaction of this database sees it.
+    /// The znode tree as a transaction of this database sees it.
     pub fn tree<'t>(&'t self, transaction: &'t Transaction<'_>) -> Tree<'t> {
         Tree::new(transaction, &self.node.indexes)
     }
@@ -70,13 +70,14 @@ impl Coordination {
         self.node.read(&mut self.node.connect()?, body)
     }
 
-    /// Changes znodes in a transaction of the program, beside its own records.
+    /// Changes znodes in a transaction of the application, beside its own records.
     ///
     /// The changes of `body` have one zxid, like a `multi`, and watches fire after the commit. If
-    /// `body` fails, they are taken back.
+    /// `body` fails, they are rolled back.
     ///
-    /// Such a transaction conflicts with every other write to the tree; `transact` gets its turn
-    /// after some attempts. Beside busy clients, use a procedure in [`QUEUE`](crate::QUEUE).
+    /// Such a transaction conflicts with every other write to the znode tree; `transact` gets the
+    /// write lock after some attempts. Beside busy clients, use a procedure in
+    /// [`QUEUE`](crate::QUEUE).
     ///
     /// A guest first asks its node for the tree's limits, unless it has done so in the last second.
     pub fn write<R, E: From<Error>>(

@@ -39,12 +39,12 @@ codes! {
     BadArguments = -8, "the path or another argument is not valid";
     UnknownSession = -12, "the server does not know the session";
     NewConfigNoQuorum = -13, "the new members have no quorum; start them first";
-    ReconfigInProgress = -14, "another change of members is under way; try again after it";
+    ReconfigInProgress = -14, "another membership change is in progress; retry later";
     NoNode = -101, "the znode or its parent does not exist";
     NoAuth = -102, "the ACL does not permit the operation";
-    BadVersion = -103, "the znode has another version; read it again";
+    BadVersion = -103, "the znode has a different version; read it again";
     NoChildrenForEphemerals = -108, "an ephemeral znode cannot have children";
-    NodeExists = -110, "the znode exists already";
+    NodeExists = -110, "the znode already exists";
     NotEmpty = -111, "the znode has children; delete them first";
     SessionExpired = -112, "the session has ended; open a new one";
     InvalidAcl = -114, "the ACL is empty, too long or has an invalid entry";
@@ -53,9 +53,9 @@ codes! {
     NotReadOnly = -119, "the server has no quorum and serves reads only";
     EphemeralOnLocalSession = -120, "a local session cannot own ephemeral znodes";
     NoWatcher = -121, "there is no such watch";
-    ReconfigDisabled = -123, "this port does not change members";
-    AuthRequired = -124, "the server demands authentication first";
-    QuotaExceeded = -125, "a quota, a limit of the session or the memory is used up";
+    ReconfigDisabled = -123, "reconfiguration is disabled on this port";
+    AuthRequired = -124, "the server requires authentication first";
+    QuotaExceeded = -125, "a quota, a session limit or the memory limit is exceeded";
     Throttled = -127, "the server is overloaded; try again later";
 }
 
@@ -71,11 +71,11 @@ impl ErrorCode {
     }
 }
 
-/// The reason why an operation on the tree failed.
+/// The reason why an operation on the znode tree failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The tree refused the operation as ZooKeeper would. The operation changed nothing.
+    /// The znode tree refused the operation as ZooKeeper would. The operation changed nothing.
     #[error("{path:?}: {code} (nothing was changed)")]
     Refused {
         /// The reason.
@@ -83,15 +83,16 @@ pub enum Error {
         /// The path that the operation named.
         path: String,
     },
-    /// The database's schema lacks the classes of the tree, or a guest's node has not attached it.
+    /// The database's schema lacks the classes of the znode tree, or a guest's node has not
+    /// attached it.
     #[error(
-        "the database has no ZooKeeper tree; open it on every node with \
+        "the database has no ZooKeeper tree. Open it on every node with \
          quorate_coordination::with_tree(&dictionary), or coordination=True in Python"
     )]
     NoTree,
     /// The lock behind a fencing token is no longer held.
     #[error(
-        "the lock {path:?} with the fencing token {token} is lost; roll the transaction back and \
+        "the lock {path:?} with the fencing token {token} is lost. Roll the transaction back and \
          acquire the lock again"
     )]
     Fenced {
@@ -105,7 +106,7 @@ pub enum Error {
     NotSerializable,
     /// The journal no longer holds all changes that were asked for.
     #[error(
-        "the journal no longer has all changes after zxid {zxid:#x}; read the znodes again and \
+        "the journal no longer has all changes after zxid {zxid:#x}. Read the znodes again and \
          watch from the zxid of that read"
     )]
     TooOld {
@@ -114,8 +115,8 @@ pub enum Error {
     },
     /// A watch has ended because its queue was full.
     #[error(
-        "the watch's queue was full; it has delivered all events up to zxid {zxid:#x}, so watch \
-         again since that zxid"
+        "the watch stopped because its queue was full. It delivered all events up to zxid \
+         {zxid:#x}. Watch again from that zxid"
     )]
     Lagged {
         /// The last zxid whose events were delivered.
@@ -133,7 +134,8 @@ pub enum Error {
     },
     /// A session's write has no answer. After a `sync`, reads show whether it was done.
     #[error(
-        "the write to {path:?} has no answer and may be done; sync and read before repeating it"
+        "the write to {path:?} got no answer and may have been applied. Call sync and read the \
+         znode before retrying"
     )]
     InDoubt {
         /// The path that the write named.
@@ -141,7 +143,8 @@ pub enum Error {
     },
     /// The leader has done or refused a session's write, and reads show the result already.
     #[error(
-        "the leader has handled the write to {path:?}, but its answer is lost; read the result"
+        "the leader has handled the write to {path:?}, but its answer was lost. Read the znode to \
+         see the result"
     )]
     AnswerLost {
         /// The path that the write named.
@@ -161,19 +164,20 @@ pub enum Error {
         /// The fault, and the remedy if there is one.
         reason: String,
     },
-    /// The leader did not run a session's request: it has not attached the tree, for example.
+    /// The leader did not run a session's request: it has not attached the znode tree, for example.
     #[error(transparent)]
     Call(Box<quorate::CallError>),
-    /// The records of the tree contradict each other.
+    /// The records of the znode tree contradict each other.
     #[error(
-        "the tree is damaged: {0}; programs must not write its classes directly, restore a backup"
+        "the znode tree is damaged: {0}. Applications must not write its classes directly. Restore \
+         a backup, which loses the writes made since"
     )]
     Damaged(String),
     /// An option cannot work. Nothing was started.
-    #[error("{0}; nothing was started")]
+    #[error("nothing was started: {0}")]
     Options(String),
     /// A key store or a trust store cannot be used. Nothing was started.
-    #[error("cannot use {path:?} for TLS: {reason}; nothing was started")]
+    #[error("cannot use {path:?} for TLS: {reason}")]
     KeyStore {
         /// The store's file.
         path: std::path::PathBuf,

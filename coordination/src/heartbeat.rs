@@ -53,7 +53,7 @@ static ATTACHED: Mutex<Vec<Weak<NodeState>>> = Mutex::new(Vec::new());
 pub enum Mode {
     /// The database has no other nodes.
     Standalone,
-    /// The node leads.
+    /// The node is the leader.
     Leader,
     /// The node votes and follows.
     Follower,
@@ -231,8 +231,8 @@ impl NodeState {
         if !self.is_full.swap(is_full, Relaxed) && is_full {
             warn!(
                 allowed_bytes = statistics.allowed_bytes,
-                "the database is nearly full, so the tree refuses to grow; delete znodes or give \
-                 the database more memory"
+                "the znode tree cannot grow: the database is nearly full. Delete znodes or raise \
+                 the memory limit"
             );
         }
     }
@@ -423,7 +423,7 @@ impl Beats {
             return None;
         }
         let looked =
-            looked.inspect_err(|error| warn!(%error, "the heartbeat cannot read the tree"));
+            looked.inspect_err(|error| warn!(%error, "the heartbeat cannot read the znode tree"));
         let (needs_head, has_sessions, due) = looked.unwrap_or_default();
         let ledger = node.timekeeper.ledger.lock();
         let heard = ledger.has_outsider().then(|| ledger.unconfirmed());
@@ -461,11 +461,14 @@ impl Beats {
             Err(error) => error,
         };
         if error == CallError::Stopped || std::mem::replace(&mut self.has_warned, true) {
-            debug!(%error, "the heartbeat does not reach the leader");
+            debug!(%error, "the heartbeat cannot reach the leader");
         } else if matches!(error, CallError::UnknownProcedure { .. }) {
-            warn!("the leader has not attached the tree; call Coordination::attach on every node");
+            warn!(
+                "the leader has not attached the znode tree. Call Coordination::attach on every \
+                 node"
+            );
         } else {
-            warn!(%error, "the heartbeat does not reach the leader");
+            warn!(%error, "the heartbeat cannot reach the leader");
         }
         false
     }

@@ -1,7 +1,7 @@
 //! ZooKeeper's tree and protocol on a Quorate database.
 //!
-//! Any node can serve ZooKeeper's clients, and the program that embeds the node has the same tree
-//! in its own transactions. This crate uses no crate below the public crate `quorate`.
+//! Any node can serve ZooKeeper's clients, and the application that embeds the node has the same
+//! tree in its own transactions. This crate uses no crate below the public crate `quorate`.
 //!
 //! ```
 //! use quorate::{Database, Dictionary, Isolation, Options};

@@ -13,7 +13,7 @@ use crate::server::AdminOptions;
 /// The greatest [`ServerOptions::max_request_bytes`], and so the most data of one znode.
 pub const REQUEST_BYTES_MAX: usize = 16 << 20;
 
-/// The settings of the tree on one node. All nodes should have the same.
+/// The settings of the znode tree on one node. All nodes should have the same.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TreeOptions {
@@ -31,8 +31,8 @@ pub struct TreeOptions {
     /// 1 s. A silent session ends two to four such intervals after its timeout.
     pub heartbeat: Duration,
     /// The longest stall of nodes or disks through which a server keeps its connections (`tickTime`
-    /// times `syncLimit`); default 10 s, at most a day. The links between the nodes must last as
-    /// long: give [`TreeOptions::patience`] to `ClusterParams::with_link_silence`.
+    /// times `syncLimit`); default 10 s, at most a day. The connections between the nodes must last
+    /// as long: pass [`TreeOptions::patience`] to `ClusterParams::with_link_silence`.
     pub stall_limit: Duration,
     /// The size of the journal from which watches resume; default 4 MiB, at least 64 KiB. A change
     /// takes the bytes of its path and 21 to 85 more. A small database gives it at most 2.5 %.
@@ -105,11 +105,11 @@ pub struct ServerOptions {
     /// The longest request (`jute.maxbuffer`); default 1 048 575 bytes.
     pub max_request_bytes: usize,
     /// Answers a longer request with `BadArguments`, where ZooKeeper closes the connection and the
-    /// client tries again for ever; default false.
+    /// client tries again forever; default false.
     pub refuses_large_requests: bool,
-    /// The most bytes of all large requests under way (`largeRequestMaxBytes`); default 100 MiB.
+    /// The most bytes of all large requests in progress (`largeRequestMaxBytes`); default 100 MiB.
     pub max_large_request_bytes: usize,
-    /// The most requests under way (`globalOutstandingLimit`); default 4 096. Beyond that a
+    /// The most requests in progress (`globalOutstandingLimit`); default 4 096. Beyond that a
     /// connection can have one; it never has more than 1 024.
     pub max_outstanding: usize,
     /// The most bytes of events that wait for one client before it is cut off; default 16 MiB.
@@ -127,20 +127,20 @@ pub struct ServerOptions {
     /// The identities that pass every ACL (`superDigest`, `superUser`); default none.
     pub super_users: Vec<Id>,
     /// A client must prove an identity of one of these schemes before anything else
-    /// (`enforce.auth.schemes`); default none, which demands nothing.
+    /// (`enforce.auth.schemes`); default none, which requires nothing.
     pub required_schemes: Vec<String>,
-    /// Lets a client go on without the identity after a failed SASL login, unless SASL is demanded
-    /// (`allowSaslFailedClients`); default false.
+    /// Lets a client continue without the identity after a failed SASL login, unless SASL is
+    /// required (`allowSaslFailedClients`); default false.
     pub allows_failed_sasl: bool,
     /// The users of SASL DIGEST-MD5; default none.
     pub sasl_users: SaslUsers,
     /// The four-letter words that are answered (`4lw.commands.whitelist`), or `*` for all; default
-    /// `ruok`, `srvr`, `isro` and `envi`, which tells the version only. `dump`, `dirs`, `wchc` and
-    /// `wchp` also allow the AdminServer's commands of these names.
+    /// `ruok`, `srvr`, `isro` and `envi`, which reports the version only. `dump`, `dirs`, `wchc`
+    /// and `wchp` also allow the AdminServer's commands of these names.
     pub words: Vec<String>,
     /// More `name=value` lines for the word `conf`; default none.
     pub shown_settings: Vec<(String, String)>,
-    /// The folder of the database, whose size the word `dirs` tells; default none, for 0 bytes.
+    /// The data directory, whose size the word `dirs` reports; default none, for 0 bytes.
     pub folder: Option<PathBuf>,
     /// The AdminServer (`admin.enableServer`); default none, which leaves it off.
     pub admin: Option<AdminOptions>,

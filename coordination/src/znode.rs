@@ -47,7 +47,7 @@ pub enum Lifetime {
     /// The znode ends once it has no children and was not set for so many milliseconds.
     Ttl(i64),
     /// A container until a client sets its data or its ACL; from then on the znode stays. Recipes
-    /// create their paths so, since a program may store something there. Until then reads show
+    /// create their paths so, since an application may store something there. Until then reads show
     /// [`Lifetime::Container`], which is all that other servers make of it. It is never numbered.
     Provisional,
 }
@@ -90,7 +90,7 @@ impl CreateMode {
 pub struct Znode {
     /// Its path.
     pub path: String,
-    /// Its data. ZooKeeper tells null from empty.
+    /// Its data. ZooKeeper distinguishes null from empty.
     pub data: Option<Vec<u8>>,
     /// Its Stat, as clients see it.
     pub stat: Stat,

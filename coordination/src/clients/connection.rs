@@ -210,8 +210,10 @@ impl Connection {
             Some(Opening::Word(word)) => self.complain(
                 common,
                 match &word {
-                    b"GET " | b"POST" | b"PUT " | b"HEAD" | b"OPTI" | b"Host" => "it speaks HTTP",
-                    [0x16, 3, ..] => "it speaks TLS to a plain port",
+                    b"GET " | b"POST" | b"PUT " | b"HEAD" | b"OPTI" | b"Host" => {
+                        "it sent an HTTP request"
+                    }
+                    [0x16, 3, ..] => "it uses TLS on a port without TLS",
                     _ => "its first frame is longer than 1 KiB",
                 },
             ),
@@ -264,7 +266,9 @@ impl Connection {
                 }
             }
             Err(length) => {
-                let reason = format!("a request of {length} bytes is not within jute.maxbuffer");
+                let reason = format!(
+                    "a request of {length} bytes is outside the range that jute.maxbuffer allows"
+                );
                 self.complain(common, &reason);
             }
         }
@@ -408,7 +412,9 @@ impl Connection {
                 self.is_muted = request.op == op::SASL;
                 self.complain(common, &code.to_string());
             }
-            Some(ErrorCode::Unimplemented) => self.complain(common, "an operation is unknown"),
+            Some(ErrorCode::Unimplemented) => {
+                self.complain(common, "it requested an unknown operation")
+            }
             Some(ErrorCode::SystemError) => self.close(common),
             _ if request.op == op::CLOSE => self.close(common),
             _ if self.stage == Stage::Unproved && self.login.is_sufficient(&common.options) => {
@@ -658,9 +664,9 @@ impl Connection {
             (Some(ErrorCode::SessionMoved), _) => self.close(common),
             (Some(ErrorCode::BadVersion), _) => self.complain(
                 common,
-                "it has seen a zxid that this cluster never gave out; restart the client",
+                "it has seen a zxid that this cluster never issued. Restart the client",
             ),
-            _ => self.complain(common, "the cluster has as many sessions as max_sessions allows"),
+            _ => self.complain(common, "the cluster has reached max_sessions"),
         }
     }
 }

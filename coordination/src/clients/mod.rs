@@ -285,7 +285,8 @@ impl Clients {
                 connection.abort(&mut self.common);
                 self.due.push(*id);
             } else if !self.stalled.is_empty() && connection.inbox.is_dawdling(self.common.now_ms) {
-                connection.complain(&mut self.common, "its large request holds up others");
+                connection
+                    .complain(&mut self.common, "its large request is blocking other clients");
                 self.due.push(*id);
             } else if self.common.now_ms - connection.heard_ms > IDLE_MS {
                 connection.outbox.shrink();
@@ -344,7 +345,7 @@ impl Clients {
             Err(_) => {
                 if !self.common.sessions.is_empty() {
                     tracing::warn!(
-                        "this node has skipped changes of the tree: its clients reconnect"
+                        "this node skipped changes to the znode tree, so its clients must reconnect"
                     );
                 }
                 self.close_sessions();
@@ -356,8 +357,8 @@ impl Clients {
     fn skip_changes(&mut self, tree: &Tree<'_>) {
         if !self.common.watches.is_empty() {
             tracing::warn!(
-                "this node has skipped changes of the tree: its clients with watches reconnect; a \
-                 larger journal (journal_bytes, quorate.journalBytes) would keep them"
+                "this node skipped changes to the znode tree, so clients with watches must \
+                 reconnect. Raise journal_bytes (quorate.journalBytes) to avoid this"
             );
         }
         for id in self.connections.keys().copied().collect::<Vec<_>>() {

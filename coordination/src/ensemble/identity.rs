@@ -70,8 +70,9 @@ impl Identity {
         pause: impl Fn(&str) -> Result<(), E>,
     ) -> Result<Self, E> {
         if !ensemble.can_ask() {
-            let reason = "this server is no founder and cannot add itself, as under TLS; add it \
-                with `quorate member add`, and name the server of each node in quorate.nodes";
+            let reason = "this server is not a founder, and cannot add itself when TLS or \
+                          quorate.nodes is set. Add it with `quorate member add`, and list the \
+                          server of each node in quorate.nodes";
             return Ok(Self::from_files(ensemble).map_or_else(|| refuse(reason), Ok)?);
         }
         expect_protection(ensemble)?;
@@ -165,9 +166,9 @@ fn validate(params: &ClusterParams) -> Result<(), EnsembleError> {
     match params.validate() {
         Ok(_) => Ok(()),
         Err(ParamsError::InsecureAddress { addr, .. }) => refuse(format!(
-            "the server address {addr} is beyond loopback, where strangers could join the \
-             ensemble; set quorate.cert, quorate.key and quorate.ca (see `quorate cert`), or \
-             quorate.insecure=true if the network is trusted"
+            "the server address {addr} is not a loopback address, so anyone on the network could \
+             join the ensemble. Set quorate.cert, quorate.key and quorate.ca (see `quorate cert`), \
+             or quorate.insecure=true if the network is trusted"
         )),
         Err(error) => refuse(error.to_string()),
     }

@@ -43,8 +43,8 @@ impl Reconciler {
             Some((id, _)) if *id == myid => return Ok(true),
             Some((id, _)) if config.servers.0.contains_key(id) => {
                 return Err(EnsembleError::Data(format!(
-                    "myid is {myid}, but the ensemble knows this node as server.{id}; correct \
-                     myid and the server.N lines, or remove server.{id} first"
+                    "myid is {myid}, but the ensemble knows this node as server.{id}. Correct myid \
+                     and the server.N lines, or remove server.{id} first"
                 )));
             }
             _ => {}
@@ -52,7 +52,8 @@ impl Reconciler {
         if let Some(former) = config.member(myid, &status) {
             if former.connected {
                 return Err(EnsembleError::Data(format!(
-                    "server.{myid} runs already, at {}; stop it, or give this server another myid",
+                    "server.{myid} is already running at {}. Stop it, or set a different myid for \
+                     this server",
                     former.info.addr
                 )));
             }
@@ -86,7 +87,10 @@ impl Reconciler {
             && own.info.addr != address
             && let Err(error) = self.cluster.set_address(node, &address)
         {
-            tracing::warn!(%error, "node {node} keeps its address; use `quorate member address`");
+            tracing::warn!(
+                %error,
+                "cannot change the address of node {node}. Use `quorate member address`"
+            );
         }
     }
 
@@ -129,7 +133,7 @@ impl Reconciler {
         if let Some((id, member)) = first {
             let votes = config.servers.rank(id);
             self.cluster.set_rank(member.info.node_id, votes)?;
-            info!(votes, "server.{id} has another number of votes");
+            info!(votes, "changed the number of votes of server.{id}");
         }
         Ok(())
     }
@@ -209,7 +213,7 @@ impl Reconciler {
                 _ => continue,
             };
             if let Err(error) = done {
-                tracing::warn!(%error, "node {node} is unchanged; use `quorate member`");
+                tracing::warn!(%error, "cannot update node {node}. Use `quorate member`");
             }
         }
         Ok(true)

@@ -91,7 +91,7 @@ pub(super) fn changed(before: &ServerList, change: &Reconfig) -> Result<ServerLi
     }
     let is_incremental = items(&change.members).next().is_none();
     if !is_incremental && items(&change.joining).chain(items(&change.leaving)).next().is_some() {
-        return refuse("give either joining and leaving servers, or the whole new list");
+        return refuse("pass either joining and leaving servers, or the whole new list");
     }
     let mut servers = if is_incremental { before.clone() } else { parse(&change.members)? };
     for id in items(&change.leaving) {

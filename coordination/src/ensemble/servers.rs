@@ -146,7 +146,7 @@ impl ServerList {
         };
         if below("group.").len() > 1 {
             return refuse(
-                "quorums of several groups are not supported; remove the group.N lines, and use \
+                "quorums of several groups are not supported. Remove the group.N lines, and use \
                  weight.N for a weighted majority",
             );
         }
@@ -181,7 +181,7 @@ impl ServerList {
             }
         }
         if self.voters().is_empty() {
-            return refuse("no server has a vote; list a participant with a weight above 0");
+            return refuse("no server has a vote. List a participant with a weight above 0");
         }
         Ok(())
     }

@@ -32,7 +32,7 @@ pub fn wrong_value<T, E: From<EnsembleError>>(
     value: &str,
     expected: &str,
 ) -> Result<T, E> {
-    let hint = if value.contains('#') { "; a comment needs a line of its own" } else { "" };
+    let hint = if value.contains('#') { ". Put comments on a line of their own" } else { "" };
     let value: String = value.chars().take(200).collect();
     let reason = format!("{name} is {value:?}, but must be {expected}{hint}");
     Err(EnsembleError::Settings(reason).into())

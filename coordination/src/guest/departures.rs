@@ -118,7 +118,11 @@ impl Closing {
                     node.timekeeper.claims.lock().due.extend(unanswered);
                 }
                 Some(Err(error)) => {
-                    info!(%error, "the sessions of a departed client stay until their timeout");
+                    info!(
+                        %error,
+                        "cannot close the sessions of a disconnected client, so they stay until \
+                         their timeout"
+                    );
                 }
             }
             self.0 = None;
@@ -141,7 +145,10 @@ fn unanswered<'c>(claims: &'c [Claim], answer: &[u8]) -> &'c [Claim] {
     let mut count = 0;
     for (claim, answer) in claims.iter().zip(writes::answers(answer)) {
         match answer.code {
-            0 => info!("session {:#x} ends with its process or database", claim.session),
+            0 => info!(
+                "closing session {:#x}: its process exited or closed its database",
+                claim.session
+            ),
             code => debug!(code, "session {:#x} has ended or moved already", claim.session),
         }
         count += 1;

@@ -137,7 +137,7 @@ impl Relay {
     }
 
     fn read(&self, result: Result<CallResult, CallError>) -> Result<Answer, CallError> {
-        let reason = || "the guest's node takes no signs of life".to_owned();
+        let reason = || "the guest's node does not accept session heartbeats".to_owned();
         let answer = Answer::decode(&result?.bytes);
         let answer = answer.map_err(|_| CallError::NoQuorum { reason: reason() })?;
         *self.told.lock() = Some((answer, Instant::now()));

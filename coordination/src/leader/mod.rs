@@ -21,8 +21,9 @@ use crate::liveness::Ledger;
 use crate::tree::{Indexes, Rules, Tree};
 use crate::wire::jute::{Malformed, Reader, Writer};
 
-/// The queue of the tree's procedures. A short procedure of the program that writes znodes can be
-/// registered in it too (`Database::register_in`): then it never conflicts with clients' writes.
+/// The queue of the znode tree's procedures. A short procedure of the application that writes
+/// znodes can be registered in it too (`Database::register_in`): then it never conflicts with
+/// clients' writes.
 pub const QUEUE: &str = "quorate.tree";
 
 /// The names end with the version of the arguments' format.

@@ -421,7 +421,7 @@ impl Ledger {
         for (node, bytes) in reports {
             match Report::decode(&bytes) {
                 Ok(report) => self.take_report(node, &report),
-                Err(_) => tracing::debug!(node, "a report of living sessions cannot be read"),
+                Err(_) => tracing::debug!(node, "cannot read a report of live sessions"),
             }
         }
         self.judge_peers();

@@ -9,35 +9,37 @@ use crate::error::Error;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum MigrationError {
-    /// A file or folder cannot be read or written.
-    #[error("{file:?}: {source}; nothing was moved, check the path, its rights and its disk")]
+    /// A file or directory cannot be read or written.
+    #[error(
+        "nothing was migrated: {file:?}: {source}. Check the path, its permissions and its disk"
+    )]
     Io {
-        /// The file or folder.
+        /// The file or directory.
         file: PathBuf,
         /// The system's error.
         source: io::Error,
     },
     /// There is no snapshot, and the logs do not begin with the first transaction.
     #[error(
-        "{folder:?} has no snapshot of ZooKeeper; nothing was imported, name the dataDir of a \
-         stopped server"
+        "nothing was imported: {folder:?} has no ZooKeeper snapshot. Pass the dataDir of a stopped \
+         server"
     )]
     NoSnapshot {
-        /// The folder that was searched.
+        /// The directory that was searched.
         folder: PathBuf,
     },
     /// There is no transaction log, so the newest writes are probably elsewhere.
     #[error(
-        "{folder:?} has no transaction log; nothing was imported, name the server's dataLogDir \
-         with --log-dir, or pass --without-logs if the snapshot holds all writes"
+        "nothing was imported: {folder:?} has no transaction log. Pass the server's dataLogDir \
+         with --log-dir. --without-logs imports the snapshot only, and loses any later writes"
     )]
     NoLog {
-        /// The folder that was searched.
+        /// The directory that was searched.
         folder: PathBuf,
     },
     /// A file holds bytes that ZooKeeper does not write.
     #[error(
-        "{file:?} is damaged at offset {offset}: {reason}; nothing was imported, import the files \
+        "nothing was imported: {file:?} is damaged at offset {offset}: {reason}. Import the files \
          of another server of the ensemble, or a backup"
     )]
     Damaged {
@@ -50,9 +52,9 @@ pub enum MigrationError {
     },
     /// Transactions are missing.
     #[error(
-        "the transactions after zxid {after:#x} are missing: {file:?} has zxid {found:#x} at \
-         offset {offset}; nothing was imported, put the missing log back, check --log-dir, or \
-         import the files of another server of the ensemble"
+        "nothing was imported: the transactions after zxid {after:#x} are missing ({file:?} has \
+         zxid {found:#x} at offset {offset}). Check --log-dir, restore the missing log, or import \
+         another server's files"
     )]
     Gap {
         /// The file that shows a later transaction.
@@ -64,11 +66,11 @@ pub enum MigrationError {
         /// The later zxid.
         found: i64,
     },
-    /// The tree is not the one of which ZooKeeper recorded a digest.
+    /// The znode tree is not the one of which ZooKeeper recorded a digest.
     #[error(
-        "the tree differs from ZooKeeper's digest in {file:?} at offset {offset}, so a log may be \
-         missing; nothing was imported, import the files of another server of the ensemble, or \
-         pass --ignore-digest if ZooKeeper reports digest mismatches too"
+        "nothing was imported: the znode tree differs from ZooKeeper's digest in {file:?} at \
+         offset {offset}, so a log may be missing. Import another server's files, or pass \
+         --ignore-digest if ZooKeeper reports digest mismatches too"
     )]
     Digest {
         /// The file with the digest.
@@ -76,10 +78,10 @@ pub enum MigrationError {
         /// The place in that file, in bytes.
         offset: u64,
     },
-    /// A znode contradicts the rest of the tree, or exceeds a limit.
+    /// A znode contradicts the rest of the znode tree, or exceeds a limit.
     #[error(
-        "the znode {path:?} cannot be imported: {reason}; nothing was imported, change or delete \
-         it in ZooKeeper, or import the files of another server of the ensemble"
+        "nothing was imported: the znode {path:?} is invalid: {reason}. Change or delete it in \
+         ZooKeeper, or import another server's files"
     )]
     Znode {
         /// The first 200 characters of its path.
@@ -87,28 +89,36 @@ pub enum MigrationError {
         /// The fault.
         reason: String,
     },
-    /// The tree exceeds the limit of memory.
-    #[error("the tree takes more than {limit_bytes} bytes; nothing was imported, raise --memory")]
+    /// The znode tree exceeds the limit of memory.
+    #[error(
+        "nothing was imported: the znode tree needs more than {limit_bytes} bytes. Raise --memory"
+    )]
     TooLarge {
         /// The limit.
         limit_bytes: u64,
     },
     /// The zxids are nearly used up.
-    #[error("no epoch is left after zxid {zxid:#x}; nothing was moved, copy the tree by a client")]
+    #[error(
+        "nothing was migrated: no epoch is left after zxid {zxid:#x}. Copy the znodes with a \
+         ZooKeeper client instead"
+    )]
     NoEpoch {
         /// The greatest zxid of the source.
         zxid: i64,
     },
     /// The target of an export holds files of ZooKeeper already.
-    #[error("{folder:?} is not empty; nothing was exported, move it away or name another folder")]
+    #[error(
+        "nothing was exported: {folder:?} is not empty. Move it elsewhere, or choose another \
+         directory"
+    )]
     Occupied {
-        /// The folder `version-2`.
+        /// The directory `version-2`.
         folder: PathBuf,
     },
     /// The database for an import cannot be opened.
     #[error(transparent)]
     Open(#[from] quorate::OpenError),
-    /// The tree or its database failed.
+    /// The znode tree or its database failed.
     #[error(transparent)]
     Tree(#[from] Error),
 }

@@ -23,15 +23,16 @@ use crate::znode::Lifetime;
 /// ZooKeeper's default `jute.maxbuffer`, which also limits the data that it reads from a snapshot.
 const JUTE_BYTES: i32 = 0xf_ffff;
 
-/// Writes one consistent state of the tree as the folder `version-2` in `data_dir`: a snapshot and
-/// the two epoch files, which only this user can read. Blocks until they are on stable storage.
+/// Writes one consistent state of the znode tree as the directory `version-2` in `data_dir`: a
+/// snapshot and the two epoch files, which only this user can read. Blocks until they are on stable
+/// storage.
 ///
 /// All sessions are written, so no ephemeral znode ends early. ZooKeeper lets clients resume only
 /// the sessions that came from an import, because it derives passwords from ids.
 ///
 /// # Errors
 ///
-/// [`MigrationError::Occupied`], [`MigrationError::Io`]. The folder appears whole or not at all.
+/// [`MigrationError::Occupied`], [`MigrationError::Io`]. The directory appears whole or not at all.
 pub fn export(database: &Database, data_dir: &Path) -> Result<Report, MigrationError> {
     let indexes = Indexes::of(database)?;
     let mut connection = database.connect_internal().map_err(Error::database)?;

@@ -33,7 +33,7 @@ pub(super) const RULES: Rules = Rules {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ImportOptions {
-    /// ZooKeeper's `dataDir`, or the folder `version-2` in it.
+    /// ZooKeeper's `dataDir`, or the directory `version-2` in it.
     pub data_dir: PathBuf,
     /// ZooKeeper's `dataLogDir` (`--log-dir`); default none, which means `data_dir`.
     pub log_dir: Option<PathBuf>,
@@ -41,7 +41,7 @@ pub struct ImportOptions {
     pub allows_no_logs: bool,
     /// Accepts a tree that differs from ZooKeeper's digest (`--ignore-digest`); default false.
     pub ignores_digest: bool,
-    /// The most memory of one copy of the tree (`--memory`); default and at most 32 GiB. The
+    /// The most memory of one copy of the znode tree (`--memory`); default and at most 32 GiB. The
     /// import holds two copies.
     pub memory_bytes: u64,
 }

@@ -3,7 +3,7 @@
 //! [`import`] reads the newest sound snapshot into a plain map, replays the transaction logs on
 //! that map, checks the result, and only then fills a new database in memory. A backup of that
 //! database begins a cluster through [`Database::restore`](quorate::Database::restore). [`export`]
-//! writes the tree of a database as one snapshot.
+//! writes the znode tree of a database as one snapshot.
 //!
 //! ZooKeeper's files are only ever opened for reading. Memory is taken for bytes that have been
 //! read, never for a length that a file claims.
@@ -31,11 +31,11 @@ use crate::tree::Totals;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Report {
-    /// The size of the tree that was moved.
+    /// The size of the znode tree that was moved.
     pub totals: Totals,
     /// The zxid of the last write before the move.
     pub last_zxid: i64,
-    /// The zxid after which writes go on, in a new epoch.
+    /// The zxid after which writes continue, in a new epoch.
     pub new_zxid: i64,
     /// Facts that the operator should read. They may hold names of files and znodes.
     pub notes: Vec<String>,

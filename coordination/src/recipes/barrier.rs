@@ -55,7 +55,7 @@ impl Barrier {
         }
     }
 
-    /// Blocks until the barrier is removed. Returns at once if it does not stand.
+    /// Blocks until the barrier is removed. Returns immediately if it does not stand.
     pub fn wait(&self) -> Result<(), Error> {
         self.try_wait_for(Duration::MAX).map(drop)
     }

@@ -19,7 +19,7 @@ use crate::{
     Error, ErrorCode, EventKind, Session, SessionState, Watch, WatchEvent, WatchMode, path,
 };
 
-/// A change of a [`TreeCache`]. The cache shows it before the listener hears of it.
+/// A change of a [`TreeCache`]. The cache shows it before the listener is called.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum TreeEvent {

@@ -138,7 +138,10 @@ impl Drop for Claim {
             }
         };
         if let Err(error) = Thread::named("quorate-release").spawn(finish) {
-            tracing::warn!(%error, "a recipe's znode stays until its session ends");
+            tracing::warn!(
+                %error,
+                "cannot delete a recipe's znode, so it stays until its session ends"
+            );
         }
     }
 }
@@ -181,7 +184,10 @@ impl Trace {
         match self.delete(session) {
             Err(error) if is_transient(&error) => return false,
             Err(error) if error.code() != Some(ErrorCode::SessionExpired) => {
-                tracing::warn!(%error, "a recipe's znode stays until its session ends");
+                tracing::warn!(
+                    %error,
+                    "cannot delete a recipe's znode, so it stays until its session ends"
+                );
             }
             _ => {}
         }

@@ -8,7 +8,7 @@ use crate::{Error, ErrorCode, Session};
 ///
 /// # When the session expires
 ///
-/// The value stays. Make the counter again on a new session.
+/// The value stays. Create the counter again on a new session.
 #[derive(Clone, Debug)]
 pub struct Counter {
     place: Place,
@@ -48,7 +48,7 @@ impl Counter {
     /// # Errors
     ///
     /// [`Error::InDoubt`] if the answer was lost and the znode cannot tell whether the amount was
-    /// added. [`Error::Recipe`] if the data is no integer, or the sum is out of range.
+    /// added. [`Error::Recipe`] if the data is not an integer, or the sum is out of range.
     pub fn add(&self, amount: i64) -> Result<i64, Error> {
         let place = &self.place;
         loop {
@@ -93,7 +93,8 @@ impl Counter {
             data if self.is_curator => data.try_into().ok().map(|it| i32::from_be_bytes(it).into()),
             data => str::from_utf8(data).ok().and_then(|text| text.trim().parse().ok()),
         };
-        let reason = "the data is no integer in the counter's format; use another path or format";
+        let reason =
+            "the data is not an integer in the counter's format. Use another path or format";
         Ok(Some((value.ok_or_else(|| place.unusable(reason))?, stat.version)))
     }
 

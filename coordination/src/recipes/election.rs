@@ -12,7 +12,7 @@ use crate::{Error, Fence, Session, Watch};
 ///
 /// # When the session expires
 ///
-/// The next candidate leads, while the former leader's code may still run. A leader should
+/// The next candidate is the leader, while the former leader's code may still run. A leader should
 /// therefore follow [`Guard::wait_while`] and check its fence in transactions. A candidate gets
 /// [`ErrorCode::SessionExpired`](crate::ErrorCode::SessionExpired).
 #[derive(Clone, Debug)]
@@ -31,22 +31,23 @@ impl Election {
         Self { place: Place::new(session, path) }
     }
 
-    /// Blocks until this candidate leads. It resigns when the guard is dropped.
+    /// Blocks until this candidate is the leader. It resigns when the guard is dropped.
     pub fn campaign(&self) -> Result<Guard, Error> {
         self.lock().acquire()
     }
 
-    /// Leads if there is no other candidate.
+    /// Becomes the leader if there is no other candidate.
     pub fn try_campaign(&self) -> Result<Option<Guard>, Error> {
         self.lock().try_acquire()
     }
 
-    /// Blocks until this candidate leads, or withdraws after `limit`.
+    /// Blocks until this candidate is the leader, or withdraws after `limit`.
     pub fn try_campaign_for(&self, limit: Duration) -> Result<Option<Guard>, Error> {
         self.lock().try_acquire_for(limit)
     }
 
-    /// Blocks until this candidate leads, calls `lead`, and resigns when it returns or panics.
+    /// Blocks until this candidate is the leader, calls `lead`, and resigns when it returns or
+    /// panics.
     pub fn run<T>(&self, lead: impl FnOnce(&Guard) -> T) -> Result<T, Error> {
         Ok(lead(&self.campaign()?))
     }

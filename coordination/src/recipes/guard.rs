@@ -116,7 +116,7 @@ impl Guard {
     /// # Errors
     ///
     /// [`Error::Fenced`] if the guard was lost before. If the cluster was not reached, the deletion
-    /// goes on as after a drop.
+    /// continues as after a drop.
     pub fn release(mut self) -> Result<(), Error> {
         if self.claim.delete(self.claim.place.soon())? { Ok(()) } else { Err(self.claim.lost()) }
     }

@@ -190,8 +190,8 @@ pub(super) fn refuse_contenders(place: &Place, names: &[String]) -> Result<(), E
 
 fn mixed_kinds(place: &Place, other: &str) -> Error {
     place.unusable(format!(
-        "{other} uses this path, and a lock does not exclude a semaphore (one with a number of \
-         holders); use one kind everywhere, or another path"
+        "{other} already uses this path, and locks and semaphores do not exclude each other. Use \
+         one kind everywhere, or another path"
     ))
 }
 

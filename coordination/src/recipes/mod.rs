@@ -27,18 +27,18 @@
 //!
 //! A method that waits for other sessions has three forms: `acquire` waits without a limit, also
 //! through interruptions, `try_acquire_for` has a limit, and `try_acquire` does not wait. A request
-//! that is under way when the cluster falls silent can exceed the limit, at most by the session's
+//! that is in progress when the cluster falls silent can exceed the limit, at most by the session's
 //! [`request_limit`](crate::SessionOptions::request_limit). All other methods wait for the cluster
 //! for about that request limit.
 //!
 //! # Errors of all recipes
 //!
-//! * [`ErrorCode::SessionExpired`](crate::ErrorCode::SessionExpired): the session has ended. Make
+//! * [`ErrorCode::SessionExpired`](crate::ErrorCode::SessionExpired): the session has ended. Create
 //!   the recipe again on a new session.
 //! * [`ErrorCode::ConnectionLoss`](crate::ErrorCode::ConnectionLoss) or
 //!   [`Error::InDoubt`](crate::Error::InDoubt): the cluster was out of reach until the limit.
 //! * [`Error::Cancelled`](crate::Error::Cancelled), after `cancel`.
-//! * Any refusal of the tree, for a wrong path or by an ACL.
+//! * Any refusal of the znode tree, for a wrong path or by an ACL.
 //!
 //! # Invariants
 //!

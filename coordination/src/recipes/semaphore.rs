@@ -16,9 +16,9 @@ use crate::{Error, ErrorCode, Session};
 /// must not wait gives them so long, or two attempts at once would refuse each other.
 const PASSAGE: Duration = Duration::from_secs(1);
 
-/// A fair lock for up to `max_leases` holders at once.
+/// A fair lock for up to `max_leases` holders at a time.
 ///
-/// All users of a path must give the same number: another one is [`Error::Recipe`]. To change the
+/// All users of a path must pass the same number: another one is [`Error::Recipe`]. To change the
 /// number, delete the path while no lease is held. A [`Lock`] on the same path is that error too.
 ///
 /// # When the session expires
@@ -104,10 +104,11 @@ impl Semaphore {
                 "" => refuse_contenders(place, &place.children(deadline)?)?,
                 stored if stored == own => return Ok(stat.num_children.unsigned_abs()),
                 stored => {
-                    let stored =
-                        stored.parse::<u32>().map_or("no number of".into(), |it| it.to_string());
+                    let stored = stored
+                        .parse::<u32>()
+                        .map_or("an invalid number of".into(), |it| it.to_string());
                     return Err(place.unusable(format!(
-                        "the semaphore has {stored} leases, not {own}; give the same number \
+                        "the semaphore has {stored} leases, not {own}. Use the same number \
                          everywhere, or delete the path while no lease is held"
                     )));
                 }

@@ -32,7 +32,7 @@ impl NodeData {
 ///
 /// # When the session expires
 ///
-/// The watch ends with [`ErrorCode::SessionExpired`](crate::ErrorCode::SessionExpired).
+/// The watch fails with [`ErrorCode::SessionExpired`](crate::ErrorCode::SessionExpired).
 #[derive(Debug)]
 pub struct ValueWatch<T> {
     place: Place,

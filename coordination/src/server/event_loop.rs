@@ -372,19 +372,19 @@ impl EventLoop {
     ) -> io::Result<()> {
         let (options, ip) = (&self.clients.common.options, address.ip().to_canonical());
         if self.links.len() >= options.max_connections {
-            return Err(io::Error::other("the server has as many connections as maxCnxns allows"));
+            return Err(io::Error::other("the server has reached maxCnxns"));
         }
         if takes_reserved_descriptor(&stream) {
-            return Err(io::Error::other("few file descriptors are left; raise `ulimit -n`"));
+            return Err(io::Error::other("too few file descriptors are left. Raise `ulimit -n`"));
         }
         let of_address = self.per_address.get(&ip).copied().unwrap_or(0);
         if (1..=of_address).contains(&options.max_connections_per_address) {
-            return Err(io::Error::other("its address has as many as maxClientCnxns allows"));
+            return Err(io::Error::other("its address has reached maxClientCnxns"));
         }
         let tls = self.acceptors[place].port.tls.as_ref();
         if tls.is_some_and(|tls| self.handshakes() >= tls.max_handshakes) {
             self.counts.excess_handshakes += 1;
-            return Err(io::Error::other("too many TLS handshakes are under way"));
+            return Err(io::Error::other("too many TLS handshakes are in progress"));
         }
         let begin = |tls: &ClientTls| TlsStream::new(tls, &self.handshakes).map(Box::new);
         let tls = tls.map(begin).transpose().map_err(io::Error::other)?;

@@ -31,7 +31,7 @@ use crate::options::{ServerOptions, TreeOptions};
 /// A running server for ZooKeeper's clients.
 ///
 /// Dropping it closes its ports and connections and waits for its threads. The sessions live on,
-/// and their clients can go on at another node.
+/// and their clients can continue at another node.
 #[must_use = "the server stops when it is dropped"]
 pub struct Server {
     coordination: Coordination,
@@ -99,7 +99,7 @@ impl Server {
         self.admin_address
     }
 
-    /// The tree that it serves.
+    /// The znode tree that it serves.
     pub fn coordination(&self) -> &Coordination {
         &self.coordination
     }
@@ -128,7 +128,7 @@ impl fmt::Debug for Server {
 /// Gives [`Database`] the method `serve_zookeeper`.
 pub trait ServeZooKeeper {
     /// [`Coordination::attach`] with the default options and [`Coordination::serve`] in one step.
-    /// Nodes that do not serve must still attach the tree.
+    /// Nodes that do not serve must still attach the znode tree.
     fn serve_zookeeper(
         &self,
         address: impl Into<Port>,

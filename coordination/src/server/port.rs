@@ -57,11 +57,11 @@ impl Port {
         let address = &self.address;
         if !options.insecure {
             return Err(Error::Options(format!(
-                "other machines could reach the port {address:?} without TLS; use a \
-                 loopback address or TLS, or set insecure if the network is trusted"
+                "other machines could reach the port {address:?} without TLS. Use a loopback \
+                 address or TLS, or set insecure if the network is trusted"
             )));
         }
-        tracing::warn!(?address, "insecure: the network can read all that passes this port");
+        tracing::warn!(?address, "insecure: traffic on this port is not encrypted");
         Ok(())
     }
 }

@@ -29,7 +29,7 @@ impl Moment {
     }
 }
 
-/// Tells for how long the cluster cannot end a session, and so cannot pass its locks on.
+/// Reports for how long the cluster cannot end a session, and so cannot pass its locks on.
 ///
 /// While it exists, the session asks the leader for a confirmation six times in each timeout. It
 /// does not keep the session open.

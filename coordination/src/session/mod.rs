@@ -67,7 +67,7 @@ const FOLDER_ACL: &[Acl] =
 ///
 /// [`Error::Refused`] changed nothing. Its code is [`ErrorCode::ConnectionLoss`] if the cluster was
 /// not reached in time, and [`ErrorCode::SessionExpired`] after the session's end. A write can also
-/// end with [`Error::InDoubt`] or [`Error::AnswerLost`].
+/// fail with [`Error::InDoubt`] or [`Error::AnswerLost`].
 #[derive(Clone)]
 pub struct Session(Arc<Owner>, WhenSuspended);
 
@@ -324,14 +324,14 @@ pub(crate) fn encode(request: &Request<'_>) -> Vec<u8> {
 pub(crate) fn random() -> Result<[u8; 16], Error> {
     let mut bits = [0; 16];
     let filled = getrandom::fill(&mut bits).map_err(|it| std::io::Error::other(it.to_string()));
-    filled.map(|()| bits).map_err(Error::io("drawing random bits for a session"))
+    filled.map(|()| bits).map_err(Error::io("generating random bytes for a session"))
 }
 
 /// A znode and all its descendants at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Subtree {
-    /// The moment. [`Session::watch_since`] goes on from it.
+    /// The moment. [`Session::watch_since`] continues from it.
     pub zxid: i64,
     /// The znodes, parents before children.
     pub znodes: Vec<Znode>,

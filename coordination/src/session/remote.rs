@@ -88,8 +88,8 @@ fn parse_host(host: &str) -> Result<String, Error> {
     let split = host.rsplit_once(':').filter(|_| !host.ends_with(']'));
     let (name, port) = split.unwrap_or((host, "2181"));
     if name.is_empty() || name.contains('/') || port.parse::<u16>().is_err() {
-        let rule = "hosts are HOST:PORT, separated by commas and without a path";
-        return Err(Error::Options(format!("{host:?} is no server: {rule}")));
+        let rule = "use HOST:PORT, separated by commas and without a path";
+        return Err(Error::Options(format!("invalid server address {host:?}: {rule}")));
     }
     Ok(format!("{name}:{port}"))
 }

@@ -23,13 +23,13 @@ const CREDENTIAL_BYTES_MAX: usize = 960;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SessionState {
-    /// The cluster hears from the session.
+    /// The cluster receives the session's heartbeats.
     Connected,
     /// The cluster is out of reach and may end the session. The holder of a lock should pause.
     Suspended,
     /// The cluster has ended the session and deleted its ephemeral znodes. This is final.
     Expired,
-    /// The program has closed the session or its database. This is final.
+    /// The application has closed the session or its database. This is final.
     Closed,
 }
 
@@ -111,8 +111,8 @@ impl Shared {
         status.has_connected |= state == SessionState::Connected;
         if status.state == SessionState::Expired {
             tracing::warn!(
-                "session {:#x} has expired: its locks, ephemeral znodes and watches have ended, \
-                 and further work needs a new session",
+                "session {:#x} has expired: its locks, ephemeral znodes and watches are gone. Open \
+                 a new session",
                 status.connect.session
             );
         }
@@ -131,8 +131,8 @@ impl Shared {
         if !status.state.has_ended() && !status.is_closing && status.has_connected {
             tracing::warn!(
                 %error,
-                "session {:#x} has ended with its watches; its locks and ephemeral znodes end \
-                 after its timeout, and further work needs a new session",
+                "session {:#x} has ended: its watches are gone, and its locks and ephemeral znodes \
+                 are released after its timeout. Open a new session",
                 status.connect.session
             );
         }

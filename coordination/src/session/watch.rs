@@ -76,7 +76,7 @@ impl<T> Watch<T> {
         Poll::Pending
     }
 
-    /// Whether [`Watch::recv`] would return at once.
+    /// Whether [`Watch::recv`] would return immediately.
     pub fn is_ready(&self) -> bool {
         self.queue.lock().is_ready()
     }

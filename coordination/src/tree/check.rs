@@ -15,7 +15,7 @@ fn expect(holds: bool, subject: &str) -> Result<(), Error> {
 }
 
 impl Tree<'_> {
-    /// Compares all records of the tree with each other. Takes time linear in its size.
+    /// Compares all records of the znode tree with each other. Takes time linear in its size.
     ///
     /// # Errors
     ///

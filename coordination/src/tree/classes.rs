@@ -42,7 +42,7 @@ const CLASSES: &str = "
     };
     class ZkShared { string key; int8 first; int8 stamp; blob data; unique tree<key> by_key; };";
 
-/// The dictionary with the tree's classes added. Their names begin with `Zk`.
+/// The dictionary with the znode tree's classes added. Their names begin with `Zk`.
 ///
 /// # Errors
 ///
@@ -51,7 +51,7 @@ pub fn with_tree(dictionary: &Dictionary) -> Result<Dictionary, SchemaErrors> {
     dictionary.including(CLASSES)
 }
 
-/// The dictionary of a database that holds the tree and nothing else.
+/// The dictionary of a database that holds the znode tree and nothing else.
 pub fn tree_dictionary() -> Dictionary {
     Dictionary::parse(&format!("declare database zookeeper; {CLASSES}")).expect("a constant")
 }

@@ -24,7 +24,7 @@ impl Caller<'_> {
     pub(crate) const PROGRAM: Caller<'static> = Caller { session: 0, ids: &[Id::SUPER] };
 }
 
-/// The tree as one transaction sees it: all reads are of one consistent state.
+/// The znode tree as one transaction sees it: all reads are of one consistent state.
 ///
 /// It comes from [`Coordination::tree`](crate::Coordination::tree). No method blocks. An operation
 /// on a missing znode fails with [`ErrorCode::NoNode`].
@@ -55,7 +55,7 @@ impl<'t> Tree<'t> {
         Ok(self.head()?.zxid)
     }
 
-    /// The size of the tree.
+    /// The size of the znode tree.
     pub fn totals(&self) -> Result<Totals, Error> {
         Ok(self.head()?.totals)
     }
@@ -131,8 +131,8 @@ impl<'t> Tree<'t> {
 
     /// Makes the transaction's commit depend on a lock.
     ///
-    /// If the lock is lost before the commit, the commit ends with a conflict, and the next attempt
-    /// fails here. So a holder that was paused cannot write after its successor.
+    /// If the lock is lost before the commit, the commit fails with a conflict, and the next
+    /// attempt fails here. So a holder that was paused cannot write after its successor.
     ///
     /// # Errors
     ///
@@ -176,7 +176,8 @@ impl<'t> Tree<'t> {
             return Ok(Family { children, pzxid, ..Family::default() });
         }
         let found = self.tx.look_up(&self.indexes.family, &[node.path().into()])?;
-        let missing = || Error::Damaged(format!("{:?} has no family", node.path()));
+        let missing =
+            || Error::Damaged(format!("the ZkFamily record of {:?} is missing", node.path()));
         found.as_ref().map(Family::stored).ok_or_else(missing)
     }
 

@@ -161,7 +161,7 @@ impl Family {
     }
 }
 
-/// The size of the tree. Reading it takes constant time.
+/// The size of the znode tree. Reading it takes constant time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Totals {

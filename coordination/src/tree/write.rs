@@ -21,7 +21,7 @@ const TTL_MS_MAX: i64 = (1 << 40) - 1;
 impl TreeWriter<'_> {
     /// Creates a znode and returns its path, with the sequence number if it has one.
     ///
-    /// Ephemeral znodes need a session, so a program's transaction cannot create them.
+    /// Ephemeral znodes need a session, so an application's transaction cannot create them.
     pub fn create(
         &mut self,
         path: &str,

@@ -27,10 +27,10 @@ pub(crate) struct Rules {
     pub(crate) journal_bytes: i64,
 }
 
-/// Changes the tree in a transaction. It reads like a [`Tree`] and sees its own writes.
+/// Changes the znode tree in a transaction. It reads like a [`Tree`] and sees its own writes.
 ///
 /// It comes from [`Coordination::write`](crate::Coordination::write). A refused operation changes
-/// nothing, and the writer can go on.
+/// nothing, and the writer can continue.
 pub struct TreeWriter<'t> {
     pub(super) tree: Tree<'t>,
     pub(super) head: Head,
@@ -86,7 +86,7 @@ impl<'t> TreeWriter<'t> {
         self.head.zxid
     }
 
-    /// The size of the tree with this writer's changes.
+    /// The size of the znode tree with this writer's changes.
     pub fn totals(&self) -> Result<Totals, Error> {
         Ok(self.head.totals)
     }

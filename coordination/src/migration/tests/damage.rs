@@ -137,7 +137,7 @@ proptest! {
         seal(&mut snapshot);
         let log = log(&[record(5, 1, if is_in_log { kind } else { op::ERROR }, &body)]);
         if let Err(error) = imported(&[("snapshot.0", &snapshot), ("log.1", &log)]) {
-            prop_assert!(error.to_string().contains("; nothing was"), "{error}");
+            prop_assert!(error.to_string().starts_with("nothing was"), "{error}");
         }
     }
 }

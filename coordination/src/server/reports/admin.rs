@@ -40,7 +40,7 @@ impl AdminOptions {
         }
         Port::new(&self.address).bind(server).map_err(|error| match error {
             Error::Options(_) => Error::Options(format!(
-                "other machines could reach the AdminServer at {:?}, which has no TLS; use a \
+                "other machines could reach the AdminServer at {:?}, which has no TLS. Use a \
                  loopback address, or set insecure if the network is trusted",
                 self.address
             )),

@@ -126,7 +126,10 @@ impl Reporter {
         let mut pace = Pace::new();
         while !self.http.signal.is_stopped() {
             if let Err(error) = self.http.turn(pace.wait(self.is_asked())) {
-                return tracing::error!(%error, "the AdminServer and the longer words have stopped");
+                return tracing::error!(
+                    %error,
+                    "the AdminServer and some four-letter words are no longer served"
+                );
             }
             if self.is_asked() {
                 pace.round(|| self.round(source));

@@ -64,7 +64,7 @@ impl Shared {
         let mut pace = Pace::new();
         while !self.signal.is_stopped() {
             if let Err(error) = http.turn(pace.wait(http.is_asked())) {
-                return tracing::error!(%error, "a port for reports has stopped");
+                return tracing::error!(%error, "the AdminServer or metrics port has stopped");
             }
             if http.is_asked() {
                 pace.round(|| {

@@ -76,7 +76,7 @@ fn guard_14_http_at_the_client_port_is_closed_and_logged() {
         let address = stream.local_addr().unwrap().to_string();
         stream.write_all(text.as_bytes()).unwrap();
         assert_eq!(rest(stream), "");
-        assert!(log.count(&["speaks HTTP", &address]) > 0);
+        assert!(log.count(&["an HTTP request", &address]) > 0);
     }
     assert_eq!(metric(&server, "packets_received"), Some(0));
 }

@@ -82,8 +82,8 @@ fn unusable_settings_are_refused_with_their_reason() {
         (load(&ann, b"", |_| {}), "neither PEM"),
         (load(&vec![0; 5 << 20], &ca, |_| {}), "longer than"),
         (load(&ann, &ca, |it| it.trust = None), "needs a trust store"),
-        (load(&ann, &ca, |it| it.protocols = vec!["TLSv1.1".into()]), "nothing to use"),
-        (load(&ann, &ca, |it| it.cipher_suites = vec!["RC4".into()]), "nothing to use"),
+        (load(&ann, &ca, |it| it.protocols = vec!["TLSv1.1".into()]), "no usable TLS"),
+        (load(&ann, &ca, |it| it.cipher_suites = vec!["RC4".into()]), "no usable TLS"),
         (load(&ann, &ca, |it| it.keys = text), "in place of a path"),
     ] {
         let error = result.unwrap_err().to_string();

@@ -218,7 +218,7 @@ fn guard_2_no_certificate_opens_both_the_nodes_port_and_the_clients_port() {
         counts_at(&client, &server) && !counts_at(&node, &server) && !counts_at(&operator, &server)
     );
     assert!(!counts_at(&Certificate::new("monitor.quorate", Some(&ca), |_| {}), &server));
-    assert!(log.count(&["127.0.0.1", "does not count here"]) > 0);
+    assert!(log.count(&["127.0.0.1", "not accepted on this port"]) > 0);
 
     let files = |made: &Certificate| TlsParams::new(&made.chain, &made.key, &ca.chain);
     let address = free_addresses(1).remove(0);

@@ -50,7 +50,9 @@ impl FromStr for ClientAuth {
             "need" => Ok(Self::Need),
             "want" => Ok(Self::Want),
             "none" => Ok(Self::None),
-            _ => Err(Error::Options(format!("client auth is need, want or none, not {text:?}"))),
+            _ => {
+                Err(Error::Options(format!("client auth must be need, want or none, not {text:?}")))
+            }
         }
     }
 }
@@ -72,8 +74,8 @@ pub struct TlsOptions {
     /// The cipher suites by their IANA names (`ssl.ciphersuites`); default empty, for all. Suites
     /// without forward secrecy or with CBC are passed over.
     pub cipher_suites: Vec<String>,
-    /// The port closes new connections while the server has so many handshakes under way
-    /// (`netty.server.outstandingHandshake.limit`); default 1 024, for which 0 stands too.
+    /// The port closes new connections while the server has this many handshakes in progress
+    /// (`netty.server.outstandingHandshake.limit`); default 1 024, which 0 also selects.
     pub max_handshakes: usize,
 }
 
@@ -159,8 +161,8 @@ impl ClientTls {
         let builder = ServerConfig::builder_with_provider(provider);
         let builder = builder.with_protocol_versions(&options.versions()).map_err(|_| {
             Error::Options(
-                "the lists of TLS protocols and cipher suites leave nothing to use; allow TLSv1.3, \
-                 or TLSv1.2 with a suite that has ECDHE and GCM"
+                "no usable TLS protocol and cipher suite is enabled. Allow TLSv1.3, or TLSv1.2 \
+                 with a suite that has ECDHE and GCM"
                     .to_owned(),
             )
         })?;
@@ -172,7 +174,8 @@ impl ClientTls {
                 builder.with_client_cert_verifier(Arc::new(verifier))
             }
             (_, None) => {
-                let rule = "TLS needs a trust store for clients' certificates, or client auth none";
+                let rule = "TLS needs a trust store to verify client certificates. Set one, or set \
+                            client auth to none";
                 return Err(Error::Options(rule.to_owned()));
             }
         };
@@ -201,7 +204,7 @@ enum Fault {
     Damaged,
     #[error("the password is missing or wrong, or the file is damaged")]
     Password,
-    #[error("{0} is not supported; export the store again as PKCS12 with AES, or as plain PEM")]
+    #[error("{0} is not supported. Export the store again as PKCS12 with AES, or as plain PEM")]
     Unsupported(String),
     #[error("it holds no private key")]
     NoKey,

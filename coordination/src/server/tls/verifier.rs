@@ -107,7 +107,9 @@ impl ClientCertVerifier for Verifier {
         }
         let certificate = Certificate::from_der(end).map_err(malformed)?;
         if certificate.dns_names().map_err(malformed)?.into_iter().any(is_name_within_cluster) {
-            return Err(refusal("the certificate of a node or of a role does not count here"));
+            return Err(refusal(
+                "the certificate of a Quorate node or role is not accepted on this port",
+            ));
         }
         if !certificate.validity().map_err(malformed)?.contains(&now.as_secs()) {
             return Err(refusal("the certificate has expired or is not valid yet"));
