@@ -1,6 +1,7 @@
 //! Quorate: an embedded, replicated, in-memory database engine.
 //!
-//! This crate is the whole interface: a program needs none of the crates that it re-exports from.
+//! This crate is the whole interface: an application needs none of the crates that it re-exports
+//! from.
 //! SQL, ZooKeeper's protocol and metrics are in `quorate-sql`, `quorate-coordination` and
 //! `quorate-monitor`.
 //!
@@ -8,10 +9,11 @@
 //!
 //! * Declaring data: [`Dictionary::parse`] for schema text, [`Class`] with
 //!   [`Dictionary::builder`] for Rust structs; [`schema_language`] lists types and indexes.
-//! * Opening, alone or in a cluster: [`Database::open`], [`Options`], [`DatabaseParams`],
+//! * Opening, standalone or in a cluster: [`Database::open`], [`Options`], [`DatabaseParams`],
 //!   [`ClusterParams`].
 //! * Keeping the data on disk: [`Options::durable`], [`Durability`], and
-//!   [schema changes](#schema-changes). [`doctor`] finds damage in a folder and saves the rest.
+//!   [schema changes](#schema-changes). [`doctor`] finds damage in a data directory and
+//!   saves the rest.
 //! * Backups, full and incremental, while the database is in use: [`Database::backup`],
 //!   [`Database::backup_since`], [`Database::restore`].
 //! * Running a node: [`Database::spawn_listener`] or [`Connection::listen`]; [`Connection::stop`],
@@ -70,9 +72,9 @@
 //!
 //! # Schema changes
 //!
-//! A program opens the data on disk with its current schema. New classes and indexes, and fields
-//! that have a default or may be null, are applied to the existing records. A change that would
-//! lose or guess a value is refused with a list of the differences ([`EvolveError`]).
+//! An application opens the data on disk with its current schema. New classes and indexes, and
+//! fields that have a default or may be null, are applied to the existing records. A change that
+//! would lose or guess a value is refused with a list of the differences ([`EvolveError`]).
 //!
 //! ```
 //! use quorate::{Class, Database, Dictionary, Durability, Isolation, Options};
@@ -105,23 +107,24 @@
 //! ```
 //!
 //! `quorate schema diff OLD NEW` checks a change beforehand. [`Dictionary::diff`] does the same in
-//! a program, and documents the rules.
+//! an application, and documents the rules.
 //!
 //! A cluster need not stop for a schema change: restart its nodes one after the other. The first
-//! node with the new schema gives it to all nodes. Nodes that still run the older program find
+//! node with the new schema gives it to all nodes. Nodes that still run the older application find
 //! everything by the names they know, and their inserts get the defaults of new fields. If the
 //! schemas do not fit, `open` says why ([`ClusterError::Schema`]), and the cluster stays as it is.
 //!
 //! # How a commit can end
 //!
-//! * `Ok`: held by a quorum by rank, applied on this node, visible to the next transaction here.
+//! * `Ok`: stored by a majority of the votes, applied on this node, visible to the next
+//!   transaction here.
 //! * [`CommitError::Conflict`], [`CommitError::SnapshotTooOld`]: nothing was written; run it again,
 //!   as `transact` does. After a conflict, the next transaction sees the winner.
 //! * [`CommitError::NoQuorum`], on disk [`CommitError::NotStored`]: the transaction entered no log
 //!   and will never commit.
 //! * [`CommitError::InDoubt`]: a leader had the transaction, and its outcome was not known within
 //!   the commit limit. It may commit yet; [`Database::outcome`] gives the final answer. If the
-//!   disk of a database alone has failed for good, only opening the database again can tell.
+//!   disk of a standalone database has failed permanently, only reopening it can tell.
 //!
 //! `docs/reference/guarantees.md` in the sources has all guarantees, and `docs/reference/limits.md`
 //! the limits.

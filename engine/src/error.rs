@@ -1,7 +1,7 @@
 //! Every error of the engine, one enum for each operation, all convertible to [`Error`].
 //!
-//! Each message states the failure, the state of the data, and the next step. The variants are for
-//! programs; strings in them are for people.
+//! Each message states the outcome, the cause, and the next step. The variants are for
+//! applications; strings in them are for people.
 //!
 //! Messages end up in logs, so they name classes, fields and indexes, but no contents of records: a
 //! key is kept in a field of its error. There are two exceptions, where the error is useless
@@ -19,14 +19,17 @@ use crate::{Handle, Index, TransactionId};
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// The system refused the address space for the segment.
-    #[error("no memory for the segment: {problem}; open the database with a smaller one")]
+    /// The system refused the address space for the database's memory limit.
+    #[error(
+        "cannot reserve memory for the database: {problem}. Open it with a smaller \
+         segment_size_bytes"
+    )]
     Memory {
         /// The system's error message.
         problem: String,
     },
     /// A parameter is out of its range.
-    #[error("parameter {field} {problem}; nothing was opened")]
+    #[error("cannot open the database: parameter {field} {problem}")]
     InvalidParameter {
         /// The name of the field of [`DatabaseParams`](crate::DatabaseParams).
         field: &'static str,
@@ -57,8 +60,8 @@ pub enum ConnectError {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum CloseError {
-    /// Connections are open. The database goes on working.
-    #[error("{open} connections are still open; drop them first, the database goes on working")]
+    /// Connections are open. The database continues to work.
+    #[error("cannot close the database: connections are still open ({open}), so drop them first")]
     ConnectionsOpen {
         /// The number of open connections.
         open: u32,
@@ -74,30 +77,33 @@ pub enum BeginError {
     Closed,
     /// The node does not listen yet, so nothing could be committed.
     #[error(
-        "nothing was begun, as the node is still opening or is not listening; see its status, or \
-         start its listener"
+        "cannot begin a transaction: the node is still opening or is not listening. Check its \
+         status, or start its event loop"
     )]
     NotListening,
     /// The node was stopped. Its data can still be read.
     #[error(
-        "the node is stopped; nothing was begun, read from it with a read-only transaction, and \
-         write on another node or after opening this one again"
+        "cannot begin a write transaction: the node is stopped and only allows reads. Write on \
+         another node, or reopen this one"
     )]
     Stopped,
     /// Transactions that were ended with [`CommitError::SnapshotEnded`] are still open, and keep
-    /// too much memory. The database goes on applying commits.
+    /// too much memory. The database continues to apply commits.
     #[error(
-        "old transactions are still open here, and the old versions that they read take too much \
-         memory; nothing was begun, end those transactions, or open the database with a greater \
+        "cannot begin a transaction: old transactions are still open, and the old versions that \
+         they read use too much memory. End those transactions, or reopen with a greater \
          segment_size_bytes"
     )]
     OldSnapshots,
     /// A forked child used its parent's shared or attached database.
-    #[error("the database belongs to the parent process; nothing was begun, attach to it here")]
+    #[error(
+        "cannot begin a transaction: the database belongs to the parent process. Attach to it in \
+         this process"
+    )]
     Forked,
     /// The database's default freshness could not be had.
     #[error(
-        "nothing was begun, as the data may lack commits: {reason}; try again, or ask for local \
+        "cannot confirm that the data is up to date: {reason}. To use it anyway, ask for local \
          freshness"
     )]
     #[non_exhaustive]
@@ -106,10 +112,7 @@ pub enum BeginError {
         reason: String,
     },
     /// The data may be older than `max_age` allows.
-    #[error(
-        "nothing was begun, as the data may be older than max_age ({max_age_ms} ms): {reason}; try \
-         again when its node is back in a quorum"
-    )]
+    #[error("cannot confirm that the data is within max_age ({max_age_ms} ms): {reason}")]
     #[non_exhaustive]
     TooOld {
         /// The limit.
@@ -142,35 +145,38 @@ pub enum CommitError {
     /// A concurrent transaction committed first. A transaction that begins after this error sees
     /// that commit, so an immediate retry is useful. (The commit may stay invisible for longer only
     /// if the cluster cannot commit now, or the commit's time limit has passed.)
-    #[error("a concurrent transaction wrote what this one used; nothing was written, run it again")]
+    #[error(
+        "not committed: a concurrent transaction changed data that this one used. Retry the \
+         transaction"
+    )]
     Conflict,
     /// The snapshot is older than the history that is kept to find conflicts: much was committed
-    /// since the transaction began, or the data was replaced by an image or a schema change.
+    /// since the transaction began, or the data was replaced by a state snapshot or a schema
+    /// change.
     #[error(
-        "since the transaction began, others committed more than is remembered to find conflicts \
-         (from index {floor} on), or the data was replaced; nothing was written, run it \
-         again, and if that happens often do less in it or open the database with a greater \
-         history_bytes"
+        "not committed: the snapshot is too old, because the conflict history only starts at index \
+         {floor} or the data was replaced. Retry, and if this recurs, shorten the transaction or \
+         reopen with a greater history_bytes"
     )]
     SnapshotTooOld {
         /// The oldest snapshot that could still be certified.
         floor: Index,
     },
-    /// The transaction needs more memory than is left. Deleting makes room.
+    /// The transaction needs more memory than is left. Deleting records frees memory.
     #[error("{}", no_memory(*used_bytes, *needed_bytes, *allowed_bytes))]
     SegmentFull {
         /// The bytes that records and indexes use now.
         used_bytes: u64,
-        /// The bytes that the transaction would add; 0 if old versions are in its way, which
-        /// `used_bytes` then includes.
+        /// The bytes that the transaction would add; 0 if old versions use the memory that it
+        /// needs. `used_bytes` then includes them.
         needed_bytes: u64,
         /// The bytes that may be used.
         allowed_bytes: u64,
     },
     /// The transaction was open for longer than it may be.
     #[error(
-        "the transaction was open for more than {limit_ms} ms; nothing was written, do it quicker \
-         on a new snapshot, or open the database with a greater transaction_limit_ms"
+        "not committed: the transaction was open for more than {limit_ms} ms. Retry with a shorter \
+         transaction, or reopen with a greater transaction_limit_ms"
     )]
     Expired {
         /// `transaction_limit_ms`.
@@ -179,15 +185,15 @@ pub enum CommitError {
     /// The transaction was among the oldest when old versions took too much memory. Its reads fail
     /// with this error too; everything that it read before is of its snapshot.
     #[error(
-        "the transaction was ended: it was among the oldest, and the old versions that they read \
-         took too much memory; nothing was written, roll it back and begin another one, and end \
-         transactions sooner or open the database with a greater segment_size_bytes"
+        "transaction aborted: it was among the oldest when old versions of records used too much \
+         memory. Roll back and retry. If this recurs, shorten transactions or reopen with a \
+         greater segment_size_bytes"
     )]
     SnapshotEnded,
     /// The transaction is larger than one write set may be.
     #[error(
-        "the transaction takes {bytes} bytes, more than {limit_bytes}; nothing was written, split \
-         it into smaller ones"
+        "not committed: the transaction has {bytes} bytes, and the limit is {limit_bytes}. Split \
+         it into smaller transactions"
     )]
     TooLarge {
         /// Its size, in bytes.
@@ -199,31 +205,30 @@ pub enum CommitError {
     /// and will not commit.
     ///
     /// Overload is reported in this way too; see [`CommitError::is_overloaded`].
-    #[error("{}", no_quorum(reason))]
+    #[error("not committed: {reason}")]
     NoQuorum {
         /// Why, for people.
         reason: String,
     },
     /// A database that is kept on disk could not store the transaction.
-    #[error("not stored: {reason}; the transaction is nowhere and will not commit")]
+    #[error("not committed: {reason}")]
     NotStored {
         /// Why, for people.
         reason: String,
     },
     /// The transaction entered a log, and its outcome was not known in time. It may still commit.
     #[error(
-        "transaction {0} entered a log and its outcome is not known, as the disk or the other \
-         nodes did not answer in time; it may have committed or commit yet, so ask for its outcome \
-         by its id before running it again"
+        "outcome unknown: transaction {0} may have committed or may still commit, because the disk \
+         or the other nodes did not answer in time. Look up its outcome by its id before you retry"
     )]
     InDoubt(TransactionId),
     /// The transaction committed and is visible here, but not on every live node within the time
     /// limit, as [`Acknowledge::AllLive`](crate::Acknowledge::AllLive) asked.
     #[error(
-        "committed at index {index}{}; do not run it again",
+        "committed at index {index}{}. Do not run it again",
         match &missing[..] {
             [] => ", but a guest or node may not show it yet".to_owned(),
-            _ => format!(" and visible here, but node(s) {missing:?} had not applied it in time"),
+            _ => format!(" and visible here, but node(s) {missing:?} did not apply it in time"),
         }
     )]
     NotEverywhere {
@@ -234,34 +239,33 @@ pub enum CommitError {
     },
     /// A caller asked for the outcome of the transaction before it had one, and the answer was that
     /// it will never commit.
-    #[error("{0} was given up by a query for its outcome; nothing was written, run it again")]
+    #[error(
+        "not committed: transaction {0} was cancelled by a query for its outcome. Retry the \
+         transaction"
+    )]
     Fenced(TransactionId),
     /// The node that orders the commits could not read the transaction. It entered no log.
-    #[error("{reason}; nothing was written, run the same version on all nodes")]
+    #[error("not committed: {}", without_outcome(reason))]
     Rejected {
         /// Why, for people.
         reason: String,
     },
     /// The node was stopped.
-    #[error(
-        "the node is stopped; nothing was written, run the transaction on another node or after \
-         opening this one again"
-    )]
+    #[error("not committed: the node is stopped. Retry on another node, or reopen this one")]
     Stopped,
     /// The node does not listen yet.
     #[error(
-        "nothing was written, as the node is still opening or is not listening; see its status, or \
-         start its listener"
+        "not committed: the node is still opening or is not listening. Check its status, or start \
+         its event loop"
     )]
     NotListening,
     /// The database is a guest that was opened for reading only.
     #[error(
-        "this guest is read-only; nothing was written, visit the cluster without read_only, or \
-         attach without it"
+        "not committed: this guest is read-only. Visit the cluster or attach without read_only"
     )]
     ReadOnlyGuest,
     /// The database is a guest whose role does not allow the commit.
-    #[error("nothing was written: {reason}")]
+    #[error("not committed: {reason}")]
     Denied {
         /// The guest's role and the one that is needed, for people.
         reason: String,
@@ -290,12 +294,15 @@ impl CommitError {
 
 /// Why an operation of a transaction failed; also everything `transact` can fail with.
 ///
-/// An operation that failed changed nothing, and its transaction goes on.
+/// An operation that failed changed nothing, and its transaction continues.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum Error {
     /// A [`Lookup`](crate::Lookup) came from a database with another dictionary.
-    #[error("this lookup was made by a database with another dictionary; make it with this one")]
+    #[error(
+        "this lookup was created by a database with a different schema. Create it again with this \
+         database"
+    )]
     OtherLookup,
     /// The transaction could not be begun.
     #[error(transparent)]
@@ -308,8 +315,9 @@ pub enum Error {
     Connect(#[from] ConnectError),
     /// `transact` gave up.
     #[error(
-        "gave up after {attempts} attempts, the last one ended with: {last}; raise \
-         transact_attempts, or let transactions that run at the same time use less of the same"
+        "not committed after {attempts} attempts: {}. Reduce contention between transactions, or \
+         increase transact_attempts",
+        cause_of(last)
     )]
     Exhausted {
         /// How often the function ran.
@@ -317,17 +325,17 @@ pub enum Error {
         /// How the last attempt ended.
         last: CommitError,
     },
-    /// An error of the program's own, from the function given to `transact`.
+    /// An error of the application's own, from the function given to `transact`.
     #[error("{0}")]
     Application(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// A value does not fit its field.
     #[error(transparent)]
     Value(#[from] ValueError),
     /// A committed record, or a record of this transaction, has this key already. The message
-    /// leaves the key out, as it may be too sensitive for a log; programs find it here.
+    /// leaves the key out, as it may be too sensitive for a log; applications find it here.
     #[error(
-        "index {index} of class {class} has this key already; nothing was written, take another \
-         key or update the record that has this one"
+        "duplicate key in unique index {index} of class {class}. Use a different key, or update \
+         the existing record"
     )]
     UniqueViolation {
         /// The class.
@@ -338,12 +346,12 @@ pub enum Error {
         key: String,
     },
     /// The record does not exist in the transaction's view.
-    #[error("the record ({0}) does not exist (any more); nothing was written, look it up again")]
+    #[error("the record ({0}) does not exist or was deleted. Look it up again")]
     Gone(Handle),
-    /// Add, min or max of a field that is no integer, or part of an index.
+    /// Add, min or max of a field that is not an integer, or part of an index.
     #[error(
-        "{class}.{field} {why}, so it cannot be added to; nothing was written, read the record \
-         and update it"
+        "cannot apply add, min or max to {class}.{field}: the field {why}. Read the record and \
+         update it instead"
     )]
     NotAddable {
         /// The class.
@@ -355,8 +363,8 @@ pub enum Error {
     },
     /// Add, min or max of a field that is null.
     #[error(
-        "{class}.{field} is null, so it cannot be added to; nothing was written, update it to a \
-         number first"
+        "cannot apply add, min or max to {class}.{field}: the field is null. Set it to a number \
+         first"
     )]
     NullAddend {
         /// The class.
@@ -366,19 +374,22 @@ pub enum Error {
     },
     /// A transaction that writes replicated classes wrote a local one, or the other way round.
     #[error(
-        "a transaction writes either replicated or local classes, and {class} is of the other \
-         kind; nothing was written, use two transactions"
+        "cannot write to class {class}: one transaction cannot write both replicated and local \
+         classes. Use two transactions"
     )]
     MixedTransaction {
         /// The class refused.
         class: String,
     },
     /// A write in a read-only transaction.
-    #[error("the transaction is read-only; nothing was written, begin one for reading and writing")]
+    #[error("cannot write: the transaction is read-only. Begin a read-write transaction")]
     ReadOnlyTransaction,
     /// The autoid of a record that this transaction inserted, before
     /// [`Transaction::autoid`](crate::Transaction::autoid) asked for it.
-    #[error("{class}.{field} is given out at commit; ask the commit for it")]
+    #[error(
+        "{class}.{field} has no value yet: the autoid is assigned at commit. Get it from the \
+         result of the commit"
+    )]
     AutoidPending {
         /// The class.
         class: String,
@@ -386,7 +397,7 @@ pub enum Error {
         field: String,
     },
     /// A new record cannot have its autoid before the commit, or cannot have the number given.
-    #[error("the new {class} did not get its autoid, and the transaction goes on: {reason}")]
+    #[error("cannot assign an autoid to the new {class} record: {reason}")]
     AutoidRefused {
         /// The class.
         class: String,
@@ -403,8 +414,8 @@ pub enum Error {
     },
     /// The database is a guest that holds other classes only.
     #[error(
-        "this guest does not hold class {class}; visit the cluster with it among the classes, \
-         and with a certificate that lists it in this spelling, if it lists classes"
+        "this guest does not hold class {class}. Add it to the classes of the visit. If the \
+         certificate lists classes, it must list this exact name too"
     )]
     NotChosen {
         /// The class.
@@ -431,7 +442,7 @@ pub enum Error {
         hint: Option<String>,
     },
     /// The record is of another class than the type it was to be read or written as.
-    #[error("the record is of class {found}, not {expected}; nothing was written")]
+    #[error("the record is of class {found}, not {expected}")]
     WrongClass {
         /// The class asked for.
         expected: String,
@@ -439,19 +450,28 @@ pub enum Error {
         found: String,
     },
     /// The system refused to start the thread that calls observers.
-    #[error("no thread for observers: {problem}; nothing is observed, end other threads first")]
+    #[error(
+        "cannot start the thread for observers: {problem}. Reduce the number of threads, then \
+         retry"
+    )]
     NoThread {
         /// The system's error message.
         problem: String,
     },
     /// The system refused to start a thread for `transact_async`.
-    #[error("no thread for the transaction: {problem}; nothing was begun, end other threads first")]
+    #[error(
+        "cannot start a thread for the transaction: {problem}. Reduce the number of threads, then \
+         retry"
+    )]
     NotStarted {
         /// The system's error message.
         problem: String,
     },
     /// The operation needs an ordered index, and was given a hash index.
-    #[error("index {index} of class {class} is a hash index: it finds equal keys only, use a tree")]
+    #[error(
+        "index {index} of class {class} is a hash index, which only finds equal keys. Use a tree \
+         index"
+    )]
     NotOrdered {
         /// The class.
         class: String,
@@ -461,14 +481,14 @@ pub enum Error {
     /// The savepoint was released or rolled over, belongs to another transaction, or was set on
     /// the other side of an attempt's bounds.
     #[error(
-        "the savepoint is gone, or belongs to another transaction or attempt; nothing was taken \
-         back, use a savepoint only in the transaction and attempt that set it"
+        "cannot use the savepoint: it no longer exists, or belongs to another transaction or \
+         attempt. Use it only in the transaction and attempt that set it"
     )]
     NoSavepoint,
 }
 
 impl Error {
-    /// An error of the program's own, to leave `transact` with.
+    /// An error of the application's own, to leave `transact` with.
     pub fn application(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Error {
         Error::Application(error.into())
     }
@@ -482,68 +502,68 @@ impl Error {
 /// Marks overload in a reason. Guests of older releases read no other variant, and show this text.
 const OVERLOADED: &str = "the database is overloaded: ";
 
-fn no_quorum(reason: &str) -> String {
-    if reason.starts_with(OVERLOADED) {
-        return format!("not committed, because {reason}");
-    }
-    format!(
-        "no quorum: {reason}; the transaction entered no log and will not commit, run it again \
-         once there is a quorum"
-    )
+/// A reason may be the whole message of another commit error, whose outcome is not to be repeated.
+fn without_outcome(message: &str) -> &str {
+    message.strip_prefix("not committed: ").unwrap_or(message)
+}
+
+/// The cause in an error's message, without the outcome and the next step.
+fn cause_of(error: &CommitError) -> String {
+    without_outcome(&error.to_string()).split(". ").next().unwrap_or_default().to_owned()
 }
 
 /// The message for a transaction without memory. If the segment has room, the system refused.
 fn no_memory(used: u64, needed: u64, allowed: u64) -> String {
     if used > allowed && needed > 0 {
         return format!(
-            "the segment is full: the records take {used} bytes, more than the {allowed} that this \
-             database may have; nothing was written, delete records, close other databases of \
-             this process if they share the default size, or open with a greater segment_size_bytes"
+            "not committed: memory limit exceeded (records use {used} bytes, {allowed} are \
+             allowed). Delete records, close other databases in this process if they share the \
+             default limit, or reopen with a greater segment_size_bytes"
         );
     }
     if used > allowed {
         return format!(
-            "the segment is full: with old versions that transactions still read {used} bytes are \
-             taken, and there may be {allowed}; nothing was written, end transactions that are \
-             open for long, delete records, or open with a greater segment_size_bytes"
+            "not committed: memory limit exceeded by old versions that open transactions still \
+             read ({used} bytes used in total, {allowed} allowed). End long-running transactions, \
+             delete records, or reopen with a greater segment_size_bytes"
         );
     }
     if used.saturating_add(needed) <= allowed {
         return format!(
-            "the system gives no more memory: {used} bytes are used and {needed} more are needed, \
-             and there may be {allowed}; nothing was written, end other programs, let this \
-             one have more (ulimit, vm.overcommit_memory), or delete records"
+            "not committed: the operating system refused more memory ({used} of {allowed} allowed \
+             bytes are used, {needed} more are needed). Free memory on this machine, raise the \
+             process's limits (ulimit, vm.overcommit_memory), or delete records"
         );
     }
     format!(
-        "the segment is full: {used} of {allowed} bytes are used and {needed} more are needed; \
-         nothing was written, delete records or open with a greater segment_size_bytes"
+        "not committed: memory limit reached ({used} of {allowed} bytes are used, {needed} more \
+         are needed). Delete records, or reopen with a greater segment_size_bytes"
     )
 }
 
-/// Why an image was not installed. The database is as it was.
+/// Why a state snapshot was not installed. The database is as it was.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ImageError {
     /// There is no memory to build it in.
     #[error(
-        "no memory for the image beside the data there is: it is far larger than \
-         segment_size_bytes, or the system gives no more; nothing was changed, open with a greater \
-         segment_size_bytes, or let this process have more memory"
+        "not enough memory for the state snapshot beside the current data: it far exceeds \
+         segment_size_bytes, or the operating system refused more. Reopen with a greater \
+         segment_size_bytes, or allow this process more memory"
     )]
     Memory,
     /// The checksum is wrong: the bytes were damaged on their way.
-    #[error("the image is damaged: its checksum is {found:#010x}, not {expected:#010x}")]
+    #[error("the state snapshot is damaged: its checksum is {found:#010x}, not {expected:#010x}")]
     Checksum {
-        /// The checksum stored in the image.
+        /// The checksum stored in the state snapshot.
         expected: u32,
         /// The checksum computed from its bytes.
         found: u32,
     },
     /// A piece arrived out of order.
     #[error(
-        "piece {found} of an image came where piece {expected} was due; nothing was changed, \
-         begin again with the first piece"
+        "received piece {found} of a state snapshot, but expected piece {expected}. Start again \
+         with the first piece"
     )]
     OutOfOrder {
         /// The number of the piece that was due, from 0.
@@ -551,33 +571,35 @@ pub enum ImageError {
         /// The number of the piece that came.
         found: u32,
     },
-    /// A piece came that has the right number, but belongs to another image.
+    /// A piece has the right number, but belongs to another state snapshot.
     #[error(
-        "piece {piece} belongs to another image than the pieces before; nothing was changed, \
-         begin again with the first piece of one image"
+        "piece {piece} belongs to a different state snapshot than the previous pieces. Start again \
+         with the first piece"
     )]
     OtherImage {
         /// The number of the piece, from 0.
         piece: u32,
     },
-    /// Not all pieces came before the image was to be installed.
-    #[error("the image is not complete; nothing was changed, push all its pieces first")]
+    /// Some pieces of the state snapshot are still missing.
+    #[error("the state snapshot is incomplete. Push all its pieces first")]
     Incomplete,
-    /// The image is of another dictionary.
-    #[error("the image is of another dictionary; open the database with the same one")]
+    /// The state snapshot has a different schema.
+    #[error("the state snapshot has a different schema. Open the database with the same schema")]
     OtherDictionary,
-    /// The image is older than the database's state.
-    #[error("the image is at index {image}, the database already at {applied}")]
+    /// The state snapshot is older than the database's state.
+    #[error(
+        "the state snapshot is at index {image}, but the database is already at index {applied}"
+    )]
     Older {
-        /// The log index of the image.
+        /// The log index of the state snapshot.
         image: Index,
         /// The log index of the database.
         applied: Index,
     },
-    /// The image is of a version this program does not read.
-    #[error("the image has version {0}, which this program does not read")]
+    /// The state snapshot has a format version that this release cannot read.
+    #[error("the state snapshot has format version {0}, which this release cannot read")]
     Version(u32),
-    /// The bytes are no image, or one that contradicts itself.
+    /// The bytes are not a state snapshot, or are inconsistent.
     #[error(transparent)]
     Malformed(#[from] Malformed),
 }
@@ -587,7 +609,7 @@ pub enum ImageError {
 #[non_exhaustive]
 pub enum SchemaChangeError {
     /// Another change came first.
-    #[error("the schema was changed meanwhile; nothing was changed by this call, try again")]
+    #[error("the schema was not changed: a concurrent change came first. Retry")]
     Stale,
     /// The records do not fit.
     #[error(transparent)]
@@ -599,13 +621,13 @@ pub enum SchemaChangeError {
         reason: String,
     },
     /// The quorum, a node or the disk is missing for now.
-    #[error("the schema cannot be changed now, and was not: {reason}")]
+    #[error("the schema was not changed: {reason}")]
     Unavailable {
         /// The missing part.
         reason: String,
     },
     /// The outcome of the change is unknown.
-    #[error("the schema may be changed or not, so look at it before you try again: {reason}")]
+    #[error("the schema may or may not have changed, so check it before you retry: {reason}")]
     InDoubt {
         /// Why that is not known.
         reason: String,
@@ -624,15 +646,14 @@ pub enum SchemaChangeError {
 pub enum EvolveError {
     /// The new schema has no place for values that records hold, or may hold.
     #[error(
-        "existing records do not fit the schema given; nothing was changed, mend what `!` points \
-         at, or use the newest schema they had:\n{0}"
+        "cannot apply the new schema: existing records do not fit it. Fix the changes marked with \
+         `!`, or use the schema that the records last had:\n{0}"
     )]
     Refused(SchemaDiff),
     /// A new unique index would have a key twice.
     #[error(
-        "two records of class {class} have the key {key}, which the new index {index} wants to be \
-         unique; nothing was changed, change one of them under the older schema, or declare the \
-         index without `unique`"
+        "cannot create unique index {index}: two records of class {class} have the key {key}. \
+         Change one of them under the old schema, or declare the index without `unique`"
     )]
     NotUnique {
         /// The class.
@@ -655,20 +676,22 @@ pub enum EvolveError {
     /// The converted records would exceed the database's limit, or the system has no memory for
     /// them beside the old ones.
     #[error(
-        "no memory for the records under the new schema: they would take more than \
-         segment_size_bytes allows, or than the system gives beside the old ones; nothing was \
-         changed, add less, delete records, or open with a greater segment_size_bytes"
+        "cannot apply the new schema: the converted records exceed segment_size_bytes, or the \
+         operating system has no memory for them beside the old ones. Make a smaller change, \
+         delete records, or reopen with a greater segment_size_bytes"
     )]
     Memory,
 }
 
 /// A fault that [`Database::check`](struct.Database.html#method.check) found: a defect of the
-/// engine or of the memory it runs in, never of a program that uses it.
+/// engine or of the memory it runs in, never of an application that uses it.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Damage {
     /// An index entry names a record that does not have this key, or is not there.
-    #[error("index {index} of class {class} holds an entry for record {id} that is not its key")]
+    #[error(
+        "index {index} of class {class} has an entry that does not match the key of record {id}"
+    )]
     WrongEntry {
         /// The class.
         class: String,
@@ -710,7 +733,7 @@ pub enum Damage {
         problem: &'static str,
     },
     /// The sum kept while applying is not the sum of the records.
-    #[error("the {what} of the state is kept as {kept:#x} but is {found:#x}")]
+    #[error("the stored total for \"{what}\" is {kept:#x}, but the computed total is {found:#x}")]
     Sum {
         /// Which sum.
         what: &'static str,
@@ -730,12 +753,23 @@ mod tests {
         let id = TransactionId { origin: 1, sequence: 2 };
         for (error, why, what_to_do) in [
             (CommitError::InDoubt(id), "disk or the other nodes did not answer", "its outcome by"),
-            (CommitError::SnapshotTooOld { floor: Index(7) }, "committed more", "history_bytes"),
+            (CommitError::SnapshotTooOld { floor: Index(7) }, "is too old", "history_bytes"),
         ] {
             let text = error.to_string();
-            let told = text.split_once(';').expect("a cause, and then a cure");
+            let told = text.split_once(". ").expect("a cause, and then a cure");
             assert!(told.0.contains(why) && told.1.contains(what_to_do), "{text}");
         }
+    }
+
+    #[test]
+    fn a_wrapped_commit_error_states_its_outcome_once() {
+        let inner = CommitError::Expired { limit_ms: 5 }.to_string();
+        assert_eq!(CommitError::Rejected { reason: inner.clone() }.to_string(), inner);
+        assert_eq!(
+            Error::Exhausted { attempts: 3, last: CommitError::Conflict }.to_string(),
+            "not committed after 3 attempts: a concurrent transaction changed data that this one \
+             used. Reduce contention between transactions, or increase transact_attempts"
+        );
     }
 
     #[test]
@@ -746,8 +780,8 @@ mod tests {
         let full = text(87_241_000, 1000, 87_241_505);
         assert!(full.ends_with("open with a greater segment_size_bytes"), "{full}");
         assert!(text(1000, 0, 500).contains("old versions"));
-        assert!(text(1000, 10, 500).contains("the records take 1000 bytes"));
-        assert!(text(10, 10, 500).contains("the system gives no more memory"));
+        assert!(text(1000, 10, 500).contains("records use 1000 bytes"));
+        assert!(text(10, 10, 500).contains("the operating system refused more memory"));
         let _ = text(u64::MAX, u64::MAX, u64::MAX); // another node may say anything
     }
 }

@@ -49,7 +49,7 @@ impl fmt::Display for TransactionId {
     }
 }
 
-/// A program's name for a record: its class, its place in the class, and its creation index.
+/// Identifies a record by its class, its place in the class, and its creation index.
 ///
 /// The creation index detects a reused place: a handle of a deleted record finds nothing, never
 /// another record. A handle from [`Transaction::insert`](crate::Transaction::insert) is

@@ -40,7 +40,7 @@ pub enum Outcome {
     /// Its own node has learned the outcome, and a later commit of that node allowed the other
     /// nodes to forget it.
     Forgotten,
-    /// It has not committed up to now. It may still be under way.
+    /// It has not committed up to now. It may still be in progress.
     Unknown,
 }
 

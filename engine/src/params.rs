@@ -8,12 +8,12 @@ use crate::{MemoryBudget, OpenError};
 #[non_exhaustive]
 pub struct DatabaseParams {
     /// Memory for records and indexes, in bytes; default 128 MiB, from 64 KiB to 32 GiB. With
-    /// [`DatabaseParams::with_half_of_memory`] it does not count.
+    /// [`DatabaseParams::with_half_of_memory`] it is ignored.
     ///
     /// Replicated classes may fill 65 % of it and local ones another 10 %, counted by a fixed
     /// formula (see [`Statistics`](crate::Statistics), which has the limits in force); the rest is
     /// room for old versions that running transactions still read. All nodes of a cluster should
-    /// give the same size, or none: the leader's decides.
+    /// set the same size, or none: the leader's decides.
     pub segment_size_bytes: u64,
     /// The machine's memory limits the segment, not `segment_size_bytes`.
     pub(crate) takes_half_of_memory: bool,
@@ -27,7 +27,7 @@ pub struct DatabaseParams {
     /// It holds which records the newest transactions wrote: some 50 to 100 bytes for each. In a
     /// database of up to some 100 000 records, a record that is written repeatedly counts a few
     /// times at most, so a small database takes much less than this. A transaction that began
-    /// before the oldest remembered transaction ends with `SnapshotTooOld`. A standalone database
+    /// before the oldest remembered transaction fails with `SnapshotTooOld`. A standalone database
     /// keeps the history of replicated classes only while a read-write transaction is open that may
     /// need it.
     ///
@@ -77,7 +77,7 @@ const SEGMENT_MIN_BYTES: u64 = 64 << 10;
 const HISTORY_MAX_BYTES: u64 = 64 << 40;
 
 impl DatabaseParams {
-    /// The same parameters with another segment size, in bytes.
+    /// The same parameters with another memory limit, in bytes.
     #[must_use]
     pub fn with_segment_size_bytes(mut self, segment_size_bytes: u64) -> Self {
         self.segment_size_bytes = segment_size_bytes;
@@ -86,7 +86,7 @@ impl DatabaseParams {
     }
 
     /// Lets the database grow until it has half of the memory of the machine or container, or
-    /// 32 GiB, instead of to a size that the program gives.
+    /// 32 GiB, instead of to a size that the application sets.
     ///
     /// The databases of a process that use this share that half, and each gets at least 128 MiB. In
     /// a cluster they admit as much data as the smallest node can hold. Python's `open` does this

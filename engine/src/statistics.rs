@@ -11,7 +11,7 @@ use crate::{CommitError, Index};
 /// The contents and the activity of a database, at one moment.
 ///
 /// Bytes are counted by the *logical formula* that commits are admitted by: a record takes
-/// 64 bytes and its image, each of its index entries 48 bytes and the key.
+/// 64 bytes and its encoded fields, each of its index entries 48 bytes and the key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Statistics {
@@ -19,11 +19,11 @@ pub struct Statistics {
     pub visible_index: Index,
     /// The bytes that replicated classes use.
     pub used_bytes: u64,
-    /// How much they may use now, in bytes: 65 % of the segment.
+    /// How much they may use now, in bytes: 65 % of the memory limit.
     pub allowed_bytes: u64,
     /// The bytes that local classes use.
     pub used_local_bytes: u64,
-    /// How much they may use, in bytes: 10 % of the segment.
+    /// How much they may use, in bytes: 10 % of the memory limit.
     pub allowed_local_bytes: u64,
     /// The log index of the oldest open snapshot. Its data takes memory until its transaction ends.
     pub oldest_snapshot: Index,
@@ -38,8 +38,8 @@ pub struct Statistics {
     pub touched_bytes: u64,
     /// Transactions of this process that wrote and committed since it opened the database. A commit
     /// counts only if a caller waited for its outcome. Calls of procedures count here and in the
-    /// next two figures, except those whose procedure returned an error. In a database alone, calls
-    /// that share a transaction count as one.
+    /// next two figures, except those whose procedure returned an error. In a standalone database,
+    /// calls that share a transaction count as one.
     pub commits: u64,
     /// Commits of this process refused with a conflict or an old snapshot.
     pub conflicts: u64,

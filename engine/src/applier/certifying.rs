@@ -190,14 +190,19 @@ impl Applier {
             if snapshot.is_ok_and(|snapshot| snapshot < floor) {
                 return CommitError::SnapshotTooOld { floor }; // made under an older dictionary
             }
-            CommitError::Rejected { reason: format!("the guest sent {}", malformed.what) }
+            CommitError::Rejected {
+                reason: format!(
+                    "the guest and the node may run different versions: the guest sent {}",
+                    malformed.what
+                ),
+            }
         };
         let submission =
             Submission::decode(&mut Reader::new(submission), dictionary).map_err(rejected)?;
         let write_set = WriteSet::decode(&submission.write_set, dictionary).map_err(rejected)?;
         let mut closed = closed.iter().filter_map(|name| dictionary.class_by_name(name));
         if let Some(class) = closed.find(|class| write_set.writes(class.id)) {
-            let reason = format!("only the nodes write the class {}", class.name);
+            let reason = format!("only nodes may write to class {}", class.name);
             return Err(CommitError::Denied { reason });
         }
         if !write_set.counters.is_empty() && !shared.may_send_autoids() {

@@ -104,7 +104,7 @@ impl Applier {
     ) -> Result<Index, SchemaChangeError> {
         let shared = &self.database.shared;
         if shared.commit_path.is_some() {
-            let reason = "only a node of the cluster can change it, not a guest".to_owned();
+            let reason = "a guest cannot change it. Change it on a node of the cluster".to_owned();
             return Err(SchemaChangeError::Unsupported { reason });
         }
         let _turn = shared.dictionaries.changing.lock();

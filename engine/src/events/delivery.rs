@@ -275,11 +275,11 @@ impl std::fmt::Debug for Observer {
     }
 }
 
-/// The callback of an observer panicked. The database and all other observers go on.
+/// The callback of an observer panicked. The database and all other observers continue.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
-    "the callback of the observer panicked: {message}; it is not called any more, and the event it \
-     was called with may be half used: mend it and observe again"
+    "the observer has stopped because its callback panicked: {message}. Its last event may be only \
+     partly processed. Fix the callback and observe again"
 )]
 #[non_exhaustive]
 pub struct ObserverPanicked {
@@ -293,14 +293,17 @@ pub struct ObserverPanicked {
 pub enum DeliveryError {
     /// Not everything was delivered in time.
     #[error(
-        "not all observers were given everything up to index {index} in time; they still will be, \
-         wait again"
+        "timed out before all observers received the events up to index {index}. Delivery \
+         continues, so wait again"
     )]
     TimedOut {
         /// The log index that the caller waited for.
         index: Index,
     },
     /// A callback cannot wait for itself.
-    #[error("a callback of an observer waits for its own end; wait in another thread")]
+    #[error(
+        "cannot wait for delivery inside an observer's callback: it would wait for itself. Wait in \
+         another thread"
+    )]
     FromCallback,
 }

@@ -94,7 +94,7 @@ impl Event {
         self.change.kind
     }
 
-    /// True if the record was deleted by its class's `expires` or `keep`, and not by a program.
+    /// True if the record was deleted by its class's `expires` or `keep`, not by an application.
     pub fn is_expiry(&self) -> bool {
         self.change.is_expiry
     }

@@ -84,7 +84,8 @@ impl Relay {
         drop(writer);
         self.queues.push_back(queue);
         self.has_gap |= wish.wants_gap;
-        let no_thread = |_| Malformed { what: "a wish for which no thread starts", offset: 0 };
+        let no_thread =
+            |_| Malformed { what: "a subscription whose thread cannot be started", offset: 0 };
         self._poller = Some(shared.delivery.attend().map_err(no_thread)?);
         Ok(())
     }

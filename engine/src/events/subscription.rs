@@ -145,8 +145,8 @@ impl Stream for EventStream {
 /// complete.
 #[derive(Clone, Error)]
 #[error(
-    "events of the log indexes {from} to {to} are missing; read the state again in a transaction \
-     from resynchronise(), the events after it go on from there"
+    "missed the events of log indexes {from} to {to}. Read the current state in a transaction from \
+     resynchronise(), and events continue from there"
 )]
 pub struct Lagged {
     /// The first log index with events that may be missing; 0 if nothing was delivered yet.

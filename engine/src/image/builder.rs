@@ -224,7 +224,7 @@ impl ImageBuilder {
     fn take(&mut self, piece: &[u8]) -> Result<(), ImageError> {
         let mut from = Reader::new(self.row.body(piece)?);
         if from.remaining() == 0 {
-            return Err(from.malformed("a piece with nothing in it").into());
+            return Err(from.malformed("an empty piece").into());
         }
         while from.remaining() > 0 {
             self.section(&mut from)?;
@@ -265,7 +265,7 @@ impl ImageBuilder {
 
     fn head(&mut self, from: &mut Reader<'_>) -> Result<Expected, ImageError> {
         if from.raw(MAGIC.len())? != MAGIC {
-            return Err(from.malformed("this is no image").into());
+            return Err(from.malformed("not a state snapshot").into());
         }
         match from.u32()? {
             VERSION => {}
@@ -276,7 +276,7 @@ impl ImageBuilder {
         }
         self.root.index = Index(from.u64()?);
         if self.root.index.0 == u64::MAX {
-            return Err(from.malformed("an index that cannot be").into());
+            return Err(from.malformed("an invalid log index").into());
         }
         self.objects_in_head = from.u64()?;
         Ok(self.class_from(0))
@@ -477,10 +477,10 @@ impl ImageBuilder {
         self.root.digest = from.u128()?;
         let Sums { bytes, digest } = self.sums;
         if self.root.used_bytes != bytes || self.root.digest != digest {
-            return Err(from.malformed("sums that are not those of the records").into());
+            return Err(from.malformed("totals that do not match the records").into());
         }
         if self.objects != self.objects_in_head {
-            return Err(from.malformed("another number of objects than the head says").into());
+            return Err(from.malformed("an object count that does not match the header").into());
         }
         Ok(Expected::Nothing)
     }

@@ -140,13 +140,13 @@ impl ClassBuilder {
         // Every place is free or live. If the places are distinct, this count proves that none is
         // missing.
         if free.checked_add(records).and_then(|all| all.checked_add(1)) != Some(next_id) {
-            return Err(from.malformed("places that are neither free nor taken"));
+            return Err(from.malformed("record slots that are neither free nor used"));
         }
         if next_autoid == 0 {
             return Err(from.malformed("autoids count from 1"));
         }
         if next_id > u64::from(u32::MAX) {
-            return Err(from.malformed("more places than a class has"));
+            return Err(from.malformed("more record slots than a class can have"));
         }
         let listed = |index| if has_list(dictionary, index) { records } else { 0 };
         Ok(ClassBuilder {
@@ -184,7 +184,7 @@ impl ClassBuilder {
             let bit = 1 << (id % 64);
             let places = self.free_places.entry(id / 64).or_default();
             if id == 0 || id >= self.next_id || *places & bit != 0 {
-                return Err(from.malformed("a free place outside of the class or twice"));
+                return Err(from.malformed("a free slot that is out of range or listed twice"));
             }
             *places |= bit;
             sums.add(0, free_digest(class.id, self.free - self.missing_free, id));
@@ -217,11 +217,11 @@ impl ClassBuilder {
             // Skipped places are free, so they cannot outnumber the free places, even with a forged
             // id.
             if id - 1 - self.records > self.free {
-                return Err(from.malformed("a record behind places that are not there"));
+                return Err(from.malformed("a record after slots that do not exist"));
             }
             check_image(dictionary, class, image, self.next_autoid, from)?;
             if is_checked && elements::check(dictionary, class, image).is_err() {
-                return Err(from.malformed("a record that its index cannot take"));
+                return Err(from.malformed("a record that cannot be indexed"));
             }
             for (position, index) in class.indexes.iter().enumerate() {
                 if is_checked && dictionary.is_by_element(index) {
@@ -307,7 +307,9 @@ impl ClassBuilder {
             self.keys[position].touch(ids);
             for id in ids {
                 let Some(key) = self.keys[position].take(*id) else {
-                    return Err(from.malformed("an index entry of no record, or its second"));
+                    return Err(
+                        from.malformed("an index entry that is a duplicate or has no record")
+                    );
                 };
                 entries.push((key, *id));
             }
@@ -331,12 +333,12 @@ fn check_image(
         .check(dictionary, image)
         .map_err(|error| Malformed { offset: start + error.offset, ..error })?;
     if !layout.patches(dictionary, image).is_empty() {
-        return Err(from.malformed("a record with numbers not given out"));
+        return Err(from.malformed("a record with numbers that were never assigned"));
     }
     let record = RecordRef::new(dictionary, class, image);
     let autoid = class.autoid.and_then(|field| record.unsigned(field));
     if autoid.is_some_and(|autoid| autoid >= next_autoid) {
-        return Err(from.malformed("an autoid not given out yet"));
+        return Err(from.malformed("an autoid that was never assigned"));
     }
     Ok(())
 }

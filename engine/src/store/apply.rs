@@ -49,7 +49,7 @@ const SIDE_BY_SIDE: usize = 16;
 /// Fewer inserts than this are faster without prefetching.
 const WORTH_IT: usize = 4;
 
-const KEY_HELD: &str = "a key that its unique index has already";
+const KEY_HELD: &str = "a duplicate key in a unique index";
 
 fn refused(what: &'static str) -> Malformed {
     Malformed { what, offset: 0 }
@@ -669,7 +669,7 @@ fn check_keys(
         if let Some(removed) = removed.next_if(|removed| removed.position == position) {
             let old_key = old_key();
             if *removed.key != *old_key.bytes || removed.has_null != old_key.has_null {
-                return Err(refused("a key given up that the record does not have"));
+                return Err(refused("a removed key that the record does not have"));
             }
         } else if let Some(image) = change.image
             && !index.parts.iter().all(|part| layout.has_same(part.path[0], old.image, image))

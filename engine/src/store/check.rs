@@ -76,10 +76,10 @@ fn sum_records(
             return Err(damaged(class, id, "no transaction created it"));
         }
         if dictionary.layout(class.id).check(dictionary, record.image).is_err() {
-            return Err(damaged(class, id, "its image cannot be read"));
+            return Err(damaged(class, id, "its bytes cannot be decoded"));
         }
         if elements::check(dictionary, class, record.image).is_err() {
-            return Err(damaged(class, id, "an index cannot take its values"));
+            return Err(damaged(class, id, "its values cannot be indexed"));
         }
         let digest = record_digest(class.id, id, record.creation, record.image);
         sums.digest = sums.digest.wrapping_add(digest);
@@ -89,7 +89,7 @@ fn sum_records(
         sums.digest = sums.digest.wrapping_add(free_digest(class.id, position, id));
     }
     if records != view.records() {
-        return Err(damaged(class, records, "the class counts another number of records"));
+        return Err(damaged(class, records, "the record count of the class is wrong"));
     }
     Ok(())
 }
@@ -99,7 +99,7 @@ fn check_places(class: &ClassDef, view: ClassView<'_>) -> Result<(), Damage> {
     let mut free = BTreeSet::new();
     for id in view.free_from(0) {
         if !free.insert(id) || view.place(id).is_some() {
-            return Err(damaged(class, id, "its place is on the free list too"));
+            return Err(damaged(class, id, "its slot is also on the free list"));
         }
     }
     let inside = |id: u64| (1..view.next_id()).contains(&id);
@@ -111,7 +111,7 @@ fn check_places(class: &ClassDef, view: ClassView<'_>) -> Result<(), Damage> {
     ];
     let all = free.len() as u64 + view.records();
     if !ends.into_iter().flatten().all(inside) || all + 1 != view.next_id() {
-        return Err(damaged(class, view.next_id(), "places are missing or outside the class"));
+        return Err(damaged(class, view.next_id(), "record slots are missing or out of range"));
     }
     Ok(())
 }
@@ -160,7 +160,7 @@ fn check_order(class: &ClassDef, version: &Version<Root>) -> Result<(), Damage> 
     let reader = version.reader(region_of(class));
     let position = clustering_position(reader, class);
     match position.and_then(|position| reader.misplaced(class.id.0 as usize, position)) {
-        Some(id) => Err(damaged(class, id, "it does not stand where its clustered index says")),
+        Some(id) => Err(damaged(class, id, "its position does not match its clustered index")),
         None => Ok(()),
     }
 }

@@ -1,4 +1,4 @@
-//! Autoids before the commit: numbers from a reserved block, and numbers that the program gives.
+//! Autoids before the commit: numbers from a reserved block, and numbers that the application sets.
 //!
 //! A new record's autoid is *pending* until the applier fills it in. A transaction that needs the
 //! number earlier takes it from this node's block (see `blocks`) and writes it into the record. A
@@ -116,7 +116,7 @@ impl<'c> Transaction<'c> {
     /// # Errors
     ///
     /// [`Error::Gone`]; [`Error::AutoidRefused`] while the cluster has a node of an older release;
-    /// [`Error::Commit`] if no block could be reserved. The transaction goes on.
+    /// [`Error::Commit`] if no block could be reserved. The transaction continues.
     pub fn autoid(&self, handle: Handle) -> Result<Option<u64>, Error> {
         let class = self.class_of(handle)?;
         let read = || {
@@ -176,10 +176,10 @@ impl<'c> Transaction<'c> {
         self.number_pending(class, u64::MAX, true)
     }
 
-    /// As [`Transaction::insert_values`], with an autoid that the program gives, from 1 to
+    /// As [`Transaction::insert_values`], with an autoid that the application sets, from 1 to
     /// 2^63 - 1: to load records that others know by their numbers. Later autoids are greater.
     ///
-    /// In a class with a unique index on the autoid alone, any free number can be given; a number
+    /// In a class with a unique index on only the autoid, any free number can be given; a number
     /// above all earlier ones conflicts with concurrent inserts and deletes. In another class the
     /// number must be greater than all that were given out, and the call may block for one commit.
     ///
@@ -199,7 +199,7 @@ impl<'c> Transaction<'c> {
             return Err(refused(class, "the class has no autoid; insert the record without one"));
         }
         if !(1..=AUTOID_MAX).contains(&autoid) {
-            return Err(refused(class, &format!("give a number from 1 to {AUTOID_MAX}")));
+            return Err(refused(class, &format!("the autoid must be from 1 to {AUTOID_MAX}")));
         }
         self.expect_new_nodes(class)?;
         self.number_pending(class, u64::MAX, true)?;
@@ -329,7 +329,7 @@ impl<'c> Transaction<'c> {
                 }
                 // The caller would take this doubt for one about its own transaction.
                 Err(CommitError::InDoubt(_)) => {
-                    let reason = "a reservation of autoids got no answer in time".to_owned();
+                    let reason = "the request to reserve autoids timed out. Retry".to_owned();
                     return Err(CommitError::NoQuorum { reason }.into());
                 }
                 result => result?,
@@ -365,7 +365,7 @@ impl<'c> Transaction<'c> {
         Err(refused(
             class,
             &format!(
-                "{autoid} may belong to another record; give the numbers in ascending order, or \
+                "{autoid} may belong to another record; insert the autoids in ascending order, or \
                  declare a unique index on the field"
             ),
         ))

@@ -140,5 +140,5 @@ impl<'a> Batch<'a> {
 pub fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().copied().map(str::to_owned);
     let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
-    text.unwrap_or_else(|| "it gave no message".to_owned())
+    text.unwrap_or_else(|| "no panic message".to_owned())
 }

@@ -24,7 +24,8 @@ pub(crate) const ALONE: u32 = 0;
 /// would keep the writer's lock for long, and its node's listener waiting.
 const EARLY_USES_MAX: usize = 1 << 15;
 
-const FORKED: &str = "the transaction belongs to the parent process; attach to its database here";
+const FORKED: &str =
+    "the transaction belongs to the parent process. Attach to the database in this process";
 
 const NOT_ALONE: &str = "a standalone database uses `commit_alone`";
 
@@ -50,7 +51,7 @@ impl Committed {
     /// provisional is returned unchanged.
     ///
     /// None for a record that was deleted again, and in the rare case that this node learned of
-    /// the commit from an image (state transfer) and not from the log: then look the record up.
+    /// the commit from a state snapshot and not from the log: then look the record up.
     pub fn resolve(&self, handle: Handle) -> Option<Handle> {
         if !handle.is_provisional() {
             return Some(handle);
@@ -75,7 +76,7 @@ impl Committed {
 impl Transaction<'_> {
     /// Commits. Blocks until the outcome is known and, if it committed, visible here.
     ///
-    /// A transaction that wrote nothing always succeeds, at once. For the errors see
+    /// A transaction that wrote nothing always succeeds immediately. For the errors see
     /// [`CommitError`]. After `InDoubt` the transaction may still commit, and after `NotEverywhere`
     /// it has committed; after any other error it has no effect.
     pub fn commit(self) -> Result<Committed, CommitError> {
@@ -92,7 +93,7 @@ impl Transaction<'_> {
     /// Submits the commit and returns a handle that waits for its outcome. So one thread can have
     /// many commits pending; they are ordered by their log indexes, not by their submission.
     ///
-    /// It waits for no other thread or process. A commit that finds no room among those under way
+    /// It waits for no other thread or process. A commit that finds no room among those in progress
     /// waits in a queue, and this blocks only while 65 536 commits or 256 MiB are queued. In a
     /// standalone database in memory, and for local classes outside of workers, the commit is done
     /// when this returns.
@@ -102,7 +103,7 @@ impl Transaction<'_> {
     ///
     /// # Errors
     ///
-    /// The errors of [`Transaction::commit`] that this node detects alone: nothing was submitted.
+    /// The errors of [`Transaction::commit`] that this node detects locally. Nothing was submitted.
     pub fn commit_async(mut self, options: CommitOptions) -> Result<CommitHandle, CommitError> {
         self.begin_commit(options)
     }

@@ -87,7 +87,7 @@ enum At<'t> {
     End,
 }
 
-/// A cursor's position and the records that it has returned, for programs that cannot keep the
+/// A cursor's position and the records that it has returned, for applications that cannot keep the
 /// cursor itself: see [`Cursor::position`].
 #[derive(Clone, Debug)]
 pub struct Position {

@@ -70,7 +70,7 @@ impl<'c> Transaction<'c> {
         self.look_up_by(lookup, values)
     }
 
-    /// [`Transaction::look_up`] of a key as the program holds it, without an allocation: a number,
+    /// [`Transaction::look_up`] of a key as the application holds it, without allocating: a number,
     /// a `&str`, a `&[u8]`, or a tuple such as `("LOWW", 3)`. See [`KeyValues`] for all types.
     ///
     /// Errors as [`Transaction::look_up`].

@@ -15,7 +15,7 @@ use crate::{Acknowledged, CommitError, CommitTicket, TransactionId};
 ///
 /// It may outlive its transaction and connection and move to another thread. Dropping it does not
 /// affect the commit, but the outcome is not reported, and [`Statistics`](crate::Statistics) may
-/// not count it. The program may ask for the outcome by the id later.
+/// not count it. The application can look up the outcome by the id later.
 ///
 /// It is a [`Future`] that needs no runtime: the thread that completes the commit wakes the waker
 /// itself, so a waker must return quickly and must not wait for the database.
@@ -80,7 +80,7 @@ impl CommitHandle {
         self.look(|ticket| ticket.wait_for(limit))
     }
 
-    /// True once the outcome is known, so that [`CommitHandle::wait`] gives it at once. Blocks
+    /// True once the outcome is known, so that [`CommitHandle::wait`] returns immediately. Blocks
     /// until then, but for no longer than `limit`.
     pub fn is_done_within(&mut self, limit: Duration) -> bool {
         self.hear(|ticket| match limit {

@@ -90,7 +90,7 @@ use overlay::Writes;
 /// One transaction. Dropping it rolls it back.
 ///
 /// It reads the state that was visible when it began, with its own writes in it. An operation that
-/// fails changes nothing, and the transaction goes on.
+/// fails changes nothing, and the transaction continues.
 ///
 /// Records are accessed as Rust types that derive [`Class`](quorate_schema::Class)
 /// ([`insert`](Self::insert), [`update`](Self::update), [`get`](Self::get), [`find`](Self::find)),
@@ -98,7 +98,7 @@ use overlay::Writes;
 /// [`update_fields`](Self::update_fields), [`record`](Self::record),
 /// [`find_record`](Self::find_record)). A [`cursor`](Self::cursor) walks any index.
 ///
-/// The examples go on from that of [`Database`](struct.Database.html): `db` has two airports, and
+/// The examples continue that of [`Database`](struct.Database.html): `db` has two airports, and
 /// `con` is a connection to it.
 ///
 /// ```

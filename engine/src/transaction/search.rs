@@ -124,7 +124,8 @@ impl<'c> Transaction<'c> {
         if (progress.snapshot, progress.lookup.dictionary)
             != (self.versions_read(), self.known.digest)
         {
-            return Err(search.refusal("the search is of another transaction; search again".into()));
+            return Err(search
+                .refusal("the search belongs to another transaction. Start a new search".into()));
         }
         Ok(progress.rest.next(search))
     }
@@ -215,8 +216,8 @@ impl<'t> Search<'t> {
         let ([x0, y0], [x1, y1]) = (area.low, area.high);
         if !(x0 <= x1 && y0 <= y1) {
             return Err(self.refusal(format!(
-                "the area ({x0}, {y0}, {x1}, {y1}) must be numbers in the order least x, least y, \
-                 greatest x, greatest y"
+                "the area ({x0}, {y0}, {x1}, {y1}) must be numbers in the order min x, min y, max \
+                 x, max y"
             )));
         }
         let area = self.transaction.dictionary().rounded(self.place.index, area);
@@ -230,7 +231,7 @@ impl<'t> Search<'t> {
             return Ok(());
         }
         let ddl = dictionary.index_ddl(index);
-        Err(self.refusal(format!("a search by place needs a `spatial` index, but this is `{ddl}`")))
+        Err(self.refusal(format!("a spatial search needs a `spatial` index, but this is `{ddl}`")))
     }
 
     /// True if the spatial index is one of points, which all have the size 0.

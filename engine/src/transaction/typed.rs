@@ -10,7 +10,7 @@ impl<'c> Transaction<'c> {
     ///
     /// An `autoid` field must be 0 or `None`. The class may have more fields than the type, if each
     /// of them has a default or may be null: the dictionary of a cluster can be newer than the
-    /// program.
+    /// application.
     ///
     /// ```
     #[doc = include_str!("../example.txt")]

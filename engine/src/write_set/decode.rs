@@ -114,12 +114,12 @@ fn header<'a>(from: &mut Reader<'_>, kind: Kind) -> Result<WriteSet<'a>, Malform
     let isolation = match from.u8()? {
         0 => Isolation::Snapshot,
         1 => Isolation::Serializable,
-        _ => return Err(from.malformed("an isolation that does not exist")),
+        _ => return Err(from.malformed("an unknown isolation level")),
     };
     let id = TransactionId { origin: from.u128()?, sequence: from.u64()? };
     let low_water = from.u64()?;
     if id.sequence == 0 || id.sequence == u64::MAX || low_water > id.sequence {
-        return Err(from.malformed("a sequence that cannot be"));
+        return Err(from.malformed("an invalid sequence number"));
     }
     let snapshot = Index(from.u64()?);
     let byte_delta = from.i64()?;
@@ -165,7 +165,7 @@ fn change(
     let image = match operation {
         UPDATE | PATCH => Some(image(from, dictionary, class)?),
         DELETE => None,
-        _ => return Err(from.malformed("an operation that does not exist")),
+        _ => return Err(from.malformed("an unknown operation")),
     };
     if let Some(image) = image.filter(|_| operation == PATCH) {
         kept_fields(from, dictionary, class, image)?;
@@ -183,7 +183,7 @@ fn change(
     if let Some(image) = image {
         for patch in dictionary.layout(class.id).patches(dictionary, image) {
             let (PatchWhat::RecordId(number) | PatchWhat::Creation(number)) = patch.what else {
-                return Err(from.malformed("an update that takes back its autoid"));
+                return Err(from.malformed("an update that removes its autoid"));
             };
             seen.named = seen.named.max(Some(number));
         }
@@ -267,7 +267,7 @@ fn counter(
     let class = class(from, dictionary, kind)?;
     let (least, reserved) = (from.u64()?, from.u64()?);
     if class.autoid.is_none() || least > Counter::LEAST_MAX || reserved > RESERVED_MAX {
-        return Err(from.malformed("a counter that cannot be"));
+        return Err(from.malformed("an invalid counter"));
     }
     Ok(Counter { class: class.id, least, reserved })
 }
@@ -311,12 +311,12 @@ fn addition(
             0 => Operator::Add,
             1 => Operator::Min,
             2 => Operator::Max,
-            _ => return Err(from.malformed("an operator that does not exist")),
+            _ => return Err(from.malformed("an unknown operator")),
         };
         let operand = from.u128()? as i128;
         let operation = Operation::new(field, operator, operand);
         if operation.operand != operand {
-            return Err(from.malformed("an operand that is greater than it need be"));
+            return Err(from.malformed("an operand that is larger than necessary"));
         }
         operations.push(operation);
     }

@@ -198,7 +198,7 @@ pub(super) fn decode(
     let updates = write_set.changes.iter().filter_map(|it| Some((it.class, it.image?)));
     for (class, image) in updates.chain(write_set.inserts.iter().map(|it| (it.class, &*it.image))) {
         elements::check(dictionary, &dictionary.classes()[class.0 as usize], image)
-            .map_err(|_| from.malformed("a record that its index cannot take"))?;
+            .map_err(|_| from.malformed("a record that cannot be indexed"))?;
     }
     let mut changes = Vec::new();
     for (at, change) in write_set.changes.iter().enumerate() {

@@ -68,7 +68,7 @@ impl Operation {
 /// Why there are no operations on a field; None if there are.
 pub(crate) fn refusal(class: &ClassDef, field: FieldId) -> Option<&'static str> {
     if range(&class.fields[field.0 as usize].ty).is_none() {
-        return Some("is no integer");
+        return Some("is not an integer");
     }
     let mut parts = class.indexes.iter().flat_map(|index| &index.parts);
     parts.any(|part| part.path.first() == Some(&field)).then_some("is part of an index")

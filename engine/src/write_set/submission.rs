@@ -96,7 +96,7 @@ impl Submission {
         let reads_start = from.offset();
         let reads = ReadSet::decode(from)?;
         if from.offset() - reads_start > MAX_READS_BYTES {
-            return Err(from.malformed("more reads than may travel"));
+            return Err(from.malformed("more reads than a commit may carry"));
         }
         if isolation == Isolation::Snapshot && !reads.is_empty() {
             return Err(from.malformed("reads of a transaction that is not serializable"));

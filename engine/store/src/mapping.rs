@@ -218,7 +218,7 @@ pub(crate) fn expect_file_size(bytes: u64) -> io::Result<()> {
     let (limit, _) = getrlimit(Resource::RLIMIT_FSIZE)?;
     if limit < bytes {
         let text = format!(
-            "shared memory counts as a file of {bytes} bytes, so raise `ulimit -f` from {limit}"
+            "shared memory counts as a file of {bytes} bytes, but `ulimit -f` allows only {limit}"
         );
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
     }

@@ -117,7 +117,9 @@ fn wrong_names_and_types_are_refused_before_any_record_is_read() {
     assert!(matches!(number("Iten", "id"), Error::UnknownClass { hint: Some(_), .. }));
     assert!(matches!(number("Item", "nane"), Error::UnknownField { hint: Some(_), .. }));
     let message = number("Item", "name").to_string();
-    assert!(message.starts_with("Item.name holds a value of type string, which is no u64"));
+    assert!(
+        message.starts_with("Item.name holds a value of type string, which cannot be read as u64")
+    );
     assert!(matches!(db.viewer::<Item>(), Err(Error::Value(ValueError::NotInProgram { .. }))));
     let missing = db.viewer::<Borrowed<'_>>();
     assert!(matches!(missing, Err(Error::Value(ValueError::UnknownField { .. }))));

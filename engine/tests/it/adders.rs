@@ -103,12 +103,12 @@ fn other_fields_are_refused_by_name_and_reason() {
     let tx = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
     for (field, reason) in [
         ("keyed", "is part of an index"),
-        ("text", "is no integer"),
-        ("point", "is no integer"),
-        ("number", "is no integer"),
-        ("day", "is no integer"),
-        ("id", "is no integer"),
-        ("link", "is no integer"),
+        ("text", "is not an integer"),
+        ("point", "is not an integer"),
+        ("number", "is not an integer"),
+        ("day", "is not an integer"),
+        ("id", "is not an integer"),
+        ("link", "is not an integer"),
     ] {
         let Err(Error::NotAddable { class, field: named, why }) = tx.add(handle, field, 1) else {
             panic!("{field} was added to")

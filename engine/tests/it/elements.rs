@@ -131,7 +131,7 @@ fn a_write_set_with_such_a_record_is_refused() {
         capture.apply_to(&source);
         write(&source, |tx| tx.insert_values("A", &bad));
         let refused = open(index).applier().decode(&capture.take().unwrap().write_set).unwrap_err();
-        assert_eq!(refused.what, "a record that its index cannot take");
+        assert_eq!(refused.what, "a record that cannot be indexed");
     }
 }
 

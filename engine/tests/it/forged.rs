@@ -72,9 +72,9 @@ fn an_index_in_another_order_is_refused() {
     body.swap(ids, ids + 1);
     assert_eq!(refusal("tree<k>", &body), "index entries out of order");
     body[ids] = 1;
-    assert_eq!(refusal("tree<k>", &body), "an index entry of no record, or its second");
+    assert_eq!(refusal("tree<k>", &body), "an index entry that is a duplicate or has no record");
     body[ids] = 9;
-    assert_eq!(refusal("tree<k>", &body), "an index entry of no record, or its second");
+    assert_eq!(refusal("tree<k>", &body), "an index entry that is a duplicate or has no record");
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn a_unique_key_twice_is_refused() {
     install("tree<k>", &body).unwrap();
     let other = dictionary_digest(&dictionary("unique tree<k>"));
     body[DICTIONARY..DICTIONARY + 16].copy_from_slice(&other.to_le_bytes());
-    assert_eq!(refusal("unique tree<k>", &body), "a key that its unique index holds twice");
+    assert_eq!(refusal("unique tree<k>", &body), "a duplicate key in a unique index");
 }
 
 /// A free place's term of the digest: the frozen formula of the engine.
@@ -100,8 +100,8 @@ fn free_digest(position: u64, id: u64) -> u128 {
 fn a_place_that_is_live_and_free_or_free_twice_is_refused() {
     for (lie, refused) in [
         (3, "a record out of order"),
-        (4, "a free place outside of the class or twice"),
-        (0, "a free place outside of the class or twice"),
+        (4, "a free slot that is out of range or listed twice"),
+        (0, "a free slot that is out of range or listed twice"),
     ] {
         let mut body = body("tree<k>", &[1, 2, 3], &[1]);
         let free = LISTS + 4;
@@ -124,5 +124,5 @@ fn an_id_far_beyond_the_records_is_refused_before_it_takes_memory() {
     body[class + 24..class + 32].copy_from_slice(&(most - 1).to_le_bytes());
     let second = LISTS + 4 + RECORD;
     body[second..second + 8].copy_from_slice(&(most - 1).to_le_bytes());
-    assert_eq!(refusal("tree<k>", &body), "a record behind places that are not there");
+    assert_eq!(refusal("tree<k>", &body), "a record after slots that do not exist");
 }

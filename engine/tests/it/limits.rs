@@ -259,7 +259,7 @@ fn in_little_memory() {
     let refused = (0..).find_map(|id| Some((id, insert(&db, "Blob", id, 1 << 20).err()?)));
     let (count, error) = refused.unwrap();
     assert!(matches!(error, Error::Commit(CommitError::SegmentFull { .. })), "{error}");
-    assert!(error.to_string().contains("the system gives no more memory"), "{error}");
+    assert!(error.to_string().contains("system refused more memory"), "{error}");
     assert!((100..300).contains(&count), "{count} MiB");
     let mut con = db.connect().unwrap();
     for id in [0, count - 1] {

@@ -108,7 +108,7 @@ impl Filling<'_> {
     }
 
     fn held_twice(&self) -> ImageError {
-        Malformed { what: "a key that its unique index holds twice", offset: self.offset }.into()
+        Malformed { what: "a duplicate key in a unique index", offset: self.offset }.into()
     }
 
     /// How many objects from the start of `wanted` have memory now: all of them, or a single one if
