@@ -29,7 +29,8 @@ const FUNCTIONS: [(&str, &str, Conversion); 4] = [
 
 pub(crate) fn add_functions(connection: &Connection, flags: FunctionFlags) -> Result<()> {
     FUNCTIONS.into_iter().try_for_each(|(name, form, convert)| {
-        let wrong = move || Error::UserFunctionError(format!("{name}() takes {form}").into());
+        let wrong =
+            move || Error::UserFunctionError(format!("{name}() accepts only {form}").into());
         connection.create_scalar_function(name, 1, flags, move |call| match call.get_raw(0) {
             ValueRef::Null => Ok(Value::Null),
             given => convert(given).ok_or_else(wrong),

@@ -61,9 +61,9 @@ impl Allowance {
     /// The error of a statement that needs more.
     pub fn exceeded() -> Error {
         let message = format!(
-            "the statement needs more memory than the node has for it (at most {} MiB); it changed \
-             nothing, work on fewer rows at once, or begin with PRAGMA memory_limit = 0, which \
-             moves the session to a copy of the data",
+            "statement cancelled: it needs more memory than the node allows (at most {} MiB). \
+             Process fewer rows at a time, or first run PRAGMA memory_limit = 0, which moves the \
+             session to a copy of the data",
             Allowance::limit_bytes() >> 20
         );
         Error::new(ErrorKind::Memory, message)

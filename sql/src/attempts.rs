@@ -72,7 +72,7 @@ impl Session {
             (Ok(Some(done)), Some(why)) => {
                 self.warn(&format!(
                     "the statement committed under snapshot isolation and not as serializable, \
-                     because {why}; an index for its conditions helps"
+                     because {why}. Add an index for its conditions"
                 ));
                 Ok(Some(done))
             }
@@ -85,7 +85,7 @@ impl Session {
     fn prepare_again(&mut self, error: Error, attempts: &mut Attempts) -> Result<(), Error> {
         let may_weaken = self.isolation.is_none() && attempts.weakened.is_none();
         if may_weaken && has_read_too_much(&error) {
-            attempts.weakened = Some("it read more rows than a commit can name");
+            attempts.weakened = Some("it read too many rows to check for conflicts");
             return self.take_turn(attempts);
         }
         if error.kind() != ErrorKind::Conflict {
@@ -167,13 +167,12 @@ impl Session {
 pub(crate) fn unconfirmed(error: FreshError) -> Error {
     let why = match &error {
         FreshError::Begin(error) => return engine(error.clone()),
-        FreshError::NoQuorum { reason } => format!("no quorum: {reason}"),
-        FreshError::TimedOut { limit_ms, .. } => format!("no answer in {limit_ms} ms"),
-        _ => "the node takes no part in its cluster".to_owned(),
+        FreshError::NoQuorum { reason } => reason.to_string(),
+        FreshError::TimedOut { limit_ms, .. } => format!("no answer within {limit_ms} ms. Retry"),
+        _ => "the node is not active in its cluster. Retry on another node".to_owned(),
     };
     let message = format!(
-        "the statement found nothing to change, but this node may lack newer commits ({why}); \
-         nothing was written, run it again once there is a quorum"
+        "the statement found nothing to change, but this node may lack newer commits: {why}"
     );
     Error::new(ErrorKind::NoQuorum, message).caused_by(error)
 }

@@ -172,13 +172,14 @@ fn queries(table: &Table, tokens: &[Token<'_>], facts: &Facts) -> bool {
 
 fn check(table: &Table, facts: &Facts) -> Result<(), Error> {
     if table.name == quorate::REVOKED_CLASS {
-        let why = "SQL only reads the list of revocations; change it with quorate cert revoke";
+        let why =
+            "the list of revocations is read-only in SQL. Change it with `quorate cert revoke`";
         return Err(Error::refused(why));
     }
     if table.is_internal() {
         return Err(Error::refused(format!(
-            "{} belongs to the coordination tree, and SQL only reads it; change the tree through \
-             a client of its own",
+            "{} belongs to the znode tree and is read-only in SQL. Change it through a ZooKeeper \
+             or coordination client",
             table.name
         )));
     }
@@ -189,7 +190,7 @@ fn check(table: &Table, facts: &Facts) -> Result<(), Error> {
 }
 
 fn writable(table: &Table, name: &str) -> Result<usize, Error> {
-    let message = || format!("{}.{name} can only be read; nothing was changed", table.name);
+    let message = || format!("{}.{name} is read-only", table.name);
     table.column(name).ok_or_else(|| Error::refused(message()))
 }
 

@@ -168,8 +168,8 @@ impl Context {
 /// The refusal of something that belongs to the client's own process.
 pub(crate) fn only_in_copy(what: &str) -> Error {
     let message = format!(
-        "{what} needs a copy of the data, and this session runs at the node; nothing was changed, \
-         use it before BEGIN and before any temporary table"
+        "{what} needs a copy of the data, but this session runs at the node. Use it before BEGIN \
+         and before creating any temporary table"
     );
     Error::refused(message).caused_by(OnlyInCopy)
 }

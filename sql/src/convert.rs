@@ -69,7 +69,7 @@ pub fn to_value(
 }
 
 pub(crate) fn misfit(place: &str, why: &str) -> Error {
-    Error::new(ErrorKind::Value, format!("{place} {why}; nothing was changed"))
+    Error::new(ErrorKind::Value, format!("{place} {why}"))
 }
 
 /// As [`to_value`]; the error is a sentence without its subject.
@@ -112,7 +112,7 @@ pub(crate) fn convert(
         (_, SqlValue::Text(text)) => from_text(dictionary, ty, text),
         _ => None,
     };
-    converted.ok_or_else(|| format!("takes {}, not {}", form(dictionary, ty), describe(value)))
+    converted.ok_or_else(|| format!("accepts {}, not {}", form(dictionary, ty), describe(value)))
 }
 
 /// The truth value of a word in an imported file. Conditions read the same words.

@@ -35,15 +35,15 @@ pub(crate) fn check_words(tokens: &[Token<'_>], wants_foreign_keys: bool) -> Res
     for at in 0..tokens.len() {
         let starts = |words| Reader(&tokens[at..]).take(words);
         let message = if starts("CHECK") {
-            "the engine cannot keep a CHECK constraint; nothing was changed, leave it out"
+            "CHECK constraints are not supported. Remove the constraint"
         } else if starts("REFERENCES") && wants_foreign_keys {
-            "the engine cannot keep a foreign key; nothing was changed, leave it out, or say \
-             PRAGMA foreign_keys = OFF to have it ignored"
+            "foreign keys are not supported. Remove the foreign key, or set PRAGMA foreign_keys = \
+             OFF to ignore it"
         } else if starts("COLLATE") && !starts("COLLATE BINARY") && !folds_key(tokens, at) {
-            "a column compares text by its bytes; nothing was changed, say COLLATE in queries \
-             instead, and COLLATE CASEFOLD in an index or in UNIQUE (...) to ignore case there"
+            "COLLATE is not supported on a column. Use it in queries, or use COLLATE CASEFOLD in \
+             an index or UNIQUE (...) to ignore case"
         } else if starts("ON CONFLICT") && tokens[at].depth > 0 || starts("NULL ON CONFLICT") {
-            "a constraint cannot say ON CONFLICT; nothing was changed, say it in each INSERT"
+            "ON CONFLICT is not supported in a constraint. Put it in each INSERT"
         } else {
             continue;
         };
@@ -66,11 +66,11 @@ pub(crate) fn warnings(tokens: &[Token<'_>], table: &str) -> Vec<String> {
     };
     let mut all = if has("REFERENCES") {
         vec![format!(
-            "the foreign keys of {table} are left out: the database checks none of them, and \
-             ON DELETE and ON UPDATE do nothing; keep related rows consistent in the program"
+            "the foreign keys of {table} are ignored: they are not checked, and ON DELETE and ON \
+             UPDATE have no effect. Keep related rows consistent in the application"
         )]
     } else if (1..tokens.len()).any(is_deferred) {
-        vec![format!("the constraints of {table} are checked at once; DEFERRED is left out")]
+        vec![format!("DEFERRED is ignored: the constraints of {table} are checked immediately")]
     } else {
         Vec::new()
     };
@@ -80,7 +80,7 @@ pub(crate) fn warnings(tokens: &[Token<'_>], table: &str) -> Vec<String> {
     if !has("CREATE INDEX") && tokens.windows(2).any(is_nocase) {
         all.push(format!(
             "NOCASE in a unique key of {table} becomes CASEFOLD, which ignores the case of all \
-             letters, not only of A to Z; say COLLATE CASEFOLD here and in queries"
+             letters, not only A to Z. Use COLLATE CASEFOLD here and in queries"
         ));
     }
     all
@@ -189,27 +189,25 @@ impl Scratch<'_> {
         let name = column.name.clone();
         if column.is_generated {
             let message =
-                format!("{name}: the engine keeps no generated columns; nothing was changed");
+                format!("cannot create column {name}: generated columns are not supported");
             return Err(Error::only_in_files(message));
         }
         let ty = field_type(&column.ty).ok_or_else(|| {
             Error::only_in_files(format!(
-                "the column {name} needs a type that the engine has; nothing was changed, say \
-                 INTEGER, REAL, TEXT, BLOB, BOOLEAN, DATE, TIME or DATETIME"
+                "the column {name} needs a supported type. Use INTEGER, REAL, TEXT, BLOB, BOOLEAN, \
+                 DATE, TIME or DATETIME"
             ))
         })?;
         let not_constant = || {
             Error::only_in_files(format!(
-                "the default of {name} is not a constant that the engine can keep; nothing was \
-                 changed, give the value in each INSERT"
+                "the default of {name} is not a supported constant. Pass the value in each INSERT"
             ))
         };
         let mut default = None;
         if column.default.as_deref().is_some_and(is_now) {
             if ty != Type::DateTime {
                 return Err(Error::only_in_files(format!(
-                    "{name} cannot default to the current time; nothing was changed, give it the \
-                     type DATETIME"
+                    "{name} cannot default to the current time. Declare it as DATETIME"
                 )));
             }
             default = Some(FieldDef::NOW);
@@ -239,14 +237,14 @@ impl Scratch<'_> {
     ) -> Result<NewIndex, Error> {
         if index == PRIMARY_KEY || index.starts_with(UNIQUE_PREFIX) {
             return Err(Error::refused(format!(
-                "the name {index} is kept for a table's constraints"
+                "the name {index} is reserved for table constraints"
             )));
         }
         let sql = "SELECT name, \"unique\", partial FROM pragma_index_list(?, 'main')";
         let all: Vec<(String, bool, bool)> = self.select(sql, table, |row| row.try_into())?;
         let Some((_, is_unique, false)) = all.into_iter().find(|found| found.0 == index) else {
             return Err(Error::only_in_files(
-                "an index has all rows; nothing was changed, leave WHERE out",
+                "partial indexes are not supported. Remove the WHERE clause",
             ));
         };
         let mut index = self.key(index, index, field)?;
@@ -266,7 +264,7 @@ impl Scratch<'_> {
             self.select(sql, index, |row| row.try_into())?;
         let mut key = NewIndex::new(name, Vec::new(), true);
         for (at, (column, is_descending, collation)) in parts.into_iter().enumerate() {
-            let message = "an index has columns, not expressions; nothing was changed";
+            let message = "indexes on expressions are not supported";
             let column = column.ok_or_else(|| Error::only_in_files(message))?;
             key.parts.push((field(&column), is_descending));
             key.nocase.extend(ignores_case(&collation).then_some(at));

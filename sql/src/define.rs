@@ -86,10 +86,10 @@ impl Session {
     /// A change of the schema ends the snapshots before it, so the transaction could not commit.
     fn expect_no_snapshot(&self) -> Result<(), Error> {
         let message = if self.explicit.as_ref().is_some_and(|explicit| explicit.is_read_only()) {
-            "the transaction is read-only; nothing was changed"
+            "cannot change the schema: the transaction is read-only"
         } else if self.context.open.borrow().is_some() {
-            "the schema cannot change in a transaction that has read or written a table; nothing \
-             was changed, COMMIT or ROLLBACK first"
+            "cannot change the schema in a transaction that has read or written a table. Run \
+             COMMIT or ROLLBACK first"
         } else {
             return Ok(());
         };
@@ -112,7 +112,7 @@ impl Session {
         let Some(definition) = facts.definition else {
             let is_conditional =
                 !facts.defines_temporary && tokens.iter().any(|token| token.is("EXISTS"));
-            let unknown = || Error::refused("this statement is not available; nothing was changed");
+            let unknown = || Error::refused("this statement is not available");
             return if is_conditional { Ok(None) } else { Err(unknown()) };
         };
         if matches!(&definition, Definition::CreateTable(name) if self.tables.find(name).is_some())
@@ -264,7 +264,7 @@ impl Session {
             self.explicit.as_mut().and_then(|explicit| explicit.made.pop());
             return Err(error);
         }
-        Err(error.with_note(&format!("the table {class} was created")))
+        Err(error.with_note(&format!("the table {class} was created nevertheless")))
     }
 }
 
@@ -276,7 +276,7 @@ fn new_name(name: &str) -> Result<String, Error> {
 }
 
 fn internal_name(name: &str) -> Error {
-    Error::refused(format!("{name:?} is an internal table, and SQL only reads it"))
+    Error::refused(format!("{name:?} is an internal table and is read-only in SQL"))
 }
 
 /// The difference that `ALTER TABLE` has made in the catalog; none for a rename to the same name.
@@ -297,8 +297,8 @@ fn alteration(
         let field = scratch.field(added, marks)?;
         if field.defaults_to_now() {
             return Err(Error::refused(
-                "a new column cannot default to the current time, since the rows that exist have \
-                 none; nothing was changed, add it without DEFAULT",
+                "a new column cannot default to the current time, because existing rows would have \
+                 no value. Add it without DEFAULT",
             ));
         }
         return Ok(Some(Step::AddField { field, numeric: marks.fields.clone() }));
@@ -311,8 +311,8 @@ fn alteration(
             Ok(None)
         }
         None => Err(Error::refused(
-            "ALTER TABLE only adds, drops and renames; nothing was changed, copy the rows to a \
-             new table",
+            "ALTER TABLE can only add, drop and rename. For other changes, copy the rows to a new \
+             table",
         )),
     }
 }
@@ -330,7 +330,7 @@ fn typed(
         let name = column.name.clone();
         if fields.iter().any(|field| field.name.eq_ignore_ascii_case(&name)) {
             let error = Error::refused(format!("two columns have the name {name}"));
-            return Err(error.with_note("AS gives a column another name"));
+            return Err(error.with_note("rename one of them with AS"));
         }
         let declared = match &column.field_type {
             Some(Type::Autoid) => Some(Type::Unsigned(8)),
@@ -344,7 +344,8 @@ fn typed(
         let found = type_of(ty, &values).unwrap_or_else(|| {
             if declared.is_none() {
                 told.push(format!(
-                    "the column {name} is TEXT, as nothing shows its type; choose one with CAST"
+                    "the column {name} becomes TEXT, because its type cannot be inferred. Choose a \
+                     type with CAST"
                 ));
             }
             Type::String
@@ -363,7 +364,9 @@ fn typed(
         let declared = declared.map(field).filter(fits);
         let has_number = has(|value| matches!(value, SqlValue::Integer(_) | SqlValue::Real(_)));
         if declared.is_none() && found == Type::String && has_number {
-            told.push(format!("the column {name} has text and numbers, and keeps all as text"));
+            told.push(format!(
+                "the column {name} has both text and numbers, so all its values are stored as text"
+            ));
         }
         told.extend(ty.loss_in_table(&name).filter(|_| declared.is_none()));
         let field = declared.unwrap_or_else(|| field(found));

@@ -372,7 +372,9 @@ impl Session {
         self.context.pause();
         for row in &rest[together..] {
             if self.context.interrupt.is_due() {
-                return Err(Error::interrupted().with_note("its runs before stay"));
+                return Err(
+                    Error::interrupted().with_note("its earlier executions were not undone")
+                );
             }
             changed += self.execute(sql, row)?;
         }

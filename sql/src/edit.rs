@@ -57,7 +57,8 @@ impl Edit {
             editor = numeric.iter().fold(editor, |editor, field| editor.make_numeric(class, field));
         }
         editor.finish().map_err(|error| {
-            let message = format!("the schema was not changed, as it would be wrong: {error}");
+            let message =
+                format!("the schema was not changed, because the result would be invalid: {error}");
             Error::new(ErrorKind::Schema, message).caused_by(error)
         })
     }

@@ -1,4 +1,4 @@
-//! The error of every operation, with a kind for programs and a message for people.
+//! The error of every operation, with a kind for applications and a message for people.
 
 use std::ffi::c_int;
 use std::fmt;
@@ -7,7 +7,7 @@ use quorate::{BeginError, CommitError, ValueError};
 
 /// The note on a refusal of something that SQLite has for its own tables.
 pub(crate) const IN_FILES: &str =
-    "a SQLite file in the database allows it (quorate shell --file NAME)";
+    "A SQLite file in the database supports this (quorate shell --file NAME)";
 
 /// The cause of an [`Error`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -35,7 +35,7 @@ pub enum ErrorKind {
     Interrupted,
     /// The engine refused a change of the schema; `source` has its reason.
     Schema,
-    /// Another error of the engine, such as a full segment; see [`Error::engine`].
+    /// Another error of the engine, such as reaching the memory limit; see [`Error::engine`].
     Engine,
     /// A defect of this library was caught.
     Internal,
@@ -47,7 +47,7 @@ pub enum ErrorKind {
 ///
 /// A statement that fails changes nothing, unless it says `OR FAIL` or the kind is
 /// [`ErrorKind::InDoubt`]. [`Session::in_transaction`](crate::Session::in_transaction) tells
-/// whether its transaction goes on.
+/// whether its transaction continues.
 #[derive(Debug)]
 pub struct Error(Box<Details>);
 
@@ -93,7 +93,7 @@ impl Error {
     /// The error of a statement that was interrupted.
     #[doc(hidden)]
     pub fn interrupted() -> Error {
-        Error::new(ErrorKind::Interrupted, "the statement was interrupted; it changed nothing")
+        Error::new(ErrorKind::Interrupted, "the statement was interrupted and changed nothing")
     }
 
     pub(crate) fn at(mut self, offset: Option<usize>) -> Error {
@@ -114,8 +114,12 @@ impl Error {
         self
     }
 
+    /// Appends the note as a new sentence.
     pub(crate) fn with_note(mut self, note: &str) -> Error {
-        self.0.message.extend(["; ", note]);
+        let mut letters = note.chars();
+        self.0.message.push_str(". ");
+        self.0.message.extend(letters.next().map(|first| first.to_ascii_uppercase()));
+        self.0.message.push_str(letters.as_str());
         self
     }
 
@@ -125,8 +129,8 @@ impl Error {
         let table = table.map(|name| name.strip_prefix("main.").unwrap_or(name));
         match table.and_then(|table| quorate_sqlite::file_with_table(database, table)) {
             Some(file) => self.with_note(&format!(
-                "it is in the SQLite file {file:?}, and this statement ran on the classes; connect \
-                 to that file (in the shell with --file or .open)"
+                "the table is in the SQLite file {file:?}, but this statement ran on the classes. \
+                 Connect to that file (in the shell, with --file or .open)"
             )),
             None => self,
         }

@@ -71,7 +71,9 @@ fn deadline(reader: &mut Reader<'_>) -> Result<Option<(String, Duration)>, Error
         return Ok(Some((column, Duration::ZERO)));
     }
     let Some(text) = reader.0.first().filter(|token| token.kind == Kind::Text) else {
-        return Err(reader.unexpected().with_note("give the time in quotes, as in AFTER '30 s'"));
+        return Err(reader
+            .unexpected()
+            .with_note("put the duration in quotes, as in AFTER '30 s'"));
     };
     let after = parse_duration(&reader.name()?)
         .map_err(|why| Error::new(ErrorKind::Statement, why.to_string()).at(Some(text.start)))?;
@@ -83,7 +85,7 @@ fn count(reader: &mut Reader<'_>) -> Result<Option<(String, u64)>, Error> {
         return Ok(None);
     }
     let Some(count) = reader.0.first().and_then(|token| token.text.parse().ok()) else {
-        return Err(reader.unexpected().with_note("give a count of rows, as in KEEP 1000 BY (id)"));
+        return Err(reader.unexpected().with_note("specify a row count, as in KEEP 1000 BY (id)"));
     };
     reader.0 = &reader.0[1..];
     reader.expect("BY")?;
@@ -122,14 +124,13 @@ pub(crate) fn check_drop(table: &Table, tokens: &[Token<'_>]) -> Result<(), Erro
         _ => return Ok(()),
     };
     Err(Error::refused(format!(
-        "rows expire by the column {name}; nothing was changed, say ALTER TABLE {} SET {removal} \
-         first",
+        "cannot drop column {name}: rows expire by it. Run ALTER TABLE {} SET {removal} first",
         quote_name(&table.name)
     )))
 }
 
 pub(crate) fn temporary() -> Error {
-    Error::refused("the rows of a temporary table cannot expire; nothing was changed")
+    Error::refused("the rows of a temporary table cannot expire")
 }
 
 /// The statements that give a table its rules. A rule on a hidden field has only a comment.

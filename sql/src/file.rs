@@ -150,8 +150,8 @@ impl FileSession {
         let refused = text.strip_prefix("table ").and_then(|rest| rest.split_once(" may not be "));
         match refused.and_then(|(name, _)| self.tables.find(name)) {
             Some(_) => error.with_note(
-                "it is a class, which is only read while a SQLite file is open; nothing was \
-                 changed, .open without a name goes back to the classes",
+                "it is a class, and classes are read-only while a SQLite file is open. Run .open \
+                 without a name to return to the classes",
             ),
             None => error,
         }

@@ -93,8 +93,8 @@ impl Session {
     /// `PRAGMA freshness = ...`
     pub(crate) fn choose_freshness(&mut self, freshness: Option<Freshness>) -> Result<(), Error> {
         if self.context.open.borrow().is_some() {
-            let message = "nothing was changed: the open transaction has its snapshot already; \
-                           set PRAGMA freshness before it";
+            let message = "cannot change freshness: the open transaction already has its snapshot. \
+                           Set PRAGMA freshness before the transaction";
             return Err(Error::new(ErrorKind::Transaction, message));
         }
         self.freshness = freshness;

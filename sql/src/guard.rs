@@ -184,8 +184,8 @@ impl Facts {
                 if !is_read && !DESCRIBING.contains(&name.as_str()) {
                     let known = DESCRIBING.join(", ");
                     return Err(format!(
-                        "the pragma {name:?} is not available; these are: {known}, foreign_keys, \
-                         freshness, memory_limit"
+                        "the pragma {name:?} is not available. Available pragmas: {known}, \
+                         foreign_keys, freshness, memory_limit"
                     ));
                 }
                 self.describes = true;
@@ -193,7 +193,7 @@ impl Facts {
             AuthAction::Function {
                 function_name: name @ ("load_extension" | "fts3_tokenizer"),
             } => {
-                return Err(format!("{name}() is not available: SQL loads no extensions"));
+                return Err(format!("{name}() is not available: extensions cannot be loaded"));
             }
             AuthAction::Function { function_name } if VOLATILE.contains(&function_name) => {
                 IS_VOLATILE.set(true);
@@ -220,14 +220,14 @@ impl Facts {
     ) -> Result<(), String> {
         let definition = match action {
             AuthAction::CreateTrigger { .. } | AuthAction::CreateTempTrigger { .. } => {
-                let message = "triggers are not available; subscribe to changes instead";
-                return Err(format!("{message}; {IN_FILES}"));
+                let message = "triggers are not available. Subscribe to changes instead";
+                return Err(format!("{message}. {IN_FILES}"));
             }
             AuthAction::CreateVtable { .. } => {
-                return Err(format!("virtual tables cannot be created; {IN_FILES}"));
+                return Err(format!("virtual tables cannot be created. {IN_FILES}"));
             }
             AuthAction::Attach { .. } | AuthAction::Detach { .. } => {
-                return Err("ATTACH and DETACH are not available: SQL reaches no files".into());
+                return Err("ATTACH and DETACH are not available: SQL cannot access files".into());
             }
             // For DROP COLUMN, SQLite gives the column in place of the schema.
             AuthAction::AlterTable { database_name, table_name } => {
@@ -235,9 +235,9 @@ impl Facts {
             }
             _ if is_temporary => None,
             AuthAction::CreateView { .. } => {
-                let message =
-                    "the database keeps no views; CREATE TEMP VIEW makes one for this session";
-                return Err(format!("{message}; {IN_FILES}"));
+                let message = "permanent views are not supported. Use CREATE TEMP VIEW for a view \
+                               in this session";
+                return Err(format!("{message}. {IN_FILES}"));
             }
             AuthAction::CreateTable { table_name } => {
                 Some(Definition::CreateTable(table_name.into()))
@@ -250,7 +250,7 @@ impl Facts {
             AuthAction::DropIndex { index_name, table_name } => {
                 Some(Definition::DropIndex { table: table_name.into(), index: index_name.into() })
             }
-            _ => return Err("this statement is not available; nothing was changed".into()),
+            _ => return Err("this statement is not available".into()),
         };
         self.defines_temporary |= definition.is_none();
         // CREATE TABLE goes on to report the indexes of its constraints.

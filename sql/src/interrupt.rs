@@ -11,7 +11,7 @@ pub struct InterruptHandle(pub(crate) Arc<Interrupt>);
 
 impl InterruptHandle {
     /// Ends the running statement soon, with [`ErrorKind::Interrupted`](crate::ErrorKind). Does
-    /// nothing to statements that begin later, nor to a commit that is under way. It only sets a
+    /// nothing to statements that begin later, nor to a commit in progress. It only sets a
     /// flag, so a signal handler may call it.
     pub fn interrupt(&self) {
         self.0.is_asked.store(true, Ordering::Relaxed);

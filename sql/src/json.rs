@@ -20,7 +20,9 @@ pub(crate) fn text(dictionary: &Dictionary, ty: &Type, value: &Value) -> String 
 
 /// The error is a sentence without its subject.
 pub(crate) fn parse(dictionary: &Dictionary, ty: &Type, text: &str) -> Result<Value, String> {
-    let not_json = |error| format!("takes {}, and this is no JSON: {error}", form(dictionary, ty));
+    let not_json = |error| {
+        format!("accepts {}, but the value is not valid JSON: {error}", form(dictionary, ty))
+    };
     value(dictionary, ty, &serde_json::from_str(text).map_err(not_json)?)
 }
 
@@ -83,16 +85,18 @@ fn value(dictionary: &Dictionary, ty: &Type, json: &Json) -> Result<Value, Strin
             };
             return fields.iter().map(one).collect::<Result<_, _>>().map(Value::Struct);
         }
-        (_, Json::Array(_)) => return Err(format!("takes {}, not an array", form(dictionary, ty))),
+        (_, Json::Array(_)) => {
+            return Err(format!("accepts {}, not an array", form(dictionary, ty)));
+        }
         (_, Json::Object(_)) => {
-            return Err(format!("takes {}, not an object", form(dictionary, ty)));
+            return Err(format!("accepts {}, not an object", form(dictionary, ty)));
         }
         // A great number is text in SQL, which `convert` would bring back here without an end.
         (Type::Struct(_) | Type::Vector(_) | Type::Array(..), Json::Number(number)) => {
-            return Err(format!("takes {}, not {number}", form(dictionary, ty)));
+            return Err(format!("accepts {}, not {number}", form(dictionary, ty)));
         }
         (Type::Binary(_) | Type::Blob, Json::String(text)) => {
-            return from_hex(text).map(Value::Bytes).ok_or("takes hexadecimal text".into());
+            return from_hex(text).map(Value::Bytes).ok_or("accepts only hexadecimal text".into());
         }
         (Type::Float | Type::Double, Json::String(text)) => {
             text.parse().map_or(text.as_str().into(), SqlValue::Real)

@@ -32,13 +32,13 @@ impl Drop for Loan<'_> {
 }
 
 impl Session {
-    /// Runs a query, INSERT, UPDATE or DELETE in a transaction of the program's, and gathers its
+    /// Runs a query, INSERT, UPDATE or DELETE in the application's transaction, and collects its
     /// rows. The statement sees that transaction's writes, and commits or rolls back with it. The
     /// transaction must not be paused.
     ///
     /// # Errors
     ///
-    /// As [`Session::query`]; the transaction goes on. Other statements are refused, and so is a
+    /// As [`Session::query`]; the transaction continues. Other statements are refused, and so is a
     /// session inside `BEGIN`. [`ErrorKind::Conflict`] if the schema has changed since the
     /// transaction began.
     pub fn query_in<'p>(
@@ -76,14 +76,15 @@ impl Session {
         self.finish();
         self.take_touched();
         if self.explicit.is_some() {
-            let message = "the session has a transaction of its own; nothing was run, end it first";
+            let message = "statement not run: the session has its own open transaction. Commit or \
+                           roll it back first";
             return Err(Error::new(ErrorKind::Transaction, message));
         }
         self.leave();
         self.refresh()?;
         if !self.tables.are_of(transaction.dictionary()) {
-            let message = "the schema has changed since the transaction began, or that is of \
-                           another database; nothing was run, begin it again";
+            let message = "statement not run: the schema has changed since the transaction began, \
+                           or the transaction belongs to another database. Begin a new transaction";
             return Err(Error::new(ErrorKind::Conflict, message));
         }
         // SAFETY: only the context and the cursors of running statements hold the reference, and
@@ -107,8 +108,9 @@ impl Session {
         };
         if !fits {
             return Err(Error::refused(
-                "a transaction of objects takes only queries, and INSERT, UPDATE and DELETE on \
-                 classes without OR ROLLBACK; nothing was run, run the statement outside of it",
+                "statement not run: an object transaction accepts only queries, and INSERT, UPDATE \
+                 and DELETE on classes without OR ROLLBACK. Run the statement outside the \
+                 transaction",
             ));
         }
         let rows = self.query(sql, params)?;

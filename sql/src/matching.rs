@@ -45,7 +45,7 @@ pub(crate) struct Sought {
 
 pub(crate) fn unfit() -> Error {
     let message = "unable to use function MATCH in the requested context: its left side must be a \
-                   vector, or a column with a prefix index; nothing was changed";
+                   vector, or a column with a prefix index";
     Error::new(ErrorKind::Value, message)
 }
 
@@ -184,7 +184,7 @@ fn address(ty: &Type, given: &SqlValue<'_>) -> Result<Option<Address>, String> {
                 Type::Unsigned(_) => "an integer",
                 _ => "a blob of at most 16 bytes or an address, such as '2001:db8::1'",
             };
-            return Err(format!("takes {form}, not {}", crate::convert::describe(given)));
+            return Err(format!("accepts {form}, not {}", crate::convert::describe(given)));
         }
     })
 }

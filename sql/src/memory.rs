@@ -97,9 +97,9 @@ pub(crate) fn exceeded() -> Error {
         return allowance::Allowance::exceeded();
     }
     let message = format!(
-        "the statement needs more memory than SQL may take in this process ({} MiB); it changed \
-         nothing, work on fewer rows at once, end sessions that hold temporary tables, or raise \
-         the limit with PRAGMA memory_limit = BYTES",
+        "statement cancelled: it exceeds this process's memory limit for SQL ({} MiB). Process \
+         fewer rows at a time, close sessions that hold temporary tables, or raise the limit with \
+         PRAGMA memory_limit = BYTES",
         limit_bytes() >> 20
     );
     Error::new(ErrorKind::Memory, message)

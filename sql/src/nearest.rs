@@ -43,7 +43,7 @@ pub(crate) fn choose(table: &Table, request: &Request) -> Result<Option<Choice>,
     let has_surplus = on(table.visible + SURPLUS).next().is_some();
     if used.len() < 2 || has_surplus {
         let problem = if has_surplus { "has too many arguments" } else { "needs a point" };
-        let message = format!("{0} {problem}: say {0}(x, y) or {0}(x, y, count)", table.name);
+        let message = format!("{0} {problem}. Use {0}(x, y) or {0}(x, y, count)", table.name);
         return Err(Error::new(ErrorKind::Statement, message));
     }
     let sure: Vec<usize> = used.iter().map(|it| it.position).collect();
@@ -77,12 +77,14 @@ impl<'t> Neighbours<'t> {
         }
         let arguments: Vec<_> = all[..count].iter().map(|it| it.value().into_owned()).collect();
         let number = |value: &SqlValue<'_>, form: &str, fits: fn(f64) -> bool| {
-            let wrong = || misfit(&table.name, &format!("takes {form}, not {}", describe(value)));
+            let wrong = || misfit(&table.name, &format!("accepts {form}, not {}", describe(value)));
             real_number(value).filter(|number| fits(*number)).ok_or_else(wrong)
         };
         let [x, y] = [0, 1].map(|at| number(&arguments[at], "finite coordinates", f64::is_finite));
         let left = match arguments.get(2) {
-            Some(it) => number(it, "a count from 0 on", |n| n >= 0.0 && n.fract() == 0.0)? as u64,
+            Some(it) => {
+                number(it, "a count of 0 or more", |n| n >= 0.0 && n.fract() == 0.0)? as u64
+            }
             None => u64::MAX,
         };
         let farthest = all.get(count).and_then(|it| it.as_bound()).unwrap_or(f64::INFINITY);

@@ -50,7 +50,7 @@ impl Marks {
         let warning = |column: &String| {
             format!(
                 "{table}.{column} becomes REAL, not NUMERIC, and rounds numbers to about 15 \
-                 digits; declare it INTEGER or TEXT if they must be exact"
+                 digits. Declare it INTEGER or TEXT if they must be exact"
             )
         };
         self.left_out.iter().map(warning).collect()
@@ -83,8 +83,8 @@ pub fn expect_exact(given: &SqlValue<'_>, converted: &Value) -> Result<(), Strin
         _ => return Ok(()),
     };
     Err(format!(
-        "keeps about 15 digits and would round {shown} to {number:?}, so declare it INTEGER or \
-         TEXT, or round the number"
+        "keeps about 15 digits and would round {shown} to {number:?}. Declare it INTEGER or TEXT, \
+         or round the number"
     ))
 }
 

@@ -61,7 +61,7 @@ pub(crate) fn compile(tokens: &[Token<'_>]) -> Result<Option<Prepared>, Error> {
     let parts = rest.iter().filter(|token| !token.is_any(&["=", "(", ")"]));
     let value: String = parts.map(|token| token.name().unwrap_or(token.text.into())).collect();
     let wrong = |form: &str| {
-        let message = format!("PRAGMA {name} takes {form}; nothing was changed");
+        let message = format!("PRAGMA {name} must be {form}");
         Error::new(ErrorKind::Statement, message).at(rest.first().map(|token| token.start))
     };
     let pragma = match (name.as_str(), value.to_lowercase().as_str()) {
@@ -75,7 +75,7 @@ pub(crate) fn compile(tokens: &[Token<'_>]) -> Result<Option<Prepared>, Error> {
         ("memory_limit", number) => {
             let bytes = number.parse::<i64>().ok().and_then(|bytes| u64::try_from(bytes).ok());
             let bytes = bytes.filter(|bytes| *bytes == 0 || *bytes >= LIMIT_MIN_BYTES);
-            let form = format!("a number of bytes from {LIMIT_MIN_BYTES} on, or 0 for the default");
+            let form = format!("at least {LIMIT_MIN_BYTES} bytes, or 0 for the default");
             Pragma::MemoryLimit(Some(bytes.ok_or_else(|| wrong(&form))?))
         }
         ("freshness", _) if rest.is_empty() => Pragma::Freshness,
@@ -111,7 +111,7 @@ impl Session {
             Pragma::Idle([]) => {}
             Pragma::Idle(row) => return Ok((vec![row.to_vec()], None)),
             Pragma::Synced => self.warn(
-                "PRAGMA synchronous changes nothing: durability is chosen when the database is \
+                "PRAGMA synchronous has no effect: durability is chosen when the database is \
                  opened",
             ),
             Pragma::Analyze => {
@@ -145,8 +145,8 @@ impl Session {
                 (self.wants_foreign_keys, self.is_stale) = (is_on, true);
                 if is_on {
                     self.warn(
-                        "PRAGMA foreign_keys stays 0: the database enforces no foreign keys, and \
-                         this session now refuses tables that declare one",
+                        "PRAGMA foreign_keys stays 0: foreign keys are not enforced, and this \
+                         session now rejects tables that declare one",
                     );
                 }
             }

@@ -232,7 +232,10 @@ impl Session {
             return Ok(Prepared::new(StatementKind::Transaction, Action::Control(control)));
         }
         if starts("VACUUM") && tokens.len() > 1 {
-            return Err(Error::refused("SQL reaches no files; make a backup of the database"));
+            return Err(Error::refused(
+                "VACUUM with arguments is not available: SQL cannot access files. Make a backup of \
+                 the database instead",
+            ));
         }
         if tokens.is_empty() || starts("VACUUM") || starts("REINDEX") {
             return Ok(Prepared::new(StatementKind::Query, Action::Nothing));
@@ -301,7 +304,7 @@ impl Session {
             }
             Some(is_insert) => (StatementKind::Write, Action::Temporary { statement, is_insert }),
             None if facts.definition.is_some() => {
-                return Err(Error::refused("say CREATE TEMP for a temporary object"));
+                return Err(Error::refused("use CREATE TEMP to create a temporary object"));
             }
             None => (StatementKind::Schema, Action::Temporary { statement, is_insert: false }),
         };

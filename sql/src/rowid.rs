@@ -96,9 +96,9 @@ impl Context {
             LastRow::Known(rowid) => Ok(rowid),
             LastRow::Awaited(handle) => self.early_autoid(handle)?.ok_or_else(|| {
                 Error::refused(
-                    "last_insert_rowid() is not known: the last inserted row was taken back, or \
-                     its table has no integer key and the commit gives its rowid; nothing was \
-                     changed, declare an INTEGER PRIMARY KEY or commit first",
+                    "last_insert_rowid() is not known: the last insert was rolled back, or its \
+                     table has no integer key, so the rowid is assigned at commit. Declare an \
+                     INTEGER PRIMARY KEY, or commit first",
                 )
             }),
         }
@@ -126,7 +126,7 @@ impl Session {
     }
 
     /// The last inserted row, if it has no rowid yet. Never blocks: it is for a driver that cannot
-    /// know whether its program will want the number.
+    /// know whether the application will need the number.
     pub fn awaited_row(&self) -> Option<AwaitedRow> {
         let LastRow::Awaited(handle) = self.context.rowids.last.get() else { return None };
         let (mut awaited, rowid) = (self.context.rowids.awaited.borrow_mut(), Arc::default());
@@ -144,7 +144,7 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// No block of autoids could be reserved. The transaction goes on.
+    /// No block of autoids could be reserved. The transaction continues.
     pub fn rowid_of(&self, row: &AwaitedRow) -> Result<Option<i64>, Error> {
         if row.rowid().is_none()
             && let Some(autoid) = unless_refused(self.idle_autoid(row.handle))?

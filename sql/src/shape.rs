@@ -136,12 +136,12 @@ pub(crate) fn statement(sql: &str) -> Result<Vec<Token<'_>>, Error> {
     let wrong = |message, at| Err(Error::new(ErrorKind::Statement, message).at(Some(at)));
     if let Some(at) = sql.find('\0') {
         // SQLite would stop there, and might miss a WHERE.
-        return wrong("the statement has a NUL character; give such text as a parameter", at);
+        return wrong("the statement contains a NUL character. Pass such text as a parameter", at);
     }
     let mut statements = crate::split(sql);
     let Some((start, text)) = statements.next() else { return Ok(Vec::new()) };
     if let Some((at, _)) = statements.next() {
-        return wrong("only one statement can be run at a time; nothing was run", at);
+        return wrong("only one statement can be run at a time", at);
     }
     Ok(Tokens::new(&sql[..start + text.len()]).filter(|token| token.start >= start).collect())
 }

@@ -192,7 +192,7 @@ impl Session {
             return error;
         }
         match self.end(false) {
-            Ok(()) => error.with_note("its transaction was rolled back"),
+            Ok(()) => error.with_note("the transaction was rolled back"),
             Err(worse) => worse,
         }
     }
@@ -217,7 +217,9 @@ impl Session {
         is_savepoint: bool,
     ) -> Result<(), Error> {
         if self.explicit.is_some() {
-            return Err(misplaced("a transaction is open already; end it, or use SAVEPOINT"));
+            return Err(misplaced(
+                "a transaction is already open. Commit or roll it back, or use SAVEPOINT",
+            ));
         }
         let access = if is_read_only { Access::ReadOnly } else { Access::ReadWrite };
         self.explicit = Some(Explicit::new(isolation.or(self.isolation), access, is_savepoint));
@@ -278,8 +280,8 @@ impl Session {
         let result = match commits {
             true if status::has_deferred_violation(&self.main.connection) => Err(Error::new(
                 ErrorKind::Constraint,
-                "FOREIGN KEY constraint failed in a temporary table; the transaction was rolled \
-                 back, give each row its parent before COMMIT",
+                "FOREIGN KEY constraint failed in a temporary table, so the transaction was rolled \
+                 back. Insert the missing parent rows before COMMIT",
             )),
             true => self.protect_additions(&explicit).and_then(|()| self.commit_engine().map(drop)),
             false => Ok(()),
@@ -317,9 +319,8 @@ impl Session {
             || explicit.has_written_temporary
         {
             return Err(misplaced(
-                "this transaction has used SQL with a savepoint, a change of the schema or a \
-                 temporary table, so objects cannot share it; nothing was done, commit or roll \
-                 back first",
+                "cannot use objects in this transaction: its SQL has used a savepoint, a schema \
+                 change or a temporary table. Commit or roll back first",
             ));
         }
         explicit.has_read = true;
@@ -421,7 +422,8 @@ fn commit(transaction: Transaction<'_>, check: Option<&mut Check>) -> Result<Com
     let mut underway = transaction.commit_async(options).map_err(engine)?;
     while !underway.is_done_within(SLICE) {
         if check() && !underway.is_done_within(GRACE) {
-            let message = "the commit goes on, and may succeed; look for what it wrote";
+            let message = "outcome unknown: the wait was interrupted, but the commit continues and \
+                           may succeed. Check the data before you retry";
             return Err(Error::new(ErrorKind::InDoubt, message));
         }
     }

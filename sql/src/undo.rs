@@ -57,12 +57,12 @@ impl Made {
                 Ok(Made::Name { class, name: new, back })
             }
             Step::SetRules(_) => Err(Error::refused(
-                "ROLLBACK could not bring expired rows back, so SET EXPIRES and SET KEEP cannot be \
-                 part of a transaction; nothing was changed, COMMIT or ROLLBACK first",
+                "SET EXPIRES and SET KEEP cannot run inside a transaction, because expired rows \
+                 cannot be restored. Run COMMIT or ROLLBACK first",
             )),
             Step::Drop | Step::DropField { .. } | Step::DropIndex { .. } => Err(Error::refused(
-                "ROLLBACK could not undo a DROP, so it cannot be part of a transaction; nothing \
-                 was changed, COMMIT or ROLLBACK first",
+                "DROP cannot run inside a transaction, because it cannot be undone. Run COMMIT or \
+                 ROLLBACK first",
             )),
         }
     }
@@ -96,18 +96,21 @@ impl Session {
         for thing in made.iter().rev() {
             let Err(why) = self.drop_again(thing) else { continue };
             stay.push(match thing {
-                Made::Table { class, .. } => format!("the new table {class} stays ({why})"),
+                Made::Table { class, .. } => format!("the new table {class} remains ({why})"),
                 Made::Field { class, name } | Made::Index { class, name } => {
-                    format!("the new {class}.{name} stays ({why})")
+                    format!("the new {class}.{name} remains ({why})")
                 }
-                Made::Name { name, .. } => format!("the new name {name} stays ({why})"),
+                Made::Name { name, .. } => format!("the new name {name} remains ({why})"),
             });
         }
         if stay.is_empty() {
             return Ok(());
         }
         let stay = stay.join(", and ");
-        let message = format!("the rollback is done, but {stay}; DROP it if it is not wanted");
+        let message = format!(
+            "the transaction was rolled back, but {stay}. Check the data, then revert the schema \
+             manually if needed"
+        );
         Err(Error::new(ErrorKind::Schema, message))
     }
 

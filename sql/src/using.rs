@@ -29,8 +29,8 @@ pub(crate) fn check_address(table: &Table, index: &NewIndex, form: IndexForm) ->
         | [.., Some(Type::Signed(_)), Some(Type::Signed(_) | Type::Unsigned(_))]
             if form == IndexForm::Prefix =>
         {
-            let message = "a prefix index ends with TEXT, a BLOB, or an address and its bits; \
-                           nothing was changed, declare an address as UINT4 or BLOB, not INTEGER";
+            let message = "a prefix index must end with TEXT, a BLOB, or an address and its prefix \
+                           length. Declare an address as UINT4 or BLOB, not INTEGER";
             Err(Error::new(ErrorKind::Statement, message))
         }
         _ => Ok(()),
@@ -47,7 +47,7 @@ pub(crate) fn split<'s>(
     match reader.until(|rest| rest[0].is("(")) {
         [.., using, word] if is_index && using.is("USING") => {
             let Some((_, form)) = FORMS.iter().find(|known| word.is(known.0)) else {
-                let note = "an index may say USING prefix or USING spatial";
+                let note = "an index supports only USING prefix or USING spatial";
                 return Err(Reader(&[*word]).unexpected().with_note(note));
             };
             let blanks = " ".repeat(word.end() - using.start);

@@ -100,7 +100,7 @@ impl<'a> Params<'a> {
         };
         let find = |name: &Option<String>| {
             let Some(name) = name else {
-                return Err(wrong("`?` has no name; give the parameters by position".into()));
+                return Err(wrong("`?` has no name. Pass the parameters by position".into()));
             };
             let found = named.iter().find(|(given, _)| given == name || *given == &name[1..]);
             let missing = || wrong(format!("no value was given for the parameter {name}"));

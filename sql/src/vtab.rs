@@ -136,8 +136,9 @@ impl Binding {
             Err(panic) => {
                 let said = panic.downcast_ref::<String>().map(String::as_str);
                 let said = said.or(panic.downcast_ref::<&str>().copied()).unwrap_or("a panic");
-                let message =
-                    format!("a defect ended the statement, which changed nothing: {said}");
+                let message = format!(
+                    "the statement failed with an internal error and changed nothing: {said}"
+                );
                 self.fail(Error::new(ErrorKind::Internal, message))
             }
         }
@@ -248,7 +249,10 @@ unsafe extern "C" fn connect(
         unsafe {
             if ffi::sqlite3_declare_vtab(db, declaration.as_ptr()) != ffi::SQLITE_OK {
                 let why = text(ffi::sqlite3_errmsg(db)).unwrap_or_default();
-                return Err(Error::refused(format!("{} is no table: {why}", binding.table.name)));
+                return Err(Error::refused(format!(
+                    "cannot use {} as a table: {why}",
+                    binding.table.name
+                )));
             }
         }
         // SAFETY: SQLite wants the base zeroed, and `out` is its place for the table.

@@ -198,7 +198,12 @@ impl Writing {
     }
 
     fn handle(&self, table: &Table, rowid: i64) -> Result<Handle, Error> {
-        let unknown = || Error::new(ErrorKind::Internal, "SQLite named a row that it has not read");
+        let unknown = || {
+            Error::new(
+                ErrorKind::Internal,
+                "internal error: SQLite referred to a row that it has not read",
+            )
+        };
         self.handles.get(&(table.class, rowid)).copied().ok_or_else(unknown)
     }
 
@@ -282,7 +287,9 @@ impl Target<'_> {
             _ => 0,
         };
         let place = || format!("{}.{}", self.table.name, column.name);
-        let used_up = || misfit(&place(), "has no number left above its greatest, so give it one");
+        let used_up = || {
+            misfit(&place(), "has reached its maximum, so no key can be generated. Specify a value")
+        };
         values[column.field()] = integer(&column.ty, greatest + 1).ok_or_else(used_up)?;
         Ok(())
     }
@@ -337,7 +344,7 @@ fn value_of(table: &Table, at: usize, argument: Argument<'_>) -> Result<Value, E
     let column = &table.columns[at];
     let wrong = |why: &str| misfit(&format!("{}.{}", table.name, column.name), why);
     if argument.is_broken_text() {
-        return Err(wrong("cannot take text that is not UTF-8"));
+        return Err(wrong("does not accept text that is not UTF-8"));
     }
     // In SQLite's own digits, so that the text equals the number in later comparisons.
     let value = if column.is_text() { argument.with_real_as_text() } else { argument.value() };

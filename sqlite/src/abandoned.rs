@@ -85,6 +85,6 @@ fn untidy(files: &Files) -> Result<Progress, Error> {
 /// A failure leaves the pages to the next attempt. It is `Busy` if the writer lives.
 fn sweep_file(files: &Files, name: &str) {
     if files.write_locked(name, std::time::Duration::ZERO, |_| Ok(())).is_ok() {
-        info!(file = name, "the pages that an unfinished SQLite transaction left were freed");
+        info!(file = name, "freed the pages of an unfinished SQLite transaction");
     }
 }

@@ -72,7 +72,9 @@ pub(crate) fn add_to(database: &Database) -> Result<(), Error> {
 
 fn foreign() -> Error {
     let names = CLASSES.join(", ");
-    Error::Other(format!("SQLite files need the classes {names}, which this schema has changed"))
+    Error::Other(format!(
+        "cannot use SQLite files: this schema has changed the classes that store them ({names})"
+    ))
 }
 
 /// The record of a file. The default stands for a file that does not exist.
@@ -330,7 +332,7 @@ pub(crate) fn random_heritable() -> Result<u64, Error> {
 
 /// An odd number that no other process draws.
 pub(crate) fn random() -> Result<u64, Error> {
-    let bits =
-        getrandom::u64().map_err(|error| Error::Other(format!("no random bits: {error}")))?;
+    let bits = getrandom::u64()
+        .map_err(|error| Error::Other(format!("cannot generate a random id: {error}")))?;
     Ok(bits | 1)
 }

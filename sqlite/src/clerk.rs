@@ -376,7 +376,10 @@ impl<'t> Clerk<'t> {
         state.trouble = None;
         match (done, change) {
             (Ok(true), Change::Evict(_)) => {
-                warn!(file = turn.name, "a writer of a SQLite file was silent, and lost its turn");
+                warn!(
+                    file = turn.name,
+                    "revoked the write lock of a SQLite file from an unresponsive writer"
+                );
             }
             (Ok(_), Change::Evict(_)) => {}
             (Ok(_), _) => self.beats.count(),
@@ -460,7 +463,7 @@ fn panicked() -> Error {
 }
 
 fn no_thread(error: std::io::Error) -> Error {
-    Error::Other(format!("no thread can be started: {error}"))
+    Error::Other(format!("cannot start a thread: {error}"))
 }
 
 struct Unpark(Thread);

@@ -17,11 +17,11 @@ use crate::file::File;
 use crate::turn::Held;
 use crate::{Error, stamps};
 
-const READ_FILE_CHANGED: &str = "nothing was committed: another transaction changed an attached \
-    file that this one read; run it again with BEGIN IMMEDIATE";
+const READ_FILE_CHANGED: &str = "not committed: another transaction changed an attached file that \
+    this one read. Retry with BEGIN IMMEDIATE";
 
-const READ_FILE_OVERTAKEN: &str = "a transaction commits although an attached file that it read \
-    has changed since; BEGIN IMMEDIATE keeps other writers from that file";
+const READ_FILE_OVERTAKEN: &str = "committing a transaction although an attached file that it read \
+    has since changed. Use BEGIN IMMEDIATE to lock that file against other writers";
 
 /// The most pages in one commit of the engine: 8 MiB. Other commits wait while it is applied.
 const PAGES_MAX: usize = 2048;
@@ -127,8 +127,8 @@ fn confirm(file: &mut File) -> Result<(), Error> {
 pub(crate) fn stage(file: &mut File) -> Result<(), Error> {
     // Only a ticket keeps other writers from deleting staged pages.
     if file.turn.needs_ticket && file.ticket().is_none() {
-        let text = "the database is full; nothing was written, delete less at once, or open it \
-                    with a greater segment_size_bytes";
+        let text = "cannot write: the database is full. Delete fewer rows per transaction, or \
+                    reopen the database with a greater segment_size_bytes";
         return Err(Error::Full(text.into()));
     }
     if file.head.id == 0 {

@@ -18,26 +18,26 @@ pub enum Error {
     Missing(String),
     /// Another connection is writing.
     #[error(
-        "another connection is writing to the file; nothing was written, try again or set a \
-         longer busy_timeout"
+        "cannot write: another connection is writing to the file. Retry, or set a longer \
+         busy_timeout"
     )]
     Busy,
     /// The transaction has read a state that is no longer the newest, so it cannot write.
     #[error(
-        "the file was changed after this transaction began to read; nothing was written, close \
-         open cursors, run it again, and use BEGIN IMMEDIATE and a busy_timeout to wait instead"
+        "cannot write: the file changed after this transaction began to read. Close open cursors \
+         and retry. To wait for other writers instead, use BEGIN IMMEDIATE with a busy_timeout"
     )]
     Outdated,
-    /// The other writers heard nothing from this process, and went on without it.
+    /// This process sent no heartbeats in time, so another writer revoked its write lock.
     #[error(
-        "this process was paused or cut off, and has lost its turn to write; nothing was written, \
-         run the transaction again"
+        "not committed: this process was paused or disconnected, and lost the write lock. Retry \
+         the transaction"
     )]
     Evicted,
     /// The caller's role, or a read-only guest, does not allow it.
     #[error("{0}")]
     ReadOnly(String),
-    /// The database has no room.
+    /// The database is full.
     #[error("{0}")]
     Full(String),
     /// No quorum or no node can be reached now.
@@ -45,15 +45,15 @@ pub enum Error {
     Unavailable(String),
     /// The outcome of a commit could not be learnt.
     #[error(
-        "the commit may have taken effect or not, as the disk or the other nodes did not answer; \
-         look at the data after BEGIN IMMEDIATE before you run the transaction again"
+        "outcome unknown: the commit may or may not have taken effect, because the disk or the \
+         other nodes did not answer. Check the data after BEGIN IMMEDIATE before you retry"
     )]
     InDoubt,
     /// The file was removed while this connection was open.
     #[error("the file was removed after this connection had read it; open a new connection")]
     Removed,
     /// The database is closed.
-    #[error("the database that holds the file is closed; open it again, and connect again")]
+    #[error("the database that holds the file is closed. Reopen it, then reconnect")]
     Closed,
     /// The connection was inherited through a fork.
     #[error("the connection belongs to the parent process; open a new connection after the fork")]
@@ -93,8 +93,8 @@ impl Error {
 
     /// The same error for a commit that changes nothing in the file, whatever its outcome.
     pub(crate) fn without_doubt(self) -> Error {
-        const SILENT: &str = "the disk or the other nodes did not answer in time; nothing was \
-                              written, run the transaction again";
+        const SILENT: &str = "not committed: the disk or the other nodes did not answer in time. \
+                              Retry the transaction";
         if self == Error::InDoubt { Error::Unavailable(SILENT.into()) } else { self }
     }
 
@@ -140,12 +140,14 @@ impl From<ConnectError> for Error {
 impl From<FreshError> for Error {
     fn from(error: FreshError) -> Error {
         let reason = match error {
-            FreshError::NoQuorum { reason } => format!("there is no quorum: {reason}"),
-            FreshError::TimedOut { limit_ms, .. } => format!("no answer came in {limit_ms} ms"),
+            FreshError::NoQuorum { reason } => reason.to_string(),
+            FreshError::TimedOut { limit_ms, .. } => {
+                format!("no answer within {limit_ms} ms. Retry")
+            }
             FreshError::Stopped => "the node is stopped".to_owned(),
             other => other.to_string(),
         };
-        Error::Unavailable(format!("this copy of the file may be out of date, since {reason}"))
+        Error::Unavailable(format!("this copy of the file may be out of date: {reason}"))
     }
 }
 
@@ -153,9 +155,9 @@ impl From<SchemaChangeError> for Error {
     fn from(error: SchemaChangeError) -> Error {
         let text = format!("the first SQLite file adds classes to the database, but {error}");
         match error {
-            SchemaChangeError::Denied { .. } => {
-                Error::ReadOnly(format!("{text}; let an operator create or import the first file"))
-            }
+            SchemaChangeError::Denied { .. } => Error::ReadOnly(format!(
+                "{text}. Ask an operator to create or import the first file"
+            )),
             SchemaChangeError::Unavailable { .. } | SchemaChangeError::InDoubt { .. } => {
                 Error::Unavailable(text)
             }

@@ -215,7 +215,8 @@ impl File {
             self.is_header_altered = true;
         }
         if !is_plain(header) && self.coming_wal.is_some() {
-            let text = "the journal mode was not stored, as an extension guards the file's header";
+            let text =
+                "the journal mode was not stored, because an extension protects the file's header";
             return Err(Error::Invalid(text.into()));
         }
         if is_plain(header) && self.coming_wal.unwrap_or(says_wal || was_wal) {

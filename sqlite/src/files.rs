@@ -58,7 +58,7 @@ pub struct FileInfo {
 }
 
 impl Files {
-    /// The files of a database: a node, one alone, a guest or a worker. Changes nothing.
+    /// The files of a node, a standalone database, a guest or a worker. Changes nothing.
     pub fn of(database: &Database) -> Files {
         let (mut all, depth) = (ALL.lock(), forks::depth());
         all.retain(|(made_at, shared)| *made_at == depth && shared.strong_count() > 0);
@@ -130,8 +130,9 @@ impl Files {
         if name.is_empty() || name.len() > NAME_BYTES_MAX || name.contains(is_odd) {
             let start: String = name.chars().take(80).collect();
             return Err(Error::Invalid(format!(
-                "{start:?} cannot name a SQLite file in the database: give 1 to {NAME_BYTES_MAX} \
-                 bytes without a slash, a colon or a control character, such as \"app\""
+                "{start:?} is not a valid name for a SQLite file in the database. Use 1 to \
+                 {NAME_BYTES_MAX} bytes without a slash, a colon or a control character, such as \
+                 \"app\""
             )));
         }
         Ok(())
@@ -206,7 +207,7 @@ impl Files {
 
     /// Lets go of the database, so that it can end although connections are open. Their
     /// transactions are rolled back, and all that they do from now on fails. Waits for commits that
-    /// are under way.
+    /// are in progress.
     pub fn close(&self) {
         let state = self.expect_own().ok().and_then(|()| self.0.state.lock().take());
         let Some(State { turns, open, .. }) = state else { return };

@@ -67,8 +67,8 @@ impl Folder {
         let name = inner.filter(|it| !it.contains(SLASH)).map(|it| it.replace('/', SLASH));
         name.filter(|name| Files::check_name(name).is_ok()).ok_or_else(|| {
             Error::Invalid(format!(
-                "{} cannot be replicated; within the folder, give it a path of at most 255 bytes \
-                 of UTF-8 without a colon, a control character or {SLASH}",
+                "cannot replicate {}: its path within the directory must be at most 255 bytes of \
+                 UTF-8, without a colon, a control character or {SLASH}",
                 path.display()
             ))
         })
@@ -93,8 +93,8 @@ impl Folder {
             Err(error) => return error.to_string(),
         };
         format!(
-            "{} is a plain SQLite database, which is not replicated. Move it out of the folder, or \
-             import it and start again:\n  quorate sqlite import {} {} {}",
+            "{} is a plain SQLite database, which is not replicated. Move it out of the directory, \
+             or import it and start again:\n  quorate sqlite import {} {} {}",
             path.display(),
             self.options,
             Folder::quoted(&path.to_string_lossy()),
@@ -151,10 +151,12 @@ impl Folder {
     pub(crate) fn expect_free(&self, path: &Path) -> Result<bool, Error> {
         match Content::at(path).map_err(|error| Error::Invalid(error.to_string()))? {
             Content::Nothing if path.parent().is_some_and(Path::is_dir) => Ok(false),
-            Content::Nothing => Err(Error::Invalid("its folder does not exist".into())),
+            Content::Nothing => Err(Error::Invalid("its directory does not exist".into())),
             Content::Empty | Content::Placeholder => Ok(true),
             Content::Plain => Err(Error::Invalid(self.refusal(path))),
-            Content::Other => Err(Error::Invalid("another kind of file has this path".into())),
+            Content::Other => {
+                Err(Error::Invalid("the path exists, but is not a SQLite database".into()))
+            }
         }
     }
 }

@@ -19,8 +19,9 @@ impl Journal {
     pub(crate) fn write(&mut self, offset: usize, bytes: &[u8]) -> Result<(), Error> {
         let end = offset + bytes.len();
         if let Some(more) = end.checked_sub(self.0.len()) {
-            let full =
-                |_| Error::Full("no memory is left for the journal; write less at once".into());
+            let full = |_| {
+                Error::Full("out of memory for the journal. Write less in one transaction".into())
+            };
             self.0.try_reserve(more).map_err(full)?;
             self.0.resize(end, 0);
         }

@@ -197,7 +197,7 @@ impl Library {
         error.remember();
         if !matches!(error, Error::Busy | Error::Outdated) {
             if !matches!(error, Error::Missing(_) | Error::Invalid(_) | Error::Forked) {
-                tracing::warn!(file, "a SQLite file failed: {error}");
+                tracing::warn!(file, "an operation on a SQLite file failed: {error}");
             }
             self.log(file, &error.to_string(), code);
         }

@@ -95,7 +95,7 @@ impl Link {
             return;
         };
         let text = format!(
-            "the local copy was read, and may lack commits: {}; set max_age to limit its age",
+            "the local copy was read and may be stale (set max_age to limit its age): {}",
             why.cause()
         );
         *doubt = Some(text.clone());
@@ -227,7 +227,7 @@ impl Main {
 
     pub(crate) fn lock(&mut self, level: c_int) -> Result<(), Error> {
         if level > ffi::SQLITE_LOCK_SHARED && !self.gets_controls {
-            let text = "nothing was written: a VFS that wraps Quorate's must pass xFileControl on";
+            let text = "cannot write: a VFS that wraps Quorate's VFS must forward xFileControl";
             return Err(Error::Invalid(text.into()));
         }
         let address = Arc::as_ptr(&self.link).addr();
@@ -349,7 +349,7 @@ impl Main {
             value.filter(|value| is("exclusive", value))?;
             tracing::warn!(
                 file = ?self.link.name,
-                "locking_mode stays normal, so other connections can use the file; to exclude a \
+                "locking_mode stays normal, so other connections can use the file. To exclude a \
                  second instance, run the application under `quorate lock`"
             );
             Some("normal".to_owned())

@@ -48,14 +48,14 @@ impl Reads {
             Some("local") => Some(Freshness::Local),
             Some("current") => Some(Freshness::Current),
             Some("linearizable") => Some(Freshness::Linearizable),
-            Some(_) => return Err(invalid("freshness= takes local, current or linearizable")),
+            Some(_) => return Err(invalid("freshness= must be local, current or linearizable")),
         };
         if is_fresh && freshness.is_some_and(|it| it != Freshness::Linearizable) {
-            return Err(invalid("fresh=1 means freshness=linearizable; give only one of them"));
+            return Err(invalid("fresh=1 means freshness=linearizable. Set only one of them"));
         }
         let max_age = parameter("max_age").map(|text| {
             let age = text.parse().ok().and_then(|it| Duration::try_from_secs_f64(it).ok());
-            age.ok_or_else(|| invalid("max_age= takes seconds, such as 5 or 0.5"))
+            age.ok_or_else(|| invalid("max_age= must be a number of seconds, such as 5 or 0.5"))
         });
         Ok(Reads { freshness, is_fresh, max_age: max_age.transpose()? })
     }

@@ -41,12 +41,15 @@ impl Place {
     pub(crate) fn of(parameter: &dyn Fn(&str) -> Option<String>) -> Result<Option<Place>, Error> {
         let invalid = |text: &str| Err(Error::Invalid(text.to_owned()));
         let addresses = match (parameter("node"), parameter("attach")) {
-            (Some(_), Some(_)) => return invalid("give node= or attach=, not both"),
+            (Some(_), Some(_)) => return invalid("set either node= or attach=, not both"),
             (Some(addresses), None) => addresses,
             (None, owner) => return Ok(owner.map(Place::Owner)),
         };
         if parameter("secret").is_some() {
-            return invalid("a URI ends up in logs, so give secret_file= or QUORATE_SECRET");
+            return invalid(
+                "secret= is not allowed, because URIs appear in logs. Use secret_file= or \
+                 QUORATE_SECRET",
+            );
         }
         let setting = |name: &str| {
             parameter(name).or_else(|| variable(&format!("QUORATE_{}", name.to_uppercase())))
@@ -78,7 +81,8 @@ impl Place {
             (false, [_, _, ..]) => None,
             _ => Place::of(&node)?,
         };
-        let advice = "the file's database is not named: open file:NAME?vfs=quorate&node=HOST:PORT";
+        let advice =
+            "the URI does not specify a Quorate database. Use file:NAME?vfs=quorate&node=HOST:PORT";
         place.ok_or_else(|| Error::Invalid(advice.into()))
     }
 

@@ -40,8 +40,8 @@ fn meeting<R: Default>(act: impl FnOnce(&mut Meeting) -> R) -> R {
 }
 
 fn mixed() -> Error {
-    let text = "one transaction cannot write to a plain file or another database's file too; \
-                nothing was written, use a transaction for each, and no BEGIN IMMEDIATE";
+    let text = "not committed: a transaction cannot also write to a plain file or to another \
+                database's file. Use a transaction for each, without BEGIN IMMEDIATE";
     Error::Invalid(text.into())
 }
 

@@ -78,7 +78,8 @@ pub(crate) fn register(
         return Ok(());
     } else if !known.is_null() || system.is_null() || name.is_empty() || name.contains('\0') {
         return Err(Error::Invalid(format!(
-            "SQLite has another VFS named {name:?}, or allows none"
+            "cannot register the VFS {name:?}: the name is invalid or in use, or SQLite has no \
+             default VFS"
         )));
     }
     // SAFETY: a VFS of SQLite's lasts while it is registered, and the default stays so.
@@ -186,7 +187,7 @@ unsafe extern "C" fn open(
         let opened = guarded(|| match is_main {
             true => open_main(&vfs, name, flags, &parameter, &is_set),
             false if flags & ffi::SQLITE_OPEN_WAL != 0 => {
-                Err(Error::Invalid("it has no WAL".into()))
+                Err(Error::Invalid("a replicated file has no WAL file".into()))
             }
             false if flags & ffi::SQLITE_OPEN_SUPER_JOURNAL != 0 => {
                 together::begin(name);
@@ -215,9 +216,12 @@ fn open_main(
 ) -> Result<Opened, Error> {
     let invalid = |text: &str| Error::Invalid(text.to_owned());
     if is_set("nolock", 0) || is_set("immutable", 0) {
-        return Err(invalid("leave out nolock= and immutable=: a lock begins each snapshot"));
+        return Err(invalid(
+            "nolock= and immutable= are not supported, because each snapshot begins with a lock. \
+             Remove them",
+        ));
     } else if parameter("fresh").is_some() && is_set("fresh", 0) != is_set("fresh", 1) {
-        return Err(invalid("fresh= takes 1 or 0"));
+        return Err(invalid("fresh= must be 1 or 0"));
     }
     let may_create = flags & ffi::SQLITE_OPEN_CREATE != 0;
     if let Some(folder) = vfs.folder {
@@ -248,7 +252,8 @@ fn open_in_folder(
 ) -> Result<Opened, Error> {
     let name = folder.name_of(path)?;
     let exists = folder.expect_free(path)?;
-    let cleared = || Error::Invalid("the program has cleared Quorate's variables".into());
+    let cleared =
+        || Error::Invalid("the application has cleared Quorate's environment variables".into());
     let place = Place::of(&Folder::setting)?.ok_or_else(cleared)?;
     // An empty file on the disk is an empty database, also for a reader.
     let files = place.files(&name, may_create || exists)?;

@@ -17,8 +17,8 @@ use crate::{Error, SqlValue, json, to_sql};
 /// The SQL function `(value, table, column)` for [`stored`]. It passes other values on.
 pub(crate) const STORED: &str = "quorate_stored";
 
-const WIDER: &str = "a FLOAT4 is compared with a column of another type, and misses numbers of \
-    more than 7 digits; give both columns one type";
+const WIDER: &str = "a FLOAT4 is compared with a column of another type, so numbers with more than \
+    7 digits may not match. Use the same type for both columns";
 
 /// What a query would return after `value` was written to the column; none if a write refuses it.
 pub(crate) fn stored(
@@ -192,8 +192,8 @@ impl Typer<'_> {
         self.doubt(&right.ty, &left);
         if differs(&left, &right) || differs(&right, &left) {
             self.warnings.push(format!(
-                "{clause} compares columns of different types by their spelling; to convert the \
-                 values, compare them with = or IN"
+                "{clause} compares columns of different types without converting their values. To \
+                 convert them, compare with = or IN"
             ));
         }
     }
@@ -418,8 +418,8 @@ impl Typer<'_> {
         let Some(at) = collation else {
             if column.matcher == Some(Matcher::Element { is_folded: true }) {
                 self.warnings.push(format!(
-                    "MATCH on {:?} ignores case only because its index does; add COLLATE CASEFOLD \
-                     or COLLATE BINARY behind the value",
+                    "MATCH on {:?} ignores case only because its index does. Add COLLATE CASEFOLD \
+                     or COLLATE BINARY after the value",
                     column.name
                 ));
             }
@@ -433,9 +433,8 @@ impl Typer<'_> {
                 "BINARY" => EXACT_MARK,
                 CASEFOLD | "NOCASE" => FOLDED_MARK,
                 _ => {
-                    self.refusal = Some(Error::refused(
-                        "nothing was run: MATCH takes only COLLATE BINARY or CASEFOLD",
-                    ));
+                    self.refusal =
+                        Some(Error::refused("MATCH accepts only COLLATE BINARY or CASEFOLD"));
                     return;
                 }
             };

@@ -42,11 +42,12 @@ impl Ty {
     /// The warning for such an expression in `CREATE TABLE AS`. Released programs read its column
     /// as a plain value, so it cannot get the type.
     pub(crate) fn loss_in_table(&self, name: &str) -> Option<String> {
-        let lost = self.unmixed().field_type().map(|it| format!("is no {}", declared_type(it)));
+        let lost =
+            self.unmixed().field_type().map(|it| format!("is not declared {}", declared_type(it)));
         self.is_respelled().then(|| {
             format!(
-                "the column {name} {}, so it compares by spelling; to keep the type, use CREATE \
-             TABLE and then INSERT",
+                "the column {name} {}, so its values are compared without conversion. To keep the \
+                 type, use CREATE TABLE and then INSERT",
                 lost.as_deref().unwrap_or("mixes types")
             )
         })
@@ -77,11 +78,11 @@ impl Ty {
         let (given, wanted) = (describe(value), form(&table.dictionary, &column.ty));
         let name = &column.name;
         if is_date && matches!(value, SqlValue::Text(text) if is_local_date(text)) {
-            let text = format!("nothing was run: {given} is ambiguous for {name}; give {wanted}");
+            let text = format!("{given} is ambiguous for {name}. Use {wanted}");
             return Err(Error::new(ErrorKind::Value, text));
         }
         // Without the value, so that a driver can show the warning once.
-        Ok(Some(format!("{name} is compared with a value that it can never equal; give {wanted}")))
+        Ok(Some(format!("{name} is compared with a value that it can never equal. Use {wanted}")))
     }
 }
 

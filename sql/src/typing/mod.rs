@@ -37,8 +37,8 @@ use queries::{Relation, Scope};
 /// Expressions and queries are followed this deep, which bounds the stack.
 const DEPTH_MAX: usize = 150;
 
-const UNCONVERTED: &str = "the values in this statement's conditions are compared unconverted; \
-    spell them as a query returns them";
+const UNCONVERTED: &str = "the values in this statement's conditions are compared without \
+    conversion. Write them exactly as a query returns them";
 
 /// What a parameter is compared with. A driver knows which of its values cannot be meant there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,8 +10,9 @@ use crate::tables::Table;
 use crate::tokens::{Kind, Token, Tokens};
 
 /// SQLite gives a UNION the collation of its first part.
-const TIMES_BEFORE_TEXT: &str = "this UNION takes texts that spell one time as equal, because its \
-    first part has a date or time there; to keep them apart, put the text first";
+const TIMES_BEFORE_TEXT: &str = "this UNION treats different texts for the same time as equal, \
+    because its first SELECT has a date or time in that column. To keep them distinct, put the \
+    SELECT with the text first";
 
 /// The words that end a list of results or a table, and so are no alias.
 const CLAUSES: &[&str] = &[

@@ -35,7 +35,7 @@ fn a_foreign_key_is_refused_or_left_out_with_a_warning() {
     ask(&mut session, "PRAGMA foreign_keys = 0");
     for sql in declarations {
         ask(&mut session, sql);
-        assert!(told.try_recv().unwrap().contains("are left out"));
+        assert!(told.try_recv().unwrap().contains("are ignored"));
     }
     ask(&mut session, "CREATE TABLE IF NOT EXISTS c (a INT REFERENCES t (a))");
     assert_eq!(told.try_iter().count(), 0);
@@ -166,7 +166,7 @@ fn a_commit_that_fails_undoes_new_things_but_not_the_rows_of_others() {
     session.execute_script("BEGIN; CREATE TABLE n (a INT); ALTER TABLE t ADD c INT").unwrap();
     other.execute_script("INSERT INTO n VALUES (4); UPDATE t SET c = 5").unwrap();
     let said = failure(&mut session, "ROLLBACK").to_string();
-    assert!(said.contains("table n stays") && said.contains("t.c stays"), "{said}");
+    assert!(said.contains("table n remains") && said.contains("t.c remains"), "{said}");
     assert!(!session.in_transaction());
     assert_eq!(ask(&mut session, "SELECT * FROM t, n"), "3 2 5 4");
 }

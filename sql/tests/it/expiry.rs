@@ -47,7 +47,7 @@ fn rows_expire_after_their_default_time() {
     assert!(dictionary.to_declared_ddl().contains("datetime at = now;"));
     assert!(!dictionary.to_kept_ddl().contains("now"), "released nodes parse this text");
     let error = failure(s, "ALTER TABLE t ADD later DATETIME DEFAULT CURRENT_TIMESTAMP");
-    assert!(error.to_string().contains("add it without DEFAULT"), "{error}");
+    assert!(error.to_string().contains("Add it without DEFAULT"), "{error}");
 }
 
 #[test]

@@ -87,7 +87,7 @@ fn renames_keep_rows_and_constraints_through_a_restart() {
     }
     for sql in ["ALTER TABLE Own RENAME TO other", "ALTER TABLE Own RENAME n TO m"] {
         let error = failure(&mut open(), sql).to_string();
-        assert!(error.contains("rename it there"), "{error}");
+        assert!(error.contains("Rename it there"), "{error}");
     }
 }
 

@@ -166,9 +166,9 @@ fn a_table_that_is_made_from_no_rows_keeps_numbers() {
     assert_eq!(ask(&mut session, "SELECT max(s), max(n) FROM u"), "100.0 100");
     let told = warnings(&mut session);
     ask(&mut session, "CREATE TABLE v AS SELECT max(at) last FROM t");
-    assert!(told.try_recv().unwrap().contains("last is no DATETIME"));
+    assert!(told.try_recv().unwrap().contains("last is not declared DATETIME"));
     ask(&mut session, "CREATE TABLE w AS SELECT at FROM t UNION SELECT d FROM t");
-    assert!(told.try_recv().unwrap().contains("at is no DATETIME"));
+    assert!(told.try_recv().unwrap().contains("at is not declared DATETIME"));
 }
 
 #[test]

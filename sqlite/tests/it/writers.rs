@@ -130,7 +130,7 @@ fn a_writer_that_was_cut_off_never_commits() {
         relay.heal();
         until(|| guest.visible_index() >= cluster.db(0).visible_index());
         assert_eq!(code(app.execute_batch("COMMIT")), Some(ErrorCode::SystemIoFailure));
-        assert!(reason(&app).contains("lost its turn"), "{}", reason(&app));
+        assert!(reason(&app).contains("lost the write lock"), "{}", reason(&app));
         assert_eq!(ask::<u32>(&app, "SELECT n FROM t"), expected);
         run(&app, ADD);
         assert_eq!(sum(cluster.db(0)), expected + 1);
