@@ -148,11 +148,11 @@ fn parse_zoned(ip: &str, rest: &str) -> Result<Address, &'static str> {
     let ip: Ipv6Addr = ip.parse().map_err(|_| "no IPv6 address in the brackets")?;
     let (zone, port) = rest.split_once("]:").ok_or("expected [ipv6%interface]:port")?;
     if !ip.is_unicast_link_local() {
-        return Err("only link-local IPv6 addresses (fe80::) have an interface behind a %");
+        return Err("only link-local IPv6 addresses (fe80::) may have an interface after a %");
     }
     let is_name = |byte: u8| byte.is_ascii_graphic() && !b"/%[]".contains(&byte);
     if zone.is_empty() || zone.len() > ZONE_BYTES_MAX || !zone.bytes().all(is_name) {
-        return Err("behind the % stands no name or number of a network interface");
+        return Err("expected the name or number of a network interface after the %");
     }
     Ok(Address::Zoned(ip, zone.to_owned(), parse_port(port)?))
 }
@@ -165,7 +165,7 @@ fn parse_unix(path: &str) -> Result<Address, &'static str> {
         return Err("the path of a unix address is limited to 100 bytes");
     }
     if path.contains('\0') {
-        return Err("a zero byte in the path");
+        return Err("the path contains a zero byte");
     }
     Ok(Address::Unix(PathBuf::from(path)))
 }
@@ -187,7 +187,7 @@ fn parse_port(text: &str) -> Result<u16, &'static str> {
         return Err("the port is not a number");
     }
     match text.parse::<u16>() {
-        Ok(0) => Err("port 0 cannot be dialled; name the port"),
+        Ok(0) => Err("the port must not be 0"),
         Ok(port) => Ok(port),
         Err(_) => Err("the port is greater than 65535"),
     }

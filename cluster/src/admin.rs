@@ -14,8 +14,8 @@ use crate::status::ClusterStatus;
 
 /// An operator's request to a node of a running cluster.
 ///
-/// Any member accepts a change, and passes it to the leader, which logs it. Only one change is
-/// under way at a time.
+/// Any member accepts a change, and passes it to the leader, which logs it. Only one change is in
+/// progress at a time.
 ///
 /// `RemoveNode`, `SetRank` and `Revoke` fail with [`AdminError::WouldLoseQuorum`] if the working
 /// nodes would be no quorum afterwards, unless they are [`Forced`](Self::Forced).
@@ -44,15 +44,15 @@ pub enum AdminRequest {
         /// Its new rank; 0 leaves it without a vote.
         rank: u32,
     },
-    /// Give a node a new address on all nodes. A link that is up stays up; the next link is made to
-    /// the new address.
+    /// Give a node a new address on all nodes. An open connection stays open; the next connection
+    /// is made to the new address.
     SetAddress {
         /// The node to change.
         node: NodeId,
         /// The address at which it listens, or will listen.
         addr: String,
     },
-    /// Let another node lead.
+    /// Transfer leadership to another node.
     TransferLeadership {
         /// The new leader.
         to: NodeId,
@@ -62,12 +62,12 @@ pub enum AdminRequest {
     Recover,
     /// Refuse these certificates on all nodes from now on, and close their connections.
     Revoke(Revoked),
-    /// Take a revocation back.
+    /// Undo a revocation.
     Reinstate(Revoked),
     /// Set the time of procedures back to that of the nodes' clocks, after those were ahead.
     ResetClock,
     /// The same request without the check of the quorum that it leaves. A removal or a rank is
-    /// logged, and takes effect when enough nodes are back. A revocation takes effect at once.
+    /// logged, and takes effect when enough nodes are back. A revocation takes effect immediately.
     Forced(Box<AdminRequest>),
 }
 
@@ -111,7 +111,7 @@ pub enum AdminAnswer {
         /// The node that the change concerns; after `AddNode`, the new id.
         node: NodeId,
     },
-    /// The other node leads now.
+    /// The other node is now the leader.
     Transferred,
     /// The cluster was formed again.
     Recovered(Recovery),
@@ -155,57 +155,58 @@ impl Recovery {
 #[non_exhaustive]
 pub enum AdminError {
     /// Too little rank is connected to agree on anything.
-    #[error("no quorum: {reason}; nothing was changed, ask again when there is one")]
+    #[error("nothing was changed (no quorum): {reason}")]
     NoQuorum {
         /// Why there is no quorum.
         reason: String,
     },
     /// There is no leader at the moment, or another node is.
     #[error(
-        "this node does not lead{}; nothing was changed, ask the leader, or again in a moment",
-        match leader { Some(node) => format!(" (node {node} does)"), None => String::new() }
+        "nothing was changed: this node is not the leader{}. Send the request to the leader, or \
+         retry in a moment",
+        match leader { Some(node) => format!(" (node {node} is)"), None => String::new() }
     )]
     NotLeader {
         /// The leader, if it is known.
         leader: Option<NodeId>,
     },
     /// The node holds no state yet.
-    #[error("this node is not a member yet; nothing was changed, ask one that is")]
+    #[error("nothing was changed: this node is not a member yet. Send the request to another node")]
     NotMember,
     /// The list has no such node.
-    #[error("there is no node {node}; nothing was changed, see the member list")]
+    #[error("nothing was changed: there is no node {node}. Check the member list")]
     UnknownNode {
         /// The id asked for.
         node: NodeId,
     },
     /// Without this node's rank there would be no rank left.
     #[error(
-        "node {node} holds all the rank there is; nothing was changed, give another node a rank \
-         first, or stop the cluster"
+        "nothing was changed: node {node} has all the votes. Give another node a rank first, or \
+         stop the cluster"
     )]
     LastVoter {
         /// The node.
         node: NodeId,
     },
     /// The list is full.
-    #[error("the list holds {limit} nodes, the most there can be; nothing was changed")]
+    #[error("nothing was changed: the cluster already has the maximum of {limit} nodes")]
     TooManyNodes {
         /// The most nodes that a list can hold.
         limit: usize,
     },
     /// The address belongs to another node.
-    #[error("node {node} has the address {addr:?} already; nothing was changed")]
+    #[error("nothing was changed: node {node} already has the address {addr:?}")]
     AddressTaken {
         /// The address.
         addr: String,
         /// The node that has the address.
         node: NodeId,
     },
-    /// Another change is under way.
-    #[error("another change is under way; nothing was changed, ask again when it is done")]
+    /// Another change is in progress.
+    #[error("nothing was changed: another change is in progress. Retry when it is done")]
     Busy,
-    /// The node cannot lead.
-    #[error("node {node} cannot lead: {reason}; the leader is the same as before")]
+    /// The node cannot become the leader.
+    #[error("leadership was not transferred to node {node}: {reason}")]
     CannotLead {
         /// The node.
         node: NodeId,
@@ -213,7 +214,10 @@ pub enum AdminError {
         reason: String,
     },
     /// The cluster can still agree, so there is nothing to recover from.
-    #[error("the cluster has a quorum; nothing was changed, use the member commands")]
+    #[error(
+        "nothing was changed: the cluster has a quorum and needs no recovery. To drop a lost node, \
+         remove it from the member list"
+    )]
     StillQuorum,
     /// The request makes no sense.
     #[error("{what}; nothing was changed")]
@@ -221,28 +225,34 @@ pub enum AdminError {
         /// The mistake in the request.
         what: String,
     },
-    /// The node's program knows the request but cannot serve it.
-    #[error("this node cannot do that: {what}; nothing was changed")]
+    /// The node's application knows the request but cannot serve it.
+    #[error("nothing was changed, because this node cannot handle the request: {what}")]
     Unsupported {
         /// The feature that is missing.
         what: String,
     },
     /// The request was begun, but did not finish within the node's time limit.
-    #[error("not done within {limit_ms} ms; it may still happen, look at the status")]
+    #[error(
+        "the request did not finish within {limit_ms} ms, but may still take effect. Check the \
+         status before you retry"
+    )]
     TimedOut {
         /// How long the node waited, milliseconds.
         limit_ms: u64,
     },
     /// The node is stopping, or has stopped.
-    #[error("the node has left the cluster or is leaving it; the request may still be carried out")]
+    #[error(
+        "the node is stopping or has stopped, but the request may still take effect. Check the \
+         status on another node"
+    )]
     Stopped,
-    /// No thread runs the listener, so the request cannot be answered.
-    #[error("no listener is running; call listen() in a thread, or spawn_listener(), first")]
+    /// No thread runs the event loop, so the request cannot be answered.
+    #[error("the event loop is not running. Call spawn_listener(), or listen() in a thread, first")]
     NotListening,
     /// The caller's role does not allow the request.
-    #[error("{0}; nothing was changed")]
+    #[error("nothing was changed: {0}")]
     Denied(Denied),
     /// The working nodes would be no quorum after the request.
-    #[error("nothing was changed, because {0}; make sure that all other nodes work first")]
+    #[error("nothing was changed, because {0}. Make sure that all other nodes are working first")]
     WouldLoseQuorum(Shortfall),
 }

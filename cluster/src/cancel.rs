@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Cancels a [`Database::open`](crate::Database::open) that waits for other nodes, for a program
-/// that must stop before its cluster has formed. Clones share one flag.
+/// Cancels a [`Database::open`](crate::Database::open) that waits for other nodes, for an
+/// application that must stop before its cluster has formed. Clones share one flag.
 ///
 /// ```
 /// use quorate::{Canceller, ClusterNodeParams, ClusterParams, Database, Dictionary, OpenError};
@@ -24,10 +24,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub struct Canceller(Arc<AtomicBool>);
 
 impl Canceller {
-    /// Ends the `open` with [`OpenError::Cancelled`](crate::OpenError::Cancelled): within some
-    /// hundredths of a second if it waits for other nodes, or after it has finished reading its
-    /// folder. A later `open` ends in the same way; a database that is already open is not
-    /// affected. This only stores a flag, so a signal handler may call it.
+    /// Makes the `open` fail with [`OpenError::Cancelled`](crate::OpenError::Cancelled): within
+    /// some hundredths of a second if it waits for other nodes, or after it has finished reading
+    /// its data directory. A later `open` fails in the same way; a database that is already open is
+    /// not affected. This only stores a flag, so a signal handler may call it.
     pub fn cancel(&self) {
         self.0.store(true, Ordering::Relaxed);
     }

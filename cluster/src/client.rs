@@ -35,13 +35,13 @@ use crate::wire::{
 /// The size of one read, bytes.
 const READ_BYTES: usize = 16 << 10;
 
-/// Why an operator's program got no answer. A request that the node refuses is not an error here,
-/// but an [`AdminAnswer`].
+/// Why an operator's application got no answer. A request that the node refuses is not an error
+/// here, but an [`AdminAnswer`].
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum AdminClientError {
     /// The address cannot be parsed.
-    #[error("{addr:?} is no address: {why}; give host:port, [ipv6]:port or unix:/path")]
+    #[error("invalid address {addr:?}: {why}; use host:port, [ipv6]:port or unix:/path")]
     Address {
         /// The address given.
         addr: String,
@@ -49,10 +49,10 @@ pub enum AdminClientError {
         why: &'static str,
     },
     /// The TLS parameters cannot work.
-    #[error("{0}; nothing was asked")]
+    #[error("{0}; no request was sent")]
     Params(#[from] ParamsError),
     /// The TLS connection failed.
-    #[error("no connection to {addr}: {why}; nothing was asked")]
+    #[error("cannot connect to {addr}: {why}; no request was sent")]
     Tls {
         /// The node's address.
         addr: String,
@@ -60,7 +60,7 @@ pub enum AdminClientError {
         why: String,
     },
     /// The address cannot be reached.
-    #[error("cannot connect to {addr}: {source}; check the address, and that the node runs")]
+    #[error("cannot connect to {addr}: {source}; check the address, and that the node is running")]
     Connect {
         /// The node's address.
         addr: String,
@@ -68,28 +68,28 @@ pub enum AdminClientError {
         source: io::Error,
     },
     /// The node refuses the connection.
-    #[error("{addr} refuses the connection: {reason}")]
+    #[error("{addr} refused the connection: {reason}")]
     Rejected {
         /// The node's address.
         addr: String,
         /// The node's reason.
         reason: RejectReason,
     },
-    /// The program at the address is not a node, or speaks another version of the protocol.
+    /// The process at the address is not a node, or speaks another version of the protocol.
     #[error(
         "{addr} does not speak Quorate's protocol ({what}); check the address, and whether TLS is \
          used there"
     )]
     Stranger {
-        /// The address dialled.
+        /// The address that was tried.
         addr: String,
         /// The fault in its messages.
         what: String,
     },
     /// No answer in time.
     #[error(
-        "no answer from {addr} within {waited_ms} ms; a change asked for may still happen, \
-         look at the status; a node answers only while its listener runs"
+        "no answer from {addr} within {waited_ms} ms; a requested change may still take effect, so \
+         check the status before you retry"
     )]
     TimedOut {
         /// The node's address.
@@ -99,8 +99,8 @@ pub enum AdminClientError {
     },
     /// The connection broke.
     #[error(
-        "the connection to {addr} broke ({kind}); a change that was asked for may still happen, \
-         connect again and look at the status"
+        "the connection to {addr} was lost ({kind}); a requested change may still take effect, so \
+         reconnect and check the status"
     )]
     Broken {
         /// The node's address.
@@ -110,7 +110,7 @@ pub enum AdminClientError {
     },
 }
 
-/// A connection of an operator's program to one node.
+/// A connection of an operator's application to one node.
 #[derive(Debug)]
 pub struct AdminClient {
     addr: String,
@@ -199,7 +199,7 @@ impl AdminClient {
         self.stream.timed().deadline = Instant::now() + self.timeout;
         match self.receive(PAYLOAD_BYTES_MAX)? {
             (Kind::Guest, payload) => Ok(payload),
-            _ => Err(self.stranger("no answer to what was asked".to_string())),
+            _ => Err(self.stranger("unexpected type of reply".to_string())),
         }
     }
 
@@ -289,7 +289,7 @@ impl AdminClient {
             Kind::AdminWelcome => {
                 let welcome = self.decoded(AdminWelcome::decode(&mut reader))?;
                 if !self.stream.is_certified(Who::Node(welcome.node)) {
-                    let why = format!("the certificate there is not that of node {}", welcome.node);
+                    let why = format!("its certificate is not that of node {}", welcome.node);
                     return Err(AdminClientError::Tls { addr: self.addr, why });
                 }
                 self.node = welcome.node;
@@ -302,11 +302,11 @@ impl AdminClient {
                 Err(AdminClientError::Rejected { addr: self.addr, reason })
             }
             _ if transport::is_arbiter_greeting(kind, plain) => {
-                let why = "an arbiter listens there, not a node";
+                let why = "this is the address of an arbiter, not a node";
                 let source = io::Error::new(io::ErrorKind::InvalidData, why);
                 Err(AdminClientError::Connect { addr: self.addr, source })
             }
-            _ => Err(self.stranger("neither welcome nor refusal".to_string())),
+            _ => Err(self.stranger("unexpected reply to the handshake".to_string())),
         }
     }
 
@@ -363,7 +363,7 @@ impl AdminClient {
         self.send(Kind::AdminRequest, frame)?;
         let (kind, payload) = self.receive(ADMIN_ANSWER_BYTES_MAX)?;
         if kind != Kind::AdminAnswer {
-            return Err(self.stranger("no answer to what was asked".to_string()));
+            return Err(self.stranger("unexpected type of reply".to_string()));
         }
         let answer = self.decoded(decode_admin_answer(&payload))?;
         self.broken = false;
@@ -388,12 +388,13 @@ impl AdminClient {
         let text = match request {
             AdminRequest::AddNode { addr, .. } | AdminRequest::SetAddress { addr, .. } => addr,
             AdminRequest::ResetClock if !self.is_granted(crate::wire::READS_CLOCKS) => {
-                let what = "its release cannot reset the time, so upgrade all nodes".to_owned();
+                let what = "its release cannot reset the clock. Upgrade all nodes".to_owned();
                 return Some(AdminError::Unsupported { what });
             }
             AdminRequest::Revoke(revoked) | AdminRequest::Reinstate(revoked) => {
                 if !self.is_granted(READS_ROLES) {
-                    let what = "its release has no revocations, so upgrade all nodes".to_owned();
+                    let what =
+                        "its release does not support revocations. Upgrade all nodes".to_owned();
                     return Some(AdminError::Unsupported { what });
                 }
                 match revoked {
@@ -406,8 +407,7 @@ impl AdminClient {
             _ => return None,
         };
         let (bytes, limit) = (text.len(), ADMIN_TEXT_BYTES_MAX);
-        let what =
-            format!("an address or name has at most {limit} bytes, and this one has {bytes}");
+        let what = format!("the address or name has {bytes} bytes, but the limit is {limit}");
         (bytes > limit).then_some(AdminError::Invalid { what })
     }
 

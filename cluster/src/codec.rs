@@ -183,7 +183,7 @@ impl Wire for bool {
         match reader.u8()? {
             0 => Ok(false),
             1 => Ok(true),
-            _ => Err(reader.malformed("neither yes nor no")),
+            _ => Err(reader.malformed("invalid boolean")),
         }
     }
 }
@@ -324,6 +324,6 @@ mod tests {
         assert_eq!(error(&[2]), Err("no such shape"));
         assert_eq!(error(&[7, 10, 0]), Err("too large"));
         assert_eq!(error(&[3, 10, 0]), Err("too large"));
-        assert_eq!(error(&[3, 5, 2]), Err("neither yes nor no"));
+        assert_eq!(error(&[3, 5, 2]), Err("invalid boolean"));
     }
 }

@@ -11,17 +11,17 @@ pub struct Counters {
     pub truncations: u64,
     /// Entries that this follower knew to be committed before the leader said so.
     pub early_commits: u64,
-    /// Images whose first piece this node received.
+    /// State snapshots whose first piece this node received.
     pub images_begun: u64,
-    /// Images this node installed.
+    /// State snapshots this node installed.
     pub images_installed: u64,
-    /// Image transfers this node began as a sender.
+    /// State transfers this node began as a sender.
     pub images_sent: u64,
-    /// Transfers that this sender resumed after their link broke.
+    /// Transfers that this sender resumed after their connection broke.
     pub transfers_resumed: u64,
-    /// Pieces of images this node made. Each is sent once, unless a link breaks.
+    /// Pieces of state snapshots this node made. Each is sent once, unless a connection breaks.
     pub pieces_sent: u64,
-    /// Pieces of images that this node received and added to its image.
+    /// Pieces of state snapshots that this node received and stored.
     pub pieces_received: u64,
     /// Requests this leader refused as conflicts.
     pub conflicts: u64,
@@ -29,13 +29,13 @@ pub struct Counters {
     pub duplicates: u64,
     /// Own requests sent to another leader because the first leader's term ended without them.
     pub resubmissions: u64,
-    /// Own requests sent again to the leader of the same term, because the link broke.
+    /// Own requests sent again to the leader of the same term, because the connection broke.
     pub repeats: u64,
     /// Own requests answered `InDoubt`.
     pub in_doubt: u64,
     /// Own requests refused with `NoQuorum`.
     pub no_quorum: u64,
-    /// Windows this leader closed.
+    /// Batches this leader closed.
     pub windows: u64,
     /// Transactions applied.
     pub applied: u64,

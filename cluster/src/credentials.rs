@@ -4,8 +4,8 @@ use crate::error::ParamsError;
 use crate::secret::{Secret, Secrets};
 use crate::tls::{Tls, TlsParams, VerifyMode, Who};
 
-/// The certificate and secret with which a program authenticates to nodes, and which give it its
-/// [role](crate::UserRole); for [`AdminClient::connect_as`](crate::AdminClient::connect_as).
+/// The certificate and secret with which an application authenticates to nodes, and which give it
+/// its [role](crate::UserRole); for [`AdminClient::connect_as`](crate::AdminClient::connect_as).
 #[derive(Clone, Debug, Default)]
 pub struct Credentials {
     tls: Option<TlsParams>,

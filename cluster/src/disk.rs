@@ -36,7 +36,9 @@ pub(crate) fn open(
         Err(DurableError::Log(damage @ LogError::Damaged { .. })) => {
             let aside = begin_anew(&home, checkpoints, params)?;
             drop(log); // its lock kept other processes from doing the same
-            warn!(%damage, aside = %aside.display(), "the log was put aside");
+            warn!(%damage, aside = %aside.display(),
+                "the log is damaged and was moved aside. This node must get its data from the \
+                 other nodes");
             open(Disks::open(durability)?)
         }
         opened => opened,

@@ -19,7 +19,7 @@ use crate::shortfall::Shortfall;
 #[non_exhaustive]
 pub enum ParamsError {
     /// `nodes` is empty.
-    #[error("ClusterParams.nodes is empty; list every node of the cluster, this one included")]
+    #[error("ClusterParams.nodes is empty. List every node of the cluster, including this one")]
     NoNodes,
     /// `nodes` is too long.
     #[error("ClusterParams.nodes has {nodes} nodes but at most {limit} are supported")]
@@ -31,8 +31,8 @@ pub enum ParamsError {
     },
     /// `node_id` is not a position in `nodes`.
     #[error(
-        "ClusterParams.node_id is {node_id}, outside the list of {nodes} nodes; \
-         it is this node's position in ClusterParams.nodes, from 0"
+        "ClusterParams.node_id is {node_id}, outside the list of {nodes} nodes. Set it to this \
+         node's position in ClusterParams.nodes, counted from 0"
     )]
     NodeIdOutsideList {
         /// The id given.
@@ -42,8 +42,8 @@ pub enum ParamsError {
     },
     /// An address cannot be parsed.
     #[error(
-        "ClusterParams.nodes[{node}].addr is {addr:?}: {why}; \
-         give host:port, [ipv6]:port or unix:/path; over MPI mpi:/rank, or nothing"
+        "ClusterParams.nodes[{node}].addr is {addr:?}: {why}. Use host:port, [ipv6]:port or \
+         unix:/path (with MPI: mpi:/rank, or an empty address)"
     )]
     MalformedAddress {
         /// The node with this address.
@@ -54,7 +54,10 @@ pub enum ParamsError {
         why: &'static str,
     },
     /// A node's address belongs to another kind of network.
-    #[error("ClusterParams.nodes[{node}].addr is {addr:?}, which does not go with {nw_type:?}")]
+    #[error(
+        "ClusterParams.nodes[{node}].addr is {addr:?}, which is not valid for the network type \
+         {nw_type:?}"
+    )]
     OtherNetwork {
         /// The node with this address.
         node: NodeId,
@@ -67,7 +70,10 @@ pub enum ParamsError {
     #[error(transparent)]
     Mpi(#[from] MpiError),
     /// Two nodes have the same address.
-    #[error("ClusterParams.nodes[{second}].addr is {addr:?}, which node {first} has already")]
+    #[error(
+        "ClusterParams.nodes[{second}].addr is {addr:?}, which is already the address of node \
+         {first}"
+    )]
     DuplicateAddress {
         /// The address.
         addr: String,
@@ -79,7 +85,8 @@ pub enum ParamsError {
     /// Plain TCP would leave this machine.
     #[error(
         "ClusterParams.nodes[{node}].addr is {addr:?}, beyond loopback, where plain TCP is open to \
-         anyone; give ClusterParams.tls, or set ClusterParams.insecure if the network is trusted"
+         anyone. Either give ClusterParams.tls, or set ClusterParams.insecure if the network is \
+         trusted"
     )]
     InsecureAddress {
         /// The node with this address.
@@ -88,7 +95,7 @@ pub enum ParamsError {
         addr: String,
     },
     /// This node cannot use the address given to `with_listen`.
-    #[error("the address to listen at is {addr:?}: {why}")]
+    #[error("invalid listen address {addr:?}: {why}")]
     Listen {
         /// The address given.
         addr: String,
@@ -107,14 +114,15 @@ pub enum ParamsError {
     },
     /// TLS without certificates, but not `insecure`.
     #[error(
-        "TlsParams.verify_mode is None, so anyone who can reach the address could take part; set \
-         ClusterParams.insecure too if the network is trusted, or leave it at Mutual"
+        "TlsParams.verify_mode is None, so anyone who can reach the address could join the \
+         cluster. Either leave it at Mutual, or set ClusterParams.insecure if the network is \
+         trusted"
     )]
     Unverified,
     /// A secret is too short, or too long.
     #[error(
-        "ClusterParams.{field} has {bytes} bytes, but {min} to {max} are needed; \
-         `openssl rand -hex 32` makes a good one"
+        "ClusterParams.{field} has {bytes} bytes, but {min} to {max} are needed. Generate one with \
+         `openssl rand -hex 32`"
     )]
     Secret {
         /// The field.
@@ -135,10 +143,13 @@ pub enum ParamsError {
         why: String,
     },
     /// All ranks are zero.
-    #[error("ClusterParams.nodes: every qrank is 0, so no quorum can exist; give one node a rank")]
+    #[error(
+        "ClusterParams.nodes: every qrank is 0, so no node can vote. Set at least one qrank to 1 \
+         or more"
+    )]
     NoRank,
     /// The ranks add up to too much.
-    #[error("ClusterParams.nodes: the ranks add up to {total}, more than {limit}; lower them")]
+    #[error("ClusterParams.nodes: the ranks add up to {total}, but the limit is {limit}")]
     RankOverflow {
         /// Their sum.
         total: u64,
@@ -170,7 +181,7 @@ pub enum ParamsError {
         why: &'static str,
     },
     /// This node cannot use the address of its arbiter.
-    #[error("the arbiter's address is {addr:?}: {why}")]
+    #[error("invalid arbiter address {addr:?}: {why}")]
     Arbiter {
         /// The address given.
         addr: String,
@@ -184,18 +195,18 @@ pub enum ParamsError {
 #[non_exhaustive]
 pub enum MpiError {
     /// The library was built without MPI.
-    #[error("this program was built without MPI: build it with the feature `mpi` of quorate")]
+    #[error("this application was built without MPI. Rebuild it with the `mpi` feature of quorate")]
     NotBuilt,
-    /// The program has to initialise MPI, and did not.
-    #[error("MPI is not initialised; the program has to do that first, with MPI_THREAD_MULTIPLE")]
+    /// The application has to initialise MPI, and did not.
+    #[error("MPI is not initialised. Call MPI_Init_thread with MPI_THREAD_MULTIPLE first")]
     NotInitialized,
     /// MPI was finalised already.
-    #[error("MPI was finalised; stop the node before that")]
+    #[error("MPI is already finalised. Stop the node before you finalise MPI")]
     Finalized,
     /// MPI does not allow calls from several threads.
     #[error(
-        "MPI allows too few threads to call it: initialise it with MPI_Init_thread and \
-         MPI_THREAD_MULTIPLE; if that gives less, this MPI was built without it"
+        "MPI does not allow calls from several threads. Call MPI_Init_thread with \
+         MPI_THREAD_MULTIPLE, and use an MPI library that supports it"
     )]
     Threads,
     /// This node's address is that of another process.
@@ -235,38 +246,44 @@ impl From<MpiError> for io::Error {
 #[non_exhaustive]
 pub enum OutcomeError {
     /// Nothing can be logged now, so nothing can be made final.
-    #[error("no quorum: {reason}; the outcome stays open, ask again")]
+    #[error("the outcome is not known yet: {reason}")]
     NoQuorum {
-        /// Why, for people.
+        /// The reason, as text.
         reason: String,
     },
     /// The request timed out. Its fence may still be logged; a transaction that has not committed
     /// by then never will.
-    #[error("the outcome is not known in time; the transaction may still commit, ask again")]
+    #[error(
+        "the outcome is not known yet: the request timed out, and the transaction may still \
+         commit. Retry the request"
+    )]
     TimedOut,
     /// The cluster already remembers the most outcomes allowed for that transaction's origin.
     #[error(
-        "{reason}; the outcome stays open: ask again when that node has committed other \
+        "the outcome is not known yet: {reason}. Retry after that node has committed other \
          transactions"
     )]
     Refused {
-        /// Why, for people.
+        /// The reason, as text.
         reason: String,
     },
     /// The database is a guest that may not write.
     #[error(
-        "this needs the role writer, as the question can keep a transaction from committing; the \
-         outcome stays open, ask with a certificate or a secret of that role"
+        "requesting an outcome needs the role writer, because it can prevent the transaction from \
+         committing. Use a certificate or a secret of that role"
     )]
     Denied,
     /// No transaction has such an id.
     #[error("no transaction has the id {0}")]
     NoSuchId(TransactionId),
-    /// No thread runs the listener, so the other nodes cannot be asked.
-    #[error("no listener is running; call listen() in a thread, or spawn_listener(), first")]
+    /// No thread runs the event loop, so the other nodes cannot be asked.
+    #[error("the event loop is not running. Call spawn_listener(), or listen() in a thread, first")]
     NotListening,
     /// The node is stopped.
-    #[error("the node is stopped; ask another node, or this one when it takes part again")]
+    #[error(
+        "the outcome is not known here: the node is stopped. Request it from another node, or from \
+         this one after a restart"
+    )]
     Stopped,
 }
 
@@ -295,7 +312,7 @@ impl From<CommitError> for OutcomeError {
 #[non_exhaustive]
 pub enum RejectReason {
     /// No common version of the protocol.
-    #[error("it speaks protocol versions {min} to {max}; update the older program")]
+    #[error("the peer supports only protocol versions {min} to {max}; upgrade the older side")]
     VersionUnsupported {
         /// The oldest version the other side speaks.
         min: u16,
@@ -304,24 +321,26 @@ pub enum RejectReason {
     },
     /// It belongs to another cluster.
     #[error(
-        "it belongs to cluster {cluster_id:032x}, not to ours; check the addresses, and that no \
-         node was opened with the folder of another cluster"
+        "the peer belongs to a different cluster, {cluster_id:032x}; check the addresses, and that \
+         no node uses another cluster's data directory"
     )]
     OtherCluster {
         /// The other side's cluster.
         cluster_id: u128,
     },
     /// It belongs to another epoch of the cluster.
-    #[error("it is in epoch {epoch} of the cluster; the older one takes the state of the newer")]
+    #[error(
+        "the peer is in a different epoch, {epoch}; the node in the older epoch must get its state \
+         from the newer one"
+    )]
     OtherEpoch {
         /// The other side's epoch.
         epoch: Epoch,
     },
     /// It is in another epoch of the same count: the cluster was formed again twice.
     #[error(
-        "it is in epoch {epoch} of the cluster, which is another than ours though counted the \
-         same: the cluster was formed again from two survivors, and the two never meet; choose \
-         one, and start the nodes of the other anew without state"
+        "the peer is in epoch {epoch}, created by a separate `recover`; keep one side and restart \
+         the other's nodes without their data, which loses their commits"
     )]
     ForkedEpoch {
         /// The other side's epoch.
@@ -329,79 +348,81 @@ pub enum RejectReason {
     },
     /// It was opened with another schema.
     #[error(
-        "its dictionary differs (digest {digest:032x}); a cluster begins with one dictionary, so \
-         open all nodes with the same; a newer one can follow while the cluster runs"
+        "the peer has a different schema (digest {digest:032x}); start all nodes with the same \
+         schema, and change it once the cluster is running"
     )]
     OtherDictionary {
         /// The digest of the other side's schema.
         digest: u128,
     },
     /// Another process with the same node id is connected and alive.
-    #[error("another process takes part under this node id; stop one of the two")]
+    #[error("another process is already using this node id; stop one of the two")]
     DuplicateNode,
     /// The node id is not a position in the node list.
-    #[error("its list has {nodes} nodes, which leaves out this node id; check the node lists")]
+    #[error("the peer's list of {nodes} nodes does not include this node id; check the node lists")]
     UnknownNode {
         /// Length of the other side's list.
         nodes: u32,
     },
     /// The node was removed from the cluster.
-    #[error("the node was removed from the cluster; add it again, and open it under its new id")]
+    #[error("the node was removed from the cluster; add it again, and start it with its new id")]
     Removed,
     /// The certificate shown in the handshake is not that of the node id that was claimed.
     #[error(
-        "the certificate shown is not that of this node id; give each node its own, with \
-         node-<id>.quorate as a name in it"
+        "the certificate does not match the node id; each node needs its own, with the name \
+         node-<id>.quorate"
     )]
     OtherCertificate,
     /// The caller's certificate has no role that the node knows. A node of a release without roles
     /// knows only the operator's.
     #[error(
-        "the certificate shown is not an operator's, and has no other role that the node knows; \
-         make one with `quorate cert operator` or `quorate cert user`"
+        "the certificate is not an operator's and has no other role that the node supports; create \
+         one with `quorate cert operator` or `quorate cert user`"
     )]
     NoOperator,
     /// The caller's role does not let it be a guest.
     #[error("{0}")]
     Denied(Denied),
     /// The certificate shown was revoked.
-    #[error("the certificate shown was revoked; ask the cluster's operator for a new one")]
+    #[error("the certificate was revoked; ask the cluster's operator for a new one")]
     Revoked,
     /// There is no encrypted connection.
     #[error(
-        "there is no TLS connection: one side does not take the other's certificate, or only one \
-         of them uses TLS; the logs of both say why"
+        "the TLS handshake failed: one side rejects the other's certificate, or only one side uses \
+         TLS; check the logs of both"
     )]
     NoTls,
     /// The two sides have no secret in common, and one demands it.
     #[error(
-        "the two have no secret in common: one has none, or another than the cluster's; give every \
-         node the same secret, and commands --secret-file or QUORATE_SECRET"
+        "the secret is missing or does not match; set the same secret on every node, and pass it \
+         to commands with --secret-file or QUORATE_SECRET"
     )]
     NoSecret,
     /// The node lists differ in length.
-    #[error("its list has {nodes} nodes; give all nodes the same list")]
+    #[error("the peer's list has {nodes} nodes; use the same node list on all nodes")]
     NodesDiffer {
         /// Length of the other side's list.
         nodes: u32,
     },
     /// The address leads to another node than the list says.
-    #[error("the address dialled leads to node {node}; check the addresses in the node lists")]
+    #[error("the address belongs to node {node}; check the addresses in the node lists")]
     WrongNode {
         /// The node that was reached, which is the refusing side.
         node: NodeId,
     },
     /// The address leads back to the caller.
-    #[error("the address leads back to this node itself; check the node list")]
+    #[error("the address belongs to this node itself; check the node list")]
     SelfConnection,
-    /// The node with the higher id dials the lower; this connection was dialled the other way.
-    #[error("a node dials only lower ids; check that every node has its own id")]
+    /// The node with the higher id connects to the lower; this connection was opened the other way.
+    #[error(
+        "a node may only connect to nodes with a lower id; check that every node has its own id"
+    )]
     WrongDirection,
     /// The refusing side is shutting down.
-    #[error("it is shutting down")]
+    #[error("the peer is shutting down")]
     ShuttingDown,
     /// The limit of admin connections is reached, and all of them wait for an answer.
-    #[error("{limit} admin connections wait for answers already; try again in a moment")]
+    #[error("the limit of {limit} admin connections is reached; retry in a moment")]
     TooManyConnections {
         /// The limit.
         limit: u32,
@@ -438,24 +459,24 @@ impl RejectReason {
     }
 }
 
-/// Why a node did not take new certificates and secrets, or another arbiter. It goes on with the
-/// previous ones.
+/// Why a node did not accept new certificates and secrets, or another arbiter. It continues with
+/// the previous ones.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ReloadError {
     /// A file, a secret or an address cannot be used.
-    #[error("{0}; the node keeps its previous {kept}", kept = kept_after(.0))]
+    #[error("{0}. The node keeps its previous {kept}", kept = kept_after(.0))]
     Params(#[from] ParamsError),
     /// The new parameters change something that a running node cannot change.
     #[error(
-        "{what} changes only with a restart; the node keeps its previous certificates and secrets"
+        "changing {what} requires a restart. The node keeps its previous certificates and secrets"
     )]
     NeedsRestart {
         /// The setting.
         what: &'static str,
     },
-    /// No thread runs the listener, or the node has ended.
-    #[error("the node has ended, or no listener is running; nothing was changed")]
+    /// No thread runs the event loop, or the node has stopped.
+    #[error("nothing was changed: the node has stopped, or its event loop is not running")]
     NotListening,
 }
 
@@ -466,26 +487,29 @@ fn kept_after(error: &ParamsError) -> &'static str {
     }
 }
 
-/// Why the cluster part of a node ended, or a call to it failed.
+/// Why the cluster part of a node stopped, or a call to it failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ClusterError {
     /// The database was opened without `ClusterParams`.
-    #[error("the database is not part of a cluster; open it with ClusterParams")]
+    #[error("the database is standalone. To make it part of a cluster, open it with ClusterParams")]
     Alone,
-    /// Another thread runs the listener.
-    #[error("the listener runs already; one thread is enough")]
+    /// Another thread runs the event loop.
+    #[error("the event loop is already running in another thread")]
     AlreadyListening,
-    /// No thread runs the listener, so the call cannot be answered.
-    #[error("no listener is running; call listen() in a thread, or spawn_listener(), first")]
+    /// No thread runs the event loop, so the call cannot be answered.
+    #[error("the event loop is not running. Call spawn_listener(), or listen() in a thread, first")]
     NotListening,
-    /// The listener has ended, by stop, detach, an error, or because the database was dropped.
-    #[error("the node has left the cluster; its data is still readable, reopen to take part again")]
+    /// The event loop has stopped, by stop, detach, an error, or because the database was dropped.
+    #[error(
+        "the node has left the cluster. Its data can still be read. Open the database again to \
+         rejoin"
+    )]
     Ended,
     /// The node lists of two nodes differ.
     #[error(
-        "the node lists differ: node {peer} disagrees about node {node} (its rank, or whether it \
-         exists); give every node the same list; nothing was formed"
+        "the cluster was not formed: the node lists differ (node {peer} disagrees about the rank \
+         or existence of node {node}). Use the same list on every node"
     )]
     NodesDiffer {
         /// The node that sent the other list.
@@ -493,10 +517,10 @@ pub enum ClusterError {
         /// The node on which the lists differ.
         node: NodeId,
     },
-    /// A cluster was to start from a backup, but it exists already.
+    /// A cluster cannot start from the backup, because it already exists.
     #[error(
-        "node {peer} belongs to a cluster that runs already, so none can begin with this backup; \
-         nothing was changed; open this node without it, or stop the others first"
+        "nothing was restored: node {peer} belongs to a cluster that is already running. Open this \
+         node without the backup, or stop the other nodes first"
     )]
     Running {
         /// The member of the running cluster that answered.
@@ -504,9 +528,8 @@ pub enum ClusterError {
     },
     /// Two nodes were given different backups for one cluster.
     #[error(
-        "node {peer} was given another backup (up to index {index}) than this node (up to index \
-         {own_index}), and a cluster begins with one; nothing was restored; give all nodes the \
-         same backup, or give it to one node only"
+        "nothing was restored: node {peer} has a different backup (up to index {index}) from this \
+         node (up to index {own_index}). Pass the same backup to all nodes, or to one node only"
     )]
     BackupsDiffer {
         /// The other node.
@@ -516,101 +539,98 @@ pub enum ClusterError {
         /// The newest transaction in this node's backup.
         own_index: Index,
     },
-    /// The orderly end could not be agreed on in time.
+    /// The orderly stop could not be agreed on in time.
     #[error(
-        "no quorum within the time limit: the other nodes may go on without this one; its data \
-         can still be read, and the database can be closed"
+        "this node has stopped, but no quorum confirmed that in time, so the other nodes may \
+         continue without it. You can still read and close the database"
     )]
     NoQuorum,
     /// The node holds all of the cluster's rank: without it no node could commit.
     #[error(
-        "this node holds all the rank of the cluster, which could not go on without it; nothing \
-         was changed, stop the cluster instead"
+        "this node was not detached: it has all the votes, so the cluster cannot continue without \
+         it. Stop the cluster instead"
     )]
     LastVoter,
     /// The other working nodes would be no quorum after this node has detached.
-    #[error("this node stays a member, because {0}; bring that node back or remove it first")]
+    #[error("this node stays a member, because {0}. Bring that node back or remove it first")]
     WouldLoseQuorum(Shortfall),
     /// An operator took the node out of the cluster.
     #[error(
-        "this node was removed from the cluster; its data can still be read; to take part again it \
-         has to be added under a new id"
+        "this node was removed from the cluster. Its data can still be read. To rejoin, add it \
+         again with a new id"
     )]
     Removed,
-    /// The cluster's data does not fit this program's schema.
-    #[error("this node does not take part, and the cluster is as it was: {0}")]
+    /// The cluster's data does not fit this application's schema.
+    #[error("this node did not join, and the cluster is unchanged: {0}")]
     Schema(#[source] EvolveError),
-    /// This program's schema has words, such as `expires` or `nocase`, that a member cannot read.
+    /// This application's schema has features, such as `expires` or `nocase`, that a member cannot
+    /// read.
     #[error(
-        "node {node} runs an older release, which cannot read this schema's rules of expiry or its \
-         nocase, vector, prefix or spatial indexes; nothing was changed; upgrade all nodes first, \
-         and then the schema"
+        "nothing was changed: node {node} runs an older release, which does not support expiry or \
+         nocase, vector, prefix and spatial indexes. Upgrade all nodes, then change the schema"
     )]
     OlderMember {
         /// The member.
         node: NodeId,
     },
-    /// An image does not fit this node.
-    #[error("the cluster's state cannot be taken over: {0}")]
+    /// A state snapshot does not fit this node.
+    #[error("cannot load the cluster's state snapshot: {0}")]
     Image(#[source] ImageError),
-    /// The log holds a window that this node cannot apply.
+    /// The log holds a batch that this node cannot apply.
     #[error(
-        "the log holds a window that cannot be applied ({what}); the node stopped before its \
-         state could differ; restart it to take the state from the others"
+        "this node has stopped: a batch in the log cannot be applied ({what}). Restart it to get \
+         the state from the other nodes"
     )]
     CorruptWindow {
-        /// The fault in the window.
+        /// The fault in the batch.
         what: &'static str,
     },
     /// This node's state differs from the state that a quorum of other nodes built from the same
     /// log.
     #[error(
-        "the state of this node behind index {index} differs from that of a quorum of the nodes, \
-         by a fault of its memory or of its program; it left the cluster, and what it holds can be \
-         read but may be wrong; restart it without state, then it takes the others' (a node on \
-         disk drops its state by itself)"
+        "this node has stopped: its state after log index {index} differs from that of a quorum \
+         (faulty memory or a bug), so its data may be wrong. Restart it to replace its state with \
+         that of the other nodes"
     )]
     Diverged {
         /// The log index at which the nodes compared. The cause lies before it, usually not far.
         index: Index,
     },
     /// The cluster has committed other transactions in the place of some that this node committed.
-    /// That takes a lost or rolled-back disk beyond the cases that the cluster can detect.
+    /// That requires a lost or rolled-back disk beyond the cases that the cluster can detect.
     #[error(
-        "node {leader} leads a history that contradicts commits of this node up to index {index}: \
-         the other nodes have lost acknowledged commits; this node left the cluster, and its data \
-         and folder are unchanged and may be the only copy of them; make a backup if it is still \
-         open, or else with `quorate backup save FOLDER FILE`; keep its folder, and open it with a \
-         new one to take the others' state"
+        "this node has stopped: the log of node {leader} contradicts its commits up to index \
+         {index}, which may exist only here. Keep its data directory. Back up the open database, \
+         or run `quorate backup save FOLDER FILE`"
     )]
     Contradicted {
-        /// The node that leads the other history.
+        /// The leader of the other history.
         leader: NodeId,
         /// The newest log index of this node. The histories differ at or before it.
         index: Index,
     },
     /// This node can store nothing more.
     #[error(
-        "the disk failed: {reason}; this node left the cluster, which has all that it \
-         acknowledged; its data can still be read, open it again when the disk is mended"
+        "this node has stopped because its disk failed: {reason}. Its data can still be read. \
+         Repair the disk, then open the database again"
     )]
     Disk {
         /// How the disk failed.
         reason: String,
     },
     /// A peer refused this node in the handshake, for good.
-    #[error("node {node} refuses this node: {reason}")]
+    #[error("node {node} refused this node: {reason}")]
     Rejected {
         /// The peer that refused.
         node: NodeId,
         /// Its reason.
         reason: RejectReason,
     },
-    /// The listener's thread panicked, because of a bug or faulty memory.
-    #[error("the listener panicked; this node left the cluster, restart its process")]
+    /// The event loop's thread panicked, because of a bug or faulty memory.
+    #[error("this node has stopped: its event loop panicked. Restart the process")]
     Panicked,
     /// The operating system failed.
-    #[error("{doing}: {kind}; this node left the cluster, its data is still readable")]
+    #[error("this node has stopped: {doing} failed ({kind}). Its data can still be read")]
     Io {
         /// The operation that failed.
         doing: &'static str,
@@ -618,7 +638,7 @@ pub enum ClusterError {
         kind: io::ErrorKind,
     },
     /// A worker's owner has not stopped its node, or has not said so.
-    #[error("the owner's node may still run: {why}")]
+    #[error("the owner's node may still be running: {why}")]
     #[non_exhaustive]
     Owner {
         /// The owner's error, or why it did not answer.

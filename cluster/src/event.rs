@@ -62,9 +62,9 @@ impl fmt::Debug for QuorumCallback {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ClusterEvent {
-    /// The link to this node is up.
+    /// The connection to this node is up.
     Connected(NodeId),
-    /// The link to this node broke.
+    /// The connection to this node broke.
     Disconnected(NodeId),
     /// This node takes part in a cluster that was formed just now.
     Formed,
@@ -81,7 +81,7 @@ pub enum ClusterEvent {
     RosterChanged {
         /// The node. The callback's second argument has its address.
         node: NodeId,
-        /// The rank it is to have; none if it is not to be a member any more.
+        /// The requested rank; none if the node is being removed.
         rank: Option<u32>,
     },
     /// The node's rank, which counts in every quorum, has changed.

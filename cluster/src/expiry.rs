@@ -20,9 +20,9 @@ const SHORT_LIFE_S: u64 = 2 * DAY_S;
 pub struct Expiry {
     /// Whether it is the certificate of the node's CA, and not the node's own.
     pub is_ca: bool,
-    /// Its beginning, in seconds since the Unix epoch.
+    /// The start of its validity, in seconds since the Unix epoch.
     pub begins_unix_s: u64,
-    /// Its end, in seconds since the Unix epoch.
+    /// Its expiry, in seconds since the Unix epoch.
     pub ends_unix_s: u64,
 }
 
@@ -32,7 +32,7 @@ impl Expiry {
         if self.is_ca { "ca" } else { "node" }
     }
 
-    /// The whole days until its end; negative once it has expired.
+    /// The whole days until it expires; negative once it has expired.
     pub fn days_left(&self) -> i64 {
         self.seconds_left().div_euclid(DAY_S as i64)
     }
@@ -58,12 +58,12 @@ impl Expiry {
     /// The symptom and the next step, for a certificate of `owner`, such as "node 1".
     pub(crate) fn advice(&self, owner: &str) -> String {
         let (what, step) = if self.is_ca {
-            ("CA certificate", "give all nodes a new CA beside it, then certificates of that CA")
+            ("CA certificate", "Add a new CA beside it on all nodes, then issue new certificates")
         } else {
-            ("certificate", "replace its files, as with `quorate cert renew`")
+            ("certificate", "Replace it, for example with `quorate cert renew`")
         };
-        let effect = if self.has_expired() { "so" } else { "and then" };
-        format!("the {what} of {owner} {self}, {effect} the node gets no new connection; {step}")
+        let effect = if self.has_expired() { "so" } else { "after which" };
+        format!("the {what} of {owner} {self}, {effect} new connections fail. {step}")
     }
 }
 

@@ -55,15 +55,15 @@ impl Freshness {
 #[non_exhaustive]
 pub enum FreshError {
     /// No quorum can confirm that this node is up to date.
-    #[error("no quorum: {reason}; this node may be behind, its data can be read as Local")]
+    #[error("cannot read fresh data: {reason}. Possibly stale data can be read as Local")]
     NoQuorum {
         /// Why there is no quorum.
         reason: QuorumReason,
     },
     /// The wanted state did not become visible here within the time limit.
     #[error(
-        "the wanted state is not here after {limit_ms} ms: this node holds everything up to \
-         index {visible}; try again, or read its data as Local"
+        "cannot read fresh data: it did not arrive within {limit_ms} ms, and this node is at index \
+         {visible}. Retry, or read possibly stale data as Local"
     )]
     TimedOut {
         /// The time limit.
@@ -71,10 +71,10 @@ pub enum FreshError {
         /// The newest log index that is visible here.
         visible: Index,
     },
-    /// The database is alone and has not reached this log index.
+    /// The database is standalone and has not reached this log index.
     #[error(
-        "index {wanted} was not given out by this database, whose newest is {visible}; it is of \
-         another database, or of a life before this one"
+        "index {wanted} does not exist in this database, whose newest index is {visible}. It \
+         belongs to another database, or to an earlier run of this one"
     )]
     NotGivenOut {
         /// The log index asked for.
@@ -82,11 +82,11 @@ pub enum FreshError {
         /// The newest log index of the database.
         visible: Index,
     },
-    /// No thread runs the listener, so the other nodes cannot be asked.
-    #[error("no listener is running; call listen() in a thread, or spawn_listener(), first")]
+    /// No thread runs the event loop, so the other nodes cannot be asked.
+    #[error("the event loop is not running. Call spawn_listener(), or listen() in a thread, first")]
     NotListening,
     /// The node has left the cluster.
-    #[error("the node is stopped: its data can be read as Local, and becomes no newer")]
+    #[error("cannot read fresh data: the node is stopped. Its last state can be read as Local")]
     Stopped,
     /// No transaction can be begun.
     #[error(transparent)]
@@ -100,7 +100,7 @@ impl FreshError {
         match self {
             Self::NoQuorum { reason } => reason.to_string(),
             Self::TimedOut { limit_ms, .. } => format!("it was not confirmed within {limit_ms} ms"),
-            Self::NotListening => "no listener is running".to_owned(),
+            Self::NotListening => "the event loop is not running".to_owned(),
             Self::Stopped => "the node is stopped".to_owned(),
             other => other.to_string(),
         }

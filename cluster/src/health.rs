@@ -20,9 +20,9 @@ pub struct NodeHealth {
     pub name: String,
     /// The version of its library.
     pub version: String,
-    /// [`Phase::Member`] for a database alone.
+    /// [`Phase::Member`] for a standalone database.
     pub phase: Phase,
-    /// [`Role::Leader`] for a database alone, [`Role::Follower`] for a guest.
+    /// [`Role::Leader`] for a standalone database, [`Role::Follower`] for a guest.
     pub role: Role,
     /// Whether it can commit.
     pub ready: bool,
@@ -36,35 +36,37 @@ pub struct NodeHealth {
     pub allowed_bytes: u64,
     /// The memory that its records and indexes take, with old versions that are still read.
     pub memory_bytes: u64,
-    /// Transactions and calls of all nodes that it applied in the last second; none for a database
-    /// alone.
+    /// Transactions and calls of all nodes that it applied in the last second; none for a
+    /// standalone database.
     pub commits_per_second: Option<u64>,
-    /// Transactions and calls of procedures of its own program that committed.
+    /// Transactions and calls of procedures of its own application that committed.
     pub commits: u64,
     /// Those that lost a conflict.
     pub conflicts: u64,
     /// Those that failed in another way. A call whose procedure returns an error is not counted,
-    /// like a transaction that its program rolls back.
+    /// like a transaction that its application rolls back.
     pub failures: u64,
-    /// How long its own commits and calls took, whatever their outcome. Empty for a database alone.
+    /// How long its own commits and calls took, whatever their outcome. Empty for a standalone
+    /// database.
     pub latency: Latency,
     /// The number of terms in which it has seen a leader.
     pub leader_changes: u64,
-    /// The address that its program gave it, if the cluster's list has another one.
+    /// The address that its application gave it, if the cluster's list has another one.
     pub misplaced_at: Option<String>,
     /// The nodes of its list to which it has no connection.
     pub unreachable: Vec<NodeId>,
     /// The thing that holds up the procedures of its leader, which may be this node.
     pub hindrance: Option<Hindrance>,
-    /// When it was opened, in milliseconds since the Unix epoch. None for a database alone, and
-    /// from a node of an earlier release, which reports none of the following figures either.
+    /// When it was opened, in milliseconds since the Unix epoch. None for a standalone database,
+    /// and from a node of an earlier release, which reports none of the following figures either.
     pub opened_unix_ms: Option<u64>,
     /// When the last backup that it knows of was completed, on any node of its cluster, in
     /// milliseconds since the Unix epoch.
     pub last_backup_unix_ms: Option<u64>,
-    /// How long the syncs of its log took. Empty for a database alone.
+    /// How long the fsync calls on its log took. Empty for a standalone database.
     pub sync_latency: Latency,
-    /// The room on the file system of its log, at most some seconds ago; none for a database alone.
+    /// The free space on the file system of its log, at most some seconds ago; none for a
+    /// standalone database.
     pub disk_free_bytes: Option<u64>,
     /// Its own certificate, and that of its CA if that has other dates; empty without TLS.
     pub certificates: Vec<Expiry>,
@@ -94,9 +96,9 @@ pub struct NodeHealth {
 pub struct ArbiterStatus {
     /// The address that this node has for it; none for a tie-breaker, or if it lacks the setting.
     pub address: Option<String>,
-    /// Whether this node would go on if the other one failed now.
+    /// Whether this node would continue if the other one failed now.
     pub is_ready: bool,
-    /// The node that goes on alone. No further failure is survived meanwhile.
+    /// The node that runs without its peer. The pair cannot survive another failure meanwhile.
     pub alone: Option<NodeId>,
     /// Since when, in milliseconds since the Unix epoch, if that is known.
     pub alone_since_unix_ms: Option<u64>,
@@ -144,11 +146,11 @@ pub enum StorageState {
     Memory,
     /// The last write succeeded.
     Ok,
-    /// The disk accepts no writes for now, or a node's disk has not answered for three seconds.
-    /// The node goes on by itself when the disk does.
+    /// The disk accepts no writes for now, or a node's disk has not answered for three seconds. The
+    /// node resumes automatically when the disk recovers.
     #[non_exhaustive]
     Stuck {
-        /// Since when, in milliseconds since the Unix epoch; none for a database alone.
+        /// Since when, in milliseconds since the Unix epoch; none for a standalone database.
         since_unix_ms: Option<u64>,
         /// The system's error text, such as "No space left on device (os error 28)", or "a write
         /// or sync is overdue".
@@ -264,7 +266,7 @@ pub struct Hindrance {
     pub node: NodeId,
     /// How long they had waited at the leader's last report.
     pub waited: Duration,
-    /// The thing that they wait for, in the words of the leader's program.
+    /// The thing that they wait for, in the words of the leader's application.
     pub cause: String,
 }
 

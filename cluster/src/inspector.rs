@@ -72,12 +72,10 @@ impl Inspector {
         if health.warnings.iter().all(|it| it.kind != Restart)
             && let Some(why) = &*self.unfit_settings.lock()
         {
-            health
-                .warnings
-                .push(Warning::new(Restart, format!("would not start again as it is: {why}")));
+            health.warnings.push(Warning::new(Restart, format!("would fail to restart: {why}")));
         }
         if let Some(why) = &*self.backup_failure.lock() {
-            let text = format!("did not write its last timed backup: {why}");
+            let text = format!("did not write its last scheduled backup: {why}");
             health.warnings.push(Warning::new(Backup, text));
         }
     }
@@ -90,21 +88,21 @@ impl Inspector {
         let former = || self.durability.former_key.as_ref().and_then(Key::file).and_then(read);
         let state = match read(file) {
             Some(now) if now == *key || former().as_ref() == Some(key) => return None,
-            Some(other) => format!("holds another key ({})", other.fingerprint()),
+            Some(other) => format!("contains a different key ({})", other.fingerprint()),
             None => "is missing, empty or unreadable".to_owned(),
         };
         Some(format!(
-            "would not start again: its key file {} {state}; put its key ({}) back, or save a \
-             backup with another key while it runs",
+            "would fail to restart: its key file {} {state}. Restore the original key ({}), or \
+             save a backup with another key while it is still running",
             file.display(),
             key.fingerprint()
         ))
     }
 
     fn pem_key(&self) -> Option<String> {
-        let text = "is encrypted with a PEM file, whose renewal would make data and backups \
-                    unreadable; keep a copy of that file, stop it, and run `quorate key new NEW` \
-                    and `quorate key change FOLDER --from PEM --to NEW`";
+        let text = "uses a PEM file as its encryption key, so renewing that file would make data \
+                    and backups unreadable. Copy the file, stop the database, and run `quorate key \
+                    new NEW` and `quorate key change FOLDER --from PEM --to NEW`";
         self.durability.key.as_ref()?.is_pem().then(|| text.to_owned())
     }
 
@@ -114,13 +112,13 @@ impl Inspector {
             // Lost data is reported as a problem of the storage.
             return (!self.files.is_data_lost()).then(|| {
                 let file = folder.join(file);
-                format!("has lost its file {}; save a backup, and then restart it", file.display())
+                format!("has lost its file {}. Save a backup, then restart it", file.display())
             });
         }
         let moved = inodes(folder).iter().zip(&self.inodes).position(|(now, then)| now != then)?;
         Some(format!(
-            "would not find its data at the next start: {} was moved or replaced; move it back, \
-             or restart with its new path",
+            "would not find its data after a restart: {} was moved or replaced. Move it back, or \
+             restart with the new path",
             if folder.exists() { folder.join(PARTS[moved]) } else { folder.clone() }.display()
         ))
     }
@@ -138,7 +136,7 @@ impl Inspector {
                 _ => return None,
             };
             Some(format!(
-                "has kept commits that {why} in {}; get them with `quorate {command}`, and then \
+                "has kept commits that {why} in {}. Extract them with `quorate {command}`, then \
                  move or delete that copy",
                 entry.path().display()
             ))
@@ -160,7 +158,9 @@ fn inodes(folder: &Path) -> [Option<u64>; 3] {
 /// Lets a backup have this key even if it is a PEM file, and then warns.
 pub(crate) fn accept_for_backup(key: &Key) {
     if key.is_pem() {
-        warn!("this backup's key is a PEM file; keep a copy, since a renewal replaces it");
+        warn!(
+            "this backup's key is a PEM file. Keep a copy of it, because renewal replaces the file"
+        );
         key.note_use();
     }
 }

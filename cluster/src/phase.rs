@@ -11,9 +11,9 @@ pub enum Phase {
     Joining,
     /// Holding state.
     Member,
-    /// In its orderly end.
+    /// In an orderly shutdown.
     Stopping,
-    /// The node has ended.
+    /// The node has stopped.
     Ended,
 }
 

@@ -22,7 +22,7 @@ pub enum ProblemKind {
     Lagging,
     /// A node's records are near their limit.
     Memory,
-    /// The leader's program keeps its procedures from running.
+    /// The leader's application keeps its procedures from running.
     Procedures,
     /// A node's certificate or its CA [is due](crate::Expiry::is_due), or has expired.
     Certificate,
@@ -34,7 +34,7 @@ pub enum ProblemKind {
     Clock,
     /// A node's last timed backup failed, or was skipped for lack of disk space.
     Backup,
-    /// One node of a pair goes on alone, so no further failure is survived.
+    /// One node of a pair runs without its peer, so the pair cannot survive another failure.
     Alone,
     /// A node of a pair cannot use its arbiter, and would stop if the other node failed.
     Arbiter,

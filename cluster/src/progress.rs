@@ -10,8 +10,8 @@ use quorate_forks::locks::Mutex;
 use crate::status::{ClusterStatus, WaitingFor, list};
 
 /// Tells what a [`Database::open`](crate::Database::open) of a node is doing, for a status port or
-/// a supervisor that must hear from the process before its cluster is there. Clones share their
-/// state, and serve one `open` at a time.
+/// a supervisor that needs an answer from the process before its cluster is ready. Clones share
+/// their state, and serve one `open` at a time.
 ///
 /// ```
 /// use quorate::{Canceller, ClusterNodeParams, ClusterParams, Database, Dictionary, Progress};
@@ -36,7 +36,7 @@ use crate::status::{ClusterStatus, WaitingFor, list};
 #[derive(Clone, Debug, Default)]
 pub struct Progress(Arc<Mutex<Option<Opening>>>);
 
-/// The state of an `open` that is under way. It displays as a sentence that begins with "it".
+/// The state of an `open` that is in progress. It displays as a sentence that begins with "it".
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Opening {
@@ -56,7 +56,7 @@ pub struct Opening {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OpeningStep {
-    /// The node reads its folder or a backup, and does not talk to other nodes yet.
+    /// The node reads its data directory or a backup, and does not talk to other nodes yet.
     Reading,
     /// The node waits for other nodes, or catches up with them.
     Waiting,
@@ -109,9 +109,9 @@ impl Drop for UnderWay {
 impl fmt::Display for Opening {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.step, &self.waiting_for[..]) {
-            (OpeningStep::Reading, _) => f.write_str("it reads its stored data"),
-            (_, []) => f.write_str("it waits for its connections to the other nodes"),
-            (_, waiting_for) => write!(f, "it waits for {}", list(waiting_for)),
+            (OpeningStep::Reading, _) => f.write_str("it is reading its stored data"),
+            (_, []) => f.write_str("it is waiting for connections to the other nodes"),
+            (_, waiting_for) => write!(f, "it is waiting for {}", list(waiting_for)),
         }
     }
 }

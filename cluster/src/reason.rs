@@ -15,39 +15,39 @@ pub(crate) const PAIR_WAITS: &str = "the other node of its pair, as";
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum QuorumReason {
-    /// This node and the members it is linked to hold too little of the configured rank.
+    /// This node and the members it is connected to have too few votes.
     NotConnected {
-        /// The members with a rank that it is not linked to.
+        /// The members with a rank that it is not connected to.
         missing: Vec<NodeId>,
-        /// The rank of this node and of the members linked to it.
+        /// The rank of this node and of the members connected to it.
         connected_rank: u64,
         /// The rank of all members. More than half of it is needed.
         total_rank: u64,
     },
-    /// Enough rank is linked; an election, if one is under way, will be over soon.
+    /// Enough votes are reachable; an election, if one is in progress, will be over soon.
     Connected {
-        /// The rank of this node and of the members linked to it.
+        /// The rank of this node and of the members connected to it.
         connected_rank: u64,
         /// The rank of all members.
         total_rank: u64,
     },
-    /// Enough rank is linked, but no leader is known: an election is under way.
+    /// Enough votes are reachable, but no leader is known: an election is in progress.
     NoLeader {
         /// The term of this node.
         term: u64,
     },
-    /// Enough rank is linked, but this node has known no leader for a while, and the leader may be
-    /// one of the members that it is not linked to.
+    /// Enough votes are reachable, but this node has known no leader for a while, and the leader
+    /// may be one of the members that it is not connected to.
     NoLeaderInReach {
-        /// The members with a rank that it is not linked to.
+        /// The members with a rank that it is not connected to.
         missing: Vec<NodeId>,
     },
-    /// A leader is known, but it is not linked to this node.
+    /// A leader is known, but it is not connected to this node.
     LeaderAway {
         /// The leader.
         leader: NodeId,
     },
-    /// The leader is linked, but did not complete the request in time.
+    /// The leader is connected, but did not complete the request in time.
     LeaderSilent {
         /// The leader.
         leader: NodeId,
@@ -58,8 +58,8 @@ pub enum QuorumReason {
         /// The nodes, each with its system's error text.
         troubles: Vec<(NodeId, String)>,
     },
-    /// Enough rank is linked, but some of it may have lost the end of its log, and a member that
-    /// may hold those commits is not linked.
+    /// Enough votes are reachable, but some nodes may have lost the end of their log, and a member
+    /// that may hold those commits is not connected.
     CommitsAtRisk {
         /// The nodes whose log was cut, or whose data directory was restored from a copy.
         damaged: Vec<NodeId>,
@@ -82,19 +82,20 @@ pub enum QuorumReason {
         /// The members with a rank whose state differs from this node's.
         others: Vec<NodeId>,
     },
-    /// As many commits as allowed are under way, and none got through in time.
+    /// As many commits as allowed are in progress, and none finished in time.
     Full {
-        /// The number of commits under way.
+        /// The number of commits in progress.
         in_flight: u32,
     },
     /// The database is a guest that has no node, or whose node has no part in a quorum.
     Guest {
-        /// Why, for people.
+        /// The reason, as text.
         why: String,
     },
-    /// This node is one of a pair with an arbiter, lacks the other node, and may not go on alone.
+    /// This node is one of a pair with an arbiter, cannot reach the other node, and may not
+    /// continue without it.
     Arbiter {
-        /// Why, for people.
+        /// The reason, as text.
         why: String,
     },
 }
@@ -106,68 +107,71 @@ impl fmt::Display for QuorumReason {
                 let needed = total_rank / 2 + 1;
                 write!(
                     f,
-                    "this node reaches rank {connected_rank} of {total_rank} and needs {needed}; \
-                     not connected: {}; start them or mend the network. If they lost their data, \
-                     as nodes without a disk do when they end, only `recover` helps: it forms the \
-                     cluster again from one that has the data. If they run, they may have \
-                     removed this node, and `recover` would make a second cluster",
+                    "only {connected_rank} of {total_rank} votes {} reachable, and {needed} {} \
+                     needed. Start {} or repair the network, then retry. `quorate status` has \
+                     details",
+                    is_or_are(*connected_rank),
+                    is_or_are(needed),
                     Nodes(missing)
                 )
             }
             Self::Connected { connected_rank, total_rank } => {
-                write!(f, "this node reaches rank {connected_rank} of {total_rank}")
+                let verb = is_or_are(*connected_rank);
+                write!(f, "{connected_rank} of {total_rank} votes {verb} reachable")
             }
             Self::NoLeader { term } => {
-                write!(f, "no leader is known in term {term}, an election is under way; try again")
+                write!(f, "a leader election is in progress (term {term}). Retry in a moment")
             }
             Self::NoLeaderInReach { missing } => write!(
                 f,
-                "this node reaches no leader; not connected: {}. If the leader is among them, \
-                 this node asks a node that reaches both to take the lead; try again, and start \
-                 them or mend the network",
+                "this node cannot reach a leader, and is not connected to {}. Retry, and if this \
+                 persists, start the missing nodes or repair the network",
                 Nodes(missing)
             ),
             Self::LeaderAway { leader } => {
-                write!(f, "node {leader} leads and is not connected to this node; try again")
+                write!(f, "the leader, node {leader}, is unreachable. Retry in a moment")
             }
             Self::LeaderSilent { leader } => {
-                write!(f, "node {leader} leads and did not get through with it in time; try again")
+                write!(f, "the leader, node {leader}, did not complete the request in time. Retry")
             }
-            Self::Disks { troubles } => {
-                for (node, trouble) in troubles {
-                    write!(f, "the disk of node {node} takes nothing for now ({trouble}), ")?;
-                }
-                f.write_str(
-                    "and no commit that is not stored counts; make room or mend it, then the \
-                     cluster goes on by itself",
-                )
-            }
+            Self::Disks { troubles } => describe_disks(f, troubles),
             Self::CommitsAtRisk { damaged, missing, index, recover_at } => {
                 describe_risk(f, damaged, missing, *index, recover_at)
             }
             Self::Vetoed => f.write_str(
-                "the quorum callback of this node forbids it; commit on another node, or once the \
-                 callback allows it",
+                "the quorum callback of this node forbids commits. Use another node, or retry when \
+                 the callback allows them",
             ),
             Self::NoState => {
-                f.write_str("this node does not hold the cluster's state yet; wait until it joined")
+                f.write_str("this node has not joined the cluster yet. Retry when it has joined")
             }
             Self::Disputed { index, others } => write!(
                 f,
-                "the state of this node behind index {index} is not that of {}, and no quorum has \
-                 the same, so that nothing may be built on it; reconnect nodes that are cut off, \
-                 or find out which node is right, stop the others, recover the cluster from it \
-                 and start the others again",
+                "this node's state after log index {index} differs from that of {}, and no quorum \
+                 agrees. Reconnect unreachable nodes. Otherwise stop the nodes that are wrong and \
+                 `recover` from a correct one, which discards their state",
                 Nodes(others)
             ),
             Self::Guest { why } | Self::Arbiter { why } => f.write_str(why),
             Self::Full { in_flight } => write!(
                 f,
-                "{in_flight} commits are under way, as many as conn_pool_factor allows, and this \
-                 one got no room in time; try again later"
+                "{in_flight} commits are in progress, which is the limit set by conn_pool_factor. \
+                 Retry later"
             ),
         }
     }
+}
+
+fn is_or_are(count: u64) -> &'static str {
+    if count == 1 { "is" } else { "are" }
+}
+
+fn describe_disks(f: &mut fmt::Formatter<'_>, troubles: &[(NodeId, String)]) -> fmt::Result {
+    for (place, (node, trouble)) in troubles.iter().enumerate() {
+        let and = if place == 0 { "" } else { ", and " };
+        write!(f, "{and}node {node} cannot write to its disk ({trouble})")?;
+    }
+    f.write_str(". Free disk space or repair the disk, and the cluster continues automatically")
 }
 
 fn describe_risk(
@@ -177,28 +181,29 @@ fn describe_risk(
     index: Index,
     recover_at: &str,
 ) -> fmt::Result {
-    write!(
-        f,
-        "{AT_RISK} {index} may be missing, as {} may have lost a part of its log; ",
-        Nodes(damaged)
-    )?;
+    write!(f, "{AT_RISK} {index} may be missing: {} may have lost log entries. ", Nodes(damaged))?;
     if missing.is_empty() {
-        f.write_str(
-            "all nodes run, so an election follows, unless a node has to be upgraded first",
-        )?;
+        f.write_str("Wait for an election, or upgrade any older node")?;
     } else {
-        write!(f, "start {} with its own data, which may have them", Nodes(missing))?;
+        let their = if missing.len() == 1 { "its" } else { "their" };
+        write!(f, "Start {} with {their} own data", Nodes(missing))?;
     }
-    write!(f, ". To continue without them: `quorate recover --from {recover_at}`")
+    write!(f, ". To continue and lose those commits, run `quorate recover --from {recover_at}`")
 }
 
-/// A list of nodes for people.
+/// A list of nodes for people: "node 1", or "nodes 1, 2 and 3".
 pub(crate) struct Nodes<'a>(pub(crate) &'a [NodeId]);
 
 impl fmt::Display for Nodes<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ids: Vec<String> = self.0.iter().map(|node| format!("node {node}")).collect();
-        f.write_str(&ids.join(", "))
+        match self.0 {
+            [] => Ok(()),
+            [only] => write!(f, "node {only}"),
+            [others @ .., last] => {
+                let ids: Vec<String> = others.iter().map(NodeId::to_string).collect();
+                write!(f, "nodes {} and {last}", ids.join(", "))
+            }
+        }
     }
 }
 
@@ -209,24 +214,36 @@ mod tests {
     #[test]
     fn every_reason_to_refuse_names_its_remedy() {
         let node = NodeId(2);
-        let not_connected =
-            QuorumReason::NotConnected { missing: vec![node], connected_rank: 1, total_rank: 3 };
         for (reason, cure) in [
-            (not_connected.clone(), "start them or mend the network"),
-            (not_connected, "`recover`"),
-            (QuorumReason::NoLeader { term: 4 }, "try again"),
-            (QuorumReason::NoLeaderInReach { missing: vec![node] }, "mend the network"),
-            (QuorumReason::LeaderAway { leader: node }, "try again"),
-            (QuorumReason::LeaderSilent { leader: node }, "try again"),
-            (QuorumReason::Disks { troubles: vec![(node, "full".into())] }, "make room"),
-            (QuorumReason::Vetoed, "commit on another node"),
-            (QuorumReason::NoState, "wait until it joined"),
-            (QuorumReason::Disputed { index: Index(9), others: vec![node] }, "reconnect nodes"),
-            (QuorumReason::Full { in_flight: 8 }, "try again"),
+            (QuorumReason::NoLeader { term: 4 }, "Retry"),
+            (QuorumReason::NoLeaderInReach { missing: vec![node] }, "repair the network"),
+            (QuorumReason::LeaderAway { leader: node }, "Retry"),
+            (QuorumReason::LeaderSilent { leader: node }, "Retry"),
+            (QuorumReason::Disks { troubles: vec![(node, "full".into())] }, "Free disk space"),
+            (QuorumReason::Vetoed, "Use another node"),
+            (QuorumReason::NoState, "Retry when it has joined"),
+            (QuorumReason::Disputed { index: Index(9), others: vec![node] }, "Reconnect"),
+            (QuorumReason::Full { in_flight: 8 }, "Retry"),
         ] {
             let text = reason.to_string();
-            let (what, cures) = text.split_once([';', ',']).unwrap();
+            let (what, cures) = text.split_once(". ").unwrap();
             assert!(!what.is_empty() && cures.contains(cure), "{text}");
         }
+    }
+
+    #[test]
+    fn missing_nodes_are_named_and_recover_is_not_advised() {
+        let text = |missing: &[u32], connected_rank, total_rank| {
+            let missing = missing.iter().copied().map(NodeId).collect();
+            QuorumReason::NotConnected { missing, connected_rank, total_rank }.to_string()
+        };
+        assert_eq!(
+            text(&[1, 2], 1, 3),
+            "only 1 of 3 votes is reachable, and 2 are needed. Start nodes 1 and 2 or repair the \
+             network, then retry. `quorate status` has details"
+        );
+        assert!(text(&[1], 1, 2).contains("Start node 1 or"));
+        assert!(text(&[2, 3, 4], 2, 5).contains("votes are reachable, and 3 are needed"));
+        assert!(text(&[2, 3, 4], 2, 5).contains("Start nodes 2, 3 and 4 or"));
     }
 }

@@ -292,7 +292,7 @@ impl Recency {
             let mut watch = self.watch.lock();
             self.is_failing.store(false, Ordering::Release);
             if watch.failure.take().is_some() {
-                info!("the data here is confirmed as current again");
+                info!("the local data is confirmed as current again");
             }
         }
     }
@@ -307,8 +307,8 @@ impl Recency {
         if watch.failure.replace(why.clone()).is_none() {
             warn!(
                 reason = why.cause(),
-                "the data here may lack commits; until its node is back in a quorum, SQLite reads \
-                 it as it is, and reads fail once it is older than their max_age"
+                "the local data may be stale until its node is back in a quorum. SQLite keeps \
+                 reading it, and reads fail once it is older than their max_age"
             );
         }
     }

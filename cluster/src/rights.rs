@@ -19,7 +19,7 @@ pub(crate) const AUDIT: &str = "quorate::audit";
 /// The class that holds a cluster's revocations. The first revocation creates it.
 pub const REVOKED_CLASS: &str = "quorate_revoked";
 
-/// What a program that is not a node may do. Each role includes those before it.
+/// What an application that is not a node may do. Each role includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum UserRole {
@@ -72,7 +72,7 @@ pub struct UnknownRole;
 /// A request that the caller's role does not allow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Error)]
 #[error(
-    "the caller has the role {has}, and this needs the role {needs}; use a certificate or a secret \
+    "the caller has the role {has}, but this needs the role {needs}. Use a certificate or a secret \
      of that role"
 )]
 #[non_exhaustive]
@@ -229,7 +229,7 @@ impl Revoked {
                 // A name in its place would revoke nothing, and say that it did.
                 if issuer.len() != ISSUER_DIGITS || !is_hex(issuer) {
                     return Err(format!(
-                        "an issuer has {ISSUER_DIGITS} hexadecimal digits; take it from \
+                        "an issuer must have {ISSUER_DIGITS} hexadecimal digits. Use the value of \
                          CertificateInfo::issuer"
                     ));
                 }
@@ -239,10 +239,12 @@ impl Revoked {
             Self::User(name) => {
                 let name = printable(name);
                 if !(1..=NAME_BYTES_MAX).contains(&name.len()) {
-                    return Err(format!("the name of a user has 1 to {NAME_BYTES_MAX} bytes"));
+                    return Err(format!("a user name must have 1 to {NAME_BYTES_MAX} bytes"));
                 }
                 if name.strip_prefix("node-").is_some_and(|id| id.parse::<u32>().is_ok()) {
-                    return Err(format!("{name} is no user; give its certificate's serial number"));
+                    return Err(format!(
+                        "{name} is a node, not a user. Pass the serial number of its certificate"
+                    ));
                 }
                 Ok(Self::User(name.into_owned()))
             }
@@ -271,8 +273,8 @@ fn checked_serial(serial: &str) -> Result<String, String> {
     let digits = serial.strip_prefix("0x").unwrap_or(serial).replace(':', "");
     if !is_hex(&digits) || !(1..=SERIAL_DIGITS_MAX).contains(&digits.len()) {
         return Err(format!(
-            "a serial number has 1 to {SERIAL_DIGITS_MAX} hexadecimal digits, as `quorate cert \
-             show` prints it"
+            "a serial number must have 1 to {SERIAL_DIGITS_MAX} hexadecimal digits, as printed by \
+             `quorate cert show`"
         ));
     }
     Ok(normal_serial(&digits))

@@ -55,7 +55,7 @@ impl fmt::Display for Shortfall {
         write!(
             f,
             "the cluster would lose its quorum: without node {needed}, the working nodes would \
-             hold rank {working_rank} of {total_rank}"
+             have only {working_rank} of {total_rank} votes"
         )
     }
 }

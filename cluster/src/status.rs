@@ -89,7 +89,7 @@ pub struct ClusterMember {
     pub rank: u32,
     /// Whether the configuration holds it.
     pub joined: bool,
-    /// Whether the link to it is up (always, for the node itself).
+    /// Whether the connection to it is up (always, for the node itself).
     pub connected: bool,
     /// Why the last attempt to connect it was refused, by either side.
     pub refusal: Option<RejectReason>,

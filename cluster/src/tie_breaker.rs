@@ -3,16 +3,16 @@
 use std::sync::Arc;
 use std::{fmt, io};
 
-/// Decides which node of a pair goes on when the two lose each other.
+/// Decides which node of a pair continues when the two cannot reach each other.
 ///
-/// Give both nodes the same one, by [`with_arbiter`](crate::ClusterParams::with_arbiter).
-/// It takes no part in commits, and holds no data.
+/// Set the same one on both nodes, with [`with_arbiter`](crate::ClusterParams::with_arbiter). It
+/// takes no part in commits, and holds no data.
 #[derive(Clone)]
 #[non_exhaustive]
 pub enum Arbiter {
     /// The address of a `quorate arbiter`: `host:port`, `[ipv6]:port` or `unix:/path`.
     Address(String),
-    /// The program's own register.
+    /// The application's own register.
     TieBreaker(Arc<dyn TieBreaker>),
 }
 
@@ -20,7 +20,8 @@ pub enum Arbiter {
 /// conditional writes. Its content is a line of ASCII of at most [`Arbiter::BYTES_MAX`] bytes.
 ///
 /// **The register must never go back** to an earlier content, as a cache, a lagging replica or a
-/// restored backup would make it: both nodes could then go on alone. It may lose its content.
+/// restored backup would make it: both nodes could then continue separately. It may lose its
+/// content.
 ///
 /// A node calls from one thread of its own, reads once a second, and writes once a minute.
 /// Each pair needs its own register.
@@ -69,7 +70,7 @@ impl Arbiter {
     /// The longest content that a node writes to a register, bytes.
     pub const BYTES_MAX: usize = 256;
 
-    /// The program's own register.
+    /// The application's own register.
     pub fn tie_breaker(register: impl TieBreaker) -> Self {
         Self::TieBreaker(Arc::new(register))
     }

@@ -45,8 +45,8 @@ impl ClusterMember {
 }
 
 impl ClusterStatus {
-    /// How many more nodes may fail, whichever they are, while commits go on; none if they cannot
-    /// go on now. A node that is silent or stores nothing counts as failed.
+    /// How many more nodes may fail, whichever they are, while commits continue; none if they
+    /// cannot continue now. A node that is silent or stores nothing counts as failed.
     pub fn can_lose(&self) -> Option<u32> {
         if !self.quorum || self.members.is_empty() || self.shortfall_now().is_some() {
             return None;
@@ -97,7 +97,7 @@ impl ClusterStatus {
     /// Takes `ready` back if the connected voters are a quorum, but too few of them respond.
     pub(crate) fn with_counted_readiness(mut self) -> Self {
         if let Some(shortfall) = self.shortfall_now().filter(|_| self.ready) {
-            let why = "its vote, without which too few nodes respond to make a quorum";
+            let why = "its vote, because too few nodes are responding to form a quorum";
             self.waiting_for.insert(0, (shortfall.needed, why.to_owned()));
             self.ready = false;
         }

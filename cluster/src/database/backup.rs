@@ -22,13 +22,13 @@ use crate::wall_clock::unix_ms;
 impl Database {
     /// Writes a full backup to a file or stream: all data that is committed here when the call
     /// begins, without `local` classes. It works for a database in memory, a database on disk, and
-    /// any node of a cluster. If the folder is encrypted, so is the backup, with the same key; also
-    /// a worker's. A guest has no key: see [`Database::backup_with_key`].
+    /// any node of a cluster. If the data directory is encrypted, so is the backup, with the same
+    /// key; also a worker's. A guest has no key: see [`Database::backup_with_key`].
     ///
     /// Blocks until the backup is written and flushed. For a file, write to a
     /// [`NewFile`](crate::NewFile), which gets its name only when it is whole and synced.
-    /// Transactions go on meanwhile. The versions that they replace stay in memory until the backup
-    /// is written, so use a fast destination.
+    /// Transactions continue meanwhile. The versions that they replace stay in memory until the
+    /// backup is written, so use a fast destination.
     ///
     /// ```
     /// use quorate::{Backup, Database, Dictionary, Options};
@@ -72,8 +72,8 @@ impl Database {
     fn backup_key(&self) -> Option<&Key> {
         if self.inspector.as_ref().is_some_and(|it| it.changed_key().is_some()) {
             warn!(
-                "this backup needs a key that the key file no longer holds; unless you have a copy \
-                 of that key, save a backup with another one"
+                "this backup is encrypted with a key that is no longer in the key file. Unless you \
+                 have a copy of that key, save another backup with a different key"
             );
         }
         self.key.as_ref()
@@ -84,7 +84,8 @@ impl Database {
             return owner.backup(self.name(), None, to);
         }
         if self.chosen_classes().is_some() {
-            let why = "this guest holds chosen classes only, and a backup needs all of them";
+            let why = "cannot back up this guest: it holds only some classes, and a backup needs \
+                       all of them";
             return Err(io::Error::new(ErrorKind::Unsupported, why).into());
         }
         quorate_durable::backup(self, self.keeper(), to).inspect(|_| self.note_backup(unix_ms()))
@@ -93,7 +94,8 @@ impl Database {
     /// Writes an incremental backup: the commits after `since`, which is the [`BackupInfo::index`]
     /// of the previous backup. It needs a database on disk whose log reaches back that far. The log
     /// keeps at least the last [`checkpoint_bytes`](crate::Durability::checkpoint_bytes) of write
-    /// sets, if the program set that or has made a backup while the database was open for writing.
+    /// sets, if the application set that or has made a backup while the database was open for
+    /// writing.
     ///
     /// Blocks as [`Database::backup`] does; commits wait while a part of the log is read.
     ///
@@ -128,7 +130,7 @@ impl Database {
     }
 
     /// Tells the database of a backup that was completed at this time, in milliseconds since the
-    /// Unix epoch, such as one from before the program's start. The newest time is reported as
+    /// Unix epoch, such as one from before the application's start. The newest time is reported as
     /// [`NodeHealth::last_backup_unix_ms`](crate::NodeHealth::last_backup_unix_ms). A time in the
     /// future counts as now. [`Database::backup`] calls this itself.
     pub fn note_backup(&self, at_unix_ms: u64) {
@@ -143,16 +145,16 @@ impl Database {
         }
     }
 
-    /// Opens the folder of a closed database alone for reading, as for a backup or an export.
-    /// Nothing in the folder is changed, so it may be on a read-only disk. Other readers can open
-    /// it at the same time, and a writer cannot. Blocks until all data is read.
+    /// Opens the data directory of a closed standalone database for reading, as for a backup or an
+    /// export. Nothing in the data directory is changed, so it may be on a read-only disk. Other
+    /// readers can open it at the same time, and a writer cannot. Blocks until all data is read.
     ///
     /// Commits fail with [`CommitError::NotStored`](quorate_engine::CommitError::NotStored), and
-    /// [`Database::health`] reports that the storage takes no writes.
+    /// [`Database::health`] reports that the storage accepts no writes.
     ///
     /// # Errors
     ///
-    /// As [`Database::open`]; [`OpenError::Durable`] if there is no database in the folder.
+    /// As [`Database::open`]; [`OpenError::Durable`] if there is no database in the data directory.
     pub fn open_read_only(
         name: &str,
         dictionary: Dictionary,
@@ -162,7 +164,7 @@ impl Database {
         Self::read_only(name, dictionary, params, Durability::sync(folder))
     }
 
-    /// [`Database::open_read_only`] for an encrypted folder.
+    /// [`Database::open_read_only`] for an encrypted data directory.
     ///
     /// # Errors
     ///
@@ -193,25 +195,24 @@ impl Database {
     }
 
     /// Opens a database with the data and the schema of a backup: in memory, or with
-    /// [`Options::durable`] in that folder, which must be empty. Later, open the folder with
-    /// [`Database::open`] like any other.
+    /// [`Options::durable`] in that data directory, which must be empty. Later, open the data
+    /// directory with [`Database::open`] like any other.
     ///
     /// Blocks until the backup is read. On disk it is written as a checkpoint and read again, which
     /// takes twice as long; memory holds only one copy of the data at a time.
     ///
-    /// With [`ClusterParams`](crate::ClusterParams), a new cluster starts from the backup, with
-    /// any list of nodes. One node restores it, or several restore the same one, and the others are
+    /// With [`ClusterParams`](crate::ClusterParams), a new cluster starts from the backup, with any
+    /// list of nodes. One node restores it, or several restore the same one, and the others are
     /// opened as usual, without state. The restoring node with the lowest id waits for all nodes,
-    /// as in a cluster that starts empty, and sends them its state. It commits alone until they
-    /// have the state, and with it their rank. Under a supervisor that restarts the program, use
-    /// [`Database::open_or_restore`].
+    /// as in a cluster that starts empty, and sends them its state. It commits by itself until they
+    /// have the state, and with it their rank. Under a supervisor that restarts the application,
+    /// use [`Database::open_or_restore`].
     ///
     /// # Errors
     ///
-    /// [`OpenError::Restore`] if the backup or the folder is unusable;
-    /// [`ClusterError::Running`] if the cluster exists already;
-    /// [`ClusterError::BackupsDiffer`] if another node restores another backup.
-    /// Otherwise as [`Database::open`].
+    /// [`OpenError::Restore`] if the backup or the data directory is unusable;
+    /// [`ClusterError::Running`] if the cluster exists already; [`ClusterError::BackupsDiffer`] if
+    /// another node restores another backup. Otherwise as [`Database::open`].
     pub fn restore(
         name: &str,
         backup: Backup<'_>,
@@ -251,13 +252,13 @@ impl Database {
     /// Opens a node of a cluster, which begins with a backup if none of its nodes has any data. The
     /// same call can be made on any of the nodes or on all, and again after every restart:
     ///
-    /// | this node's folder | the other nodes | the node |
+    /// | this node's data directory | the other nodes | the node |
     /// | --- | --- | --- |
     /// | was used before | | is opened as by [`Database::open`]; `backup` is not called |
     /// | is empty | are all empty | restores as by [`Database::restore`] |
     /// | is empty | have a cluster | joins it, and warns if that did not begin with the backup |
     ///
-    /// `dictionary` is the program's own, which may be older or newer than the backup's.
+    /// `dictionary` is the application's own, which may be older or newer than the backup's.
     ///
     /// # Errors
     ///
@@ -333,12 +334,14 @@ impl Database {
             return Err(*failed.error);
         };
         if failed.backup.is_some_and(|held| held.is_in_use) {
-            info!(target: "quorate::audit", peer = peer.0, "joins the cluster of this backup");
+            info!(target: "quorate::audit", peer = peer.0,
+                "joining the cluster that was restored from this backup");
         } else {
             warn!(
                 peer = peer.0,
-                "the backup is not restored: the other nodes have a cluster with other data, which \
-                 this node joins. To restore it, stop all nodes and empty all their folders"
+                "the backup was not restored: this node is joining a running cluster with \
+                 different data. To restore it, stop all nodes and empty their data directories, \
+                 which deletes the cluster's current data"
             );
         }
         opening.open(Start::Joining).map_err(|failed| *failed.error)

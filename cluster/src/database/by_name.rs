@@ -89,7 +89,7 @@ impl Given {
         let (setting, name) =
             find(name).ok_or_else(|| refused(name, "there is no such setting"))?;
         if text.is_empty() {
-            return Err(refused(name, "it is empty; give a value, or leave it out"));
+            return Err(refused(name, "the value is empty. Set a value, or omit the setting"));
         }
         let value = setting.kind.parse(name, text).map_err(|why| refused(name, why))?;
         self.put(setting, name, value)
@@ -111,7 +111,7 @@ impl Given {
         if setting == USER_SECRET {
             return match value.is_on() {
                 true => self.put(held, name, Value::Secret(user_secret().into())),
-                false => Err(refused(name, "give true, or leave it out")),
+                false => Err(refused(name, "must be true, or omitted")),
             };
         }
         let read = |file: &Path| match held.kind {
@@ -132,7 +132,7 @@ impl Given {
     /// Refuses `name` if it would replace an earlier value.
     pub fn expect_no_rival(&self, setting: &Setting, name: &str) -> Result<(), SettingError> {
         match self.rival_of(setting) {
-            Some(rival) => Err(refused(name, format!("give this or {rival}, not both"))),
+            Some(rival) => Err(refused(name, format!("set this or {rival}, not both"))),
             None => Ok(()),
         }
     }
@@ -180,7 +180,7 @@ impl Given {
     /// Refuses each setting that would have no effect there.
     pub fn expect(&self, way: Way) -> Result<(), SettingError> {
         match self.0.iter().find(|entry| !entry.setting.is_for(way)) {
-            Some(entry) => Err(refused(entry.name, format!("it is not for {way}"))),
+            Some(entry) => Err(refused(entry.name, format!("does not apply to {way}"))),
             None => Ok(()),
         }
     }
@@ -195,7 +195,7 @@ impl Given {
     pub fn options(&self, mut options: Options) -> Result<Options, SettingError> {
         if options.cluster.is_none() && self.has(NODES) {
             if !self.has(NODE_ID) {
-                return Err(refused(NODES.name, "it needs node_id"));
+                return Err(refused(NODES.name, "requires node_id"));
             }
             options.cluster = Some(ClusterParams::new(0, Vec::new()));
         }
@@ -213,7 +213,7 @@ impl Given {
     /// As [`Given::options`], for a caller that only opens the database.
     pub fn options_without_services(&self, options: Options) -> Result<Options, SettingError> {
         for service in [STATUS, STATUS_INSECURE, COORDINATION, MAX_SESSIONS, JOURNAL_BYTES] {
-            self.expect_no(service, "this call starts no such service; use a settings file")?;
+            self.expect_no(service, "this call does not start that service. Use a settings file")?;
         }
         Ok(self.text(SHARE).into_iter().fold(self.options(options)?, Options::shared))
     }
@@ -303,7 +303,7 @@ impl Given {
             files.iter().any(|file| file.as_os_str().is_empty())
         };
         if tls.as_ref().is_some_and(lacks_a_file) {
-            return Err(refused(TLS.name, "it needs cert_file_pem, pkey_file_pem and ca_file_pem"));
+            return Err(refused(TLS.name, "requires cert_file_pem, pkey_file_pem and ca_file_pem"));
         }
         Ok(tls)
     }
@@ -312,13 +312,22 @@ impl Given {
         // The key stays if a setting names another folder.
         let key = self.key(KEY).cloned().or(before.as_ref().and_then(|disk| disk.key.clone()));
         if key.is_none() {
-            self.expect_no(FORMER_KEY, "it needs key; `quorate key change` decrypts a folder")?;
+            self.expect_no(
+                FORMER_KEY,
+                "requires key. To decrypt a data directory, use `quorate key change`",
+            )?;
         }
         let named = self.value(FOLDER).map(|folder| Durability::sync(folder.path()));
         let Some(mut disk) = named.or(before) else {
-            self.expect_no(KEY, "memory is not encrypted; give folder, or leave it out")?;
+            self.expect_no(
+                KEY,
+                "only data on disk is encrypted. Either give folder, or omit this setting",
+            )?;
             for setting in [DURABILITY, CHECKPOINT_BYTES, FIELDS_BY_NAME] {
-                self.expect_no(setting, "it is for data on disk; give folder, or leave it out")?;
+                self.expect_no(
+                    setting,
+                    "applies only to data on disk. Either give folder, or omit this setting",
+                )?;
             }
             return Ok(None);
         };
@@ -361,8 +370,8 @@ pub fn read_secret(file: &Path) -> Result<Vec<u8>, String> {
     let length = bytes.trim_ascii().len();
     if !(secret::BYTES_MIN..=secret::BYTES_MAX).contains(&length) {
         return Err(format!(
-            "the secret in {} has {length} bytes, but {} to {} are needed; `openssl rand -hex 32` \
-             makes a good one",
+            "the secret in {} has {length} bytes, but {} to {} are needed. Generate one with \
+             `openssl rand -hex 32`",
             file.display(),
             secret::BYTES_MIN,
             secret::BYTES_MAX

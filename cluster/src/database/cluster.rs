@@ -22,17 +22,17 @@ use crate::transport::posts::POST_BYTES_MAX;
 /// The operator's interface to this node's cluster. Cheap to clone; returned by
 /// [`Database::cluster`](crate::Database::cluster).
 ///
-/// Every change needs a running listener, and blocks until it is done, refused or timed out. A
+/// Every change needs a running event loop, and blocks until it is done, refused or timed out. A
 /// membership change is one log entry: it is made once and is permanent, even if the leader
-/// changes. It takes effect by itself, step by step, as soon as that is safe, while transactions go
-/// on.
+/// changes. It takes effect by itself, step by step, as soon as that is safe, while transactions
+/// continue.
 ///
 /// ```no_run
 /// # fn example(db: &quorate::Database) -> Result<(), Box<dyn std::error::Error>> {
-/// let cluster = db.cluster().ok_or("this database is alone")?;
+/// let cluster = db.cluster().ok_or("this database is standalone")?;
 /// let (fourth, _) = cluster.add_node("10.0.0.4:7000", 1)?;
-/// // Start a process there with `node_id = fourth` and the list with it at the end: it is taken
-/// // in, gets the state, then its rank. Later:
+/// // Start a process there with `node_id = fourth` and the list with it at the end: it joins,
+/// // gets the state, then its rank. Later:
 /// cluster.set_rank(fourth, 2)?;
 /// cluster.transfer_leadership(fourth)?;
 /// cluster.remove_node(quorate::NodeId(0))?;
@@ -54,8 +54,8 @@ impl Cluster {
         self.node.status()
     }
 
-    /// Sends bytes to the program of another node, past the log and the disks, with or without a
-    /// quorum. Never blocks. Returns false, and sends nothing, if the topic and the bytes are
+    /// Sends bytes to the application of another node, past the log and the disks, with or without
+    /// a quorum. Never blocks. Returns false, and sends nothing, if the topic and the bytes are
     /// longer than 1 MiB together or the node is not in the list.
     ///
     /// A post may be lost, and a later post of the same topic replaces it until it is taken. So
@@ -87,7 +87,7 @@ impl Cluster {
     }
 
     /// Removes a node from the list and the configuration, and returns when no quorum needs it any
-    /// more. Its process, if it runs, ends with
+    /// more. Its process, if it runs, fails with
     /// [`ClusterError::Removed`](crate::ClusterError::Removed). Its id is not used again.
     ///
     /// # Errors
@@ -99,7 +99,7 @@ impl Cluster {
         self.change(AdminRequest::RemoveNode { node }).map(|(_, index)| index)
     }
 
-    /// Gives a node another quorum rank, and returns when the rank is in force. A node that is away
+    /// Gives a node another quorum rank, and returns when the rank is in force. A node that is down
     /// gets the rank when it is back.
     ///
     /// # Errors
@@ -109,7 +109,7 @@ impl Cluster {
         self.change(AdminRequest::SetRank { node, rank }).map(|(_, index)| index)
     }
 
-    /// Gives a node a new address on all nodes. A link that is up stays up; restart the node's
+    /// Gives a node a new address on all nodes. An open connection stays open; restart the node's
     /// process at its new address.
     ///
     /// # Errors
@@ -120,8 +120,8 @@ impl Cluster {
         self.change(request).map(|(_, index)| index)
     }
 
-    /// Makes another node the leader, and returns when it leads. Commits wait for a round trip or
-    /// two.
+    /// Makes another node the leader, and returns when that is done. Commits wait for a round trip
+    /// or two.
     ///
     /// # Errors
     ///
@@ -134,12 +134,12 @@ impl Cluster {
         }
     }
 
-    /// Hands the lead to the most advanced other voter, if this node has it. Call it before the
-    /// program ends for a restart: the other nodes then go on without an election, and this node
-    /// keeps its rank, unlike after [`detach`](crate::Connection::detach).
+    /// Transfers leadership to the most advanced other voter, if this node has it. Call it before
+    /// the application exits for a restart: the other nodes then continue without an election, and
+    /// this node keeps its rank, unlike after [`detach`](crate::Connection::detach).
     ///
-    /// Blocks for `limit` at most. Returns the new leader; `None` if this node did not lead, or no
-    /// other voter is connected.
+    /// Blocks for `limit` at most. Returns the new leader; `None` if this node was not the leader,
+    /// or no other voter is connected.
     ///
     /// # Errors
     ///
@@ -151,7 +151,9 @@ impl Cluster {
         // A request to the listener has no limit of its own, so another thread makes it.
         let ask = move || drop(answer.send(find_heir(&shared, || start.elapsed() < limit)));
         let started = Thread::named("quorate-handover").spawn(ask);
-        started.map_err(|error| AdminError::Unsupported { what: format!("no thread: {error}") })?;
+        started.map_err(|error| AdminError::Unsupported {
+            what: format!("cannot start a thread: {error}"),
+        })?;
         let limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
         answered.recv_timeout(limit).unwrap_or(Err(AdminError::TimedOut { limit_ms }))
     }
@@ -164,7 +166,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// [`AdminError::StillQuorum`] if the cluster can go on as it is. [`AdminError::Invalid`] if
+    /// [`AdminError::StillQuorum`] if the cluster can continue as it is. [`AdminError::Invalid`] if
     /// this node may have lost a part of its log, and a connected node has a newer one. With an
     /// arbiter it takes three seconds, and is `Invalid` if the other node works or the arbiter does
     /// not answer.
@@ -176,8 +178,8 @@ impl Cluster {
     }
 
     /// Makes all nodes refuse these certificates, and close their connections. Returns the nodes
-    /// that have not confirmed it; each does so once it has caught up.
-    /// [`AdminRequest::Reinstate`] takes it back.
+    /// that have not confirmed it; each does so once it has caught up. [`AdminRequest::Reinstate`]
+    /// undoes it.
     ///
     /// # Errors
     ///
@@ -189,7 +191,7 @@ impl Cluster {
         }
     }
 
-    /// Takes the TLS files and the secrets of `params` from now on, and closes the connections that
+    /// Uses the TLS files and the secrets of `params` from now on, and closes the connections that
     /// they would refuse. The other parameters are checked, and have no effect.
     ///
     /// # Errors
@@ -249,6 +251,6 @@ fn find_heir(shared: &Shared, has_time: impl Fn() -> bool) -> Result<Option<Node
 fn refusal(answer: AdminAnswer) -> AdminError {
     match answer {
         AdminAnswer::Refused(error) => error,
-        other => AdminError::Unsupported { what: format!("it answered with {other:?}") },
+        other => AdminError::Unsupported { what: format!("unexpected reply {other:?}") },
     }
 }

@@ -49,11 +49,11 @@ impl Connection {
 
     /// Runs `body` in a read-write transaction and commits it.
     ///
-    /// If the commit ends with `Conflict` or `SnapshotTooOld`, `body` runs again on a new snapshot,
-    /// after a pause that grows from nothing to a few milliseconds. After `transact_attempts` runs
-    /// the result is [`Error::Exhausted`]. So `body` may run many times and must have no other
-    /// effects. An error from `body` rolls back and is returned, as is any other error of the
-    /// commit.
+    /// If the commit fails with `Conflict` or `SnapshotTooOld`, `body` runs again on a new
+    /// snapshot, after a pause that grows from nothing to a few milliseconds. After
+    /// `transact_attempts` runs the result is [`Error::Exhausted`]. So `body` may run many times
+    /// and must have no other effects. An error from `body` rolls back and is returned, as is any
+    /// other error of the commit.
     ///
     /// In a cluster or on disk, callers that keep conflicting at one record take turns, so a change
     /// costs about two runs. A transaction that has lost six times gets its data reserved for a
@@ -117,19 +117,19 @@ impl Connection {
         self.engine.begin(access, isolation)
     }
 
-    /// Runs this node's part of the cluster in the calling thread. Blocks until the node's end:
+    /// Runs this node's part of the cluster in the calling thread. Blocks until the node stops:
     /// until [`Connection::stop`] or [`Connection::detach`] of another connection is done, or the
-    /// node cannot go on. Transactions run in other threads meanwhile.
+    /// node cannot continue. Transactions run in other threads meanwhile.
     ///
-    /// A committing thread may briefly do the listener's work. If threads have priorities,
-    /// committing threads should not have a lower one than the listener: the node would miss
+    /// A committing thread may briefly do the event loop's work. If threads have priorities,
+    /// committing threads should not have a lower one than the event loop: the node would miss
     /// heartbeats while they wait for the processor.
     ///
     /// # Errors
     ///
     /// [`ClusterError::Alone`] without a cluster, [`ClusterError::AlreadyListening`] if another
-    /// thread listens, [`ClusterError::Ended`] after the node's end; otherwise the reason why the
-    /// node cannot go on. Its data can be read in any case.
+    /// thread listens, [`ClusterError::Ended`] after the node has stopped; otherwise the reason why
+    /// the node cannot continue. Its data can be read in any case.
     pub fn listen(&self) -> Result<(), ClusterError> {
         self.node()?.listen()
     }
@@ -141,7 +141,7 @@ impl Connection {
     /// # Errors
     ///
     /// [`ClusterError::NoQuorum`] if no quorum could agree within `stop_limit_ms`: the database can
-    /// still be read and dropped. [`ClusterError::NotListening`] if no listener runs or starts
+    /// still be read and dropped. [`ClusterError::NotListening`] if no event loop runs or starts
     /// within the commit time limit.
     pub fn stop(&self) -> Result<(), ClusterError> {
         match self.route.owner() {
@@ -151,12 +151,13 @@ impl Connection {
     }
 
     /// Takes only this node out of the cluster: its rank is removed from the configuration, and the
-    /// other nodes go on. Blocks until that is done.
+    /// other nodes continue. Blocks until that is done.
     ///
     /// # Errors
     ///
     /// As [`Connection::stop`]. [`ClusterError::LastVoter`] or [`ClusterError::WouldLoseQuorum`] if
-    /// the others could not go on: the node stays a member. Dropping the database is never refused.
+    /// the others could not continue: the node stays a member. Dropping the database is never
+    /// refused.
     pub fn detach(&self) -> Result<(), ClusterError> {
         self.node()?.shared.end_and_wait(false)
     }
@@ -170,7 +171,7 @@ impl Connection {
     /// they never conflict with each other. If they conflict with another transaction, the leader
     /// runs them again before it answers. A call that fails does not affect the others.
     ///
-    /// A database alone runs the procedure in the calling thread.
+    /// A standalone database runs the procedure in the calling thread.
     ///
     /// ```
     /// use quorate::{CallOptions, Database, Dictionary, Error, Options, Value};
@@ -210,7 +211,7 @@ impl Connection {
     /// returns a log index that they will see. Blocks for `limit` at most; without a limit, as long
     /// as a commit may take.
     ///
-    /// * [`Freshness::Local`] returns at once.
+    /// * [`Freshness::Local`] returns immediately.
     /// * [`Freshness::AtLeast`] waits until this node has applied that log index. Pass the log
     ///   index of a commit to another node to read the commit's writes there.
     /// * [`Freshness::Linearizable`] waits until this node has applied everything that any node had
@@ -218,8 +219,8 @@ impl Connection {
     ///   log entry, and one round of messages, which all concurrent readers of all nodes share. It
     ///   trusts no clock: a leader that was cut off, paused or replaced cannot answer, because each
     ///   answer needs a quorum that still follows it.
-    /// * [`Freshness::Current`] covers the same commits, and returns at once while this node holds
-    ///   a read lease. The first call asks for one, and it ends three seconds after the last.
+    /// * [`Freshness::Current`] covers the same commits, and returns immediately while this node
+    ///   holds a read lease. The first call asks for one, and it ends three seconds after the last.
     ///
     /// # Errors
     ///

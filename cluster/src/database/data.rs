@@ -20,7 +20,7 @@ impl Database {
     /// again after a conflict: see [`Connection::transact`](crate::Connection::transact).
     ///
     /// That connection does not count against `max_connections`, so any number of threads may call
-    /// this at once.
+    /// this concurrently.
     #[inline]
     pub fn transact<R>(
         &self,
@@ -37,7 +37,7 @@ impl Database {
     /// at most; further transactions wait in the order of their first polls. A panic of `body`
     /// rolls back, and continues in the task.
     ///
-    /// Dropping the future withdraws a transaction that still waits. One that has begun goes on,
+    /// Dropping the future withdraws a transaction that still waits. One that has begun continues,
     /// and may commit.
     ///
     /// # Errors
@@ -158,9 +158,9 @@ impl Database {
     }
 
     /// Blocks until all observers have received every event up to `index` and their callbacks have
-    /// returned. For local classes it waits for everything committed before the call. Returns at
-    /// once if there are no observers. It does not wait for subscriptions, which take events at
-    /// their own pace.
+    /// returned. For local classes it waits for everything committed before the call. Returns
+    /// immediately if there are no observers. It does not wait for subscriptions, which take events
+    /// at their own pace.
     ///
     /// # Errors
     ///
@@ -236,7 +236,8 @@ impl Database {
     }
 
     /// The dictionary of transactions that begin now. A schema change, which in a cluster a newer
-    /// program may also cause, replaces it while the database is open; a transaction keeps its own.
+    /// application may also cause, replaces it while the database is open; a transaction keeps its
+    /// own.
     #[inline]
     pub fn dictionary(&self) -> &Dictionary {
         self.engine.dictionary()

@@ -77,7 +77,7 @@ pub enum LockStatus {
 #[non_exhaustive]
 pub enum LockError {
     /// The node has no leader now, or another one than before.
-    #[error("the node reaches no leader now")]
+    #[error("the node cannot reach a leader")]
     NoLeader,
     /// Any other reason, for people.
     #[error("{0}")]
@@ -332,7 +332,7 @@ fn on_end(procedures: &Procedures, end: impl Fn(ClientId) + Send + Sync + 'stati
 }
 
 fn silent() -> LockError {
-    LockError::Unavailable("the leader does not answer".to_owned())
+    LockError::Unavailable("the leader is not responding".to_owned())
 }
 
 fn ask(database: &Database, request: &Request, limit: Duration) -> CallHandle {

@@ -74,23 +74,23 @@ impl Drop for Node {
     }
 }
 
-/// A listener that runs in a thread of its own. Dropping it lets the thread go on.
+/// An event loop that runs in a thread of its own. Dropping it lets the thread continue.
 #[derive(Debug)]
 pub struct ListenerHandle {
     pub(super) thread: thread::JoinHandle<Result<(), ClusterError>>,
 }
 
 impl ListenerHandle {
-    /// Waits for the listener's end: `Ok` after stop or detach.
+    /// Waits for the event loop to stop: `Ok` after stop or detach.
     ///
     /// # Errors
     ///
-    /// Why it ended otherwise; [`ClusterError::Panicked`] if its thread panicked.
+    /// Why it stopped otherwise; [`ClusterError::Panicked`] if its thread panicked.
     pub fn join(self) -> Result<(), ClusterError> {
         self.thread.join().unwrap_or(Err(ClusterError::Panicked))
     }
 
-    /// True if the listener has ended.
+    /// True if the event loop has stopped.
     pub fn is_finished(&self) -> bool {
         self.thread.is_finished()
     }

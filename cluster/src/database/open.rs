@@ -31,13 +31,13 @@ use crate::storage::DiskWatch;
 use crate::storage::{Past, Storage};
 use crate::sweeper::{Order, Sweeper, Sweeping};
 
-/// How a database is opened. `Options::default()` is a database alone.
+/// How a database is opened. `Options::default()` is a standalone database.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Options {
     /// The engine's parameters.
     pub database: DatabaseParams,
-    /// The cluster's parameters; `None` for a database alone.
+    /// The cluster's parameters; `None` for a standalone database.
     pub cluster: Option<ClusterParams>,
     /// Where and how the data is kept on disk; `None` for a database in memory only.
     pub durability: Option<Durability>,
@@ -93,7 +93,7 @@ impl Options {
     }
 
     /// With `false` this process deletes no record for `expires` or `keep`, as befits a tool that
-    /// inspects or repairs data. In a cluster nothing expires while such a node leads.
+    /// inspects or repairs data. In a cluster nothing expires while such a node is the leader.
     pub fn sweeping(mut self, sweeps: bool) -> Self {
         self.sweeping.is_off = !sweeps;
         self
@@ -117,7 +117,7 @@ impl Options {
     }
 
     /// As [`Options::shared`], but workers find no owner before [`Database::admit_workers`]. So
-    /// they call no procedure before the program has registered it.
+    /// they call no procedure before the application has registered it.
     pub fn shared_later(mut self, name: &str) -> Self {
         self.shared = Some((name.to_owned(), true));
         self
@@ -157,8 +157,8 @@ pub enum OpenError {
     Restore(RestoreError),
     /// Another process already listens at this node's address.
     #[error(
-        "address {addr} of node {node} is in use; stop the process that has it, or give the node \
-         another address in every node list"
+        "cannot start node {node}: address {addr} is in use. Stop the process that uses it, or \
+         change this node's address in every node list"
     )]
     AddrInUse {
         /// This node.
@@ -188,10 +188,9 @@ pub enum OpenError {
     },
     /// The cluster was not ready within `connect_timeout_ms`.
     #[error(
-        "the cluster was not ready within {waited_ms} ms; waiting for {}; start nodes that do not \
-         run, or raise connect_timeout_ms. Every node must call listen() or spawn_listener() once \
-         it is open. Where one was never connected, check the addresses, and that all nodes have \
-         the same list in the same order, and each its own place in it as node_id",
+        "the cluster was not ready within {waited_ms} ms: waiting for {}. Every node must call \
+         listen() or spawn_listener() once it is open. Start missing nodes and compare the node \
+         lists, or raise connect_timeout_ms",
         list(waiting_for)
     )]
     Timeout {
@@ -201,13 +200,13 @@ pub enum OpenError {
         waiting_for: Vec<WaitingFor>,
     },
     /// [`Canceller::cancel`] was called before the cluster was ready.
-    #[error("opening was cancelled before the cluster was ready; nothing was opened")]
+    #[error("opening the database was cancelled before the cluster was ready")]
     Cancelled,
-    /// The cluster part ended while it was being opened.
+    /// The cluster part stopped while it was being opened.
     #[error(transparent)]
     Cluster(ClusterError),
     /// The operating system failed.
-    #[error("{doing}: {source}; nothing was opened")]
+    #[error("cannot open the database: {doing} failed: {source}")]
     Io {
         /// The operation that failed.
         doing: &'static str,
@@ -226,22 +225,22 @@ impl OpenError {
 }
 
 impl Database {
-    /// Opens an empty database in memory, or with [`Options::durable`] the database in that folder.
-    /// In that case `open` blocks until all data is read, and dropping the last clone and the last
-    /// [`Connection`](crate::Connection) blocks until all data is stored.
+    /// Opens an empty database in memory, or with [`Options::durable`] the database in that data
+    /// directory. In that case `open` blocks until all data is read, and dropping the last clone
+    /// and the last [`Connection`](crate::Connection) blocks until all data is stored.
     ///
     /// With [`ClusterParams`] it also joins the cluster: it binds this node's address and blocks
     /// until the node holds the cluster's state and has its rank. That takes `connect_timeout_ms`
     /// at most, or longer while more of the state keeps arriving. The cluster forms as soon as all
-    /// listed nodes are there; a node that comes back joins while the others go on. After `open`
-    /// returns, the node answers no messages until
+    /// listed nodes are running; a node that comes back joins while the others continue. After
+    /// `open` returns, the node answers no messages until
     /// [`Connection::listen`](crate::Connection::listen) or [`Database::spawn_listener`] runs: call
-    /// one of them at once.
+    /// one of them immediately.
     ///
     /// # Errors
     ///
     /// See [`OpenError`]. A node that is refused for good (another cluster, another node list)
-    /// fails at once while the cluster forms, else when the time is over.
+    /// fails immediately while the cluster forms, else when the time is over.
     ///
     /// A cluster begins with one schema. Later, opening a node with a newer schema starts a schema
     /// change in the running cluster, and opening it with an older schema leaves the cluster's in
@@ -357,7 +356,8 @@ impl<'b> Start<'_, 'b> {
                 (Some(read()?), None)
             }
             (_, Start::BackupIfEmpty(_)) => {
-                info!(target: "quorate::audit", "the folder is in use, so no backup is restored");
+                info!(target: "quorate::audit",
+                    "the data directory was used before, so the backup is not restored");
                 (None, None)
             }
             (_, Start::Plain | Start::Joining) => (None, None),
@@ -457,7 +457,7 @@ impl Opening<'_> {
 
 fn draw_birth() -> Result<Birth, OpenError> {
     Birth::draw().map_err(|error| OpenError::Io {
-        doing: "drawing random bits",
+        doing: "generating random numbers",
         source: io::Error::other(error.to_string()),
     })
 }
@@ -510,8 +510,8 @@ fn cannot_bind(checked: &Checked, source: io::Error) -> OpenError {
         io::ErrorKind::AddrInUse => OpenError::AddrInUse { node, addr },
         io::ErrorKind::AddrNotAvailable if checked.listen().is_none() => {
             let text = format!(
-                "{source}; if other nodes reach it there through a router or a container's ports, \
-                 give the machine's own, or 0.0.0.0, to listen at ({})",
+                "{source}. Behind a router or a container's port mapping, listen at the machine's \
+                 own address or at 0.0.0.0 ({})",
                 checked.params().listen_setting
             );
             OpenError::Bind { node, addr, source: io::Error::new(source.kind(), text) }
@@ -536,7 +536,7 @@ fn listens_at_name(checked: &Checked) -> bool {
 fn rejected(checked: &Checked, node: NodeId, reason: RejectReason) -> OpenError {
     // The cluster's list may be longer than the one that this node was opened with.
     let listed = checked.params().nodes.get(node.0 as usize);
-    let addr = listed.map_or_else(|| "added since".to_owned(), |listed| listed.addr.clone());
+    let addr = listed.map_or_else(|| "added later".to_owned(), |listed| listed.addr.clone());
     OpenError::Rejected { node, addr, reason }
 }
 

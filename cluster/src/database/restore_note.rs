@@ -27,14 +27,18 @@ impl RestoreNote {
         let new = self.0.as_ref().filter(|path| !path.exists());
         if let Some(path) = new {
             let written = NewFile::create(path).and_then(NewFile::keep);
-            written.map_err(|source| OpenError::Io { doing: "noting the restore", source })?;
+            written.map_err(|source| OpenError::Io {
+                doing: "creating the marker file of the restore",
+                source,
+            })?;
         }
         let loaded = backup.load(applier);
         if loaded.is_err() && new.is_some() {
             self.clear();
         }
         let index = loaded?.0;
-        info!(target: AUDIT, index, "a backup is loaded; it is stored once the cluster forms");
+        info!(target: AUDIT, index,
+            "the backup is loaded, and will be stored once the cluster has formed");
         Ok(())
     }
 
@@ -46,8 +50,8 @@ impl RestoreNote {
             return Err(DurableError::Unfinished);
         }
         let text = format!(
-            "begins no empty cluster, because its restore was interrupted; start it with the \
-             backup again, or delete {} to give that up",
+            "will not start an empty cluster, because its restore was interrupted. Start it with \
+             the backup again, or delete {} to abandon the restore",
             path.display()
         );
         warn!("this node {text}");

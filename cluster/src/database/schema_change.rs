@@ -15,13 +15,13 @@ impl Database {
     /// Changes the schema `from` into `to` for all connections and nodes, and returns the log index
     /// of the change once it is stored and visible here.
     ///
-    /// `from` is [`dictionary`](Database::dictionary) as the caller saw it. The new schema `to`
-    /// may add classes, fields and indexes, leave out indexes, and `drop` classes and fields: see
+    /// `from` is [`dictionary`](Database::dictionary) as the caller saw it. The new schema `to` may
+    /// add classes, fields and indexes, leave out indexes, and `drop` classes and fields: see
     /// [`Dictionary::diff`]. [`Dictionary::edit`] makes it, and can also rename classes and fields.
-    /// The change stays when programs open the database with their own
-    /// schemas. On disk and in a cluster it cannot remove the parts of those schemas.
+    /// The change stays when applications open the database with their own schemas. On disk and in
+    /// a cluster it cannot remove the parts of those schemas.
     ///
-    /// The call blocks while indexes are built and records are converted, and commits go on
+    /// The call blocks while indexes are built and records are converted, and commits continue
     /// meanwhile. Transactions that began before the switch fail with `SnapshotTooOld` if they
     /// write. A guest needs the role operator; its node makes the change.
     ///
@@ -48,8 +48,9 @@ impl Database {
     }
 
     /// As [`Database::change_schema`], but `Stale` also if a commit has written `class` since the
-    /// snapshot of `reader`, a read-write transaction. So a program can look at a class or field
-    /// and drop it, without losing a write that comes between. It does not cover local classes.
+    /// snapshot of `reader`, a read-write transaction. So an application can look at a class or
+    /// field and drop it, without losing a write that comes between. It does not cover local
+    /// classes.
     ///
     /// # Errors
     ///
@@ -136,7 +137,9 @@ fn marked(from: &Dictionary, to: &Dictionary) -> Result<Dictionary, SchemaChange
         if let Some((_, field)) = to.live_fields(class).find(|(_, field)| !has(&field.name)) {
             let name = if found.is_some() { &field.name } else { &class.name };
             return Err(SchemaChangeError::Unsupported {
-                reason: format!("the name {name} needs `was` or `drop` in each program's schema"),
+                reason: format!(
+                    "the name {name} needs `was` or `drop` in each application's schema"
+                ),
             });
         }
     }
@@ -144,6 +147,6 @@ fn marked(from: &Dictionary, to: &Dictionary) -> Result<Dictionary, SchemaChange
 }
 
 fn too_long() -> SchemaChangeError {
-    let reason = "the schema would exceed its limits of size, of names or of events".to_owned();
+    let reason = "the schema would exceed the limits on its size, names or events".to_owned();
     SchemaChangeError::Unsupported { reason }
 }

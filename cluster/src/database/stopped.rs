@@ -21,7 +21,7 @@ use crate::storage::{Past, Storage};
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct StoppedNode {
-    /// A copy of the data, alone and in memory.
+    /// A copy of the data, as a standalone in-memory database.
     pub database: Database,
     /// The cluster that the node belongs to.
     pub cluster_id: u128,
@@ -34,12 +34,13 @@ pub struct StoppedNode {
 }
 
 impl StoppedNode {
-    /// Reads a node's folder, and blocks meanwhile. No data in the folder is changed.
+    /// Reads a node's data directory, and blocks meanwhile. No data in the data directory is
+    /// changed.
     ///
     /// # Errors
     ///
-    /// [`OpenError::Durable`] if the node runs, or its folder is damaged or holds no state; with
-    /// [`DurableError::OfDatabase`] if the folder is that of a database alone.
+    /// [`OpenError::Durable`] if the node runs, or its data directory is damaged or holds no state;
+    /// with [`DurableError::OfDatabase`] if the data directory is that of a standalone database.
     pub fn read(
         folder: &Path,
         dictionary: Dictionary,
@@ -48,7 +49,7 @@ impl StoppedNode {
         Self::load(open_untouched(folder, None)?, dictionary, params)
     }
 
-    /// [`StoppedNode::read`] for an encrypted folder.
+    /// [`StoppedNode::read`] for an encrypted data directory.
     ///
     /// # Errors
     ///
@@ -62,9 +63,9 @@ impl StoppedNode {
         Self::load(open_untouched(folder, Some(key))?, dictionary, params)
     }
 
-    /// Reads the folder of a node that stopped with
+    /// Reads the data directory of a node that stopped with
     /// [`ClusterError::Contradicted`](crate::ClusterError::Contradicted), with the schema that is
-    /// stored in it. Returns `None` for the folder of any other node.
+    /// stored in it. Returns `None` for the data directory of any other node.
     ///
     /// # Errors
     ///
@@ -76,7 +77,7 @@ impl StoppedNode {
         Self::load_contradicted(open_untouched(folder, None)?, params)
     }
 
-    /// [`StoppedNode::read_contradicted`] for an encrypted folder.
+    /// [`StoppedNode::read_contradicted`] for an encrypted data directory.
     ///
     /// # Errors
     ///

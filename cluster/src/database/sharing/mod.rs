@@ -65,7 +65,7 @@ impl Database {
     ///
     /// This process becomes a *worker*: its transactions read the owner's memory in place, and the
     /// owner commits for it. Subscriptions, calls, schema changes and backups work as on the owner.
-    /// If the owner ends, its last state stays readable, and [`Database::guest_status`] says so.
+    /// If the owner exits, its last state stays readable, and [`Database::guest_status`] says so.
     /// The worker attaches to the next owner by itself, and commits wait for that up to the
     /// [timeout](AttachOptions::with_timeout).
     ///

@@ -82,7 +82,7 @@ impl Node for Standalone {
         if queues.entry(queue).or_insert_with(|| Jobs::new("quorate-requests", 1)).run(run) {
             return Ok(handle);
         }
-        let message = "the call was not run, as the owner has no thread for it".to_owned();
+        let message = "the call was not run: the owner could not start a thread for it".to_owned();
         Err(CallError::Refused { message })
     }
 
