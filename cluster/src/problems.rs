@@ -22,15 +22,18 @@ const LAGGING_FROM: Duration = Duration::from_secs(2);
 /// From this share of its limit on, a node's memory is a problem.
 const MEMORY_PERCENT: u128 = 90;
 
+/// The rest of a sentence about a node whose event loop has finished.
+const HAS_STOPPED: &str = "has stopped and cannot commit. Its log has the reason";
+
 /// Something that an operator should look at.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Problem {
-    /// The kind of problem, for programs.
+    /// The kind of problem, for applications.
     pub kind: ProblemKind,
-    /// The node that has it; none for the whole cluster or a database alone.
+    /// The node that has it; none for the whole cluster or a standalone database.
     pub node: Option<NodeId>,
-    /// For people: the symptom and the next step.
+    /// A description: the symptom and the next step.
     pub text: String,
 }
 
@@ -41,10 +44,16 @@ impl fmt::Display for Problem {
 }
 
 impl NodeHealth {
-    /// The problems of its disk, memory and certificates. In a cluster use
-    /// [`ClusterStatus::problems`].
+    /// The problems of its disk, memory and certificates, and whether its node is stopping or has
+    /// stopped. For the problems of a whole cluster use [`ClusterStatus::problems`].
     pub fn problems(&self) -> Vec<Problem> {
-        let found = self.own_problems("the database").into_iter();
+        let stopped = match self.phase {
+            Phase::Stopping => Some("the node is stopping and cannot commit".to_owned()),
+            Phase::Ended => Some(format!("the node {HAS_STOPPED}")),
+            Phase::Forming | Phase::Joining | Phase::Member => None,
+        };
+        let stopped = stopped.map(|text| (ProblemKind::NotReady, text));
+        let found = self.own_problems("the database").into_iter().chain(stopped);
         let found = found.map(|(kind, text)| Problem { kind, node: None, text });
         found.chain(self.hindrance.as_ref().and_then(|it| it.problem())).collect()
     }
@@ -53,22 +62,22 @@ impl NodeHealth {
         let mut found = Vec::new();
         if self.storage.has_lost_files() {
             let text = format!(
-                "{subject} stores nothing: {FILES_ARE_GONE}; its memory may be the last copy, so \
-                 save a backup first, and then restart it with a new directory"
+                "{subject} cannot store commits: {FILES_ARE_GONE}. Its memory may hold the last \
+                 copy. Save a backup first, then restart it with a new data directory"
             );
             found.push((ProblemKind::Storage, text));
         } else if let StorageState::Stuck { reason, .. } = &self.storage {
-            let step = if self.storage.is_full() { "make room on" } else { "check" };
-            let state = if self.storage.is_on_reserve() { "lacks room" } else { "stores nothing" };
-            let text =
-                format!("{subject} {state}: {reason}; {step} its disk, and it goes on by itself");
+            let step = if self.storage.is_full() { "Free disk space" } else { "Check the disk" };
+            let is_on_reserve = self.storage.is_on_reserve();
+            let state = if is_on_reserve { "is out of disk space" } else { "cannot write to disk" };
+            let text = format!("{subject} {state}: {reason}. {step}, and it resumes automatically");
             found.push((ProblemKind::Storage, text));
         }
         let percent = (100 * u128::from(self.used_bytes)).checked_div(self.allowed_bytes.into());
         if let Some(percent) = percent.filter(|percent| *percent >= MEMORY_PERCENT) {
             let text = format!(
-                "{subject} has used {percent} % of its memory limit; delete records, or open it \
-                 with a greater segment_size_bytes"
+                "{subject} has used {percent} % of its memory limit. Delete records, or restart it \
+                 with a higher limit (`memory` or segment_size_bytes)"
             );
             found.push((ProblemKind::Memory, text));
         }
@@ -127,33 +136,37 @@ impl ClusterStatus {
 
     /// `recover` can lose commits, so it is named only where it may be the way out.
     fn want_of_quorum(&self) -> String {
-        if let (Phase::Ended, Some((_, why))) = (self.phase, self.waiting_for.first()) {
-            return format!("node {} has left its cluster, and waits for {why}", self.node_id);
+        if self.phase == Phase::Ended {
+            let node = self.node_id;
+            return match self.waiting_for.first() {
+                Some((_, why)) => format!("node {node} has stopped, and is waiting for {why}"),
+                None => format!("node {node} {HAS_STOPPED}"),
+            };
         }
         let at_risk = self.waiting_for.iter().find_map(|(_, why)| why.get(why.find(AT_RISK)?..));
         if let Some(risk) = at_risk {
-            return format!("node {} commits nothing: {risk}", self.node_id);
+            return format!("node {} cannot commit: {risk}", self.node_id);
         }
         let of_pair = self.waiting_for.iter().find_map(|(_, why)| why.strip_prefix(PAIR_WAITS));
         if let Some(why) = of_pair {
-            return format!("node {} commits nothing:{why}", self.node_id);
+            return format!("node {} cannot commit:{why}", self.node_id);
         }
         let is_ready = |member: &&ClusterMember| member.present_health().is_some_and(|it| it.ready);
         let is_stuck = |member: &ClusterMember| member.present_health().is_some_and(is_stuck);
         let mut absent = self.members.iter().filter(|member| !member.connected);
         let expired = absent.find_map(|member| self.expiry_that_bars(member));
         let step = match (expired, self.members.iter().find(is_ready)) {
-            (Some(advice), _) => advice,
+            (Some(advice), _) => format!(": {advice}"),
             (_, Some(other)) => {
-                format!("node {} has one, so mend this node only", other.info.node_id)
+                format!(". Node {} has a quorum, so check this node only", other.info.node_id)
             }
-            _ if self.members.iter().any(is_stuck) => "mend the disks first".to_owned(),
-            _ => "bring the other nodes back, or if they are lost for good use `quorate \
-                  recover`; ask each of them first, because nodes that run may have removed \
-                  this one, and `recover` would then make a second cluster"
+            _ if self.members.iter().any(is_stuck) => ". Repair the disks first".to_owned(),
+            _ => ". Start the other nodes or repair the network. Use `quorate recover` only if \
+                  their data is lost: it discards commits that this node lacks, and can create a \
+                  second cluster"
                 .to_owned(),
         };
-        format!("node {} reaches no quorum, so it commits nothing; {step}", self.node_id)
+        format!("node {} has no quorum and cannot commit{step}", self.node_id)
     }
 
     /// The advice on an expired certificate that keeps the asked node and an absent one apart. The
@@ -165,7 +178,7 @@ impl ClusterStatus {
         };
         advice(self.node_id, self.health()).or_else(|| {
             let advice = advice(absent.info.node_id, absent.health.as_ref())?;
-            Some(format!("unless it was renewed meanwhile, {advice}"))
+            Some(format!("unless it has been renewed, {advice}"))
         })
     }
 
@@ -173,8 +186,8 @@ impl ClusterStatus {
         let (node, addr) = (member.info.node_id, &member.info.addr);
         if self.is_set_aside(member) {
             let text = format!(
-                "node {node} runs, but it or node {} may have lost a part of its log; start the \
-                 missing nodes, and both go on by themselves",
+                "node {node} is running, but it or node {} may have lost part of its log. Start \
+                 the missing nodes, and both continue automatically",
                 self.node_id
             );
             return vec![(ProblemKind::NotReady, text)];
@@ -185,8 +198,8 @@ impl ClusterStatus {
         if member.is_silent() {
             let seconds = member.silent_for.unwrap_or_default().as_secs();
             let text = format!(
-                "node {node} is connected and has not answered for {seconds} s; see whether its \
-                 process is paused or its machine overloaded"
+                "node {node} is connected but has not answered for {seconds} s. Check whether its \
+                 process is paused or its machine is overloaded"
             );
             return vec![(ProblemKind::Silent, text)];
         }
@@ -196,9 +209,9 @@ impl ClusterStatus {
         // Each node prefers its own list, so an old stored address matters only if links are down.
         let matters = |own: &&String| *own != addr || !health.unreachable.is_empty();
         if let Some(own) = health.misplaced_at.as_ref().filter(matters) {
-            let listed = if own == addr { "the address that its log names" } else { addr };
+            let listed = if own == addr { "the address stored in its log" } else { addr };
             let text = format!(
-                "node {node} was opened at {own}, and the cluster's list has it at {listed}; open \
+                "node {node} was started at {own}, but the member list has it at {listed}. Restart \
                  it with that address, or change the list with `quorate member address`"
             );
             found.push((ProblemKind::WrongAddress, text));
@@ -206,25 +219,25 @@ impl ClusterStatus {
         // No node stays in the phase `Forming` while there is a quorum, so such a report is stale.
         if !health.ready && !is_stuck && self.quorum && health.phase != Phase::Forming {
             let why = match self.waiting_for.first().filter(|_| node == self.node_id) {
-                Some((_, reason)) => format!("it waits for {reason}"),
-                None => format!("`quorate status --node {addr}` says why"),
+                Some((_, reason)) => format!("It is waiting for {reason}"),
+                None => format!("Run `quorate status --node {addr}` for the reason"),
             };
-            let text = format!("node {node} cannot commit now ({}); {why}", health.phase);
+            let text = format!("node {node} cannot commit now ({}). {why}", health.phase);
             found.push((ProblemKind::NotReady, text));
         }
         // Without a quorum no leader sends it the log.
         if member.behind_for >= LAGGING_FROM && !is_stuck && self.quorum {
             let (lag, seconds) = (member.lag.unwrap_or(0), member.behind_for.as_secs());
             let text = format!(
-                "node {node} is {lag} transactions behind, and has been behind for {seconds} s; \
-                 check its processor, disk and network"
+                "node {node} is {lag} transactions behind, and has been behind for {seconds} s. \
+                 Check its CPU, disk and network"
             );
             found.push((ProblemKind::Lagging, text));
         }
         for other in self.cut_off_from(node, health) {
             let text = format!(
-                "nodes {node} and {other} run, and have no connection to each other; check their \
-                 addresses, and the network between them"
+                "nodes {node} and {other} are running but not connected to each other. Check their \
+                 addresses and the network between them"
             );
             found.push((ProblemKind::Unreachable, text));
         }
@@ -244,13 +257,13 @@ impl ClusterStatus {
         let witness = self.members.iter().find(reaches).filter(|_| member.joined);
         if let Some(advice) = self.expiry_that_bars(member) {
             let kind = witness.map_or(ProblemKind::Down, |_| ProblemKind::Unreachable);
-            return (kind, format!("node {node} at {addr} is not connected{why}; {advice}"));
+            return (kind, format!("node {node} at {addr} is not connected{why}: {advice}"));
         }
         match witness {
             Some(other) => {
                 let text = format!(
                     "node {own} has no connection to node {node} at {addr}{why}, although node {} \
-                     has one; check their addresses, and the network between them",
+                     has one. Check their addresses and the network between them",
                     other.info.node_id
                 );
                 (ProblemKind::Unreachable, text)
@@ -258,15 +271,15 @@ impl ClusterStatus {
             // Removing a node needs a quorum.
             None if !self.quorum => {
                 let text = format!(
-                    "node {node} at {addr} is not connected{why}; start it, or if it runs, see \
-                     `quorate status --node {addr}`"
+                    "node {node} at {addr} is not connected{why}. Start it, or if it is running, \
+                     check `quorate status --node {addr}`"
                 );
                 (ProblemKind::Down, text)
             }
             None => {
                 let text = format!(
-                    "node {node} at {addr} is not connected{why}; start it, or if it is gone for \
-                     good use `quorate member remove {node}`"
+                    "node {node} at {addr} is not connected{why}. Start it, or if it is \
+                     permanently lost, run `quorate member remove {node}`"
                 );
                 (ProblemKind::Down, text)
             }
@@ -295,8 +308,9 @@ impl ArbiterStatus {
             Some(seconds) => format!(" for {} hours", seconds / 3600),
         };
         let text = format!(
-            "node {alone} has gone on alone{time}: only it has the newest commits, and no further \
-             failure is survived; bring the other node back, and it catches up by itself"
+            "node {alone} has been running without its peer{time}. Only it has the newest commits, \
+             so the pair cannot survive another failure. Bring the other node back, and it catches \
+             up automatically"
         );
         Some(Problem { kind: ProblemKind::Alone, node: Some(alone), text })
     }
@@ -307,9 +321,10 @@ impl Hindrance {
         /// A shorter wait needs no operator.
         const PROBLEM_FROM: Duration = Duration::from_secs(1);
         let (kind, node) = (ProblemKind::Procedures, Some(self.node));
-        let step = "calls wait meanwhile, so give the lead to another node with `quorate member \
-                    transfer` if it lasts";
-        let text = format!("{self}; {step}");
+        let text = format!(
+            "{self}. Calls are blocked meanwhile. If this persists, choose another leader with \
+             `quorate member transfer`"
+        );
         (self.waited >= PROBLEM_FROM).then_some(Problem { kind, node, text })
     }
 }
@@ -363,8 +378,8 @@ mod tests {
     fn recover_is_advised_only_where_nodes_are_missing() {
         let advice = |connected, stuck| without_quorum(connected, stuck).problems().remove(0).text;
         assert!(advice(1, 0).contains("quorate recover"));
-        assert!(advice(3, 1).ends_with("node 1 has one, so mend this node only"));
-        assert!(advice(2, 1).ends_with("mend the disks first"));
+        assert!(advice(3, 1).ends_with("Node 1 has a quorum, so check this node only"));
+        assert!(advice(2, 1).ends_with("Repair the disks first"));
     }
 
     #[test]

@@ -78,7 +78,7 @@ impl fmt::Debug for ArbiterMonitor {
 fn run(mut server: Server<Question>, arbiter: &Arbiter) {
     while !server.signal.is_stopped() {
         if let Err(error) = server.turn(None) {
-            return tracing::error!(%error, "the status page and the metrics have ended");
+            return tracing::error!(%error, "the status page and the metrics have stopped");
         }
         if server.is_asked() {
             let status = arbiter.status();
@@ -171,16 +171,16 @@ fn document(status: &ArbiterStatus) -> String {
 fn metrics(status: &ArbiterStatus, format: Format) -> String {
     let (mut text, counters) = (Text::new(format), status.counters);
     text.gauge("arbiter_pairs", "The pairs that have a record.").value(status.pairs.len());
-    text.gauge("arbiter_lone_pairs", "The pairs in which one node goes on alone.");
+    text.gauge("arbiter_lone_pairs", "The pairs in which one node runs without its peer.");
     text.value(lone_pairs(status));
     text.gauge("arbiter_connections", "The connections of nodes.").value(status.connections);
-    text.gauge("arbiter_disk_trouble", "Whether swaps are refused for the disk.");
+    text.gauge("arbiter_disk_trouble", "Whether swaps are refused because of a disk error.");
     text.flag(status.disk_trouble.is_some());
     text.counter("arbiter_reads_total", "Reads of records.").value(counters.reads);
     text.counter("arbiter_swaps_total", "Swaps that were stored.").value(counters.swaps);
     text.counter("arbiter_mismatched_swaps_total", "Swaps that expected another record.");
     text.value(counters.mismatched_swaps);
-    text.counter("arbiter_refused_swaps_total", "Swaps that were refused for the disk or a limit.");
+    text.counter("arbiter_refused_swaps_total", "Swaps refused because of the disk or a limit.");
     text.value(counters.refused_swaps);
     text.counter("arbiter_refused_connections_total", "Connections that were not admitted.");
     text.value(counters.refused_connections);

@@ -48,7 +48,7 @@ fn problem(problem: &Problem) -> Value {
 pub(crate) fn unresponsive() -> Value {
     json!({
         "status": "unresponsive",
-        "reason": "its process runs, and its database has not answered for 2 s",
+        "reason": "its process is running, but its database has not answered for 2 s",
         "problems": [],
     })
 }

@@ -55,7 +55,12 @@ impl Facts {
         }
         let problems = match &cluster {
             Some(cluster) if cluster.phase != Phase::Ended => cluster.problems(),
-            _ => health.problems(),
+            // That the node has stopped is reported as its obstacle.
+            _ => health
+                .problems()
+                .into_iter()
+                .filter(|it| it.kind != ProblemKind::NotReady)
+                .collect(),
         };
         Self { taken, health, cluster, statistics: database.statistics(), problems }
     }
@@ -66,21 +71,21 @@ impl Facts {
         let lacks_quorum = cluster.is_some_and(|it| it.can_lose().is_none());
         let lacks_leader = cluster.is_some_and(|it| it.leader.is_none());
         Some(match health.phase {
-            Phase::Ended => ("ended", "it has left its cluster, and its log says why"),
+            Phase::Ended => ("ended", "it has left its cluster (see its log for the reason)"),
             Phase::Stopping => ("stopping", "it is stopping"),
             _ if health.ready && !lacks_quorum => return None,
             // A node with a stuck disk denies its quorum too, and the disk is the cause.
             _ if matches!(health.storage, StorageState::Stuck { .. }) => {
-                ("storage", "its disk takes nothing")
+                ("storage", "it cannot write to its disk")
             }
             _ if lacks_quorum && health.certificates.iter().any(Expiry::has_expired) => {
-                ("no_quorum", "its certificate has expired, and it reaches too few nodes")
+                ("no_quorum", "its certificate has expired, and too few nodes are reachable")
             }
-            _ if lacks_quorum => ("no_quorum", "too few nodes work to make a quorum"),
+            _ if lacks_quorum => ("no_quorum", "too few nodes are working to form a quorum"),
             _ if lacks_leader && !health.unreachable.is_empty() => {
-                ("no_leader", "an election is under way, or its link to the leader is down")
+                ("no_leader", "an election is in progress, or the leader is unreachable")
             }
-            _ if lacks_leader => ("no_leader", "an election is under way"),
+            _ if lacks_leader => ("no_leader", "an election is in progress"),
             _ => ("catching_up", "it is catching up with the other nodes"),
         })
     }

@@ -100,8 +100,8 @@ impl MonitorOptions {
 pub enum Error {
     /// The address is beyond loopback, and [`MonitorOptions::insecure`] is not set.
     #[error(
-        "other machines could reach the status page at {address:?}, which has no TLS and no \
-         password; use a loopback address, or set insecure if the network is trusted"
+        "cannot serve the status page at {address:?}: other machines could reach it, and it has no \
+         TLS or password. Use a loopback address, or set insecure if the network is trusted"
     )]
     NotLoopback {
         /// The address as it was given.
@@ -109,7 +109,7 @@ pub enum Error {
     },
     /// The address is not `HOST:PORT`, is in use, or is none of this machine.
     #[error(
-        "cannot serve the status page at {address:?}: {source}; give a free HOST:PORT of this \
+        "cannot serve the status page at {address:?}: {source}. Use a free HOST:PORT of this \
          machine, such as 127.0.0.1:9464"
     )]
     Listen {
@@ -119,10 +119,10 @@ pub enum Error {
         source: io::Error,
     },
     /// The database is closed.
-    #[error("the database is closed, so it has no status to serve; open it again")]
+    #[error("cannot serve the status page: the database is closed")]
     Closed,
     /// The system gave no thread or descriptor.
-    #[error("cannot start the status page: {0}; check the limits of threads and open files")]
+    #[error("cannot start the status page: {0}. Check the limits on threads and open files")]
     Io(#[from] io::Error),
 }
 
@@ -130,7 +130,8 @@ pub enum Error {
 /// is closed. With port 0 the system chooses a port.
 ///
 /// The monitor holds the database as a clone does, but uses none of its connections and does not
-/// hinder `close`. It lets go within a quarter of a second after `close`, and at once when dropped.
+/// hinder `close`. It releases the database within a quarter of a second after `close`, and
+/// immediately when dropped.
 ///
 /// # Errors
 ///
@@ -191,7 +192,7 @@ fn start(
     let source = Arc::clone(&monitor.source);
     monitor.threads.push(named("quorate-monitor").spawn(move || {
         if let Err(error) = server::run(server, &source, &to_sampler, &samples) {
-            tracing::error!(%error, "the status page and the metrics have ended");
+            tracing::error!(%error, "the status page and the metrics have stopped");
         }
     })?);
     let (source, signal) = (Arc::clone(&monitor.source), Arc::clone(&monitor.signal));
@@ -207,14 +208,17 @@ fn listen(address: &str, options: &MonitorOptions) -> Result<Vec<Listener>, Erro
         if !options.insecure {
             return Err(Error::NotLoopback { address: address.to_owned() });
         }
-        tracing::warn!(address, "insecure: the network can read the status page and metrics");
+        tracing::warn!(
+            address,
+            "insecure: anyone on the network can read the status page and metrics"
+        );
     }
     Listener::bind_all(&found, BACKLOG).map_err(failed)
 }
 
-/// A running monitor. Dropping it closes the port and lets go of the database; that waits for the
-/// node's listener if a question to it is under way.
-#[must_use = "the monitor ends when it is dropped"]
+/// A running monitor. Dropping it closes the port and releases the database; that waits for the
+/// node's event loop if a request to it is in progress.
+#[must_use = "the monitor stops when it is dropped"]
 pub struct Monitor {
     address: SocketAddr,
     source: Arc<Source>,
@@ -230,13 +234,14 @@ impl Monitor {
         self.address
     }
 
-    /// Sets the reason that is given while there is no database and no `open` is under way, such as
-    /// "it waits for its own name to resolve"; default "it is starting". Every caller can read it.
+    /// Sets the reason that is given while there is no database and no `open` is in progress, such
+    /// as "it waits for its own name to resolve"; default "it is starting". Every caller can read
+    /// it.
     pub fn set_reason(&self, reason: &str) {
         self.source.set_reason(reason);
     }
 
-    /// Takes the reason from `progress` whenever that has an `open` under way.
+    /// Takes the reason from `progress` whenever that has an `open` in progress.
     pub fn follow(&self, progress: &Progress) {
         self.source.follow(progress);
     }
@@ -255,8 +260,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// Lets go of the database, and gives this [reason](Self::set_reason) from now on. The port
-    /// stays open. Waits for the node's listener if a question to it is under way.
+    /// Releases the database, and gives this [reason](Self::set_reason) from now on. The port stays
+    /// open. Waits for the node's event loop if a request to it is in progress.
     pub fn detach(&self, reason: &str) {
         self.source.set_reason(reason);
         self.source.set_database(None);

@@ -55,9 +55,9 @@ pub use node::ListenerHandle;
 pub use open::{OpenError, Options};
 pub use stopped::StoppedNode;
 
-/// A database, alone or one node of a cluster. It belongs to the process that opened it: a forked
-/// child must open its own. Cheap to clone. When the last clone and the last [`Connection`] are
-/// dropped, its sockets close without notice to the other nodes; to leave in order, call
+/// A database, standalone or one node of a cluster. It belongs to the process that opened it: a
+/// forked child must open its own. Cheap to clone. When the last clone and the last [`Connection`]
+/// are dropped, its sockets close without notice to the other nodes; to leave in order, call
 /// [`Connection::stop`] or [`Connection::detach`].
 ///
 /// [`open`](Self::open) makes one. [`transact`](Self::transact) changes data; for more control,
@@ -131,24 +131,25 @@ impl Database {
         Connection::new(engine, self)
     }
 
-    /// Runs the listener in a thread of its own. See [`Connection::listen`].
+    /// Runs the event loop in a thread of its own. See [`Connection::listen`].
     ///
     /// # Errors
     ///
     /// [`ClusterError::Alone`], [`ClusterError::AlreadyListening`], [`ClusterError::Ended`] if it
-    /// has ended before, [`ClusterError::Io`] if no thread could be started.
+    /// has already stopped, [`ClusterError::Io`] if no thread could be started.
     pub fn spawn_listener(&self) -> Result<ListenerHandle, ClusterError> {
         let runtime = self.node()?.take_runtime()?;
         let thread =
             Thread::named("quorate-listener").spawn(move || runtime.run()).map_err(|error| {
-                ClusterError::Io { doing: "starting the listener's thread", kind: error.kind() }
+                ClusterError::Io { doing: "starting the event loop thread", kind: error.kind() }
             })?;
         Ok(ListenerHandle { thread })
     }
 
     /// Registers a procedure under a name. [`Connection::call`] on any node finds it while this
-    /// node leads, so register the same procedures on every node, preferably before it listens. An
-    /// earlier procedure of this name is replaced for all calls that have not begun to run.
+    /// node is the leader, so register the same procedures on every node, preferably before it
+    /// listens. An earlier procedure of this name is replaced for all calls that have not begun to
+    /// run.
     ///
     /// The procedure runs on a separate thread, one call at a time. It must not call procedures
     /// itself, and should return within its time limit: see [`CallContext::expired`]. It may write
@@ -187,8 +188,8 @@ impl Database {
     }
 
     /// Starts a call as [`Connection::call`] does, and returns a handle for its outcome. It needs
-    /// no connection, and does not wait for the network, the disk or the listener. A database alone
-    /// in memory runs the call in this thread, in turn with the other calls of its queue.
+    /// no connection, and does not wait for the network, the disk or the event loop. A standalone
+    /// in-memory database runs the call in this thread, in turn with the other calls of its queue.
     ///
     /// A call may fail, or be overtaken after a fault, while a later call succeeds. If one call
     /// depends on another, start it only after the other is answered.
@@ -207,21 +208,21 @@ impl Database {
         self.route.call_async(name, args, options)
     }
 
-    /// Returns the outcome of a transaction of any node, also from before a restart: for a program
-    /// that got `InDoubt`, or took over from such a program. The answer is final: a committed
-    /// transaction is never reported as not committed, nor the reverse. If the transaction is
-    /// unknown, the cluster logs a *fence*, after which it can never commit; if its own node still
-    /// waits for it, the commit ends there with `Fenced`. Blocks until the fence is applied here,
-    /// at most as long as a commit may take.
+    /// Returns the outcome of a transaction of any node, also from before a restart: for an
+    /// application that got `InDoubt`, or took over from such an application. The answer is final:
+    /// a committed transaction is never reported as not committed, nor the reverse. If the
+    /// transaction is unknown, the cluster logs a *fence*, after which it can never commit; if its
+    /// own node still waits for it, the commit fails there with `Fenced`. Blocks until the fence is
+    /// applied here, at most as long as a commit may take.
     ///
     /// `Forgotten` means that the transaction's node learned the outcome, and has committed
     /// something else since: both other answers may turn into it. A node remembers its own
     /// transactions that were in doubt, so ask that node first.
     ///
-    /// A database alone answers at once: by the time a caller can know the id, the transaction has
-    /// committed or never will. While the disk accepts no writes, [`OutcomeError::NoQuorum`] gives
-    /// the reason. If the disk failed for good, the answer is [`OutcomeError::Stopped`]: open the
-    /// database again to find out.
+    /// A standalone database answers immediately: by the time a caller can know the id, the
+    /// transaction has committed or never will. While the disk accepts no writes,
+    /// [`OutcomeError::NoQuorum`] gives the reason. If the disk failed for good, the answer is
+    /// [`OutcomeError::Stopped`]: open the database again to find out.
     ///
     /// # Errors
     ///
@@ -258,9 +259,9 @@ impl Database {
         node.shared.final_outcome(id, known)
     }
 
-    /// The status of the cluster, as this node sees it now; `None` if the database is alone. While
-    /// a listener runs, this asks the listener and waits for its answer. A worker asks its owner,
-    /// and gives `None` if that does not answer.
+    /// The status of the cluster, as this node sees it now; `None` if the database is standalone.
+    /// While an event loop runs, this asks the event loop and waits for its answer. A worker asks
+    /// its owner, and gives `None` if that does not answer.
     pub fn cluster_status(&self) -> Option<ClusterStatus> {
         if let Some(owner) = self.owner() {
             return owner.status();
@@ -268,12 +269,15 @@ impl Database {
         self.node.as_ref()?.status()
     }
 
-    /// The health of this node, or of this database alone. While a listener runs, this asks the
-    /// listener and waits for its answer. [`cluster_status`](Self::cluster_status) has the health
-    /// of all nodes.
+    /// The health of this node, or of this standalone database. While an event loop runs, this asks
+    /// the event loop and waits for its answer. [`cluster_status`](Self::cluster_status) has the
+    /// health of all nodes.
     pub fn health(&self) -> NodeHealth {
         let own = self.cluster_status().and_then(|status| status.health().cloned());
-        own.unwrap_or_else(|| self.health_from(&self.statistics()))
+        let mut health = own.unwrap_or_else(|| self.health_from(&self.statistics()));
+        // A stopping node still votes, so its status is ready, but it refuses its own commits.
+        health.ready &= health.phase != Phase::Stopping;
+        health
     }
 
     /// The health as far as it is known without asking a listener or an owner.
@@ -356,13 +360,13 @@ impl Database {
         Arc::ptr_eq(&self.procedures, &other.procedures)
     }
 
-    /// The operator's interface to the cluster; `None` if the database is alone.
+    /// The operator's interface to the cluster; `None` if the database is standalone.
     pub fn cluster(&self) -> Option<Cluster> {
         self.node.clone().map(Cluster::new)
     }
 
     /// The cluster's nodes, in order of their ids, as this node knows them; empty if the database
-    /// is alone.
+    /// is standalone.
     pub fn nodes(&self) -> Vec<NodeInfo> {
         self.node.as_ref().map_or_else(Vec::new, |node| node.shared.nodes())
     }

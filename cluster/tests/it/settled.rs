@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::support::{Cluster, Relay, amount, behind_relays, dictionary, eventually};
-use quorate_cluster::{Database, Options, OutcomeError};
+use quorate_cluster::{Database, Options, OutcomeError, Phase, ProblemKind};
 use quorate_engine::{
     Access, Acknowledge, CommitError, CommitOptions, Committed, Isolation, Outcome, TransactionId,
 };
@@ -171,4 +171,39 @@ fn a_node_that_ended_says_that_others_must_be_asked() {
     assert_eq!(db.outcome(strange), Ok(Outcome::NotCommitted), "it is in the state");
     let other = TransactionId { sequence: 6, ..strange };
     assert_eq!(db.outcome(other), Err(OutcomeError::Stopped));
+}
+
+#[test]
+fn the_health_of_a_follower_says_that_it_is_stopping_and_that_it_has_stopped() {
+    let cluster = Cluster::start(&[1, 1, 1]);
+    let mut leader = None;
+    eventually("a leader", || {
+        leader = cluster.db(0).cluster_status().unwrap().leader;
+        leader.is_some()
+    });
+    let id = (leader.unwrap().0 + 1) % 3;
+    let follower = cluster.db(id);
+    let says = |phase: Phase, words: &str| {
+        let health = follower.health();
+        assert_eq!((health.phase, health.ready), (phase, false));
+        let problems = health.problems();
+        let mut found = problems.iter().filter(|it| it.kind == ProblemKind::NotReady);
+        assert!(found.any(|it| it.text.contains(words)), "{problems:?}");
+    };
+    thread::scope(|scope| {
+        let stop = |node: u32| {
+            let connection = cluster.db(node).connect().unwrap();
+            scope.spawn(move || connection.stop().unwrap());
+        };
+        stop(id);
+        eventually("it is stopping", || follower.health().phase == Phase::Stopping);
+        // The others stop even if the check fails, so that the scope ends.
+        let checked = scope.spawn(|| says(Phase::Stopping, "is stopping")).join();
+        stop((id + 1) % 3);
+        stop((id + 2) % 3);
+        checked.unwrap();
+    });
+    says(Phase::Ended, "has stopped");
+    let problems = follower.cluster_status().unwrap().problems();
+    assert!(problems[0].text.starts_with(&format!("node {id} has stopped")), "{problems:?}");
 }

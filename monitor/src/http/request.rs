@@ -93,7 +93,7 @@ impl<Q> Site<Q> {
             return Err(("421 Misdirected Request", rule));
         }
         if !matches!(request.method, Some("GET" | "HEAD")) {
-            return Err(("405 Method Not Allowed", "only GET and HEAD are answered"));
+            return Err(("405 Method Not Allowed", "only GET and HEAD are supported"));
         }
         let has_length = values("content-length").iter().any(|length| length != "0");
         if has_length || !values("transfer-encoding").is_empty() {

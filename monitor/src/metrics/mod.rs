@@ -103,7 +103,7 @@ fn condition(text: &mut Text, facts: &Facts) {
         let count = facts.problems.iter().filter(|problem| problem.kind == kind).count();
         text.labelled("kind", kind.name(), count);
     }
-    text.gauge("storage_stuck", "Whether this node's disk takes nothing, for any reason.");
+    text.gauge("storage_stuck", "Whether this node cannot write to its disk, for any reason.");
     text.flag(matches!(health.storage, StorageState::Stuck { .. }));
     text.gauge("storage_full", "Whether this node's disk or quota is full.");
     text.flag(health.storage.is_full());
@@ -112,7 +112,7 @@ fn condition(text: &mut Text, facts: &Facts) {
 fn commits(text: &mut Text, facts: &Facts) {
     let Facts { health, statistics, .. } = facts;
     text.gauge("index", "The newest transaction that can be read here.").value(health.index.0);
-    text.counter("commits_total", "Commits and calls of this node's program, by outcome.");
+    text.counter("commits_total", "Commits and calls made on this node, by outcome.");
     text.labelled("result", "ok", health.commits).labelled("result", "conflict", health.conflicts);
     if let Some(cluster) = &facts.cluster {
         text.labelled("result", "quorum_lost", cluster.counters.no_quorum);
@@ -139,7 +139,7 @@ fn memory(text: &mut Text, facts: &Facts) {
     text.value(statistics.memory_bytes);
     text.gauge("memory_retired_bytes", "The memory that only old snapshots still need.");
     text.value(statistics.retired_bytes);
-    text.counter("expired_records_total", "Records that expires and keep have deleted.");
+    text.counter("expired_records_total", "Records deleted by expires and keep rules.");
     text.value(statistics.expired);
     text.gauge("expiry_lag_seconds", "For how long the most overdue record has been due.");
     text.value(statistics.expiry_lag_ms as f64 / 1e3);
@@ -155,7 +155,7 @@ fn consensus(text: &mut Text, facts: &Facts, cluster: &ClusterStatus) {
     quorum(text, facts.can_lose());
     text.gauge("has_leader", "Whether this node knows a leader.");
     text.flag(cluster.leader.is_some() && !has_ended);
-    text.gauge("is_leader", "Whether this node leads.");
+    text.gauge("is_leader", "Whether this node is the leader.");
     text.flag(cluster.role == Role::Leader && !has_ended);
     text.gauge("term", "This node's term.").value(cluster.term);
     text.counter("leader_changes_total", "Times that this node saw a leader begin a term.");
@@ -174,15 +174,15 @@ fn consensus(text: &mut Text, facts: &Facts, cluster: &ClusterStatus) {
 /// These have samples only with an arbiter.
 fn pair(text: &mut Text, cluster: &ClusterStatus) {
     let arbiter = cluster.arbiter();
-    text.gauge("pair_arbiter_ready", "Whether this node would go on if the other one failed.");
+    text.gauge("pair_arbiter_ready", "Whether this node would continue if its peer failed.");
     text.known(arbiter.map(|it| u8::from(it.is_ready)));
-    text.gauge("pair_alone", "Whether a node of the pair goes on alone.");
+    text.gauge("pair_alone", "Whether a node of the pair runs without its peer.");
     if let Some(arbiter) = arbiter {
         for node in cluster.members.iter().map(|member| member.info.node_id) {
             text.labelled("peer", &node.to_string(), u8::from(arbiter.alone == Some(node)));
         }
     }
-    text.gauge("pair_alone_since_timestamp_seconds", "Since when one node goes on alone.");
+    text.gauge("pair_alone_since_timestamp_seconds", "Since when one node runs without its peer.");
     text.known(arbiter.and_then(|it| it.alone_since_unix_ms).map(|unix_ms| unix_ms as f64 / 1e3));
 }
 

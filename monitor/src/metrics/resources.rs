@@ -19,14 +19,14 @@ pub(super) fn backup(text: &mut Text, health: &NodeHealth) {
 
 /// The figures that only a node of a cluster has.
 pub(super) fn node(text: &mut Text, health: &NodeHealth) {
-    let help = "The duration of the syncs of this node's log.";
+    let help = "The duration of fsync calls on this node's log.";
     text.histogram("sync_latency_seconds", help, &health.sync_latency);
-    text.gauge("disk_free_bytes", "The room on the file system of this node's log.");
+    text.gauge("disk_free_bytes", "Free space on the file system of this node's log.");
     text.known(health.disk_free_bytes);
     text.gauge("encrypted", "Whether this node's data directory is encrypted.");
     text.known(health.encrypted.map(u8::from));
     text.gauge("guests", "The guests that this node serves.").value(health.guests);
-    text.gauge("certificate_expiry_timestamp_seconds", "When a certificate of this node ends.");
+    text.gauge("certificate_expiry_timestamp_seconds", "When a certificate of this node expires.");
     for certificate in &health.certificates {
         text.labelled("certificate", certificate.name(), certificate.ends_unix_s);
     }

@@ -22,7 +22,7 @@ impl Page {
         const DETAIL: &str = r#"<p id="detail">"#;
         let Some(reason) = reason else { return self.html.clone() };
         let text = reason.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-        self.html.replacen(DETAIL, &format!("{DETAIL}This node commits nothing: {text}."), 1)
+        self.html.replacen(DETAIL, &format!("{DETAIL}This node cannot commit: {text}."), 1)
     }
 }
 

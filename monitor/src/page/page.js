@@ -71,7 +71,7 @@ function arbitration({ arbiter }) {
   const { address, ready, alone, alone_since_unix_ms: since } = arbiter;
   if (alone != null) {
     const time = since == null ? "" : ` since ${clock(since)}`;
-    return ` Node ${alone} has gone on alone${time}, so no further failure is survived.`;
+    return ` Node ${alone} has run without its peer${time}, so another failure stops the pair.`;
   }
   return ` The arbiter${address == null ? "" : ` at ${address}`} is ${ready ? "" : "not "}ready.`;
 }
@@ -84,11 +84,11 @@ function verdict(facts) {
 function condition(facts) {
   const subject = facts.node == null ? "The database" : "This node";
   if (facts.status === "down") {
-    return ["Cannot commit", `${subject} commits nothing: ${facts.reason}.`];
+    return ["Cannot commit", `${subject} cannot commit: ${facts.reason}.`];
   }
   const problems = plural(facts.problems.length, "problem");
   const headline = facts.status === "ok" ? "Healthy" : `Working, with ${problems}`;
-  if (facts.node == null) return [headline, "The database runs alone and can commit."];
+  if (facts.node == null) return [headline, "The database is standalone and can commit."];
   if (facts.can_lose === 0) return [headline, "The cluster cannot lose another node."];
   return [headline, `The cluster can lose ${plural(facts.can_lose, "more node")}.`];
 }
@@ -97,7 +97,7 @@ function storageCell({ storage, storage_since_unix_ms: since }) {
   if (storage === "memory") return ["faint", "no disk"];
   if (storage === "ok") return ["", "ok"];
   const from = since == null ? [] : [element("small", {}, `since ${clock(since)}`)];
-  return ["bad", storage === "full" ? "no room" : storage, ...from];
+  return ["bad", storage, ...from];
 }
 
 function memoryCell({ used_bytes: used, allowed_bytes: allowed }) {
@@ -114,9 +114,9 @@ function roleCell(member, facts) {
   if (member.state !== "up") {
     const seconds = member.silent_seconds;
     const time = seconds >= 1 ? [element("small", {}, `for ${duration(seconds)}`)] : [];
-    return state("bad", member.state === "down" ? "not connected" : "silent", ...time);
+    return state("bad", member.state === "down" ? "not connected" : "not responding", ...time);
   }
-  if (facts.node == null) return state(facts.status === "down" ? "bad" : "good", "alone");
+  if (facts.node == null) return state(facts.status === "down" ? "bad" : "good", "standalone");
   const { phase = "member", role } = member.health ?? {};
   if (phase !== "member") return state("warn", phase);
   const tone = facts.problems.some((it) => it.node === member.node) ? "warn" : "good";
@@ -220,9 +220,9 @@ function plots(facts) {
   const memory = plot("Memory", "used", bytes, `of ${bytes(facts.own.allowed_bytes)}`);
   if (facts.node == null) {
     return [
-      plot("Commits per second", "rate", count, `${count(facts.own.commits)} in all`),
-      plot("Conflicts per second", "conflicts", count, `${count(facts.own.conflicts)} in all`),
-      plot("Failures per second", "failures", count, `${count(facts.own.failures)} in all`),
+      plot("Commits per second", "rate", count, `${count(facts.own.commits)} in total`),
+      plot("Conflicts per second", "conflicts", count, `${count(facts.own.conflicts)} in total`),
+      plot("Failures per second", "failures", count, `${count(facts.own.failures)} in total`),
       memory,
     ];
   }
@@ -230,8 +230,8 @@ function plots(facts) {
   const usual = median == null ? "no commits here" : `median ${duration(median)}`;
   return [
     plot("Commits per second", "rate", count, lost),
-    plot("Commit time, 99 %", "slow", duration, usual),
-    plot("Greatest lag", "lag", count, "transactions"),
+    plot("Commit time, p99", "slow", duration, usual),
+    plot("Maximum lag", "lag", count, "transactions"),
     memory,
   ];
 }
@@ -330,7 +330,7 @@ function showSilence(reason) {
   previous = null;
   const old = answeredAt ? ` The figures below are from ${clock(answeredAt)}.` : "";
   fill(byId("pulse"), "no answer");
-  showVerdict("lost", "The node does not answer", `${reason}${old} This page keeps asking.`, []);
+  showVerdict("lost", "The node is not responding", `${reason}${old} Still retrying.`, []);
 }
 
 async function refresh() {
@@ -340,8 +340,8 @@ async function refresh() {
   setTimeout(refresh, Math.max(INTERVAL_MS / 2, started + INTERVAL_MS - performance.now()));
   if (facts?.own) show(facts);
   else if (facts?.status === "down") showAbsence(facts);
-  else if (facts?.status === "unresponsive") showSilence("It runs, and its database hangs.");
-  else showSilence("It has ended, is paused, or cannot be reached from here.");
+  else if (facts?.status === "unresponsive") showSilence("It is running, but its database hangs.");
+  else showSilence("It has stopped, is paused, or cannot be reached from here.");
 }
 
 fill(byId("columns"), ...COLUMNS.map((label) =>

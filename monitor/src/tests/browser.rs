@@ -170,7 +170,7 @@ mod slow {
 
         let (_alone, monitor) = alone("shop");
         browser.call("Page.navigate", json!({"url": format!("http://{}/", monitor.address())}));
-        browser.wait_for("verdict", "runs alone");
+        browser.wait_for("verdict", "is standalone");
         browser.wait_for("plots", "Conflicts per second");
 
         monitor.detach("it waits for its address");

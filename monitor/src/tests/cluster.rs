@@ -74,7 +74,7 @@ fn a_certificate_is_a_problem_until_it_is_renewed_and_explains_a_lost_quorum() {
     eventually("open links go on", || insert(&nodes[0].db, "tea").is_ok());
     drop(other);
     nodes.remove(1).kill();
-    let cause = "commits nothing; the certificate of node 0 expired";
+    let cause = "cannot commit: the certificate of node 0 expired";
     eventually(cause, || get(&own, "/health").body.contains(cause));
     let body = get(&own, "/health").body;
     assert!(!body.contains("recover") && !body.contains("member remove"), "{body}");

@@ -42,7 +42,7 @@ fn a_node_that_waits_for_its_cluster_names_the_missing_node_and_no_file() {
     };
     let nodes = thread::scope(|scope| {
         let second = scope.spawn(|| start(1, &progress));
-        is_down_because(&monitor, "it waits for node 0 (unix:(hidden)): not connected");
+        is_down_because(&monitor, "it is waiting for node 0 (unix:(hidden)): not connected");
         let health = get(&monitor, "/health");
         assert_eq!(health.json()["node"], 1);
         assert!(!health.body.contains("private") && !health.body.contains("recover"), "{health:?}");
@@ -51,7 +51,7 @@ fn a_node_that_waits_for_its_cluster_names_the_missing_node_and_no_file() {
     assert_eq!(progress.now(), None);
     monitor.attach(&nodes[1].db).expect("it is open");
     eventually("it is well", || get(&monitor, "/health").status == 200);
-    assert!(!get(&monitor, "/").body.contains("This node commits nothing: it"));
+    assert!(!get(&monitor, "/").body.contains("This node cannot commit: it"));
 }
 
 /// Gives its last byte only once its channel has no sender.
@@ -81,7 +81,7 @@ fn the_port_answers_while_stored_data_is_read() {
             let backup = Backup::read(Slow(&file, gate)).expect("a backup");
             Database::restore("shop", backup, params).expect("it opens")
         });
-        is_down_because(&monitor, "it reads its stored data");
+        is_down_because(&monitor, "it is reading its stored data");
         drop(held);
         restoring.join().expect("it opens");
     });
