@@ -85,7 +85,9 @@ impl Checkpoint {
         self.installed_bytes = builder.used_bytes();
         // The files may still hold an older image.
         if builder.index() != self.index {
-            return Err(DurableError::Unfit { why: "the image is of another index".into() });
+            return Err(DurableError::Unfit {
+                why: "the checkpoint has an unexpected log index".into(),
+            });
         }
         Ok(applier.install_built(builder)?)
     }

@@ -187,7 +187,7 @@ impl Keeper {
         }
         let entry = entry_of(&to);
         let to = Arc::new(dictionary_after(applier.dictionary(), &entry).ok_or_else(|| {
-            let reason = "the schema would exceed its limits of size or of names".to_owned();
+            let reason = "the schema would exceed the limits on its size or names".to_owned();
             SchemaChangeError::Unsupported { reason }
         })?);
         let weight_bytes = weight_bytes(&applier, &entry, &to);
@@ -334,7 +334,7 @@ impl Storing {
         self.watch.inspect();
         let closed = self.sync().and_then(|()| self.log.lock().mark());
         if let Err(error) = closed {
-            error!(%error, "the log was not closed in order");
+            error!(%error, "the log was not closed cleanly");
         }
     }
 
@@ -345,14 +345,16 @@ impl Storing {
         // The sync also decides commits in doubt, which were written under the old schema.
         let is_synced = !self.has_failed && self.sync().is_ok();
         if !is_synced || self.has_failed {
-            return Err(unavailable(self.path.trouble().unwrap_or_else(|| "a sync failed".into())));
+            return Err(unavailable(self.path.trouble().unwrap_or_else(|| "fsync failed".into())));
         }
         self.restore_reserve();
         if let Some(error) = &self.full {
             return Err(unavailable(error.to_string()));
         }
         if !self.schema.schema.may_change() {
-            return Err(unavailable("checkpoints keep failing; make room on their disk".into()));
+            return Err(unavailable(
+                "checkpoints keep failing. Free space on their disk, then retry".into(),
+            ));
         }
         if self.applier.dictionary_digest() != *from
             || condition.is_some_and(|condition| !self.applier.is_unwritten(condition, None))
@@ -369,10 +371,10 @@ impl Storing {
         self.applier.renew(index, to)?;
         let kept = self.schema.renew(&mut self.log.lock(), to, index);
         if let Err(error) = kept {
-            error!(%error, "nothing can be stored any more");
+            error!(%error, "the database can no longer store commits");
             self.has_failed = true;
-            self.path.fail("a change of the schema was not completed".to_owned());
-            let reason = format!("{error}; the database stores nothing until it is opened again");
+            self.path.fail("a schema change was not completed. Open the database again".to_owned());
+            let reason = format!("{error}. No commit is stored until the database is reopened");
             return Err(SchemaChangeError::InDoubt { reason });
         }
         self.applier.publish();
@@ -438,7 +440,7 @@ impl Storing {
         }
         if error.passes() {
             if self.trouble.begins() {
-                warn!(%error, "nothing can be stored for now; commits wait, or are refused");
+                warn!(%error, "commits are delayed or rejected until the disk is writable again");
             }
             self.path.set_trouble(Some(error.to_string()));
         }
@@ -634,9 +636,12 @@ impl Storing {
             // of them together. Readers of old versions hold that memory.
             waits = if applied > 0 { 0 } else { waits + 1 };
             if waits > MEMORY_WAITS {
-                error!("a stored commit cannot be applied; open the database again");
+                error!("out of memory while applying a stored commit. Open the database again");
                 self.has_failed = true;
-                self.path.fail("a stored commit could not be applied: no memory".to_owned());
+                self.path.fail(
+                    "out of memory while applying a stored commit. Open the database again"
+                        .to_owned(),
+                );
                 return stored.iter().for_each(|waiting| leave_in_doubt(&self.path, waiting));
             }
             self.path.pause(MEMORY_WAIT);
@@ -712,7 +717,7 @@ impl Storing {
 
     /// Nothing can be stored any more.
     fn fail(&mut self, error: String) {
-        error!(%error, "nothing can be stored any more");
+        error!(%error, "the database can no longer store commits");
         self.has_failed = true;
         self.path.fail(error);
         let undecided = self.undecided.take();
@@ -744,7 +749,7 @@ fn leave_in_doubt(path: &Path, waiting: &Waiting) {
 impl Drop for Storing {
     /// Also runs after a panic of the thread, so that no caller waits for ever.
     fn drop(&mut self) {
-        self.path.abandon("the thread that stores commits ended".to_owned());
+        self.path.abandon("the thread that stores commits has stopped".to_owned());
     }
 }
 

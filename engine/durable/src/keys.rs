@@ -39,15 +39,16 @@ pub fn check_key(
     Disks { log, checkpoints: [a, b] }.unlock(key, former).map(drop)
 }
 
-/// Changes the key of a closed folder, alone or a node's. `None` stands for a plain folder.
+/// Changes the key of a closed data directory, of a standalone database or a node. `None` stands
+/// for an unencrypted data directory.
 ///
 /// From one key to another, only the wrapped data key is replaced. To or from `None`, all data is
-/// written anew, which needs room for a copy of the log or of one checkpoint.
+/// rewritten, which needs disk space for a copy of the log or of one checkpoint.
 ///
 /// # Errors
 ///
 /// [`DurableError`]. No data is lost by an error or a power cut: repeat the call. It also succeeds
-/// if the folder has the key `to` already.
+/// if the data directory has the key `to` already.
 pub fn change_key(
     folder: impl AsRef<Path>,
     from: Option<&Key>,
@@ -72,12 +73,13 @@ pub fn change_key(
     Ok(())
 }
 
-/// The schema of a closed database alone, as the text of its file `log/schema`; `None` if the
-/// folder has no such file, as that of a node.
+/// The schema of a closed standalone database, as the text of its file `log/schema`; `None` if the
+/// data directory has no such file, as that of a node.
 ///
 /// # Errors
 ///
-/// [`DurableError`], if the folder is in use, the key is not its own, or the file is damaged.
+/// [`DurableError`], if the data directory is in use, the key is not its own, or the file is
+/// damaged.
 pub fn stored_schema(folder: &Path, key: Option<&Key>) -> Result<Option<String>, DurableError> {
     let disks = Disks::read(folder)?.unlock(key, None)?;
     let text = schema::file::read(&*disks.log).map_err(DurableError::of_folder(folder, LOG))?;
@@ -107,7 +109,11 @@ pub(crate) fn wrap_set_aside(folder: &Path, seal: &Seal) {
     for aside in set_aside(folder) {
         let stored = Folder::open(&aside).map(|disk| key.store(&(Arc::new(disk) as _)));
         if !matches!(stored, Ok(Ok(true))) {
-            warn!(aside = %aside.display(), "a former key may still open this log; remove it");
+            warn!(
+                aside = %aside.display(),
+                "the former key may still decrypt this set-aside log. Delete the log if you no \
+                 longer need its data"
+            );
         }
     }
 }
@@ -195,7 +201,9 @@ impl Disks {
                 return Ok(present.log.seal().clone());
             }
             present.check()?;
-            self.log.create(CONVERTING, &[], 0).map_err(LogError::disk("beginning to convert"))?;
+            self.log
+                .create(CONVERTING, &[], 0)
+                .map_err(LogError::disk("starting the conversion"))?;
         }
         let old = found.map_or(Seal::Plain, Seal::Keyed);
         let new = match (to, &old) {
@@ -216,7 +224,7 @@ impl Disks {
             .map_err(LogError::disk("converting the schema file"))?;
         (1..=2).chain(to.is_none().then_some(0)).try_for_each(rewrite)?;
         let ended = self.log.remove(CONVERTING).and_then(|()| self.log.names());
-        ended.map_err(LogError::disk("ending the conversion"))?;
+        ended.map_err(LogError::disk("finishing the conversion"))?;
         Ok(new)
     }
 
@@ -238,7 +246,7 @@ impl Disks {
             }
             let needed = read? / 4 * 5 + Params::default().file_bytes;
             if disk.free_bytes().is_ok_and(|free| free < needed) {
-                let why = format!("the conversion needs {needed} free bytes, and has not begun");
+                let why = format!("the conversion needs {needed} free bytes and was not started");
                 let full = io::Error::new(io::ErrorKind::StorageFull, why);
                 return Err(LogError::disk("converting")(full).into());
             }
@@ -264,7 +272,9 @@ impl Disks {
     fn is_half_converted(&self) -> Result<bool, LogError> {
         match self.log.open(CONVERTING) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-            opened => opened.map(|_| true).map_err(LogError::disk("looking for a conversion")),
+            opened => opened
+                .map(|_| true)
+                .map_err(LogError::disk("checking for an interrupted conversion")),
         }
     }
 }

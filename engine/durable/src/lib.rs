@@ -65,12 +65,12 @@ pub use trouble::Pauses;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Durability {
-    /// The folder, which belongs to this database alone. It is created if it is missing.
+    /// The data directory, which only this database may use. It is created if it is missing.
     pub folder: PathBuf,
     /// When a commit counts as done.
     pub mode: Mode,
     /// A checkpoint is written whenever the log has grown by this many bytes. The log takes a few
-    /// times as much room, more while checkpoints fail, and opening replays the log after the
+    /// times as much disk space, more while checkpoints fail, and opening replays the log after the
     /// checkpoint. A checkpoint is written slowly, so that commits hardly notice, and faster the
     /// more the log grows meanwhile.
     ///
@@ -79,9 +79,10 @@ pub struct Durability {
     pub checkpoint_bytes: u64,
     /// The program has called [`Durability::checkpoint_bytes()`].
     has_interval: bool,
-    /// The program reads no field by position; default false. See [`Durability::fields_by_name()`].
+    /// The application reads no field by position; default false. See
+    /// [`Durability::fields_by_name()`].
     pub fields_by_name: bool,
-    /// The key of an encrypted folder; default none. See [`Durability::with_key`].
+    /// The key of an encrypted data directory; default none. See [`Durability::with_key`].
     pub key: Option<Key>,
     /// See [`Durability::with_former_key`].
     pub former_key: Option<Key>,
@@ -140,10 +141,10 @@ impl Durability {
         params
     }
 
-    /// True unless the program set `checkpoint_bytes`. A checkpoint is then due when the log has
-    /// grown by the length of the last one: by 4 MiB at least on a node, and by 256 MiB in a
-    /// database alone. While many records are inserted it waits until the load calms down or the
-    /// database closes. On a disk that is short of room the interval is 256 MiB at most.
+    /// True unless the application set `checkpoint_bytes`. A checkpoint is then due when the log
+    /// has grown by the length of the last one: by 4 MiB at least on a node, and by 256 MiB in a
+    /// standalone database. While many records are inserted it waits until the load calms down or
+    /// the database closes. On a disk that is nearly full the interval is 256 MiB at most.
     pub fn follows_data(&self) -> bool {
         !self.has_interval && self.checkpoint_bytes == CHECKPOINT_BYTES
     }
@@ -155,26 +156,28 @@ impl Durability {
         self
     }
 
-    /// Encrypts the folder's records and schema. A new folder gets this key. An existing one must
-    /// have it: a plain folder is refused until `change_key` has converted it.
+    /// Encrypts the data directory's records and schema. A new data directory gets this key. An
+    /// existing one must have it: an unencrypted data directory is refused until `change_key` has
+    /// converted it.
     #[must_use]
     pub fn with_key(mut self, key: Key) -> Durability {
         self.key = Some(key);
         self
     }
 
-    /// If the folder still has this key, opening changes it to that of [`Durability::with_key`].
+    /// If the data directory still has this key, opening changes it to that of
+    /// [`Durability::with_key`].
     #[must_use]
     pub fn with_former_key(mut self, key: Key) -> Durability {
         self.former_key = Some(key);
         self
     }
 
-    /// Declares that the program uses fields by name only, as derived types do.
+    /// Declares that the application uses fields by name only, as derived types do.
     ///
-    /// Such a program also opens a folder in which a newer schema moved its fields, which is
-    /// otherwise [`DurableError::FieldMoved`]. `Record::field` and `Record::view` then have the
-    /// positions of the folder's schema. A cluster's node ignores this.
+    /// Such an application also opens a data directory in which a newer schema moved its fields,
+    /// which is otherwise [`DurableError::FieldMoved`]. `Record::field` and `Record::view` then
+    /// have the positions of the data directory's schema. A cluster's node ignores this.
     #[must_use]
     pub fn fields_by_name(mut self) -> Durability {
         self.fields_by_name = true;
@@ -189,13 +192,13 @@ pub enum DurableError {
     /// The database parameters are invalid.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// The folder cannot be used: it is a file, its disk is read-only, another process has it open
-    /// ([`DurableError::holder`]), and so on.
+    /// The data directory cannot be used: it is a file, its disk is read-only, another process has
+    /// it open ([`DurableError::holder`]), and so on.
     #[error("{}", refused::told(folder, source))]
     Folder {
-        /// The folder that causes the error: that of the database, a parent or a subfolder.
+        /// The directory that causes the error: the data directory, a parent or a subdirectory.
         folder: PathBuf,
-        /// The system's error; of the kind `WouldBlock` if a process has the folder open.
+        /// The system's error; of the kind `WouldBlock` if a process has the data directory open.
         source: std::io::Error,
     },
     /// The log or a checkpoint cannot be read.
@@ -203,108 +206,124 @@ pub enum DurableError {
     Log(#[from] LogError),
     /// Stored data cannot be read any more. [`doctor`] reports the damage and salvages the rest.
     #[error(
-        "the log in {0}: {error}; `quorate doctor {0}` shows how much can be saved",
+        "cannot read the log in {0}: {error}. Run `quorate doctor {0}` to see how much can be \
+         saved",
         folder.display()
     )]
     Damaged {
-        /// The folder of the database.
+        /// The data directory.
         folder: PathBuf,
         /// The file, the offset, and the last transaction before the damage.
         error: LogError,
     },
     /// The checkpoints are damaged, and the log does not reach back to the beginning.
-    #[error("no checkpoint is whole, and the log begins at {first} only: {why}; restore a backup")]
+    #[error(
+        "no checkpoint can be loaded ({why}), and the log only starts at index {first}. Run \
+         `quorate doctor` on the data directory"
+    )]
     NoCheckpoint {
         /// The first log index in the log.
         first: u64,
         /// Why the checkpoints cannot be used.
         why: String,
     },
-    /// The schema change from the folder's schema to the given one is impossible for the stored
-    /// records; or the given schema is the older one.
+    /// The schema change from the data directory's schema to the given one is impossible for the
+    /// stored records; or the given schema is the older one.
     #[error(transparent)]
     Evolve(#[from] EvolveError),
-    /// The program is older than the folder's schema, which has one of its fields at another
-    /// position.
+    /// The application is older than the data directory's schema, which has one of its fields at
+    /// another position.
     #[error(
-        "the folder's newer schema has {within}.{behind} before {within}.{field}, so this program \
-         would read other fields by position; no data was changed, open it with the newer schema, \
-         or once with that schema's new fields moved to the end, or, if the program uses fields by \
-         name only, with Durability::fields_by_name()"
+        "the data directory's newer schema has {within}.{behind} before {within}.{field}, so \
+         reading by position would return the wrong fields. No data was changed. Use the newer \
+         schema, or Durability::fields_by_name() if the application only accesses fields by name"
     )]
     #[non_exhaustive]
     FieldMoved {
         /// The class or struct.
         within: String,
-        /// The program's first field that has another position.
+        /// The application's first field that has another position.
         field: String,
-        /// The field that has its position in the folder.
+        /// The field that has its position in the data directory.
         behind: String,
     },
-    /// The folder belongs to a cluster's node, and was to be opened as a standalone database.
+    /// The data directory belongs to a cluster's node, and was to be opened as a standalone
+    /// database.
     #[error(
-        "the folder is that of a cluster's node, not of a database alone; no data was changed, \
-         open it with the parameters of its cluster, and have the data elsewhere by a backup of \
-         that"
+        "the data directory belongs to a cluster node, not to a standalone database. No data was \
+         changed. Open it with its cluster parameters, or restore a backup of the cluster into a \
+         new directory"
     )]
     OfNode,
-    /// The folder belongs to a standalone database, and was to be opened as a cluster's node.
+    /// The data directory belongs to a standalone database, and was to be opened as a cluster's
+    /// node.
     #[error(
-        "the folder is that of a database alone, not that of a cluster's node; no data was \
-         changed, give the node another folder; a cluster can begin with a backup of this one"
+        "the data directory belongs to a standalone database, not to a cluster node. No data was \
+         changed. Give the node a new data directory, and restore a backup there if it needs this \
+         data"
     )]
     OfDatabase,
-    /// A newer release wrote the folder in a format that this release does not know.
+    /// A newer release wrote the data directory in a format that this release does not know.
     #[error(
-        "a newer release of Quorate wrote the data in the folder, in a form that this one does not \
-         know; no data was changed, open it with that release"
+        "the data directory was written by a newer release of Quorate, in a format that this \
+         release cannot read. No data was changed. Open it with the newer release"
     )]
     Newer,
-    /// The folder is encrypted with another key.
-    #[error("the folder is encrypted with another key; no data was changed, give its own key")]
+    /// The data directory is encrypted with another key.
+    #[error(
+        "the data directory is encrypted with another key. No data was changed. Pass the correct \
+         key"
+    )]
     WrongKey,
-    /// The folder is encrypted, and no key was given.
-    #[error("the folder is encrypted, and no key was given; no data was changed, give its key")]
+    /// The data directory is encrypted, and no key was given.
+    #[error(
+        "the data directory is encrypted, and no key was given. No data was changed. Pass its key"
+    )]
     KeyNeeded,
-    /// The key is not taken for new data.
+    /// The key is not accepted for new data.
     #[error(transparent)]
     UnfitKey(#[from] quorate_log::KeyError),
-    /// A key was given, but the folder or one of its logs is plain.
+    /// A key was given, but the data directory or one of its logs is plain.
     #[error(
-        "a key was given, but the folder or a part of it is not encrypted; no data was changed; if \
-         it never was, encrypt it with `quorate key change`, else its files were replaced"
+        "a key was given, but all or part of the data directory is not encrypted. No data was \
+         changed. If it never was encrypted, run `quorate key change`. Otherwise its files have \
+         been replaced"
     )]
     NotEncrypted,
-    /// The folder is encrypted, and all copies of its data key are lost.
+    /// The data directory is encrypted, and all copies of its data key are lost.
     #[error(
-        "the folder is encrypted, and all three files `state`, which hold its data key, are \
-         damaged or missing; no data was changed, restore a backup, or give a node a new folder"
+        "cannot decrypt the data directory: all three `state` files, which hold its data key, are \
+         damaged or missing. No data was changed. Restore a backup (losing later commits), or give \
+         a cluster node a new data directory"
     )]
     KeyLost,
-    /// Encrypting or decrypting the folder was interrupted.
+    /// Encrypting or decrypting the data directory was interrupted.
     #[error(
-        "encrypting or decrypting the folder was interrupted; no data is lost, repeat `quorate key \
-         change` with the same key. If nobody began that, its files were replaced"
+        "encrypting or decrypting the data directory was interrupted. No data is lost. Run \
+         `quorate key change` again with the same key. If nobody ran that command, the files have \
+         been replaced"
     )]
     HalfConverted,
-    /// The folder was to be encrypted, but holds a log that was set aside, which would stay plain.
+    /// The data directory was to be encrypted, but holds a log that was set aside, which would stay
+    /// plain.
     #[error(
-        "{} was set aside after damage, and would stay unencrypted; no data was changed, move it \
-         out of the folder or remove it, and try again",
+        "nothing was encrypted: {} was set aside earlier and would stay unencrypted. Move it out \
+         of the data directory, then retry",
         .0.display()
     )]
     PlainRemains(PathBuf),
     /// The schema of the stored data is unknown.
     #[error(
-        "the file log/schema is damaged or missing, and the data is not of the schema given; open \
-         it with the newest one it was opened with, or put the file back from a copy"
+        "the file log/schema is damaged or missing, and the data does not match the given schema. \
+         Open the database with the newest schema it has used, or restore that file from a copy"
     )]
     NoSchema,
-    /// A restore into the folder did not finish.
-    #[error("a backup was not restored to its end here; restore it again into this folder")]
+    /// A restore into the data directory did not finish.
+    #[error("a restore into this data directory did not finish. Restore the backup into it again")]
     Unfinished,
-    /// The data on disk is intact but does not fit into the database: the segment may be too small.
-    #[error("the data on disk cannot be taken in: {why}")]
+    /// The data on disk is intact but does not fit into the database: the memory limit may be too
+    /// low.
+    #[error("cannot load the data on disk: {why}")]
     Unfit {
         /// Why.
         why: String,

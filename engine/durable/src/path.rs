@@ -318,7 +318,8 @@ impl CommitPath for Path {
                 None if queue.waiting.len() < WAITING_MAX => break None,
                 None if options.is_for_client => {
                     self.give_back(submission.id);
-                    let cause = format!("{WAITING_MAX} commits wait for the disk; try again later");
+                    let cause =
+                        format!("{WAITING_MAX} commits are waiting for the disk. Retry later");
                     return Err(CommitError::overloaded(cause));
                 }
                 None => self.has_room.wait(&mut queue),

@@ -175,7 +175,8 @@ pub fn open_on(
     let keeper =
         Keeper::start(path, applier, (files, SchemaFile { disk, schema: now }), watch, durability);
     let keeper = keeper.map_err(|error| {
-        let source = io::Error::new(error.kind(), format!("there is no thread for it: {error}"));
+        let source =
+            io::Error::new(error.kind(), format!("cannot start the log writer thread: {error}"));
         DurableError::Folder { folder: durability.folder.clone(), source }
     })?;
     Ok((database, keeper))
@@ -231,7 +232,10 @@ fn load(
         if !durability.fields_by_name {
             check_positions(&program, &opened)?;
         }
-        info!(name, "the folder's schema has more than the program's, or other names");
+        info!(
+            name,
+            "the stored schema has additions or other names compared with the application's"
+        );
         let params = database.params().clone();
         database = Database::open_with(name, opened, params, Arc::clone(&path) as _)?;
     }
@@ -247,8 +251,8 @@ fn log_opening(name: &str, index: Index, was_cut: bool) {
         warn!(
             name,
             last_index = index.0,
-            "the log ends in a broken write, which was cut off: a power cut tore it, or it was \
-             damaged later and may have held acknowledged commits"
+            "discarded an unreadable write at the end of the log. Either a power cut interrupted \
+             it, or it was damaged later and may have held acknowledged commits"
         );
     }
     info!(name, index = index.0, cut = was_cut, "opened from disk");
@@ -320,7 +324,10 @@ fn recover(applier: &Applier, files: &mut Files, schema: &Schema) -> Result<(), 
     files.grown_bytes = apply(applier, &files.log, schema.since)?;
     let index = applier.applied();
     if index < schema.since || applier.dictionary_digest() != digest {
-        let why = format!("the log ends at {index}, without the schema change at {}", schema.since);
+        let why = format!(
+            "the log ends at index {index}, but the schema change at index {} is missing",
+            schema.since
+        );
         return Err(DurableError::Unfit { why });
     }
     Ok(())
@@ -391,7 +398,7 @@ fn apply(applier: &Applier, log: &Log, since: Index) -> Result<u64, DurableError
             Some(entry)
         });
         applier.replay_all(write_sets).map_err(|error| DurableError::Unfit {
-            why: format!("{}: {error}", applier.applied().next().0),
+            why: format!("log entry {}: {error}", applier.applied().next().0),
         })?;
         let Some((index, entry)) = stop? else { break };
         bytes += change(applier, index, &entry, since)?;

@@ -40,8 +40,8 @@ impl DurableError {
         }
     }
 
-    /// The id of the process that has the folder open, if that is the cause and the system reveals
-    /// it.
+    /// The id of the process that has the data directory open, if that is the cause and the system
+    /// reveals it.
     pub fn holder(&self) -> Option<u32> {
         let DurableError::Folder { source, .. } = self else { return None };
         source.get_ref()?.downcast_ref::<InUse>()?.process
@@ -126,7 +126,7 @@ fn holder(path: &Path) -> Option<u32> {
 pub(crate) fn told(folder: &Path, error: &io::Error) -> String {
     let (why, what_to_do) = reason(folder, error);
     format!(
-        "the folder {} cannot be used: {why}; no data was changed, {what_to_do}",
+        "cannot use {} for the data directory: {why}. No data was changed. {what_to_do}",
         folder.display()
     )
 }
@@ -134,16 +134,16 @@ pub(crate) fn told(folder: &Path, error: &io::Error) -> String {
 fn in_use(holder: Option<u32>) -> (String, &'static str) {
     match holder {
         Some(own) if own == process::id() => (
-            "this program has it open already".to_owned(),
-            "use the database that is open, or close it first",
+            "this application has it open already".to_owned(),
+            "Use the open database, or close it first",
         ),
         Some(other) => (
             format!("process {other} has it open"),
-            "close the database there, or end that process",
+            "Close the database there, or stop that process",
         ),
         None => (
             "another process has it open".to_owned(),
-            "close the database there, which may be in another container",
+            "Close the database in that process, which may be in another container",
         ),
     }
 }
@@ -161,8 +161,7 @@ fn barred_file(folder: &Path) -> Option<String> {
     })?;
     let about = fs::metadata(&file).ok()?;
     Some(format!(
-        "the user of this program may not read and write {}, which has the owner {} and the mode \
-         {:04o}",
+        "this user has no permission to read and write {} (owner {}, mode {:04o})",
         file.display(),
         about.uid(),
         about.mode() & 0o777
@@ -178,45 +177,44 @@ fn reason(folder: &Path, error: &io::Error) -> (String, &'static str) {
     let barred = barred.flatten();
     let (why, what_to_do) = match (error.kind(), number_of(error)) {
         _ if folder.as_os_str().as_bytes().contains(&0) => {
-            ("its name has a null character", "take a name without one")
+            ("the path contains a null character", "Use a path without one")
         }
         (_, Some(Errno::EMFILE)) => (
-            "this program has as many files open as it may",
-            "close some, or raise the limit (`ulimit -n`)",
+            "this application has too many open files",
+            "Close some, or raise the limit (`ulimit -n`)",
         ),
         (_, Some(Errno::ENFILE)) => (
-            "all programs together have as many files open as the machine allows",
-            "end some, or raise the limit (`sysctl fs.file-max`)",
+            "the system has too many open files",
+            "Stop some applications, or raise the limit (`sysctl fs.file-max`)",
         ),
-        (_, Some(Errno::ELOOP)) => ("links in its name lead in a circle", "mend them"),
+        (_, Some(Errno::ELOOP)) => ("the symbolic links in the path form a loop", "Fix the links"),
         (io::ErrorKind::NotADirectory, _) => {
-            ("it is no folder", "name another one, or move that file away")
+            ("it is not a directory", "Use another path, or move that file")
         }
         (io::ErrorKind::PermissionDenied, _) if barred.is_some() => {
             let what_to_do =
-                "give the file to this user (`chown`), or run the program as the file's owner";
+                "Give the file to this user (`chown`), or run the application as the file's owner";
             return (barred.unwrap_or_default(), what_to_do);
         }
         (io::ErrorKind::PermissionDenied, _) => (
-            "the user of this program may not read and write there",
-            "run it as the owner of the folder, or change its permissions",
+            "this user has no permission to read and write there",
+            "Run the application as the directory's owner, or change its permissions",
         ),
         (io::ErrorKind::ReadOnlyFilesystem, _) => {
-            ("its disk is mounted read-only", "mount it for writing, or use another disk")
+            ("its disk is mounted read-only", "Remount it read-write, or use another disk")
         }
         (io::ErrorKind::InvalidFilename, _) => {
-            ("its name is longer than the system allows", "take a shorter one")
+            ("the path is longer than the system allows", "Use a shorter path")
         }
         (io::ErrorKind::NotFound, _) => (
-            "its name leads to nothing: a link to a missing target, or a directory that was \
-             removed while the program ran in it",
-            "mend that, or name another folder",
+            "it does not exist, or a link's target or the working directory is missing",
+            "Create it, or use another path",
         ),
-        (io::ErrorKind::StorageFull, _) => ("its disk is full", "make room and open it again"),
+        (io::ErrorKind::StorageFull, _) => ("its disk is full", "Free disk space, then retry"),
         (io::ErrorKind::QuotaExceeded, _) => {
-            ("the quota of its disk is used up", "make room and open it again")
+            ("the disk quota is used up", "Free disk space, then retry")
         }
-        _ => return (error.to_string(), "mend that and open it again"),
+        _ => return (error.to_string(), "Fix the cause, then retry"),
     };
     (why.to_owned(), what_to_do)
 }
@@ -229,24 +227,24 @@ mod tests {
     #[test]
     fn every_reason_is_told_with_its_cure_and_only_a_lock_speaks_of_processes() {
         for (number, why, cure) in [
-            (Errno::ENOTDIR, "no folder", "name another"),
-            (Errno::EACCES, "may not read and write", "owner"),
-            (Errno::EPERM, "may not read and write", "owner"),
-            (Errno::EROFS, "read-only", "mount"),
+            (Errno::ENOTDIR, "not a directory", "another path"),
+            (Errno::EACCES, "no permission to read and write", "owner"),
+            (Errno::EPERM, "no permission to read and write", "owner"),
+            (Errno::EROFS, "read-only", "Remount"),
             (Errno::ENAMETOOLONG, "longer than", "shorter"),
-            (Errno::ENOENT, "leads to nothing", "name another"),
-            (Errno::ELOOP, "circle", "mend"),
-            (Errno::ENOSPC, "full", "make room"),
-            (Errno::EDQUOT, "quota", "make room"),
-            (Errno::EMFILE, "this program has as many files", "ulimit"),
-            (Errno::ENFILE, "all programs", "limit"),
-            (Errno::EIO, "output error", "mend"),
-            (Errno::EAGAIN, "unavailable", "mend"), // no thread, for example
+            (Errno::ENOENT, "does not exist", "another path"),
+            (Errno::ELOOP, "loop", "Fix"),
+            (Errno::ENOSPC, "full", "Free disk space"),
+            (Errno::EDQUOT, "quota", "Free disk space"),
+            (Errno::EMFILE, "this application has too many open files", "ulimit"),
+            (Errno::ENFILE, "the system has too many", "limit"),
+            (Errno::EIO, "output error", "Fix"),
+            (Errno::EAGAIN, "unavailable", "Fix"), // no thread, for example
         ] {
             let error = DurableError::Folder { folder: "/data".into(), source: number.into() };
             let text = error.to_string();
-            let (what, to_do) = text.split_once("; no data was changed, ").unwrap();
-            assert!(what.starts_with("the folder /data ") && what.contains(why), "{text}");
+            let (what, to_do) = text.split_once(". No data was changed. ").unwrap();
+            assert!(what.starts_with("cannot use /data ") && what.contains(why), "{text}");
             assert!(to_do.contains(cure) && !text.contains("process"), "{text}");
         }
     }
@@ -257,9 +255,9 @@ mod tests {
             let error = LogError::disk("opening a file")(number.into());
             DurableError::Log(error).in_folder(Path::new("/data")).to_string()
         };
-        assert!(failed(Errno::EACCES).contains("/data cannot be used: the user of"));
-        assert!(failed(Errno::EMFILE).contains("/data cannot be used: this program has as many"));
-        assert!(failed(Errno::EIO).starts_with("opening a file failed for now: /data: "));
+        assert!(failed(Errno::EACCES).contains("/data for the data directory: this user has no"));
+        assert!(failed(Errno::EMFILE).contains("/data for the data directory: this application"));
+        assert!(failed(Errno::EIO).starts_with("opening a file failed temporarily: /data: "));
         assert!(failed(Errno::ENOSPC).contains("/data: No space left"));
         assert!(failed(Errno::ENOENT).contains("/data: No such file"));
     }

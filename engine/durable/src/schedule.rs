@@ -217,8 +217,9 @@ impl Data {
             warn!(
                 free_bytes,
                 wanted_bytes,
-                "the disk is short of room: checkpoints come more often now, to keep the log \
-                 short, and commits are refused if it fills up; make room, or enlarge the disk"
+                "disk space is low: checkpoints now run more often to keep the log short, and \
+                 commits will be rejected if the disk fills up. Free disk space, or enlarge the \
+                 disk"
             );
         }
         self.is_short_of_room = is_short;

@@ -25,23 +25,23 @@ use thiserror::Error;
 pub enum LogError {
     /// The disk failed permanently. Data synced earlier is untouched; the log accepts nothing more
     /// and must be reopened.
-    #[error("{what} failed: {error}; open the log anew to learn what is on disk")]
+    #[error("{what} failed: {error}. Check the disk, then open the database again")]
     Disk {
         /// The operation that failed.
         what: &'static str,
         /// The system's error.
         error: Arc<io::Error>,
     },
-    /// The disk is full. Nothing was written, and the log continues once there is room, or once
+    /// The disk is full. Nothing was written, and the log continues once there is space, or once
     /// [`Log::release`](crate::Log::release) has freed some.
-    #[error("no room in the log: {error}; make room and try again")]
+    #[error("out of disk space: {error}. Free disk space, then retry")]
     Full {
         /// The system's error, or a note that the log's own limit is reached.
         error: Arc<io::Error>,
     },
     /// The disk has a temporary fault. Nothing was written, and the log continues once the fault is
     /// over.
-    #[error("{what} failed for now: {error}; try again when the disk answers")]
+    #[error("{what} failed temporarily: {error}. Check the disk, then retry")]
     Away {
         /// The operation that failed.
         what: &'static str,
@@ -52,7 +52,7 @@ pub enum LogError {
     /// storage. The log keeps them and writes them again with the next
     /// [`Log::sync`](crate::Log::sync). Until a sync succeeds, only reopening the log would show
     /// whether they are stored.
-    #[error("{what} failed for now: {error}; it is tried again when the disk answers")]
+    #[error("{what} failed temporarily: {error}. The write is retried until the disk responds")]
     Unsure {
         /// The operation that failed.
         what: &'static str,
@@ -60,13 +60,15 @@ pub enum LogError {
         error: Arc<io::Error>,
     },
     /// The entries do not fit into one batch. Nothing was written, and the log continues.
-    #[error("{bytes} bytes are more than one batch holds; append fewer entries at once")]
+    #[error(
+        "nothing was written: {bytes} bytes do not fit into one log batch. Write less at a time"
+    )]
     TooLarge {
         /// The size of the entries.
         bytes: u64,
     },
-    /// An earlier error ended the log.
-    #[error("the log ended with an earlier error; open it anew")]
+    /// An earlier error made the log unusable.
+    #[error("the log is unusable after an earlier error. Open the database again")]
     Ended,
     /// Synced data cannot be read any more.
     #[error(
@@ -74,7 +76,7 @@ pub enum LogError {
          on disk and cannot be read"
     )]
     Damaged {
-        /// The file, by its name in the folder.
+        /// The file, by its name in its directory.
         file: String,
         /// Where, in bytes; 0 if the place is not known.
         offset: u64,
@@ -84,15 +86,15 @@ pub enum LogError {
     /// A newer release wrote the log, in a format that this release does not know. Nothing was
     /// changed.
     #[error(
-        "a newer release of Quorate wrote the log, in a form that this one does not know; nothing \
-         was changed, open it with that release"
+        "the log was written by a newer release of Quorate, in a format that this release cannot \
+         read. Nothing was changed. Open it with the newer release"
     )]
     Newer,
     /// The log is encrypted, and its disk has no key. Nothing was changed.
-    #[error("the log is encrypted; nothing was changed, give its key")]
+    #[error("the log is encrypted, and no key was given. Nothing was changed. Pass its key")]
     KeyNeeded,
     /// The new entries would leave a gap after the end of the log.
-    #[error("entries from {first} on do not follow entry {last}")]
+    #[error("cannot append entry {first}: the log ends at entry {last}")]
     Gap {
         /// The first entry that was given.
         first: u64,

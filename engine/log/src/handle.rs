@@ -38,7 +38,7 @@ impl Handle {
     /// survive a power cut.
     pub(crate) fn make(path: &Path) -> io::Result<Handle> {
         if path.as_os_str().is_empty() {
-            let why = "the name is empty; the working directory is \".\"";
+            let why = "the path is empty (use \".\" for the working directory)";
             return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
         }
         match Handle::open(path) {

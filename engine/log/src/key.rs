@@ -19,8 +19,8 @@ const ROUNDS: NonZeroU32 = NonZeroU32::new(600_000).expect("it is not 0");
 
 pub(crate) type Secret = Zeroizing<[u8; 32]>;
 
-/// A key for the encryption of folders and backups. Clones share its bytes, which are never printed
-/// and are zeroed when the last clone is dropped.
+/// A key for the encryption of data directories and backups. Clones share its bytes, which are
+/// never printed and are zeroed when the last clone is dropped.
 #[derive(Clone)]
 pub struct Key(Arc<Inner>);
 
@@ -40,19 +40,22 @@ struct Inner {
 #[non_exhaustive]
 pub enum KeyError {
     /// The key is empty.
-    #[error("the key is empty; give 64 hexadecimal digits, or a passphrase")]
+    #[error("the key is empty. Use 64 hexadecimal digits or a passphrase")]
     Empty,
     /// The key has more than 4096 bytes.
-    #[error("the key has more than {MAX_BYTES} bytes; give 64 hexadecimal digits, or a passphrase")]
+    #[error("the key has more than {MAX_BYTES} bytes. Use 64 hexadecimal digits or a passphrase")]
     TooLong,
     /// New data was to be encrypted with a TLS key or a certificate.
     #[error(
-        "nothing was encrypted: the key is a PEM file, as for TLS, whose renewal would make the \
-         data unreadable; make a key for the data with `quorate key new`"
+        "nothing was encrypted: the key is a PEM file, as used for TLS, and renewing it would make \
+         the data unreadable. Generate a key with `quorate key new`"
     )]
     Pem,
     /// The key file cannot be read.
-    #[error("the key file {} cannot be read: {source}; check its name and mode", path.display())]
+    #[error(
+        "cannot read the key file {}: {source}. Check its path and permissions",
+        path.display()
+    )]
     File {
         /// The file.
         path: PathBuf,

@@ -154,7 +154,7 @@ type Files = BTreeMap<u32, Box<dyn File>>;
 
 fn draw_key() -> Result<u64, LogError> {
     let key = getrandom::u64().map_err(|error| io::Error::other(error.to_string()));
-    key.map_err(LogError::disk("drawing a key"))
+    key.map_err(LogError::disk("generating a key"))
 }
 
 /// Opens the batch files, and says whether there is a state file.
@@ -695,7 +695,7 @@ impl Log {
     fn add_file_of(&mut self, bytes: u64, is_reserved: bool) -> Result<u32, LogError> {
         let number = self.files.last_key_value().map_or(1, |(last, _)| last + 1);
         if self.params.total_bytes.is_some_and(|total| self.all_bytes() + bytes > total) {
-            let error = io::Error::other("the limit of the log is reached");
+            let error = io::Error::other("the log has reached its size limit");
             return Err(LogError::Full { error: Arc::new(error) });
         }
         let file = match is_reserved {

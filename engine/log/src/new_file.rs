@@ -15,7 +15,7 @@ use crate::handle::{Handle, sync};
 
 /// A new file that only this user can read, for a backup. It gets its name in [`NewFile::keep`],
 /// and is removed again if that is not called. A killed process leaves a file `.quorate-*.partial`
-/// in the same folder.
+/// in the same directory.
 #[derive(Debug)]
 pub struct NewFile {
     folder: Handle,

@@ -111,7 +111,7 @@ impl FolderKey {
     ///
     /// The system gives no random bytes.
     pub fn new(data: Option<DataKey>, key: &Key) -> Result<FolderKey, LogError> {
-        let failed = LogError::disk("drawing a key");
+        let failed = LogError::disk("generating a key");
         let data = data.map_or_else(DataKey::random, Ok).map_err(&failed)?;
         Ok(FolderKey { wrapped: data.wrap(key).map_err(failed)?.into(), data })
     }

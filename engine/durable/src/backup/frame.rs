@@ -72,7 +72,8 @@ impl<W: Write> FrameWriter<W> {
 
     pub(super) fn put(&mut self, kind: Kind, body: &[u8]) -> io::Result<()> {
         let length = u32::try_from(body.len()).ok().filter(|length| *length <= BODY_BYTES_MAX);
-        let length = length.ok_or_else(|| io::Error::other("a part longer than a frame holds"))?;
+        let length = length
+            .ok_or_else(|| io::Error::other("a part of the backup is too large for one frame"))?;
         let mut head = [0; HEAD_BYTES];
         head[..4].copy_from_slice(&(kind as u32).to_le_bytes());
         head[4..8].copy_from_slice(&length.to_le_bytes());
@@ -139,11 +140,11 @@ impl<R: Read> FrameReader<R> {
             [0, 4, 8, 12].map(|at| u32::from_le_bytes([0, 1, 2, 3].map(|byte| head[at + byte])));
         self.checksum = crc32c_append(self.checksum, &head[..12]);
         if self.checksum != of_head {
-            return Err(damaged("the head of a frame fails its checksum"));
+            return Err(damaged("a frame header has a wrong checksum"));
         }
-        let kind = Kind::of(kind).ok_or(damaged("a frame of an unknown kind"))?;
+        let kind = Kind::of(kind).ok_or(damaged("a frame has an unknown type"))?;
         if length > BODY_BYTES_MAX {
-            return Err(damaged("a frame longer than any"));
+            return Err(damaged("a frame is too long"));
         }
         self.body.clear();
         let read = self.from.by_ref().take(length.into()).read_to_end(&mut self.body);
@@ -153,7 +154,7 @@ impl<R: Read> FrameReader<R> {
             return Err(RestoreError::Cut { offset: self.offset });
         }
         if crc32c(&self.body) != checksum {
-            return Err(damaged("the body of a frame fails its checksum"));
+            return Err(damaged("a frame body has a wrong checksum"));
         }
         Ok((kind, &self.body))
     }

@@ -36,14 +36,14 @@ impl<'r> Backup<'r> {
     ///
     /// # Errors
     ///
-    /// [`RestoreError`], if this is not a backup that this program can read.
+    /// [`RestoreError`], if this is not a backup that this release can read.
     pub fn read(from: impl Read + 'r) -> Result<Backup<'r>, RestoreError> {
         Self::begin(Box::new(from), None, BUFFER_BYTES)
     }
 
     /// As [`Backup::read`], for a backup that may be encrypted. A plain one is read too, so that it
-    /// can be restored into an encrypted folder. Anyone can write a plain backup: where that
-    /// matters, ask [`Backup::is_encrypted`].
+    /// can be restored into an encrypted data directory. Anyone can write a plain backup: where
+    /// that matters, ask [`Backup::is_encrypted`].
     ///
     /// # Errors
     ///
@@ -90,7 +90,7 @@ impl<'r> Backup<'r> {
         let offset = frames.offset();
         let damaged = |why| RestoreError::Damaged { offset, why };
         let (Kind::Head, body) = frames.next()? else {
-            return Err(damaged("a backup that does not begin with its head"));
+            return Err(damaged("its header is missing"));
         };
         let (info, ddl) = head(body).map_err(|error| damaged(error.what))?;
         let dictionary = Dictionary::parse_kept(ddl)?;
@@ -198,7 +198,7 @@ impl<'r> Backup<'r> {
         applier.adopt_built(builder)?;
         let is_same = applier.applied() == self.info.index;
         if !is_same || applier.state_hash() != self.info.state_hash {
-            let why = "its image is not the state that its head names";
+            let why = "its data does not match its header";
             return Err(RestoreError::Damaged { offset: self.frames.offset(), why });
         }
         Ok(())
@@ -252,7 +252,7 @@ impl<'r> Backup<'r> {
     }
 
     /// Reads and verifies the whole backup. A full backup, with its increments, must load into a
-    /// sound database, for which `params` must provide the memory. An increment alone is only
+    /// sound database, for which `params` must provide the memory. An increment by itself is only
     /// checked for being complete and readable.
     ///
     /// # Errors
@@ -287,7 +287,7 @@ impl<'r> Backup<'r> {
 }
 
 fn misplaced(offset: u64) -> RestoreError {
-    RestoreError::Damaged { offset, why: "a frame that does not follow the one before it" }
+    RestoreError::Damaged { offset, why: "a frame is missing or out of order" }
 }
 
 fn head(body: &[u8]) -> Result<(BackupInfo, &str), Malformed> {

@@ -72,10 +72,16 @@ pub enum BackupError {
     #[error("the backup could not be written: {0}; the partial output cannot be restored")]
     Write(#[from] io::Error),
     /// The database keeps no log.
-    #[error("only a database on disk has a log to make increments from; make a full backup")]
+    #[error(
+        "no incremental backup was written: only a database on disk has the log that it needs. \
+         Take a full backup"
+    )]
     NoLog,
     /// The log no longer has all transactions after the given log index.
-    #[error("the log begins at {first}, too late to continue after {since}; make a full backup")]
+    #[error(
+        "no incremental backup was written: it must continue after index {since}, but the log only \
+         starts at {first}. Take a full backup"
+    )]
     TooOld {
         /// The log index after which the increment was to begin.
         since: Index,
@@ -83,7 +89,10 @@ pub enum BackupError {
         first: Index,
     },
     /// The database has not reached the given log index.
-    #[error("the database is at {newest} only, it knows nothing of {since}; make a full backup")]
+    #[error(
+        "no incremental backup was written: it must continue after index {since}, but the database \
+         has only reached {newest}. Take a full backup"
+    )]
     Ahead {
         /// The log index after which the increment was to begin.
         since: Index,
@@ -103,38 +112,43 @@ pub enum RestoreError {
     #[error("the backup cannot be read: {0}")]
     Read(#[from] io::Error),
     /// The input is not a backup.
-    #[error("this is no backup of a database")]
+    #[error("this is not a Quorate backup")]
     NoBackup,
-    /// A newer program wrote the backup.
-    #[error("the backup has version {0}, which this program does not read; use a newer one")]
+    /// A newer release wrote the backup.
+    #[error(
+        "the backup has format version {0}, which this release cannot read. Use a newer release"
+    )]
     Version(u32),
     /// The backup is encrypted with another key.
-    #[error("the backup is encrypted with another key; give the key that it was made with")]
+    #[error("the backup is encrypted with another key. Pass the backup's key")]
     WrongKey,
     /// The backup is encrypted, and no key was given.
-    #[error("the backup is encrypted, and no key was given; give the key that it was made with")]
+    #[error("the backup is encrypted, and no key was given. Pass the backup's key")]
     KeyNeeded,
     /// The backup ends too early: it was truncated, or never finished.
-    #[error("the backup ends at byte {offset}, before its end mark: it was cut or never finished")]
+    #[error(
+        "the backup is incomplete: it ends at byte {offset}, so it was truncated or never \
+         finished. Use another copy"
+    )]
     Cut {
         /// Its length in bytes.
         offset: u64,
     },
     /// The backup's bytes have changed since it was written.
-    #[error("the backup is damaged at byte {offset}: {why}; take another copy of it")]
+    #[error("the backup is damaged at byte {offset}: {why}. Use another copy")]
     Damaged {
         /// The offset of the damaged frame.
         offset: u64,
         /// The kind of damage.
         why: &'static str,
     },
-    /// This program cannot parse the schema text in the backup.
+    /// This release cannot parse the schema text in the backup.
     #[error("the schema in the backup cannot be read:\n{0}")]
     Schema(#[from] SchemaErrors),
-    /// The backup's image cannot be loaded; the segment may be too small.
-    #[error("the backup cannot be taken in: {0}")]
+    /// The backup's state snapshot cannot be loaded; the memory limit may be too low.
+    #[error("cannot load the backup: {0}")]
     Image(#[from] ImageError),
-    /// A write set in the backup cannot be applied; the segment may be too small.
+    /// A write set in the backup cannot be applied; the memory limit may be too low.
     #[error("transaction {index} of the backup cannot be applied: {error}")]
     WriteSet {
         /// The log index of the write set.
@@ -143,7 +157,7 @@ pub enum RestoreError {
         error: Malformed,
     },
     /// The backup is undamaged, but the database in it is inconsistent.
-    #[error("the backup holds a database that is not sound: {0}; use another backup")]
+    #[error("the database in the backup is inconsistent: {0}. Use another backup")]
     Unsound(#[from] Damage),
     /// Something is wrong with an increment.
     #[error("increment {number}: {error}")]
@@ -154,12 +168,15 @@ pub enum RestoreError {
         error: Box<RestoreError>,
     },
     /// An increment was given where a full backup is needed first, or the other way round.
-    #[error("restoring begins with one full backup, and increments follow it in their order")]
+    #[error(
+        "the backups are in the wrong order. Pass one full backup first, then its increments from \
+         oldest to newest"
+    )]
     Order,
     /// Transactions are missing between two backups.
     #[error(
-        "the increment goes on behind {since}, and the backups before it end at {index}; restore \
-         the one between them, too"
+        "an increment is missing: this one continues after index {since}, but the earlier backups \
+         end at {index}. Add the increment between them"
     )]
     Gap {
         /// The log index at which the earlier backups end.
@@ -168,20 +185,23 @@ pub enum RestoreError {
         since: Index,
     },
     /// The schema was changed between two backups.
-    #[error("the increment was made with another schema; begin with a full backup of that one")]
+    #[error(
+        "the increment has a different schema than the full backup. Start from a full backup taken \
+         after the schema change"
+    )]
     OtherSchema,
     /// An increment belongs to another history.
     #[error(
-        "at {index} the increment has another transaction than the backups before it: it is of \
-         another database, or of one that went on from an earlier state; restore up to an index \
-         before that, or use the increments of one history"
+        "the increment diverges from the earlier backups at index {index}: it is from another \
+         database, or from one that continued from an older state. Restore up to an earlier index, \
+         or use matching increments"
     )]
     OtherHistory {
         /// The log index at which the histories differ.
         index: Index,
     },
     /// The backups do not hold the requested log index.
-    #[error("the backups hold {first} to {last}, not {wanted}")]
+    #[error("cannot restore to index {wanted}: the backups cover {first} to {last}")]
     NotThere {
         /// The requested log index.
         wanted: Index,
@@ -190,11 +210,13 @@ pub enum RestoreError {
         /// The newest log index in the backups.
         last: Index,
     },
-    /// The folder is not empty. Nothing was changed in it.
-    #[error("there is a database in the folder already; restore into an empty one")]
+    /// The data directory is not empty. Nothing was changed in it.
+    #[error(
+        "not restored: the data directory already contains a database. Restore into a new directory"
+    )]
     NotEmpty,
-    /// The folder cannot be used. If the restore had begun to write, opening the folder reports
-    /// that.
+    /// The data directory cannot be used. If the restore had begun to write, opening the data
+    /// directory reports that.
     #[error(transparent)]
     Durable(#[from] DurableError),
     /// The database parameters are invalid.

@@ -50,7 +50,7 @@ pub fn backup(
 /// If the disk has failed, the backup is needed all the more.
 fn sync_log(keeper: Option<&Keeper>) {
     if let Some(Err(error)) = keeper.map(Keeper::sync_log) {
-        warn!(%error, "the backup may hold commits that the disk does not");
+        warn!(%error, "fsync failed, so the backup may contain commits that are not on disk");
     }
 }
 

@@ -42,8 +42,8 @@ impl<W: Write> Sealing<'_, W> {
     fn begin(&mut self) -> io::Result<()> {
         // The owner of an encrypted database seals a worker's backup itself.
         if let Some(sealed) = FrameReader::begin(&self.part[..]).ok().filter(|it| it.is_sealed) {
-            let why = "the database's owner encrypts its backups with another key; give that key, \
-                       or none";
+            let why = "the database's owner encrypts its backups with another key. Pass that key, \
+                       or no key";
             let opened = Unsealing::begin(sealed, self.key).map(drop);
             return opened.map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, why));
         }

@@ -37,7 +37,7 @@ use crate::{Durability, DurableError};
 
 pub use salvage::{Salvaged, salvage, salvage_on, salvage_with_key};
 
-/// The findings about the folder of a database.
+/// The findings about the data directory of a database.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Examination {
@@ -49,7 +49,7 @@ pub struct Examination {
     pub checkpoints: [CheckpointFound; 2],
     /// The conclusion.
     pub verdict: Verdict,
-    /// The folder is encrypted.
+    /// The data directory is encrypted.
     pub is_encrypted: bool,
 }
 
@@ -63,7 +63,7 @@ pub struct CheckpointFound {
     pub damage: Option<LogError>,
 }
 
-/// Whether the folder of a database can be opened or salvaged.
+/// Whether the data directory of a database can be opened or salvaged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Verdict {
@@ -76,43 +76,47 @@ pub enum Verdict {
     Salvageable(Index),
     /// The database cannot be opened, and no state can be recovered: only a backup helps.
     Lost,
-    /// A restore into the folder did not finish. The backup must be restored again.
+    /// A restore into the data directory did not finish. The backup must be restored again.
     Unfinished,
 }
 
-/// Why a folder was not examined or salvaged. The folder is unchanged.
+/// Why a data directory was not examined or salvaged. The data directory is unchanged.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum DoctorError {
     /// There is no database.
-    #[error("there is no database in the folder {}", .0.display())]
+    #[error("there is no database in the directory {}", .0.display())]
     NoDatabase(PathBuf),
-    /// The folder does not belong to a standalone database.
+    /// The data directory does not belong to a standalone database.
     #[error(
-        "the folder is not that of a database alone; a node of a cluster gets missing data from \
-         the other nodes"
+        "the data directory does not belong to a standalone database. A cluster node gets missing \
+         data from the other nodes"
     )]
     OtherKind,
-    /// The folder cannot be used.
+    /// The data directory cannot be used.
     #[error(transparent)]
     Folder(DurableError),
     /// The disk failed.
     #[error(transparent)]
     Log(#[from] LogError),
-    /// No state can be recovered from the folder.
-    #[error("nothing in the folder leads to a state of the database; restore a backup")]
+    /// No state can be recovered from the data directory.
+    #[error("no state of the database can be recovered from the data directory. Restore a backup")]
     NothingLeft,
     /// The new log was written but could not be put in place.
-    #[error("the folder {folder}: {source}; nothing was given up, try again")]
+    #[error(
+        "cannot replace the damaged files in {folder}: {source}. No data was discarded. Fix the \
+         cause, then retry"
+    )]
     Replace {
-        /// The folder of the database.
+        /// The data directory.
         folder: PathBuf,
         /// The system's error.
         source: std::io::Error,
     },
 }
 
-/// Examines the folder of a closed database. Blocks while it reads the whole folder.
+/// Examines the data directory of a closed database. Blocks while it reads the whole data
+/// directory.
 ///
 /// # Errors
 ///
@@ -126,11 +130,11 @@ pub fn examine(folder: &Path) -> Result<Examination, DoctorError> {
     }
 }
 
-/// As [`examine`], and checks that all of an encrypted folder was written with its key.
+/// As [`examine`], and checks that all of an encrypted data directory was written with its key.
 ///
 /// # Errors
 ///
-/// As [`examine`]; [`DoctorError::Folder`] if the key is not that of the folder.
+/// As [`examine`]; [`DoctorError::Folder`] if the key is not that of the data directory.
 pub fn examine_with_key(folder: &Path, key: &Key) -> Result<Examination, DoctorError> {
     existing(folder)?;
     examine_on(&Disks::read(folder).and_then(|it| it.unlock(Some(key), None)).map_err(refusal)?)

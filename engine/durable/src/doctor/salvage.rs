@@ -34,16 +34,17 @@ pub struct Salvaged {
 /// The damaged log and checkpoints are renamed, not deleted. Does nothing if the database can be
 /// opened as it is.
 ///
-/// Blocks until the new log is on stable storage. Needs as much room as the log's entries take.
+/// Blocks until the new log is on stable storage. Needs as much disk space as the log's entries
+/// take.
 ///
 /// # Errors
 ///
-/// [`DoctorError`]; the folder is as it was.
+/// [`DoctorError`]; the data directory is as it was.
 pub fn salvage(folder: &Path) -> Result<Salvaged, DoctorError> {
     salvage_as(folder, None)
 }
 
-/// [`salvage`] for an encrypted folder. The new log is encrypted too.
+/// [`salvage`] for an encrypted data directory. The new log is encrypted too.
 ///
 /// # Errors
 ///

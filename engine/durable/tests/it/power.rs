@@ -122,7 +122,7 @@ fn worker() {
 #[test]
 fn a_refusal_says_that_nothing_was_written() {
     let error = CommitError::NotStored { reason: "the disk is full".into() };
-    assert!(error.to_string().contains("will not commit") && !error.is_retryable());
+    assert!(error.to_string().contains("not committed") && !error.is_retryable());
 }
 
 mod slow {

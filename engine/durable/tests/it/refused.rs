@@ -27,19 +27,19 @@ fn a_folder_that_cannot_be_used_is_refused_with_the_part_that_is_the_reason() {
     symlink(at("circle"), at("circle")).unwrap();
     let long = "x".repeat(300);
     for (folder, reason, why) in [
-        ("file", "file", "it is no folder"),
-        ("file/new/data", "file", "it is no folder"),
-        (&long, &long, "its name is longer"),
-        ("link", "link", "leads to nothing"),
-        ("link/data", "link", "leads to nothing"),
-        ("circle", "circle", "lead in a circle"),
+        ("file", "file", "it is not a directory"),
+        ("file/new/data", "file", "it is not a directory"),
+        (&long, &long, "the path is longer"),
+        ("link", "link", "does not exist"),
+        ("link/data", "link", "does not exist"),
+        ("circle", "circle", "form a loop"),
         ("null\0", "null\0", "null character"),
     ] {
         let (folder, reason) = (at(folder), at(reason));
         let error = refused(&folder).to_string();
-        let expected = format!("the folder {} cannot be used: ", reason.display());
+        let expected = format!("cannot use {} for the data directory: ", reason.display());
         assert!(error.starts_with(&expected) && error.contains(why), "{error}");
-        assert!(error.contains("no data was changed") && !error.contains("process"), "{error}");
+        assert!(error.contains("No data was changed") && !error.contains("process"), "{error}");
     }
     assert_eq!(fs::read(at("file")).unwrap(), b"text");
 }
@@ -63,7 +63,7 @@ fn a_folder_that_is_open_is_refused_with_the_process_that_has_it() {
     // Other systems do not reveal the process.
     let is_told = Path::new("/proc/locks").exists();
     assert_eq!(error.holder(), is_told.then(process::id));
-    assert!(!is_told || error.to_string().contains("this program has it open"), "{error}");
+    assert!(!is_told || error.to_string().contains("this application has it open"), "{error}");
     drop(own);
 
     let test = "refused::a_folder_that_is_open_is_refused_with_the_process_that_has_it";

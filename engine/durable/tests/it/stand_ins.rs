@@ -18,7 +18,7 @@ fn is_tried_here(commit: impl Fn(&Database)) -> bool {
     machine.0[0].begin_trouble(Trouble { error, after: 0, lasts: 3, chance: Random::for_disk(1) });
     log.of(|| commit(&db));
     assert_eq!(numbers(&db), [1]);
-    log.text().contains("nothing can be stored for now")
+    log.text().contains("commits are delayed or rejected")
 }
 
 #[test]

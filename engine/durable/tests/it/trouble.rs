@@ -121,7 +121,7 @@ fn a_refusal_quotes_the_system_error_and_leaves_the_data_as_it_was() {
     for number in 2..6 {
         let refused = insert(&db, number).unwrap_err().to_string();
         assert!(
-            refused.contains("not stored") && refused.contains("no storage space"),
+            refused.contains("not committed") && refused.contains("no storage space"),
             "{refused}"
         );
     }

@@ -80,6 +80,6 @@ impl Log {
         drop((old, new));
         numbers.into_iter().try_for_each(|number| remove(&name_of(number)))?;
         remove(DRAFT)?;
-        disk.names().map(drop).map_err(LogError::disk("storing that files are removed"))
+        disk.names().map(drop).map_err(LogError::disk("syncing the removal of files"))
     }
 }
