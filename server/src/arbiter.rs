@@ -98,8 +98,8 @@ impl ArbiterSettings {
         params.validate().map_err(|error| match error {
             ArbiterError::Params(ParamsError::Tls { field: "cert_file_pem", value, why }) => {
                 let key = if settings.has(CERT_FILE_PEM) { CERT_FILE_PEM } else { TLS };
-                let advice = "`quorate cert arbiter` makes the arbiter's certificate";
-                settings.refuse(key.name, format!("{value}: {why}; {advice}"))
+                let advice = "Create the arbiter's certificate with `quorate cert arbiter`";
+                settings.refuse(key.name, format!("{value}: {why}. {advice}"))
             }
             ArbiterError::Params(error) => explain(settings, &error),
             other => settings.refuse(LISTEN.name, other),

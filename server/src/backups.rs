@@ -113,7 +113,8 @@ impl Backups {
         info!(file = %path.display(), index = info.index.0, "a backup was written");
         if !database.health().ready {
             warn!(
-                "the node has no quorum or lags, so the backup may lack commits; none is deleted"
+                "the backup may lack recent commits, because this node has no quorum or is \
+                 lagging. Older backups were kept"
             );
         } else if let Err(error) = self.prune(time_s) {
             warn!(folder = %self.folder.display(), %error, "an old backup could not be deleted");
@@ -164,11 +165,11 @@ impl Backups {
 fn explain(error: &io::Error) -> String {
     let step = match error.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
-            "free disk space, or move backup_folder to another disk"
+            "Free disk space, or move backup_folder to another disk"
         }
-        _ => "check that backup_folder is a directory that the node can write",
+        _ => "Check that backup_folder is a directory that the node can write to",
     };
-    format!("{error}; {step}")
+    format!("{error}. {step}")
 }
 
 /// Syncs when it is flushed, so that the library counts only a stored backup as done.
@@ -184,7 +185,7 @@ struct Draft<'s> {
 impl Write for Draft<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if is_stopped(self.stop) {
-            return Err(io::Error::other("the node stops"));
+            return Err(io::Error::other("the node is stopping"));
         }
         if self.allowed_bytes == 0 {
             (self.check)()?;

@@ -24,7 +24,7 @@ use crate::{credentials, options};
 pub type Finding = (&'static str, String);
 
 /// Reads the settings' certificates, secrets, schema and backup, and says what a start would do.
-/// Changes nothing and asks no node, so it may run beside the node. A backup is read whole.
+/// Changes nothing and contacts no node, so it may run beside the node. A backup is read whole.
 ///
 /// # Errors
 ///
@@ -135,7 +135,7 @@ fn restore(settings: &Settings, has_data: bool, params: DatabaseParams) -> Resul
 fn expect_writable(settings: &Settings, key: &Setting, folder: &Path) -> Result<(), Error> {
     let Some(existing) = folder.ancestors().find(|path| path.exists()) else { return Ok(()) };
     let why = match access(existing, AccessFlags::W_OK | AccessFlags::X_OK) {
-        _ if !existing.is_dir() => "it is no folder".to_owned(),
+        _ if !existing.is_dir() => "it is not a directory".to_owned(),
         Err(error) => format!("this user cannot write there ({})", error.desc()),
         Ok(()) => return Ok(()),
     };

@@ -38,7 +38,9 @@ pub(crate) fn certified_ids(settings: &Settings) -> Result<Vec<u32>, Error> {
         let refuse = |why: String| settings.refuse(CERT_FILE_PEM.name, why);
         let nodes = CertificateInfo::read(file).map_err(|why| refuse(why.to_string()))?.nodes;
         if nodes.is_empty() {
-            return Err(refuse("it names no node; quorate cert node makes one that does".into()));
+            return Err(refuse(
+                "the certificate is not for a node. Create one with `quorate cert node`".into(),
+            ));
         }
         return Ok(nodes.iter().map(|node| node.0).collect());
     }
@@ -50,8 +52,8 @@ pub(crate) fn certified_ids(settings: &Settings) -> Result<Vec<u32>, Error> {
     ids.sort_unstable();
     if ids.is_empty() {
         return Err(refuse(
-            "the folder has no node-ID.pem; quorate cert node makes it, and for a new node of a \
-             running cluster quorate member add gives the id"
+            "the directory has no node-ID.pem. Create it with `quorate cert node`. A new node of a \
+             running cluster gets its id from `quorate member add`"
                 .to_owned(),
         ));
     }
@@ -72,7 +74,7 @@ pub(crate) fn not_valid_yet(settings: &Settings) -> Option<String> {
     let ids = certified_ids(settings).ok()?;
     let mut all = ids.into_iter().flat_map(|id| certificates(settings, id));
     let (file, _) = all.find(|(_, it)| it.begins_unix_s > crate::backups::now_s())?;
-    Some(format!("{file} is not valid yet; set this machine's clock"))
+    Some(format!("{file} is not valid yet. Check this machine's clock"))
 }
 
 /// The secrets with which the node would meet the others, the present one first.

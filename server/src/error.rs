@@ -5,11 +5,11 @@ use std::io;
 
 use quorate::{ClusterError, OpenError, printable};
 
-/// Why a node did not start, or has ended.
+/// Why a node did not start, or has stopped.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// A setting is wrong, or contradicts the folder, the certificate or the machine.
+    /// A setting is wrong, or contradicts the data directory, the certificate or the machine.
     #[error("{}{why}; nothing was changed", lead(place, key.as_deref()))]
     #[non_exhaustive]
     Setting {
@@ -20,14 +20,14 @@ pub enum Error {
         /// The mistake, and its remedy.
         why: String,
     },
-    /// The node may not take part with this folder, however often it is started.
+    /// The node may not take part with this data directory, however often it is started.
     #[error(
-        "this node was removed from the cluster, and its id is not used again; its folder is as \
-         it was. To take part again, start with an empty folder and join"
+        "this node was removed from the cluster, and its id cannot be reused. Its data directory \
+         is unchanged. To add it as a new node, start it with a new data directory and set `join`"
     )]
     Removed,
     /// The start was cancelled.
-    #[error("the start was cancelled; the node does not run")]
+    #[error("the node did not start: startup was cancelled")]
     Cancelled,
     /// The database could not be opened.
     #[error(transparent)]
@@ -47,8 +47,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether the node may not take part with this folder any more, so that a supervisor should
-    /// not start it again.
+    /// Whether the node may not take part with this data directory any more, so that a supervisor
+    /// should not start it again.
     pub fn is_final(&self) -> bool {
         matches!(
             self,

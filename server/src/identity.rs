@@ -59,7 +59,8 @@ impl Identity {
             bytes => bytes?,
         };
         let identity = serde_json::from_slice(&bytes).ok().filter(Self::is_whole);
-        let why = "it is damaged; delete this file, and start the node while the others run";
+        let why = "it is damaged. Delete this file, which holds no records, and start the node \
+                   while the other nodes are running";
         identity.map(Some).ok_or_else(|| io::Error::other(why))
     }
 

@@ -35,7 +35,7 @@ pub(crate) fn find_place(settings: &Settings, evidence: &Evidence<'_>) -> Result
     let nodes: Vec<_> = Member::of_list(&nodes).into_iter().map(|it| it.address).collect();
     let (asked, status) = match ask_all(&nodes, &credentials) {
         Ok(answer) => answer,
-        Err(why) if joins => return Ok(Err(format!("it waits for the cluster to answer: {why}"))),
+        Err(why) if joins => return Ok(Err(format!("waiting for the cluster to respond: {why}"))),
         Err(_) => return in_settings(settings, evidence),
     };
     let members = status.members.iter().map(|it| Member::from(it.info.clone())).collect();
@@ -51,17 +51,17 @@ pub(crate) fn find_place(settings: &Settings, evidence: &Evidence<'_>) -> Result
     let is_in_use = |own: &str| status.members.iter().any(|it| it.info.addr == own);
     Ok(Err(match own {
         Some(own) if is_in_use(&own) => {
-            format!("it waits for the node that runs at its address, {own}, to end")
+            format!("waiting for another node to stop: it is running at this node's address, {own}")
         }
         // A certificate has to name the new id, and only an operator can issue it.
         Some(own) if joins && evidence.fixed.is_none() && !settings.has(TLS) => {
             return add(settings, evidence, (asked, &credentials), &own);
         }
         own => format!(
-            "it waits to be added to the running cluster: {}; run quorate member add {}{}",
+            "waiting to be added to the running cluster: {}. Run `quorate member add {}`{}",
             evidence.not_listed(),
             own.as_deref().unwrap_or("ADDR"),
-            if own.is_none() { ", or give the node its address" } else { "" }
+            if own.is_none() { ", or set `address` if this node is already listed" } else { "" }
         ),
     }))
 }
@@ -74,7 +74,7 @@ fn in_settings(settings: &Settings, evidence: &Evidence<'_>) -> Result<Found, Er
     if settings.has(NODE_ID) {
         return Err(settings.refuse(NODE_ID.name, why));
     }
-    Ok(Err(format!("it waits for its own name or address: {why}; node_id would say who it is")))
+    Ok(Err(format!("waiting to identify this node: {why}. Set node_id, or check `nodes`")))
 }
 
 /// Adds the node, once it is sure to be able to run: a member that never comes has to be removed.
@@ -86,7 +86,7 @@ fn add(
 ) -> Result<Found, Error> {
     let listen = settings.text(LISTEN).unwrap_or(own);
     if let Some(why) = machine::lacks(listen) {
-        return Ok(Err(format!("it waits for its own address, {listen}: {why}")));
+        return Ok(Err(format!("waiting for the listen address {listen}: {why}")));
     }
     machine::expect_free(listen).map_err(Error::io(format!("cannot listen at {listen}")))?;
     let nodes = Member::of_list(&[asked.to_owned(), own.to_owned()]);
@@ -99,13 +99,15 @@ fn add(
             info!(address = own, "the cluster has added this node as node {node}");
             let members = ask(asked, credentials).map(|status| status.members).unwrap_or_default();
             let members = members.into_iter().map(|it| Member::from(it.info)).collect();
-            return Ok(evidence.among(members, &[])?.ok_or("it waits for the new list".to_owned()));
+            return Ok(evidence
+                .among(members, &[])?
+                .ok_or("waiting for the new node list".to_owned()));
         }
         Ok(AdminAnswer::Refused(error)) => error.to_string(),
-        Ok(other) => format!("the answer was {other:?}"),
+        Ok(other) => format!("unexpected response: {other:?}"),
         Err(error) => error.to_string(),
     };
-    Ok(Err(format!("it waits to be added to the running cluster: {why}")))
+    Ok(Err(format!("waiting to be added to the running cluster: {why}")))
 }
 
 /// Asks all at once, as any may be silent. The newest answer of a member counts.
@@ -137,7 +139,7 @@ fn ask(node: &str, credentials: &Credentials) -> Result<ClusterStatus, String> {
         .and_then(|mut client| client.request(&AdminRequest::Status));
     match answer.map_err(|error| error.to_string())? {
         AdminAnswer::Status(status) if status.phase == Phase::Member => Ok(*status),
-        AdminAnswer::Refused(error) => Err(format!("{node} refuses: {error}")),
-        _ => Err(format!("{node} waits for its cluster too")),
+        AdminAnswer::Refused(error) => Err(format!("{node} rejected the request: {error}")),
+        _ => Err(format!("{node} is not a running member of a cluster yet")),
     }
 }

@@ -1,8 +1,8 @@
 //! A node of a cluster from a settings file: `quorate serve` as a library.
 //!
-//! A program reads the same file as the command, and adds its schema and procedures. It gets all
-//! that the keys ask for: the status port, joining, restoring, backups on a timer and ZooKeeper's
-//! port. `docs/reference/parameters.md` lists the keys.
+//! An application reads the same file as the command, and adds its schema and procedures. It gets
+//! every feature that the keys enable: the status port, joining, restoring, scheduled backups and
+//! the ZooKeeper port. `docs/reference/parameters.md` lists the keys.
 //!
 //! ```no_run
 //! use quorate::{Dictionary, Isolation};
@@ -18,7 +18,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! This crate catches no signal and sets up no log; both belong to the program.
+//! This crate catches no signal and sets up no log; both belong to the application.
 
 mod arbiter;
 mod backups;

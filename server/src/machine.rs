@@ -75,7 +75,10 @@ pub(crate) fn is_loopback(address: &str) -> bool {
 pub fn lacks(address: &str) -> Option<String> {
     host_and_port(address)?;
     match address.to_socket_addrs() {
-        Ok(found) => own(found).next().is_none().then(|| "this machine does not have it".into()),
+        Ok(found) => own(found)
+            .next()
+            .is_none()
+            .then(|| "no interface of this machine has that address".into()),
         Err(error) => Some(error.to_string()),
     }
 }

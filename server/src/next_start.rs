@@ -46,7 +46,10 @@ pub(crate) fn check(
         return Err(next.refuse(FOLDER.name, why));
     }
     if next.node_id().is_some_and(|id| id != identity.node_id) {
-        let why = format!("its data belongs to node {}; set that id again", identity.node_id);
+        let why = format!(
+            "the data directory belongs to node {}. Set node_id back to that id",
+            identity.node_id
+        );
         return Err(next.refuse(NODE_ID.name, why));
     }
     let new = options::dictionary(&next, None)?;
@@ -64,8 +67,8 @@ pub(crate) fn check(
     options::cluster(&next, identity)?;
     let keeps_a_secret = credentials::node_secrets(&next).iter().any(|it| secrets.contains(it));
     if identity.nodes.len() > 1 && !secrets.is_empty() && next.has(SECRET_FILE) && !keeps_a_secret {
-        let why = "the secret has changed, so the other nodes would refuse this one; put the old \
-                   secret back, or name it as former_secret_file";
+        let why = "the secret has changed, so the other nodes would reject this node. Restore the \
+                   old secret, or set former_secret_file to a file that holds it";
         return Err(next.refuse(SECRET_FILE.name, why));
     }
     let (present, former) = options::keys(&next)?;

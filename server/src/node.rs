@@ -27,10 +27,10 @@ const HAND_OVER_LIMIT: Duration = Duration::from_secs(3);
 
 /// A running node, with its ports and its backups.
 ///
-/// Dropping it hands over the lead, closes the ports, and waits until all data is stored. The node
-/// keeps its rank, so the others count on its return. It ends only when the program has dropped
-/// its own clones of the database too.
-#[must_use = "the node ends when it is dropped"]
+/// Dropping it transfers leadership, closes the ports, and waits until all data is stored. The node
+/// keeps its rank, so the others count on its return. It stops only when the application has
+/// dropped its own clones of the database too.
+#[must_use = "the node stops when it is dropped"]
 pub struct Node {
     settings: Settings,
     identity: Identity,
@@ -48,7 +48,7 @@ pub struct Node {
     database: Database,
 }
 
-/// Waits for a node's end, and does not keep it running. Cheap to clone.
+/// Waits for a node to stop, and does not keep it running. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct Ending(Arc<OnceLock<Result<(), ClusterError>>>);
 
@@ -57,7 +57,7 @@ impl Ending {
     ///
     /// # Errors
     ///
-    /// [`Error::Removed`] or [`Error::Ended`], unless the program has ended the node.
+    /// [`Error::Removed`] or [`Error::Ended`], unless the application has stopped the node.
     pub fn wait(&self) -> Result<(), Error> {
         match self.0.wait() {
             Ok(()) | Err(ClusterError::Ended) => Ok(()),
@@ -72,7 +72,7 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// [`Error::Setting`] for settings that cannot be kept; see [`Error`] for the others.
+    /// [`Error::Setting`] for settings that cannot be applied; see [`Error`] for the others.
     pub fn start(settings: Settings, mut program: Program) -> Result<Self, Error> {
         let register = program.register.take();
         let mut node = Self::open(settings, &program)?;
@@ -97,9 +97,10 @@ impl Node {
         let monitor = ports::open_status(&settings, &program.startup)?;
         let [was_member, has_log] = [FILE, "log"].map(|it| settings.own_folder().join(it).exists());
         match (was_member, has_log, settings.has(RESTORE)) {
-            (true, true, true) => info!("the folder has data, so restore does not count"),
+            (true, true, true) => info!("ignoring `restore`: the data directory already has data"),
             (true, false, false) => warn!(
-                "this node's data is gone; unless another node has it, the database begins empty"
+                "this node's log is missing from its data directory. Unless another node has the \
+                 data, the database starts empty"
             ),
             _ => {}
         }
@@ -119,7 +120,7 @@ impl Node {
         };
         let coordination = coordination.transpose();
         Ok(Self {
-            coordination: coordination.map_err(Error::io("cannot set up ZooKeeper's tree"))?,
+            coordination: coordination.map_err(Error::io("cannot set up the znode tree"))?,
             settings,
             identity,
             ending: Ending::default(),
@@ -165,7 +166,9 @@ impl Node {
             info!(name, "workers can attach");
         }
         if let Some(monitor) = &self.monitor {
-            monitor.attach(&self.database).map_err(Error::io("cannot show the status"))?;
+            monitor
+                .attach(&self.database)
+                .map_err(Error::io("cannot attach the status port to the database"))?;
         }
         info!(node = self.id(), address = self.address(), "the node serves");
         Ok(())
@@ -176,8 +179,8 @@ impl Node {
         &self.database
     }
 
-    /// ZooKeeper's tree, if the settings or [`Program::with_tree`] have asked for it. A node
-    /// without a program also has the tree that it finds in its cluster's data when it starts.
+    /// The znode tree, if the settings or [`Program::with_tree`] have asked for it. A node without
+    /// an application also has the tree that it finds in its cluster's data when it starts.
     pub fn coordination(&self) -> Option<&Coordination> {
         self.coordination.as_ref()
     }
@@ -192,18 +195,18 @@ impl Node {
         self.identity.address()
     }
 
-    /// A handle that waits for the node's end, as after its removal or the failure of its disk.
+    /// A handle that waits for the node to stop, as after its removal or the failure of its disk.
     pub fn ending(&self) -> Ending {
         self.ending.clone()
     }
 
     /// Reads the settings, the certificates and the secrets again, and closes the connections that
-    /// they refuse. Takes a new, changed or removed `arbiter`. Returns the keys that have changed
-    /// and count only after a restart.
+    /// they refuse. Applies a new, changed or removed `arbiter`. Returns the keys that have changed
+    /// but take effect only after a restart.
     ///
     /// # Errors
     ///
-    /// [`Error::Setting`]; the node goes on as before.
+    /// [`Error::Setting`]; the node continues as before.
     pub fn reload(&mut self) -> Result<Vec<&'static str>, Error> {
         let (mut settings, newer) = (self.settings.clone(), self.settings.read_again()?);
         let switches_tls = newer.has(TLS) != settings.has(TLS);
@@ -214,13 +217,15 @@ impl Node {
         let cluster = self.database.cluster().ok_or(ClusterError::Alone)?;
         cluster.reload_credentials(&params).map_err(|error| match error {
             ReloadError::Params(error) => options::explain(&settings, &error),
-            other => Error::io("certificates and secrets were not taken")(other),
+            other => Error::io("certificates and secrets were not reloaded")(other),
         })?;
         // While the key stays as it is, so does an arbiter that the program has set.
         if settings.text(ARBITER) != self.settings.text(ARBITER) {
-            cluster.set_arbiter(params.arbiter).map_err(Error::io("the arbiter was not taken"))?;
+            cluster
+                .set_arbiter(params.arbiter)
+                .map_err(Error::io("the arbiter was not changed"))?;
             let address = settings.text(ARBITER).unwrap_or("none");
-            info!(address, "the arbiter is changed; give the other node the same");
+            info!(address, "the arbiter was changed. Set the same arbiter on the other node");
         }
         self.settings = settings;
         let _ = self.notices.send(Notice::Reloaded); // the steward may never have run
@@ -236,8 +241,8 @@ impl Drop for Node {
         let takes_part = self.unread.is_none() && self.ending.0.get().is_none();
         match self.database.cluster().filter(|_| takes_part).map(|it| it.hand_over(HAND_OVER_LIMIT))
         {
-            Some(Ok(Some(leader))) => info!("node {leader} has taken over the lead"),
-            Some(Err(error)) => info!(%error, "the lead was not handed over"),
+            Some(Ok(Some(leader))) => info!("leadership was transferred to node {leader}"),
+            Some(Err(error)) => info!(%error, "leadership was not transferred"),
             _ => {}
         }
         let _ = self.notices.send(Notice::Stop); // the steward may never have run
@@ -247,9 +252,11 @@ impl Drop for Node {
         if self.database.holds_last_copy() {
             match backups::rescue(&self.database, &self.settings.own_folder()) {
                 Ok(file) => {
-                    warn!(file = %file.display(), "files were deleted, so the data is saved here")
+                    warn!(file = %file.display(), "data files were deleted, so a backup was saved")
                 }
-                Err(error) => error!(%error, "files were deleted, and the data could not be saved"),
+                Err(error) => {
+                    error!(%error, "data files were deleted, and no backup could be saved")
+                }
             }
         }
     }

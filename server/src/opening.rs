@@ -67,7 +67,8 @@ impl<'p> Plan<'p> {
                     if told.replace(identity.clone()).as_ref() != Some(&identity) {
                         let (folder, address) = (self.settings.own_folder(), identity.address());
                         let folder = folder.display();
-                        info!(%folder, address, "this is node {} {source}", identity.node_id);
+                        let (id, basis) = (identity.node_id, source.basis());
+                        info!(%folder, address, "this is node {id} {basis}");
                     }
                     match self.open_at(&identity, notices)? {
                         Ok(database) => return Ok((database, identity)),
@@ -99,8 +100,8 @@ impl<'p> Plan<'p> {
         for address in [listen].into_iter().chain(settings.port(ZOOKEEPER)) {
             if let Some(why) = machine::lacks(&address) {
                 return Ok(Err(format!(
-                    "it waits for its own address, {address}: {why}; behind a router or a \
-                     container's ports, set listen to 0.0.0.0 with the port"
+                    "waiting for the listen address {address}: {why}. Behind NAT or in a \
+                     container, set listen to 0.0.0.0:PORT"
                 )));
             }
         }
@@ -170,7 +171,7 @@ impl<'p> Plan<'p> {
                 if !matches!(error, OpenError::Timeout { .. }) {
                     self.program.startup.note_refusal();
                 }
-                Ok(format!("it waits for its cluster: {error}"))
+                Ok(format!("waiting for the cluster: {error}"))
             }
             OpenError::Restore(error @ (Cut { .. } | Damaged { .. } | Unsound(_))) => {
                 Err(self.settings.refuse(RESTORE.name, error))
@@ -183,8 +184,9 @@ impl<'p> Plan<'p> {
             }
             OpenError::Durable(OfDatabase) => Err(self.settings.refuse(
                 FOLDER.name,
-                "the folder is that of a database alone; save it with quorate backup save, and \
-                 give the node that file as restore, with a new folder",
+                "the data directory belongs to a standalone database. Back it up with `quorate \
+                 backup save`, then start the node with a new data directory and that backup as \
+                 `restore`",
             )),
             other => Err(Error::Open(other)),
         }

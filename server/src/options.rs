@@ -37,7 +37,7 @@ pub(crate) fn dictionary(
     let read = Dictionary::parse(&text).map_err(|errors| refuse(format!("{name}: {errors}")))?;
     match own {
         Some(own) if own.as_stored() != read.as_stored() => Err(refuse(format!(
-            "{name} differs from the program's own schema; make them equal, or leave out the key"
+            "{name} differs from the application's schema. Make them equal, or remove this setting"
         ))),
         own => Ok(own.unwrap_or(read)),
     }
@@ -47,7 +47,10 @@ fn empty(settings: &Settings) -> Result<Dictionary, Error> {
     let name = settings.text(NAME).unwrap_or(DEFAULT_NAME);
     let parsed = Dictionary::parse(&format!("declare database {name};")).ok();
     parsed.filter(|dictionary| dictionary.name() == name).ok_or_else(|| {
-        settings.refuse(NAME.name, format!("{name:?} is no name of letters, digits and _"))
+        settings.refuse(
+            NAME.name,
+            format!("{name:?} is not a valid database name. Use letters, digits and _"),
+        )
     })
 }
 
@@ -82,8 +85,8 @@ pub(crate) fn memory_excess(settings: &Settings) -> Option<String> {
     let machine = DatabaseParams::machine_memory_bytes()?;
     (settings.number(MEMORY)? > machine).then(|| {
         format!(
-            "the system may kill this node before its database is full: the machine has only {} \
-             MiB; lower memory",
+            "the memory limit exceeds this machine's {} MiB, so the system may kill the node \
+             before its database is full. Lower `memory`",
             machine >> 20
         )
     })
@@ -99,8 +102,10 @@ pub(crate) fn keys(settings: &Settings) -> Result<(Option<Key>, Option<Key>), Er
         read.map_err(|error| settings.refuse(setting.name, error))
     });
     if settings.path(KEY_FILE).is_none() && std::env::var_os(DATA_KEY_VARIABLE).is_some() {
-        let why =
-            format!("{DATA_KEY_VARIABLE} does not encrypt a node; name its key here, or unset it");
+        let why = format!(
+            "{DATA_KEY_VARIABLE} is set, but a node does not use it for encryption. Set key_file, \
+             or unset the variable"
+        );
         return Err(settings.refuse(KEY_FILE.name, why));
     }
     Ok((key?, former?))
@@ -109,18 +114,20 @@ pub(crate) fn keys(settings: &Settings) -> Result<(Option<Key>, Option<Key>), Er
 /// The mistake in the settings, if the folder was refused for its key.
 pub(crate) fn explain_key(settings: &Settings, error: &DurableError) -> Option<Error> {
     let why = match error {
-        DurableError::KeyNeeded => "the folder is encrypted; name the file with its key",
+        DurableError::KeyNeeded => {
+            "the data directory is encrypted. Set key_file to the file that holds its key"
+        }
         DurableError::WrongKey => {
             let given = keys(settings).ok()?.0?.fingerprint();
             &format!(
-                "the folder is encrypted with another key than this ({given}); name that one, \
-                 here or as former_key_file"
+                "the data directory is encrypted with another key than this one ({given}). Set \
+                 key_file or former_key_file to the file that holds its key"
             )
         }
-        DurableError::UnfitKey(why) => &format!("{why}, and give the folder of TLS files as tls"),
+        DurableError::UnfitKey(why) => &format!("{why}. TLS files belong in the setting `tls`"),
         DurableError::NotEncrypted => {
-            "the folder or a part of it is not encrypted; if it never was, run quorate key change \
-             FOLDER --to FILE while the node is stopped"
+            "all or part of the data directory is not encrypted. If it never was, stop the node \
+             and run `quorate key change FOLDER --to FILE`"
         }
         _ => return None,
     };
@@ -174,7 +181,9 @@ pub(crate) fn backup(settings: &Settings) -> Result<Option<Backup<'static>>, Err
     let Some(path) = settings.path(RESTORE) else { return Ok(None) };
     let refuse = |why: String| settings.refuse(RESTORE.name, format!("{}: {why}", path.display()));
     if path.exists() && !path.is_file() {
-        return Err(refuse("it is read more than once, so it has to be a plain file".to_owned()));
+        return Err(refuse(
+            "the backup must be a regular file, because it is read more than once".to_owned(),
+        ));
     }
     let open = || File::open(path).map(BufReader::new).map_err(|error| refuse(error.to_string()));
     let (key, former) = keys(settings)?;
@@ -191,13 +200,13 @@ pub(crate) fn backup(settings: &Settings) -> Result<Option<Backup<'static>>, Err
         other => refuse(other.to_string()),
     })?;
     if backup.info().since.is_some() {
-        return Err(refuse("it is an incremental backup; give a full one".to_owned()));
+        return Err(refuse("it is an incremental backup. Use a full backup".to_owned()));
     }
     Ok(Some(backup))
 }
 
 pub(crate) fn explain(settings: &Settings, error: &ParamsError) -> Error {
-    const PLAIN: &str = "is beyond loopback, where plain TCP is open to anyone; give tls, or \
+    const PLAIN: &str = "is beyond loopback, where plain TCP is open to anyone. Set tls, or set \
                          insecure if the network is trusted";
     let list = [NODES, ADDRESS, LISTEN, JOIN].into_iter().find(|key| settings.has(key));
     let list = list.unwrap_or(NODES);

@@ -29,6 +29,19 @@ pub(crate) enum Source {
     Alone,
 }
 
+impl Source {
+    /// The words after "this is node 1" in a message. `Display` has those of `serve --check`.
+    pub(crate) fn basis(self) -> &'static str {
+        match self {
+            Source::Folder => "according to its data directory",
+            Source::Key => "according to node_id",
+            Source::Certificate => "according to its certificate",
+            Source::Machine => "according to its address",
+            Source::Alone => "by default",
+        }
+    }
+}
+
 impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -72,9 +85,10 @@ impl<'s> Evidence<'s> {
             && let Some((other, by)) = claims.find(|(other, _)| *other != id)
         {
             let key = if by == Source::Key { NODE_ID } else { TLS };
+            let (source, by) = (source.basis(), by.basis());
             let why = format!(
-                "this is node {id} {source}, but node {other} {by}; give each node its own folder \
-                 and its own certificate"
+                "this is node {id} {source}, but node {other} {by}. Give each node its own data \
+                 directory and certificate"
             );
             return Err(settings.refuse(key.name, why));
         }
@@ -132,7 +146,8 @@ impl<'s> Evidence<'s> {
         let (id, source) = self.fixed.unwrap_or((0, Source::Alone));
         if id != 0 {
             let why = format!(
-                "this is node {id} {source}, so the others have to be named, here or by {}",
+                "this is node {id} {}, but no other node is listed. Set nodes or {}",
+                source.basis(),
                 JOIN.name
             );
             return Err(self.settings.refuse(NODES.name, why));
@@ -159,10 +174,17 @@ impl<'s> Evidence<'s> {
     /// Why [`Evidence::among`] found no place.
     pub(crate) fn not_listed(&self) -> String {
         match (self.fixed, self.settings.own_address()) {
-            (Some((id, source)), _) => format!("it is node {id} {source}, which the list lacks"),
-            (None, Some(address)) => format!("the list lacks its address, {address}"),
+            (Some((id, source)), _) => {
+                format!("this is node {id} {}, but the node list has no such id", source.basis())
+            }
+            (None, Some(address)) => {
+                format!("this node's address, {address}, is not in the node list")
+            }
             (None, None) => {
-                format!("no address of the list leads to this machine, {}", self.machine.name)
+                format!(
+                    "no address in the node list belongs to this machine, {}",
+                    self.machine.name
+                )
             }
         }
     }
@@ -188,7 +210,7 @@ impl<'s> Evidence<'s> {
         }
         let [first, second, ..] = nodes[..] else { return Ok(nodes.first().map(|it| it.id)) };
         let why = format!(
-            "both {} and {} are on this machine; say which node this is",
+            "both {} and {} are on this machine. Set node_id to choose one",
             first.address, second.address
         );
         Err(self.settings.refuse(NODE_ID.name, why))
@@ -218,16 +240,20 @@ impl<'s> Evidence<'s> {
                 _ => NODE_ID,
             };
             let why = format!(
-                "this is node {id} ({own}) {source}, but node {} ({}) {}; give each machine its \
-                 own folder, certificate and id",
+                "this is node {id} ({own}) {}, but node {} ({}) {}. Give each machine its own data \
+                 directory, certificate and id",
+                source.basis(),
                 other.id,
                 other.address,
-                Source::Machine
+                Source::Machine.basis()
             );
             return Err(self.settings.refuse(key.name, why));
         }
         if self.settings.has(TLS) && !self.certified.contains(&id) {
-            let why = format!("this is node {id} {source}, but the folder has no node-{id}.pem");
+            let why = format!(
+                "this is node {id} {}, but the directory has no node-{id}.pem",
+                source.basis()
+            );
             return Err(self.settings.refuse(TLS.name, why));
         }
         Ok(identity)
@@ -241,14 +267,16 @@ fn expect_own_kind_of_folder(settings: &Settings) -> Result<(), Error> {
     let tried = (0..).take_while(has_node).count() as u32;
     let (held, remedy) = match settings.count() {
         Some(_) if folder.join(identity::FILE).exists() => {
-            ("one node".to_owned(), "leave out --nodes".to_owned())
+            ("one node".to_owned(), "Omit --nodes".to_owned())
         }
         count if tried > 1 && count.is_none_or(|count| count < tried) => {
-            (format!("{tried} nodes"), format!("give --nodes {tried}"))
+            (format!("{tried} nodes"), format!("Pass --nodes {tried}"))
         }
         _ => return Ok(()),
     };
-    let why =
-        format!("{} has the data of {held}; {remedy}, or name another folder", folder.display());
+    let why = format!(
+        "{} has the data of {held}. {remedy}, or use another data directory",
+        folder.display()
+    );
     Err(settings.refuse(FOLDER.name, why))
 }

@@ -17,10 +17,7 @@ pub(crate) fn open_status(
 ) -> Result<Option<Monitor>, Error> {
     let Some(address) = settings.port(STATUS) else { return Ok(None) };
     while let Some(why) = machine::lacks(&address) {
-        startup.wait(
-            &format!("it waits for the address of its status port, {address}: {why}"),
-            None,
-        )?;
+        startup.wait(&format!("waiting for the status port's address {address}: {why}"), None)?;
     }
     // The port shows no record and changes nothing, so the key is consent enough.
     let mut options = MonitorOptions::default().with_insecure(true);
@@ -45,8 +42,8 @@ pub(crate) fn zookeeper(settings: &Settings) -> Result<Option<(Port, ServerOptio
     let Some(folder) = settings.path(ZOOKEEPER_TLS) else {
         if !options.insecure && !is_loopback(&address) {
             let why = format!(
-                "{address} is beyond loopback, where anyone could change the znodes; give \
-                 zookeeper_tls, or insecure if the network is trusted"
+                "{address} is beyond loopback, where anyone could change the znodes. Set \
+                 zookeeper_tls, or set insecure if the network is trusted"
             );
             return Err(settings.refuse(ZOOKEEPER.name, why));
         }

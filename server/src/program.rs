@@ -38,12 +38,13 @@ impl Default for Program {
 }
 
 impl Program {
-    /// A program with its own schema. If the settings name a schema too, the two must be equal.
+    /// An application with its own schema. If the settings name a schema too, the two must be
+    /// equal.
     pub fn new(dictionary: Dictionary) -> Self {
         Self { dictionary: Some(dictionary), ..Self::default() }
     }
 
-    /// No program, as in `quorate serve`: the node leaves the lead to nodes that have one. It
+    /// No application, as in `quorate serve`: the node leaves leadership to nodes that have one. It
     /// has a server's defaults for `max_guests` and `max_connections`.
     pub fn absent() -> Self {
         let usual = Self::default();
@@ -51,15 +52,16 @@ impl Program {
         Self { is_absent: true, database, ..usual }
     }
 
-    /// `register` is called once, before the node can lead, for [`Database::register`].
+    /// `register` is called once, before the node can become the leader, for
+    /// [`Database::register`].
     #[must_use]
     pub fn with_procedures(mut self, register: impl FnOnce(&Database) + Send + 'static) -> Self {
         self.register = Some(Box::new(register));
         self
     }
 
-    /// The engine's parameters; by default with half of the machine's memory. Keys such as
-    /// `memory` count over them.
+    /// The engine's parameters; by default with half of the machine's memory. Keys such as `memory`
+    /// override them.
     #[must_use]
     pub fn with_database(mut self, params: DatabaseParams) -> Self {
         self.database = params;
@@ -77,7 +79,7 @@ impl Program {
         self
     }
 
-    /// Adds ZooKeeper's tree, also without the key `zookeeper`; see
+    /// Adds the znode tree, also without the key `zookeeper`; see
     /// [`Node::coordination`](crate::Node::coordination).
     #[must_use]
     pub fn with_tree(mut self, options: TreeOptions) -> Self {

@@ -36,10 +36,10 @@ pub struct Startup {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Waiting {
-    /// A sentence such as "it waits for node 1 (db1:7000): not connected".
+    /// A sentence such as "waiting for the new node list".
     pub reason: String,
-    /// Only another node, a name server or an operator can end the wait. False while the node
-    /// reads its folder or catches up.
+    /// Only another node, a name server or an operator can end the wait. False while the node reads
+    /// its data directory or catches up.
     pub needs_others: bool,
     /// This node and another have refused each other, so starting more nodes may not end the wait.
     pub is_refused: bool,
@@ -52,7 +52,8 @@ impl From<Canceller> for Startup {
 }
 
 impl Startup {
-    /// Ends the start with [`Error::Cancelled`]: at once if it waits, else when the folder is read.
+    /// Makes the start fail with [`Error::Cancelled`]: immediately if it is waiting, otherwise once
+    /// the data directory has been read.
     pub fn cancel(&self) {
         self.canceller.cancel();
     }
@@ -80,7 +81,7 @@ impl Startup {
         monitor.inspect(|monitor| monitor.set_reason(why));
         let mut said = self.reason.lock().unwrap_or_else(PoisonError::into_inner);
         if said.as_ref().is_none_or(|(said, at)| said != why || at.elapsed() > REPEAT) {
-            warn!("the node does not serve yet; {why}");
+            warn!("the node is not serving yet: {why}");
             *said = Some((why.to_owned(), Instant::now()));
         }
         drop(said);

@@ -47,7 +47,7 @@ impl Steward {
                 let before = self.identity.clone();
                 let saved = if self.was_moved(opened.as_ref()) { Ok(()) } else { self.save() };
                 let saved = saved.inspect_err(|error| {
-                    warn!(%error, "the list of nodes was not stored");
+                    warn!(%error, "cannot write the member list to node.json");
                 });
                 is_saved = saved.is_ok();
                 if self.identity != before {
@@ -72,7 +72,7 @@ impl Steward {
             next_start::check(&self.settings, &self.identity, self.database.key(), in_use);
         let unfit = checked.err().map(|error| error.to_string());
         if let Some(why) = unfit.as_deref().filter(|why| Some(*why) != known) {
-            warn!(why, "the present settings would not start this node again");
+            warn!(why, "this node would not restart with its current settings");
         }
         self.database.note_unfit_settings(unfit.clone());
         unfit
@@ -106,11 +106,11 @@ impl Steward {
             let risk = if given.len() > 1 {
                 "may not find its cluster"
             } else {
-                "would begin a second cluster"
+                "would start a second cluster"
             };
             warn!(
-                "the cluster's list differs from the settings, so with an empty folder this node \
-                 {risk}; set nodes = {nodes:?}"
+                "the cluster's member list differs from the settings, so with an empty data \
+                 directory this node {risk}. Set nodes = {nodes:?}"
             );
         }
     }

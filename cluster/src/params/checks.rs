@@ -41,7 +41,8 @@ impl ClusterParams {
         let mut secrets = Secrets::new(secret, former, self.secret_optional)?;
         for (role, of_role) in &self.role_secrets {
             if secret.is_none() {
-                let why = "needs a secret for the cluster itself, which the nodes share; give one";
+                let why =
+                    "needs a cluster secret as well. Set `secret` to the same value on all nodes";
                 return Err(ParamsError::RoleSecret { role: *role, why: why.to_owned() });
             }
             secrets.add_role(*role, of_role)?;
@@ -119,12 +120,12 @@ impl ClusterParams {
         let refused = |why: &str| ParamsError::Listen { addr: addr.clone(), why: why.to_owned() };
         let address = Address::given(addr).map_err(refused)?;
         if address.network() != self.nw_type {
-            return Err(refused("it does not go with nw_type"));
+            return Err(refused("it does not match nw_type"));
         }
         if !self.insecure && self.tls.is_none() && !address.is_local() {
             return Err(refused(
-                "it is beyond loopback, where plain TCP is open to anyone; give ClusterParams.tls, \
-                 or set ClusterParams.insecure if the network is trusted",
+                "it is beyond loopback, where plain TCP is open to anyone. Either give \
+                 ClusterParams.tls, or set ClusterParams.insecure if the network is trusted",
             ));
         }
         Ok(Some(address))
@@ -139,15 +140,15 @@ impl ClusterParams {
             Address::given(&node.addr).is_ok_and(|listed| listed.is_same(&address))
         };
         if address.network() == NetworkType::Mpi {
-            return Err(refused("an arbiter is reached by host:port or unix:/path"));
+            return Err(refused("an arbiter's address must be host:port or unix:/path"));
         }
         if self.nodes.iter().any(is_there) {
-            return Err(refused("a node has this address; give that of `quorate arbiter`"));
+            return Err(refused("a node has this address. Use the address of `quorate arbiter`"));
         }
         if !self.insecure && self.tls.is_none() && !address.is_local() {
             return Err(refused(
-                "it is beyond loopback, where plain TCP is open to anyone; give ClusterParams.tls, \
-                 or set ClusterParams.insecure if the network is trusted",
+                "it is beyond loopback, where plain TCP is open to anyone. Either give \
+                 ClusterParams.tls, or set ClusterParams.insecure if the network is trusted",
             ));
         }
         Ok(())
@@ -182,13 +183,14 @@ impl ClusterParams {
             "election_timeout_ms",
             self.election_timeout_ms,
             2 * self.heartbeat_ms,
-            "one lost heartbeat (heartbeat_ms) must not start an election",
+            "twice heartbeat_ms, so that one lost heartbeat does not start an election",
         )?;
         at_least(
             "departed_after_ms",
             self.departed_after_ms,
             self.election_timeout_ms,
-            "an election (election_timeout_ms) must not make a member count as gone",
+            "the value of election_timeout_ms, so that a member does not count as gone during an \
+             election",
         )
     }
 
@@ -197,7 +199,8 @@ impl ClusterParams {
             "cluster_send_buf_bytes",
             self.send_burst_bytes(),
             8 * self.sync_msg_size_bytes.max(self.window_bytes),
-            "it must hold a few windows (window_bytes) and pieces of state (sync_msg_size_bytes)",
+            "the send buffer must hold 8 batches (window_bytes) and 8 snapshot chunks \
+             (sync_msg_size_bytes)",
         )
     }
 }
@@ -262,7 +265,7 @@ impl Checked {
             true if self.secrets.are_demanded() => {
                 Some("an attacker between two nodes can read and change their messages")
             }
-            true => Some("any program that reaches its address can join and operate the cluster"),
+            true => Some("any process that can reach its address can join and operate the cluster"),
         }
     }
 

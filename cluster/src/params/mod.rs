@@ -32,10 +32,10 @@ const REMOVED: &str = "removed";
 /// One node of the list that all nodes of a cluster share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterNodeParams {
-    /// Where the node listens: `host:port`, `[ipv6]:port` or `unix:/path`. Over MPI `mpi:/rank`,
-    /// or with several nodes in one process `mpi:/rank/port`; left empty it is the process whose
-    /// rank is the node's id. `removed` stands for a node that was removed from the cluster; a list
-    /// with such nodes lets a node join or restore, and founds no empty cluster.
+    /// Where the node listens: `host:port`, `[ipv6]:port` or `unix:/path`. Over MPI `mpi:/rank`, or
+    /// with several nodes in one process `mpi:/rank/port`; left empty it is the process whose rank
+    /// is the node's id. `removed` stands for a node that was removed from the cluster; a list with
+    /// such nodes lets a node join or restore, but cannot create an empty cluster.
     pub addr: String,
     /// Its weight in quorums, default 1. 0 makes a node that holds the data and may run
     /// transactions but has no vote.
@@ -89,12 +89,12 @@ pub struct ClusterParams {
     pub keep_alive_time_s: u64,
     /// How many keep-alive probes may go unanswered; default 3.
     pub keep_alive_probes: u32,
-    /// An open window closes at this many bytes; default 1 MiB.
+    /// An open batch closes at this many bytes; default 1 MiB.
     pub window_bytes: u64,
-    /// An open window closes at this many transactions; default 4096.
+    /// An open batch closes at this many transactions; default 4096.
     pub window_transactions: u32,
-    /// The longest time that an open window waits while another is in flight, milliseconds; default
-    /// 0: until the other is through. With no window in flight it closes at once.
+    /// The longest time that an open batch waits while another is in flight, milliseconds; default
+    /// 0: until the other is through. With no batch in flight it closes immediately.
     pub window_timeout_ms: u64,
     /// How long silence of the leader is tolerated before an election, milliseconds; default 300.
     pub election_timeout_ms: u64,
@@ -110,14 +110,14 @@ pub struct ClusterParams {
     /// commits, milliseconds. After that the quorum continues, and **those commits can be lost**.
     /// The default, 0, waits until the nodes return or an operator decides.
     pub accept_loss_after_ms: u64,
-    /// The approximate size of a piece of the state that is sent to a joining node, bytes; default
-    /// 256 KiB. A piece holds at least one object, however large. A commit waits for one piece at
-    /// most. At most 256 pieces, and about eight times this size, are in flight.
+    /// The approximate size of a snapshot chunk that is sent to a joining node, bytes; default 256
+    /// KiB. A chunk holds at least one object, however large. A commit waits for one chunk at most.
+    /// At most 256 chunks, and about eight times this size, are in flight.
     pub sync_msg_size_bytes: u64,
-    /// How many objects a piece of the state holds at most; default 1024.
+    /// How many objects a snapshot chunk holds at most; default 1024.
     pub sync_msg_objects: u32,
     /// How many bytes of state a leader sends in a second, to all joining nodes together; default
-    /// 0: as many as it can, and while transactions commit one piece in three milliseconds.
+    /// 0: as many as it can, and while transactions commit one chunk in three milliseconds.
     pub sync_rate_bytes_per_s: u64,
     /// The most data that may wait to be sent on one connection, bytes. A peer that falls
     /// further behind is disconnected and catches up when it is back; the other nodes are not
@@ -126,28 +126,28 @@ pub struct ClusterParams {
     /// The default is 64 MiB. In a machine or container with less than 1 GiB it is a sixteenth of
     /// the memory, and up to 64 MiB may wait as long as the peer keeps reading.
     pub cluster_send_buf_bytes: u64,
-    /// How many guests this node serves at once, each with a thread and a queue of at most
+    /// How many guests this node serves at a time, each with a thread and a queue of at most
     /// `cluster_send_buf_bytes`; default 16, at most 16 384. With 0 it refuses guests.
     pub max_guests: u32,
     /// How much is read from one connection before the others get their turn, bytes; default
     /// 256 KiB.
     pub cluster_recv_buf_bytes: u64,
-    /// Windows, requests and pieces of state of at least this size are compressed (LZ4) on their
+    /// Batches, requests and snapshot chunks of at least this size are compressed (LZ4) on their
     /// way to other nodes, bytes; default `None`: never. It pays if the data has repetitions and
     /// the network is slower than compression, about a gigabit a second; 4096 is a good value then.
     /// Data that would not shrink is sent as it is.
     pub compression_from_bytes: Option<u64>,
-    /// How much of the log is kept for nodes that were away, bytes; default 64 MiB, or a sixteenth
+    /// How much of the log is kept for nodes that are down, bytes; default 64 MiB, or a sixteenth
     /// of the memory in a machine or container with less than 1 GiB.
     ///
     /// It is capped at a quarter of the state's size or 4 MiB, whichever is more: a node that needs
     /// more receives the whole state, which is faster. Until that node has caught up, the log is
     /// kept for it up to the size of the state or twice this value, but within a quarter of the
-    /// segment or 32 MiB. That allowance doubles each time it was not enough, up to sixteen times
-    /// and as far as the memory allows. For a connected node at least four full windows
+    /// memory limit or 32 MiB. That allowance doubles each time it was not enough, up to sixteen
+    /// times and as far as the memory allows. For a connected node at least four full batches
     /// (`window_bytes`) are kept.
     pub log_keep_bytes: u64,
-    /// Share of the database's connections that may have a commit under way at once, percent;
+    /// Share of the database's connections that may have a commit in progress at a time, percent;
     /// default 50. The others wait.
     pub conn_pool_factor: u32,
     /// Traces every message between nodes, at level TRACE with the target `quorate::protocol`:
@@ -167,11 +167,11 @@ pub struct ClusterParams {
     ///
     /// A late answer vetoes nothing, because a slow callback must not end a leader's term.
     pub quorum_callback_limit_ms: u64,
-    /// Lets either node of a pair go on when the other fails; default none.
+    /// Lets either node of a pair continue when the other fails; default none.
     pub arbiter: Option<Arbiter>,
     /// Can cancel an `open` that waits for the cluster; default none.
     pub canceller: Option<Canceller>,
-    /// Hears what an `open` waits for; default none.
+    /// Reports what an `open` is waiting for; default none.
     pub progress: Option<Progress>,
     /// See [`ClusterParams::with_listen`].
     listen: Option<String>,
@@ -269,8 +269,8 @@ impl ClusterParams {
     /// Parameters with all defaults for a cluster over MPI: each process of the job is a node of
     /// rank 1, and its MPI rank is its node id.
     ///
-    /// The program must initialise MPI first, with `MPI_THREAD_MULTIPLE`, and finalise it when its
-    /// nodes have stopped; this library does neither. It uses a communicator of its own, which
+    /// The application must initialise MPI first, with `MPI_THREAD_MULTIPLE`, and finalise it when
+    /// its nodes have stopped; this library does neither. It uses a communicator of its own, which
     /// takes a collective call on `MPI_COMM_WORLD`: the first time that a process calls this, or
     /// opens a node over MPI, it waits until all processes of the job have done so. A process that
     /// will not be a node must call this too.
@@ -297,7 +297,7 @@ impl ClusterParams {
         self
     }
 
-    /// Names the setting by which the program's users choose the address to listen at, such as
+    /// Names the setting by which the application's users choose the address to listen at, such as
     /// "the key `listen`". Errors that advise it use these words.
     pub fn with_listen_setting(mut self, words: &'static str) -> Self {
         self.listen_setting = words;
@@ -305,10 +305,10 @@ impl ClusterParams {
     }
 
     /// Marks a node that only keeps the data and votes, as that of `quorate serve`: it lacks the
-    /// procedures of the cluster's programs, and takes their schema and their database's name.
+    /// procedures of the cluster's applications, and adopts their schema and their database's name.
     ///
-    /// It leads only while no voter with a program, or with more procedures, can. Calls of
-    /// procedures that it lacks wait for such a voter meanwhile.
+    /// It is the leader only while no voter with an application, or with more procedures, can be.
+    /// Calls of procedures that it lacks wait for such a voter meanwhile.
     pub fn without_program(mut self) -> Self {
         self.has_program = false;
         self
@@ -347,14 +347,15 @@ impl ClusterParams {
         self
     }
 
-    /// Keeps the link to a silent node for at least this long, milliseconds; more than a day counts
-    /// as a day. A link always lasts ten election timeouts and 3 s. Elections do not wait for it.
+    /// Keeps the connection to a silent node for at least this long, milliseconds; more than a day
+    /// counts as a day. A connection always lasts ten election timeouts and 3 s. Elections do not
+    /// wait for it.
     pub fn with_link_silence(mut self, silence_ms: u64) -> Self {
         self.link_silence_ms = silence_ms.min(86_400_000);
         self
     }
 
-    /// When an open window closes: bytes, transactions, milliseconds (0: when none is under way).
+    /// When an open batch closes: bytes, transactions, milliseconds (0: when none is in flight).
     pub fn with_window(mut self, bytes: u64, transactions: u32, timeout_ms: u64) -> Self {
         self.window_bytes = bytes;
         self.window_transactions = transactions;
@@ -382,13 +383,13 @@ impl ClusterParams {
         self
     }
 
-    /// Size of a piece of the state on its way to a joining node, bytes.
+    /// Size of a snapshot chunk on its way to a joining node, bytes.
     pub fn with_sync_msg_size(mut self, bytes: u64) -> Self {
         self.sync_msg_size_bytes = bytes;
         self
     }
 
-    /// How many objects a piece of the state holds at most.
+    /// How many objects a snapshot chunk holds at most.
     pub fn with_sync_msg_objects(mut self, objects: u32) -> Self {
         self.sync_msg_objects = objects;
         self
@@ -400,7 +401,7 @@ impl ClusterParams {
         self
     }
 
-    /// How many guests this node serves at once.
+    /// How many guests this node serves at a time.
     pub fn with_max_guests(mut self, max_guests: u32) -> Self {
         self.max_guests = max_guests;
         self
@@ -425,13 +426,13 @@ impl ClusterParams {
         self
     }
 
-    /// How much of the log is kept for nodes that were away, bytes.
+    /// How much of the log is kept for nodes that are down, bytes.
     pub fn with_log_keep(mut self, bytes: u64) -> Self {
         self.log_keep_bytes = bytes;
         self
     }
 
-    /// Share of the database's connections that may have a commit under way at once, percent.
+    /// Share of the database's connections that may have a commit in progress at a time, percent.
     pub fn with_conn_pool_factor(mut self, percent: u32) -> Self {
         self.conn_pool_factor = percent;
         self
@@ -469,7 +470,7 @@ impl ClusterParams {
     }
 
     /// A second secret that is accepted too, for changing the secret of a running cluster: restart
-    /// the nodes one by one with both secrets, and then with the new secret alone.
+    /// the nodes one by one with both secrets, and then with only the new secret.
     pub fn with_former_secret(mut self, secret: impl AsRef<[u8]>) -> Self {
         self.former_secret = Some(Secret::new(secret.as_ref()));
         self
@@ -507,9 +508,9 @@ impl ClusterParams {
         self
     }
 
-    /// Lets either of two voters go on when the other fails: the address of a `quorate arbiter`, or
-    /// an [`Arbiter::tie_breaker`]. Give both nodes the same one. The node opens and commits while
-    /// the arbiter is down, and its status warns.
+    /// Lets either of two voters continue when the other fails: the address of a `quorate arbiter`,
+    /// or an [`Arbiter::tie_breaker`]. Give both nodes the same one. The node opens and commits
+    /// while the arbiter is down, and its status warns.
     pub fn with_arbiter(mut self, arbiter: impl Into<Arbiter>) -> Self {
         self.arbiter = Some(arbiter.into());
         self

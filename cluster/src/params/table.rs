@@ -53,7 +53,7 @@ macro_rules! table {
     ($($topic:literal { $($constant:ident = $row:expr;)* })*) => {
         $($(pub const $constant: &Setting = &$row.topic($topic);)*)*
 
-        /// All settings, in the order of the manual.
+        /// All settings, in the order of `--help`.
         pub const SETTINGS: &[&Setting] = &[$($($constant,)*)*];
     };
 }
@@ -81,90 +81,100 @@ table! {
             .in_file(Size(MIB, 32 * GIB))
             .by_default("half of the machine's memory")
             .sets(Database(DatabaseParams::with_segment_size_bytes))
-            .help("Memory for records and indexes, such as 2GiB")
-            .advice("Give all nodes the [same](../operating/memory.md). Rust's `DatabaseParams` \
-                     begins with 128 MiB.");
+            .help("The memory limit for records and indexes, such as 2GiB")
+            .advice("Use the same [limit](../operating/memory.md) on all nodes. In Rust, \
+                     `DatabaseParams` defaults to 128 MiB.");
         HISTORY_BYTES = row("history_bytes", Size(64 * KIB, 64 * TIB), ALL_BUT_WORKERS)
             .by_default("64MiB, or less in a small container")
             .sets(Database(DatabaseParams::with_history_bytes))
-            .help("Memory to find conflicts with")
-            .advice("Raise it if long transactions fail with `SnapshotTooOld`. The leader's \
-                     decides.");
+            .help("The memory for the commit history that is used to detect conflicts")
+            .advice("Raise it if long transactions fail with `SnapshotTooOld`. In a cluster, the \
+                     leader's value applies.");
         MAX_CONNECTIONS = row("max_connections", Count(1, COUNT_MAX), ALL)
             .default("10")
             .but(&[(Python, "1000"), (Serve, "2048")])
             .sets(Database(|params, count| params.with_max_connections(count as u32)))
-            .help("Connections that the process may have open; it also limits a node's commits \
-                   under way")
-            .advice("Each open transaction of Python takes one. A worker has at most 32 767.");
+            .help("How many connections the process may have open, which also limits a node's \
+                   concurrent commits")
+            .advice("In Python, each open transaction uses one connection. A worker has at most 32 \
+                     767.");
         TRANSACTION_LIMIT_MS = row("transaction_limit_ms", Time(0, u64::MAX), ALL)
             .default("60s")
             .sets(Database(DatabaseParams::with_transaction_limit_ms))
-            .help("How long a transaction of this process may be open and still commit; 0 for no \
-                   limit");
+            .help("How long a transaction of this process may stay open and still commit (0 for no \
+                   limit)");
         TRANSACT_ATTEMPTS = row("transact_attempts", Count(1, COUNT_MAX), ALL)
             .default("100")
             .sets(Database(|params, count| params.with_transact_attempts(count as u32)))
-            .help("How often this process runs a statement or a function that meets conflicts")
-            .advice("Python's `Database.run` has its own `attempts`.");
+            .help("How many times this process tries a statement or function that fails with a \
+                   conflict")
+            .advice("Python's `Database.run` has its own `attempts` argument.");
         FRESHNESS = row("freshness", Word(FRESHNESSES), ALL_BUT_BESIDE_FILE)
             .by_default("local")
-            .help("What transactions see unless they say otherwise: with current, every \
-                   acknowledged commit")
-            .advice("A worker without one takes its owner's. See \
-                     [current reads](../guides/current-reads.md).");
+            .help("How recent the data that transactions read must be, unless they choose \
+                   otherwise")
+            .advice("With `current`, a transaction sees every acknowledged commit: see [current \
+                     reads](../guides/current-reads.md). A worker defaults to its owner's value.");
         SWEEPING = row("sweeping", Switch, OWNER)
             .default("true")
             .help("Delete expired records")
-            .advice("Without it nothing [expires](../guides/expiry.md) while this node leads.");
+            .advice("If it is false, nothing [expires](../guides/expiry.md) while this node is the \
+                     leader.");
         SCHEMA = row("schema", File, FILE)
-            .help("A schema file; without one, SQL and quorate import create the tables")
-            .advice("A changed one is [applied](../guides/schema-changes.md) at the next start.");
+            .help("The schema file, which is optional if SQL or quorate import creates the tables")
+            .advice("If you edit the file, the change is [applied](../guides/schema-changes.md) at \
+                     the next start.");
         NAME = row("name", Text, FILE)
-            .by_default("the schema's, else quorate")
-            .help("The database's name, which programs that join must declare");
+            .by_default("the name in the schema, or quorate")
+            .help("The name of the database, which applications that join the cluster must \
+                   declare");
     }
 
     "On disk" {
         FOLDER = row("folder", Folder, OWNER)
             .help("The data directory")
-            .advice("A settings file must have it, and `quorate serve` without one takes \
-                     `quorate-data`. Python also calls it `durable`.");
+            .advice("It is required in a settings file. Without a file, `quorate serve` uses \
+                     `quorate-data`. Python also accepts it as `durable`.");
         DURABILITY = row("durability", SyncOrTime(0, u64::MAX), OWNER)
             .in_file(SyncOrTime(1, HOUR))
             .default("sync")
-            .help("The word sync, or the time of commits that a power cut may lose, such as 100ms");
+            .help("Either sync (fsync before each commit returns), or the period of commits that a \
+                   power cut may lose, such as 100ms");
         CHECKPOINT_BYTES = row("checkpoint_bytes", Size(0, u64::MAX), OWNER)
             .in_file(Size(64 * KIB, TIB))
             .by_default("in proportion to the data")
-            .help("The growth of the log that starts a checkpoint");
+            .help("How much the log grows before a checkpoint is written");
         FIELDS_BY_NAME = row("fields_by_name", Switch, OWNER_IN_CODE)
             .default("false")
-            .help("Open a folder in which a newer schema has moved fields");
+            .help("Allow opening a data directory whose newer schema has moved fields")
+            .advice("Set it only if the application accesses fields by name, never by position.");
         KEY = row("key", Key, OWNER_IN_CODE)
-            .help("Encrypts the folder and its backups: 64 hexadecimal digits, or a passphrase")
+            .help("The key that encrypts the data directory and its backups: 64 hexadecimal digits \
+                   or a passphrase")
             .advice("See [encryption](../operating/encryption.md).");
         KEY_FILE = row("key_file", File, OWNER)
             .sets(SourceOf(KEY))
-            .help("A file with a key, as from quorate key new, that encrypts the folder and its \
-                   backups");
+            .help("A file with the key that encrypts the data directory and its backups, as \
+                   written by quorate key new");
         FORMER_KEY = row("former_key", Key, OWNER_IN_CODE)
-            .help("The key that the folder or a backup may still have; opening changes it");
+            .help("The previous key, which the data directory or a backup may still use")
+            .advice("Opening the database changes the data directory to the new key.");
         FORMER_KEY_FILE = row("former_key_file", File, OWNER)
             .sets(SourceOf(FORMER_KEY))
-            .help("A file with the key that the folder or a backup may still have");
+            .help("A file with the previous key, which the data directory or a backup may still \
+                   use");
         RESTORE = row("restore", File, FILE)
-            .help("A backup with which a new cluster begins; it counts only while the folder has \
-                   no data");
+            .help("A backup from which to create a new cluster, ignored once the data directory \
+                   has data");
         BACKUP_FOLDER = row("backup_folder", Folder, FILE)
-            .help("Write backups into this folder on a timer")
+            .help("The directory for scheduled backups")
             .advice("See [backups](../operating/serve.md#backups).");
         BACKUP_INTERVAL = row("backup_interval", Time(SECOND, 366 * DAY), FILE)
             .default("1d")
-            .help("The time between two backups, such as 6h");
+            .help("The time between scheduled backups, such as 6h");
         BACKUP_KEEP = row("backup_keep", Count(1, 100_000), FILE)
             .default("7")
-            .help("How many of its backups the node keeps");
+            .help("How many of its scheduled backups the node keeps");
     }
 
     "Nodes" {
@@ -173,42 +183,46 @@ table! {
                 params.nodes = list.list().iter().map(ClusterNodeParams::new).collect();
                 params
             }))
-            .help("The addresses of all nodes, in one order everywhere; or for serve a number of \
-                   nodes to try on this machine")
-            .advice("At most 32 [addresses](#addresses), or a number up to 9. `removed` keeps the \
-                     place of a removed node.");
+            .help("The addresses of all nodes in the same order everywhere, or the number of nodes \
+                   for quorate serve to run on this machine")
+            .advice("List at most 32 [addresses](#addresses), or use a number up to 9. Write \
+                     `removed` in place of a removed node, so that the later nodes keep their ids. \
+                     A list that contains `removed` can join a cluster or restore a backup, but \
+                     cannot create an empty cluster.");
         NODE_ID = row("node_id", Count(0, u16::MAX as u64), NODE)
             .sets(Cluster(|mut params, id| {
                 params.node_id = id.count();
                 params
             }))
-            .help("This node's place in the list, from 0; serve can tell it from the folder, the \
-                   certificate or the machine's name");
+            .help("This node's position in the node list, counted from 0, which quorate serve can \
+                   usually detect")
+            .advice("A node with a settings file detects it from its data directory, its \
+                     certificate or the machine's name.");
         LISTEN = row("listen", Address, NODE)
             .by_default("the node's own address")
             .sets(Cluster(|params, address| params.with_listen(address.text())))
-            .help("Where the node listens, such as 0.0.0.0:7000")
-            .advice("A single served node listens at `127.0.0.1:7000`.");
+            .help("The address to listen on, such as 0.0.0.0:7000")
+            .advice("A single node run by `quorate serve` listens on `127.0.0.1:7000` by default.");
         ADDRESS = row("address", Address, FILE)
-            .help("Where the other nodes reach this one, if neither the list nor the address to \
-                   listen at says so");
+            .help("The address at which other nodes reach this one, if it does not follow from \
+                   nodes or listen");
         JOIN = row("join", Addresses, FILE)
-            .help("Nodes of a running cluster, which a node without data asks for its id and the \
-                   list");
+            .help("Nodes of a running cluster from which a node without data gets its id and the \
+                   node list");
         ARBITER = row("arbiter", Address, NODE)
             .sets(Cluster(|params, address| params.with_arbiter(address.text())))
-            .help("The address of a quorate arbiter, with which either of two nodes goes on when \
+            .help("The address of a quorate arbiter, which lets either of two nodes continue when \
                    the other fails")
-            .advice("Give both nodes of a [pair](../operating/pairs.md) the same. Python also \
-                     takes a tie-breaker.");
+            .advice("Use the same arbiter on both nodes of a [pair](../operating/pairs.md). Python \
+                     also accepts a tie-breaker.");
         NW_TYPE = row("nw_type", Word(&["tcp", "mpi"]), NODE_IN_CODE)
             .default("tcp")
             .sets(Cluster(|params, word| match word.text() {
                 "mpi" => params.with_nw_type(NetworkType::Mpi),
                 _ => params.with_nw_type(NetworkType::Tcp),
             }))
-            .help("The network between the nodes; TCP includes unix sockets")
-            .advice("See [MPI](../operating/nodes.md#over-mpi).");
+            .help("The transport between the nodes")
+            .advice("`tcp` includes unix sockets. See [MPI](../operating/nodes.md#over-mpi).");
     }
 
     "Clients" {
@@ -216,134 +230,146 @@ table! {
             .default("16")
             .but(&[(Serve, "1024")])
             .sets(field!(max_guests))
-            .help("How many guests the node serves at once; 0 refuses them")
-            .advice("[Guests](../guides/guests.md) are clients with a copy of the data. Workers \
-                     do not count.");
+            .help("How many guests the node serves at a time (0 rejects all guests)")
+            .advice("[Guests](../guides/guests.md) are clients that hold a copy of the data. \
+                     Workers do not count.");
         SHARE = row("share", Text, OWNER)
             .alias("shared")
-            .help("Let processes of this user and machine attach by this name, and read the \
-                   memory in place")
+            .help("The name by which this user's processes on this machine can attach as workers \
+                   and read the data in shared memory")
             .advice("See [workers](../guides/workers.md).");
         COORDINATION = row("coordination", Switch, ALL_BUT_CLIENTS)
             .default("false")
-            .help("Keep the znode tree, for sessions, locks and shared objects")
-            .advice("Give it to [all nodes](../coordination/overview.md).");
+            .help("Enable the znode tree, which sessions, locks and shared objects need")
+            .advice("Set it on [all nodes](../coordination/overview.md).");
         MAX_SESSIONS = row("max_sessions", Count(1, COUNT_MAX), OWNER)
             .default("1000000")
-            .in_python("it in the dict coordination")
-            .help("How many sessions the znode tree admits")
-            .advice("Rust has it in `TreeOptions`.");
+            .in_python("the dict `coordination`")
+            .help("The maximum number of sessions in the znode tree")
+            .advice("In Rust, it is a field of `TreeOptions`.");
         JOURNAL_BYTES = row("journal_bytes", Size(64 * KIB, 2 * GIB), OWNER)
             .default("4MiB")
-            .in_python("it in the dict coordination")
-            .help("The history of the znode tree from which watches resume")
-            .advice("It takes at most 2.5 % of a small database. Rust has it in `TreeOptions`.");
+            .in_python("the dict `coordination`")
+            .help("The size of the znode tree's change history, from which watches resume")
+            .advice("It uses at most 2.5 % of a small database. In Rust, it is a field of \
+                     `TreeOptions`.");
         ZOOKEEPER = row("zookeeper", Address, FILE)
-            .help("Serve ZooKeeper's clients there")
-            .advice("Beyond loopback it needs `zookeeper_tls` or `insecure`.");
+            .help("The address on which to serve ZooKeeper clients")
+            .advice("An address beyond loopback needs `zookeeper_tls` or `insecure`.");
         ZOOKEEPER_TLS = row("zookeeper_tls", Folder, FILE)
-            .help("TLS for that port: a folder with server.pem, server.key and the clients' ca.pem")
-            .advice("Do not take the cluster's CA: this port knows no roles.");
+            .help("A directory with server.pem, server.key and the clients' ca.pem, for TLS on the \
+                   ZooKeeper port")
+            .advice("Do not use the cluster's CA: this port does not check roles, so any \
+                     certificate of that CA could write.");
     }
 
     "In a guest or worker" {
         CLASSES = row("classes", Names, &[Way::Guest])
             .by_default("all")
-            .help("The only classes to copy");
+            .help("The classes that the guest copies");
         ADDRESSES = row("addresses", Addresses, &[Way::Guest])
-            .by_default("the cluster's list")
-            .help("The other nodes that the guest may use");
+            .by_default("all nodes of the cluster")
+            .help("The other nodes that the guest may connect to");
         READ_ONLY = row("read_only", Switch, CLIENT)
             .default("false")
-            .help("Refuse writes, as a guard against mistakes");
+            .help("Reject writes, as a guard against mistakes");
         TIMEOUT_MS = row("timeout_ms", Time(0, u64::MAX), CLIENT)
             .default("10s")
-            .in_python("timeout, in seconds")
-            .help("The limit of each wait for the node or owner");
+            .in_python("`timeout`, in seconds")
+            .help("The time limit for each wait for the node or owner");
         MAX_AGE_MS = row("max_age_ms", Time(0, u64::MAX), CLIENT)
             .by_default("no limit")
-            .in_python("max_age, in seconds")
-            .help("Transactions fail once the data may be older than this")
-            .advice("See [old data](../guides/current-reads.md#a-limit-on-the-age).");
+            .in_python("`max_age`, in seconds")
+            .help("Transactions fail if the data may be older than this")
+            .advice("See [the limit on the age](../guides/current-reads.md#a-limit-on-the-age).");
         WAIT_MS = row("wait_ms", Time(0, u64::MAX), &[Way::Worker])
             .default("0")
-            .in_python("wait, in seconds")
+            .in_python("`wait`, in seconds")
             .help("How long to wait for an owner that has not started yet");
     }
 
     "Secrets" {
         SECRET = row("secret", Secret, NODE_OR_GUEST_IN_CODE)
             .sets(Cluster(|params, secret| params.with_secret(secret.secret())))
-            .help("Admits only those who know it; 16 to 1024 bytes, the same on all nodes")
-            .advice("Give [one](../operating/tls.md#a-secret) wherever others can use the machine, \
-                     unless there is TLS.");
+            .help("The cluster's shared secret, 16 to 1024 bytes and the same on all nodes")
+            .advice("Only nodes and clients that know it can connect. Unless you use TLS, set [a \
+                     secret](../operating/tls.md#a-secret) on any machine that has other users.");
         SECRET_FILE = row("secret_file", File, NODE_OR_GUEST)
             .sets(SourceOf(SECRET))
             .help("A file with the cluster's secret")
-            .advice("Without this, `tls` and `insecure`, a settings file takes the user's secret.");
+            .advice("If a settings file has none of `secret_file`, `tls` and `insecure`, the node \
+                     uses the per-user secret (see `user_secret`).");
         USER_SECRET = row("user_secret", Switch, NODE_OR_GUEST_IN_CODE)
-            .in_python("secret=True")
+            .in_python("`secret=True`")
             .sets(SourceOf(SECRET))
-            .help("Take the secret that all programs of this user and machine share");
+            .help("Use the per-user secret, which all of this user's applications on this machine \
+                   share");
         FORMER_SECRET = row("former_secret", Secret, NODE_IN_CODE)
             .sets(Cluster(|params, secret| params.with_former_secret(secret.secret())))
-            .help("A second secret that counts while the cluster's is changed");
+            .help("The previous secret, which is also accepted while you change the cluster's \
+                   secret");
         FORMER_SECRET_FILE = row("former_secret_file", File, NODE)
             .sets(SourceOf(FORMER_SECRET))
-            .help("A file with a second secret that counts while the cluster's is changed");
+            .help("A file with the previous secret, which is also accepted while you change the \
+                   cluster's secret");
         SECRET_OPTIONAL = row("secret_optional", Switch, NODE)
             .default("false")
             .sets(Cluster(|params, switch| params.with_secret_optional(switch.is_on())))
-            .help("Also admit peers without a secret, while the first one is introduced");
+            .help("Also accept peers without a secret, while you add the first secret to a running \
+                   cluster");
         MONITOR_SECRET = role_secret("monitor_secret")
             .sets(Cluster(|params, it| params.with_role_secret(UserRole::Monitor, it.secret())))
-            .help("The secret of clients that may only ask for the status")
-            .advice("Set the secret of a [role](../operating/roles.md) twice while it is changed.");
+            .help("The secret for clients that may only read the status")
+            .advice("While you change the secret of any [role](../operating/roles.md), set it \
+                     twice: to the old and to the new value.");
         READER_SECRET = role_secret("reader_secret")
             .sets(Cluster(|params, it| params.with_role_secret(UserRole::Reader, it.secret())))
-            .help("The secret of clients that may also read");
+            .help("The secret for clients that may read data");
         WRITER_SECRET = role_secret("writer_secret")
             .sets(Cluster(|params, it| params.with_role_secret(UserRole::Writer, it.secret())))
-            .help("The secret of clients that may also write");
+            .help("The secret for clients that may read and write data");
         OPERATOR_SECRET = role_secret("operator_secret")
             .sets(Cluster(|params, it| params.with_role_secret(UserRole::Operator, it.secret())))
-            .help("The secret of clients that may also change tables and members");
+            .help("The secret for clients that may read, write, and change tables and members");
         MONITOR_SECRET_FILE = row("monitor_secret_file", Files, NODE)
             .sets(SourceOf(MONITOR_SECRET))
-            .help("A file with the secret of clients that may only ask for the status; two while \
-                   it is changed");
+            .help("A file with the secret for clients that may only read the status (two files \
+                   while you change it)");
         READER_SECRET_FILE = row("reader_secret_file", Files, NODE)
             .sets(SourceOf(READER_SECRET))
-            .help("A file with the secret of clients that may also read");
+            .help("A file with the secret for clients that may read data");
         WRITER_SECRET_FILE = row("writer_secret_file", Files, NODE)
             .sets(SourceOf(WRITER_SECRET))
-            .help("A file with the secret of clients that may also write");
+            .help("A file with the secret for clients that may read and write data");
         OPERATOR_SECRET_FILE = row("operator_secret_file", Files, NODE)
             .sets(SourceOf(OPERATOR_SECRET))
-            .help("A file with the secret of clients that may also change tables and members");
+            .help("A file with the secret for clients that may read, write, and change tables and \
+                   members");
     }
 
     "TLS" {
         TLS = row("tls", Folder, NODE)
-            .help("A folder with ca.pem, node-ID.pem and node-ID.key, as quorate cert makes them")
-            .advice("All nodes use [TLS](../operating/tls.md), or none. In Python it may be a dict \
-                     of the settings below.");
+            .help("A directory with ca.pem, node-ID.pem and node-ID.key, as created by quorate \
+                   cert")
+            .advice("Either all nodes use [TLS](../operating/tls.md), or none does. In Python, it \
+                     may also be a dict of the settings from `cert_file_pem` to \
+                     `max_cert_list_bytes`.");
         CERT_FILE_PEM = row("cert_file_pem", File, NODE_OR_GUEST)
-            .by_default("node-ID.pem in the folder")
+            .by_default("node-ID.pem in the tls directory")
             .sets(Tls(|tls, file| tls.cert_file_pem = file.path().into()))
-            .help("The own certificate");
+            .help("The certificate that this process presents");
         PKEY_FILE_PEM = row("pkey_file_pem", File, NODE_OR_GUEST)
-            .by_default("node-ID.key in the folder")
+            .by_default("node-ID.key in the tls directory")
             .sets(Tls(|tls, file| tls.pkey_file_pem = file.path().into()))
-            .help("The key of that certificate");
+            .help("The private key of the certificate");
         CA_FILE_PEM = row("ca_file_pem", File, NODE_OR_GUEST)
-            .by_default("ca.pem in the folder")
+            .by_default("ca.pem in the tls directory")
             .sets(Tls(|tls, file| tls.ca_file_pem = file.path().into()))
-            .help("The trusted CAs");
+            .help("The certificates of the trusted CAs");
         CIPHER_LIST = row("cipher_list", Text, NODE_OR_GUEST)
             .by_default("all of TLS 1.3")
             .sets(Tls(|tls, names| tls.cipher_list = Some(names.text().into())))
-            .help("The allowed ciphers by OpenSSL's names, with colons between them");
+            .help("The allowed ciphers, as OpenSSL names separated by colons");
         VERIFY_MODE = row("verify_mode", Word(&["mutual", "pinned", "none"]), NODE_OR_GUEST_IN_CODE)
             .default("mutual")
             .sets(Tls(|tls, word| {
@@ -354,77 +380,83 @@ table! {
                 };
             }))
             .help("Which certificates a node trusts")
-            .advice("See [the modes](../operating/tls.md#parameters). Python has 1 for `mutual` \
-                     and 0 for `none`.");
+            .advice("See [the modes](../operating/tls.md#parameters). In Python, 1 means `mutual` \
+                     and 0 means `none`.");
         VERIFY_DEPTH = row("verify_depth", Count(2, DEPTH_MAX), NODE_OR_GUEST)
             .default("3")
             .sets(Tls(|tls, depth| tls.verify_depth = depth.count()))
-            .help("The most certificates in a chain, with the peer's and the CA's");
+            .help("The maximum length of a certificate chain, including the peer's and the CA's \
+                   certificates");
         MAX_CERT_LIST_BYTES =
             row("max_cert_list_bytes", Size(256, CERT_LIST_BYTES_MAX), NODE_OR_GUEST)
             .default("16KiB")
             .sets(Tls(|tls, bytes| tls.max_cert_list_bytes = bytes.number()))
-            .help("The most bytes of certificates that a peer may show");
+            .help("The maximum total size of the certificates that a peer may present");
         INSECURE = row("insecure", Switch, NODE)
             .default("false")
             .sets(Cluster(|params, switch| params.with_insecure(switch.is_on())))
-            .help("Allow addresses beyond loopback without TLS, because the network is trusted")
+            .help("Allow addresses beyond loopback without TLS, on a trusted network")
             .advice("Read the [threat model](../internals/threat-model.md) first.");
     }
 
     "Monitoring" {
         STATUS = row("status", Address, OWNER)
-            .in_python("Database.serve_status")
-            .help("Serve the status page, /metrics and /health there, without TLS or password")
-            .advice("[The port](../operating/monitoring.md) shows no records.");
+            .in_python("`Database.serve_status`")
+            .help("The address on which to serve the status page, /metrics and /health, without \
+                   TLS or a password")
+            .advice("[The status port](../operating/monitoring.md) never shows records.");
         STATUS_INSECURE = row("status_insecure", Switch, OWNER_IN_CODE)
             .default("false")
-            .in_python("Database.serve_status")
-            .help("Allow a status port beyond loopback, as a settings file always does");
+            .in_python("`Database.serve_status`")
+            .help("Allow a status port beyond loopback, which a settings file always allows");
         STATUS_HOSTS = row("status_hosts", Names, FILE)
-            .help("Further host names by which browsers and scrapers ask for the status port")
-            .advice("Those of the machine and of `nodes` always count.");
+            .help("Additional host names by which browsers and scrapers may address the status \
+                   port")
+            .advice("The machine's name and the names in `nodes` are always accepted.");
         LOG_FORMAT = row("log_format", Word(&["text", "json"]), FILE)
             .default("text")
             .help("The format of the log on standard error: text or json");
         LOG_LEVEL = row("log_level", Word(&["error", "warn", "info", "debug", "trace"]), FILE)
             .default("info")
-            .help("The least level that is logged: error, warn, info, debug or trace")
-            .advice("Without it `QUORATE_LOG` counts.");
+            .help("The lowest level that is logged: error, warn, info, debug or trace")
+            .advice("If it is not set, the variable `QUORATE_LOG` applies.");
         DEBUG_OUTPUT = row("debug_output", Switch, NODE)
             .default("false")
             .sets(Cluster(|params, switch| params.with_debug_output(switch.is_on())))
-            .help("Log each message between nodes at the level trace, without its data")
-            .advice("The target is `quorate::protocol`.");
+            .help("Log every message between nodes at the trace level, without its data")
+            .advice("The log target is `quorate::protocol`.");
     }
 
     "Commits" {
         CONN_POOL_FACTOR = row("conn_pool_factor", Count(1, 100), NODE)
             .default("50")
             .sets(field!(conn_pool_factor))
-            .help("Commits that a node may have under way, in percent of max_connections")
-            .advice("Those of its guests and workers count too, and further ones wait. By default \
-                     that is 5 in Rust and C, 500 in Python, and 1024 in `serve`.");
+            .help("How many commits a node may have in progress, as a percentage of \
+                   max_connections")
+            .advice("Commits of the node's guests and workers count too, and further commits wait. \
+                     The defaults allow 5 commits in Rust and C, 500 in Python and 1024 in \
+                     `quorate serve`.");
         COMMIT_LIMIT_MS = row("commit_limit_ms", Time(1, DAY), NODE)
             .default("5s")
             .sets(field!(commit_limit_ms))
-            .help("How long a commit waits before it is in doubt")
-            .advice("[Long work](guarantees.md#how-a-commit-can-end) does not count. A settings \
-                     file's default is at least four election timeouts.");
+            .help("How long a commit waits for its outcome before it is reported as in doubt")
+            .advice("Time spent on [long work](guarantees.md#how-a-commit-can-end) does not count. \
+                     In a settings file, the default is at least four election timeouts.");
         WINDOW_BYTES = row("window_bytes", Size(1, WINDOW_BYTES_MAX), NODE)
             .default("1MiB")
             .sets(field!(window_bytes))
-            .help("A batch of commits closes at this size")
-            .advice("Lower it on slow links, so that other messages get through in between.");
+            .help("The size at which a batch of commits is closed")
+            .advice("Lower it on a slow network, so that other messages get through between \
+                     batches.");
         WINDOW_TRANSACTIONS = row("window_transactions", Count(1, 65_536), NODE)
             .default("4096")
             .sets(field!(window_transactions))
-            .help("A batch closes at this many transactions");
+            .help("The number of transactions at which a batch is closed");
         WINDOW_TIMEOUT_MS = row("window_timeout_ms", Time(0, 10 * SECOND), NODE)
             .default("0")
             .sets(field!(window_timeout_ms))
-            .help("A batch closes at this age although another is in flight; with 0 the leader \
-                   decides");
+            .help("The age at which a batch is closed even if another is in flight (0 lets the \
+                   leader decide)");
     }
 
     "Detecting failures" {
@@ -434,63 +466,69 @@ table! {
             .default("300ms")
             .but(&[(Interface::File, "1s")])
             .sets(field!(election_timeout_ms))
-            .help("The leader's silence that starts an election")
-            .advice("Take ten times the longest usual delay between nodes, and at least two \
-                     heartbeats. The end of a process is noticed at once.");
+            .help("How long the leader may be silent before an election starts")
+            .advice("Use ten times the longest usual delay between nodes, and at least two \
+                     heartbeat intervals. If the leader's process exits, the others notice \
+                     immediately.");
         HEARTBEAT_MS = row("heartbeat_ms", Time(1, DAY), NODE)
             .by_default("50ms, or in a settings file a sixth of the election timeout")
             .sets(field!(heartbeat_ms))
-            .help("The interval of a leader's heartbeats");
+            .help("The interval between the leader's heartbeats");
         LINK_SILENCE_MS = row("link_silence_ms", Time(0, DAY), NODE)
             .default("0")
             .sets(Cluster(|params, time| params.with_link_silence(time.number())))
-            .help("Keep a silent connection this long; it always lasts 3s and ten election \
-                   timeouts");
+            .help("How long to keep a silent connection open, if longer than both 3s and ten \
+                   election timeouts");
         STOP_LIMIT_MS = row("stop_limit_ms", Time(1, DAY), NODE)
             .default("30s")
             .sets(field!(stop_limit_ms))
-            .help("How long a program's stop() tries to reach a quorum");
+            .help("How long an application's stop() call tries to reach a quorum");
         DEPARTED_AFTER_MS = row("departed_after_ms", Time(1, DAY), NODE)
             .default("3s")
             .sets(field!(departed_after_ms))
-            .help("While others stop, a member that is silent for this long counts as gone")
-            .advice("It is at least the election timeout, and a settings file's default at least \
-                     three of them.");
+            .help("How long a member may be silent before it counts as gone, while other nodes are \
+                   stopping")
+            .advice("It must be at least the election timeout. In a settings file, the default is \
+                     at least three election timeouts.");
         ACCEPT_LOSS_AFTER = row("accept_loss_after", Time(0, DAY), NODE)
             .alias("accept_loss_after_ms")
             .in_file(Time(SECOND, DAY))
             .by_default("no limit")
             .sets(field!(accept_loss_after_ms))
-            .help("Stop waiting for nodes that may hold commits which this disk lost")
-            .advice("[Those commits can then be lost](../operating/failures.md#commits-may-be-\
-                     missing). In code, 0 is no limit.");
+            .help("How long to wait for nodes that may hold commits which this node's disk has \
+                   lost, before continuing without those commits")
+            .advice("**Setting it can [lose acknowledged \
+                     commits](../operating/failures.md#commits-may-be-missing).** In code, 0 means \
+                     no limit.");
         QUORUM_CALLBACK_LIMIT_MS = row("quorum_callback_limit_ms", Time(1, DAY), NODE_IN_CODE)
             .default("1s")
             .sets(field!(quorum_callback_limit_ms))
-            .help("Warn if the quorum callback takes longer; its previous answer stands meanwhile");
+            .help("How long the quorum callback may take before a warning is logged")
+            .advice("Its previous answer applies until it returns.");
     }
 
     "Catching up" {
         LOG_KEEP_BYTES = row("log_keep_bytes", Size(1, TIB), NODE)
             .by_default("64MiB, or less in a small container")
             .sets(field!(log_keep_bytes))
-            .help("The log that is kept for nodes that are down")
-            .advice("At most a quarter of the data, or 4 MiB, is kept; a node that needs more gets \
-                     the whole state. A node may also run this far ahead of its disk.");
+            .help("How much of the log is kept for nodes that are down")
+            .advice("It is capped at a quarter of the data or 4 MiB, whichever is more. A node \
+                     that needs more receives a state snapshot. A node may also run this far ahead \
+                     of its disk.");
         SYNC_MSG_SIZE_BYTES = row("sync_msg_size_bytes", Size(KIB, 64 * MIB), NODE)
             .default("256KiB")
             .sets(field!(sync_msg_size_bytes))
-            .help("The size of a piece of the state that a joining node receives")
-            .advice("Lower it if commits must not notice a node that joins.");
+            .help("The size of each chunk of the state snapshot that a joining node receives")
+            .advice("Lower it if a joining node delays commits too much.");
         SYNC_MSG_OBJECTS = row("sync_msg_objects", Count(1, 1 << 24), NODE)
             .default("1024")
             .sets(field!(sync_msg_objects))
-            .help("The most records in such a piece");
+            .help("The maximum number of records in a chunk of a state snapshot");
         SYNC_RATE_BYTES_PER_S = row("sync_rate_bytes_per_s", Size(0, TIB), NODE)
             .default("0")
             .sets(field!(sync_rate_bytes_per_s))
-            .help("The state that is sent in a second to all joining nodes; with 0 as much as \
-                   commits allow");
+            .help("How much snapshot data is sent per second to all joining nodes together (0 for \
+                   as much as commits allow)");
     }
 
     "Connections" {
@@ -498,9 +536,9 @@ table! {
             .default("5s")
             .but(&[(Python, "60s")])
             .sets(field!(connect_timeout_ms))
-            .help("How long opening waits for the cluster")
-            .advice("A transfer that makes progress may take longer. A node from a settings file \
-                     waits without a limit.");
+            .help("How long opening the database waits for the cluster")
+            .advice("A transfer that is making progress may take longer. A node with a settings \
+                     file waits indefinitely.");
         CONNECT_INTERVAL_MS = row("connect_interval_ms", Time(1, DAY), NODE)
             .default("200ms")
             .sets(field!(connect_interval_ms))
@@ -508,18 +546,17 @@ table! {
         CLUSTER_SEND_BUF_BYTES = row("cluster_send_buf_bytes", Size(64 * KIB, 4 * GIB), NODE)
             .by_default("64MiB, or less in a small container")
             .sets(field!(cluster_send_buf_bytes))
-            .help("The send queue for a peer or the guests; one that falls further behind is \
-                   disconnected")
-            .advice("It must hold 8 batches, and 8 pieces of state. Raise it for slow links with \
-                     bursts.");
+            .help("The size of the send queue for a peer, or for the guests")
+            .advice("A receiver that falls further behind is disconnected. The queue must hold 8 \
+                     batches, and 8 snapshot chunks. Raise it for bursts on a slow network.");
         CLUSTER_RECV_BUF_BYTES = row("cluster_recv_buf_bytes", Size(4 * KIB, GIB), NODE)
             .default("256KiB")
             .sets(field!(cluster_recv_buf_bytes))
-            .help("How much is read from one connection before the others get their turn");
+            .help("How much is read from one connection before the next one is served");
         COMPRESSION_FROM_BYTES = row("compression_from_bytes", Size(64, GIB), NODE)
             .by_default("never")
             .sets(field!(optional compression_from_bytes))
-            .help("Compress messages to other nodes from this size on")
+            .help("The smallest message to another node that is compressed")
             .advice("See [when to compress](#when-to-compress).");
         SOCKET_SEND_BUF_BYTES = row("socket_send_buf_bytes", Size(KIB, GIB), NODE)
             .by_default("the system's choice")
@@ -533,13 +570,13 @@ table! {
         KEEP_ALIVE_TIME_S = row("keep_alive_time_s", Count(1, DAY / SECOND), NODE)
             .default("10")
             .sets(field!(keep_alive_time_s))
-            .help("Idle seconds before TCP sends a keep-alive probe")
-            .advice("Linux takes 32 767 at most. Nodes ping each other more often anyway.");
+            .help("How many seconds a connection is idle before TCP sends a keep-alive probe")
+            .advice("Linux accepts at most 32 767. Nodes ping each other more often in any case.");
         KEEP_ALIVE_PROBES = row("keep_alive_probes", Count(1, 127), NODE)
             .default("3")
             .sets(field!(keep_alive_probes))
-            .help("How many probes may go unanswered")
-            .advice("Linux goes by `link_silence_ms` instead.");
+            .help("How many keep-alive probes may go unanswered")
+            .advice("On Linux, `link_silence_ms` applies instead.");
     }
 }
 
@@ -553,5 +590,5 @@ const fn row(name: &'static str, kind: Kind, ways: &'static [Way]) -> Setting {
 }
 
 const fn role_secret(name: &'static str) -> Setting {
-    row(name, Secret, NODE_IN_CODE).in_python("role_secrets")
+    row(name, Secret, NODE_IN_CODE).in_python("`role_secrets`")
 }

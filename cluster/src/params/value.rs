@@ -106,7 +106,7 @@ impl Kind {
                 number(bare().or_else(|| amount(text, TIME_UNITS)))
             }
             Kind::Word(words) if words.contains(&lower.as_str()) => Ok(Value::Text(lower)),
-            Kind::Word(words) => Err(format!("{text:?} is none of {}", words.join(", "))),
+            Kind::Word(words) => Err(format!("{text:?} is not one of {}", words.join(", "))),
             Kind::Text | Kind::Address => Ok(Value::Text(text.to_owned())),
             Kind::Names | Kind::Addresses | Kind::Nodes => {
                 Ok(Value::List(list().map(str::to_owned).collect()))
@@ -144,14 +144,22 @@ impl Kind {
 
     /// The complaint about text that is no number of this type and range.
     pub fn refuse(self, text: &str) -> String {
-        let range = self.range_in_words().unwrap_or_default();
+        let is_bounded = self.range() != Some((0, u64::MAX));
+        let range = self.range_in_words().filter(|_| is_bounded);
+        let range = range.map(|range| format!(" from {range}")).unwrap_or_default();
         match self {
-            Kind::Size(..) => format!("{text:?} is no size from {range}, with its unit"),
-            Kind::Time(..) => format!("{text:?} is no time from {range} in ms, s, m, h or d"),
-            Kind::SyncOrTime(..) => {
-                format!("{text:?} is no time from {range} in ms, s, m, h or d, nor sync")
+            Kind::Size(..) => {
+                format!("{text:?} is not a size{range} with its unit (KiB, MiB or GiB)")
             }
-            _ => format!("{text:?} is no whole number from {range}"),
+            Kind::Time(..) => {
+                format!("{text:?} is not a time{range} with its unit (ms, s, m, h or d)")
+            }
+            Kind::SyncOrTime(..) => {
+                format!(
+                    "{text:?} is neither sync nor a time{range} with its unit (ms, s, m, h or d)"
+                )
+            }
+            _ => format!("{text:?} is not a whole number{range}"),
         }
     }
 

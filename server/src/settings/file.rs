@@ -48,15 +48,16 @@ pub(crate) fn read_text(path: &Path) -> io::Result<String> {
 /// a secret.
 pub(super) fn entries(path: &Path) -> Result<Vec<Entry>, Error> {
     let name = path.display();
-    let text = read_text(path)
-        .map_err(|error| Error::setting(&name, None, format!("it cannot be read: {error}")))?;
+    let text = read_text(path).map_err(|error| {
+        Error::setting(&name, None, format!("cannot read the settings file: {error}"))
+    })?;
     let place = |offset: usize| format!("{name}, line {}", line_at(text.as_bytes(), offset));
     let table = DeTable::parse(&text).map_err(|error| {
         let offset = error.span().map_or(0, |span| span.start);
         let line = text.split('\n').nth(line_at(text.as_bytes(), offset) - 1).unwrap_or_default();
         let first = line.split(['=', ':']).next().unwrap_or_default().trim();
         let key = named(first).map(|key| key.name);
-        let why = format!("{}; a line of TOML reads key = \"text\"", error.message().trim_end());
+        let why = format!("{}. Write each line as key = \"value\"", error.message().trim_end());
         Error::setting(place(offset), key, why)
     })?;
     let mut found: Vec<_> = table.get_ref().iter().collect();
@@ -81,14 +82,19 @@ fn entry(name: &str, value: &DeValue<'_>) -> Result<(&'static Key, Raw), String>
         let both = format!("{name}_{first}");
         let joined = nearest(&both);
         let key = plain.filter(|_| joined.name != both).unwrap_or(joined);
-        return Err(format!("the file has no sections; write keys such as {} alone", key.name));
+        return Err(format!(
+            "sections are not supported. Write keys such as {} at the top level",
+            key.name
+        ));
     }
     let key = named(name).ok_or_else(|| unknown(name))?;
     let raw = match value {
         DeValue::Array(items) => {
             Raw::List(items.iter().map(|item| scalar(item.get_ref())).collect::<Result<_, _>>()?)
         }
-        DeValue::Boolean(_) if !key.is_switch() => return Err("it takes text in quotes".to_owned()),
+        DeValue::Boolean(_) if !key.is_switch() => {
+            return Err("the value must be text in quotes".to_owned());
+        }
         value => Raw::One(scalar(value)?),
     };
     Ok((key, raw))
@@ -109,7 +115,10 @@ fn scalar(value: &DeValue<'_>) -> Result<String, String> {
         DeValue::String(text) => Ok(text.to_string()),
         DeValue::Boolean(switch) => Ok(switch.to_string()),
         DeValue::Integer(number) if number.radix() == 10 => Ok(number.as_str().to_owned()),
-        other => Err(format!("it does not take this {}; write text in quotes", other.type_str())),
+        other => Err(format!(
+            "a value of type {} is not accepted here. Write it as text in quotes",
+            other.type_str()
+        )),
     }
 }
 

@@ -64,7 +64,7 @@ pub struct Settings {
     is_log_taken: bool,
 }
 
-/// The settings of the log. A library sets up no log, so they are the program's to carry out.
+/// The settings of the log. A library sets up no log, so they are the application's to carry out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LogSettings {
@@ -95,7 +95,7 @@ struct Entry {
 }
 
 impl Settings {
-    /// Reads a file, and the variables `QUORATE_SERVE_*`, which count over it.
+    /// Reads a file, and the variables `QUORATE_SERVE_*`, which override it.
     ///
     /// # Errors
     ///
@@ -104,7 +104,7 @@ impl Settings {
         Self::read(Some(file.as_ref()), Vec::new())
     }
 
-    /// As [`Settings::from_file`], for a command: `flags` count over the variables.
+    /// As [`Settings::from_file`], for a command: `flags` override the variables.
     ///
     /// # Errors
     ///
@@ -116,7 +116,7 @@ impl Settings {
         Self::of(Sources { current, file: file.map(Path::to_owned), variables, flags })
     }
 
-    /// The settings of the log. A program that calls this promises to set up its log by them;
+    /// The settings of the log. An application that calls this promises to set up its log by them;
     /// otherwise the node refuses these keys.
     pub fn take_log(&mut self) -> LogSettings {
         self.is_log_taken = true;
@@ -141,7 +141,7 @@ impl Settings {
         Ok(Self { is_log_taken: self.is_log_taken, ..Self::of(sources)? })
     }
 
-    /// The folder of the data. Each node of a try has its own folder in it.
+    /// The data directory. If `nodes` is a number, each node has a subdirectory in it.
     pub fn folder(&self) -> PathBuf {
         self.path(FOLDER).map_or_else(|| self.sources.current.join(DEFAULT_FOLDER), Path::to_owned)
     }
@@ -159,7 +159,9 @@ impl Settings {
             SETTINGS.iter().filter(|setting| self.has(setting) && **setting != COORDINATION);
         for setting in rivals {
             if let Some(name) = options.rival_of(setting) {
-                let why = format!("give this or the program's option {name}, not both");
+                let why = format!(
+                    "the application also passes the option {name}. Set one or the other, not both"
+                );
                 return Err(self.refuse(setting.name, why));
             }
         }
@@ -199,7 +201,8 @@ impl Settings {
 
     fn check_combinations(&self) -> Result<(), Error> {
         if self.sources.file.is_some() && !self.has(FOLDER) {
-            let why = "it is missing; say where the data is kept: folder = \"/var/lib/quorate\"";
+            let why = "it is missing. Set it to the data directory, for example folder = \
+                       \"/var/lib/quorate\"";
             return Err(self.refuse(FOLDER.name, why));
         }
         if let Some((key, other)) = NEEDS.iter().find(|(a, b)| self.has(a) && !self.has(b)) {
@@ -211,34 +214,43 @@ impl Settings {
             return Err(self.refuse(key.name, "it has no effect without tls"));
         }
         if self.has(RESTORE) && !self.list(JOIN).is_empty() {
-            let why = "a backup begins a new cluster, and join enters one that runs; give only one";
+            let why =
+                "restore creates a new cluster, but join joins a running one. Set only one of them";
             return Err(self.refuse(RESTORE.name, why));
         }
         if self.has(ZOOKEEPER) && self.has(COORDINATION) && !self.is_on(COORDINATION) {
-            let why = "it is off, and zookeeper needs the tree; leave out one of them";
+            let why =
+                "it is false, but zookeeper needs the znode tree. Remove one of the two settings";
             return Err(self.refuse(COORDINATION.name, why));
         }
         for key in [NODES, JOIN, ADDRESS] {
             let all = self.list(key).iter().map(String::as_str).chain(self.text(key));
             if let Some(address) = all.into_iter().find(|address| is_wildcard(address)) {
-                let why = format!("no node can be reached at {address}, which only suits listen");
+                let why = format!(
+                    "no node can be reached at {address}, which is only valid for listen. Use a \
+                     host name or IP address"
+                );
                 return Err(self.refuse(key.name, why));
             }
         }
         if let Some(address) = self.text(ARBITER).filter(|address| is_wildcard(address)) {
-            let why = format!("{address} only suits listen; give the arbiter's name or IP address");
+            let why = format!(
+                "{address} is only valid for listen. Use the arbiter's host name or IP address"
+            );
             return Err(self.refuse(ARBITER.name, why));
         }
         let is_unix = |key: &&Setting| self.text(key).is_some_and(|text| text.starts_with("unix:"));
         if let Some(key) = [STATUS, ZOOKEEPER].into_iter().find(is_unix) {
-            return Err(self.refuse(key.name, "it takes HOST:PORT, not a unix socket"));
+            return Err(self.refuse(key.name, "the address must be HOST:PORT, not a unix socket"));
         }
         let mut taken: Vec<_> = self.list(NODES).iter().map(String::as_str).collect();
         taken.extend([LISTEN, ADDRESS, ARBITER].into_iter().filter_map(|key| self.text(key)));
         for key in [STATUS, ZOOKEEPER] {
             let Some(address) = self.text(key).filter(|it| !it.ends_with(":0")) else { continue };
             if taken.contains(&address) {
-                return Err(self.refuse(key.name, format!("another key has {address} already")));
+                return Err(
+                    self.refuse(key.name, format!("another setting already uses {address}"))
+                );
             }
             taken.push(address);
         }
@@ -247,16 +259,23 @@ impl Settings {
 
     fn check_try(&self, count: u32) -> Result<(), Error> {
         if let Some(key) = [JOIN, ADDRESS].into_iter().find(|key| self.has(key)) {
-            return Err(self.refuse(key.name, "it is for one node, and nodes is a number"));
+            return Err(self.refuse(key.name, "it cannot be used when nodes is a number"));
         }
         if self.node_id().is_some_and(|id| id >= count) {
-            return Err(self.refuse(NODE_ID.name, format!("the nodes are 0 to {}", count - 1)));
+            return Err(
+                self.refuse(NODE_ID.name, format!("the id must be from 0 to {}", count - 1))
+            );
         }
         let lacks_room = |key: &&Setting| {
             self.text(key).is_some_and(|first| shifted(first, count - 1).is_none())
         };
         match [LISTEN, STATUS, ZOOKEEPER].into_iter().find(lacks_room) {
-            Some(key) => Err(self.refuse(key.name, format!("it needs {count} ports in a row"))),
+            Some(key) => Err(self.refuse(
+                key.name,
+                format!(
+                    "{count} nodes need {count} consecutive ports. Use HOST:PORT with a lower port"
+                ),
+            )),
             None => Ok(()),
         }
     }
@@ -290,7 +309,8 @@ impl Settings {
     /// Refuses keys that only a program with more knowledge than this one could keep.
     pub(crate) fn expect_all_kept(&self) -> Result<(), Error> {
         if self.nodes_to_try().is_some() {
-            let why = "a program is one node; list the nodes' addresses, or give node_id too";
+            let why =
+                "an application runs only one node. List the nodes' addresses, or also set node_id";
             return Err(self.refuse(NODES.name, why));
         }
         let untaken = [LOG_FORMAT, LOG_LEVEL].into_iter().find(|key| self.has(key));
@@ -299,8 +319,8 @@ impl Settings {
             Some(key) => Err(self.refuse(
                 key.name,
                 format!(
-                    "this program sets up its own log; give quorate serve the variable {} instead, \
-                     or let the program call Settings::take_log",
+                    "this application configures its own logging. Remove the setting (for `quorate \
+                     serve`, use the variable {}), or call Settings::take_log in the application",
                     keys::of(key).variable()
                 ),
             )),
@@ -346,7 +366,8 @@ impl Settings {
         }
     }
 
-    /// The name by which workers attach. The later nodes of a try add their ids to it.
+    /// The name by which workers attach. If `nodes` is a number, nodes other than 0 add their ids
+    /// to it.
     pub fn share(&self) -> Option<String> {
         let (name, id) = (self.text(SHARE)?, self.count().and(self.node_id()));
         Some(id.filter(|id| *id > 0).map_or_else(|| name.to_owned(), |id| format!("{name}-{id}")))
@@ -435,7 +456,10 @@ fn layer(entries: Vec<file::Entry>, base: &Path) -> Result<Entries, Error> {
         let refuse = |why: String| Error::setting(&place, Some(key.name), why);
         let value = value::parse(key, raw, base).map_err(refuse)?;
         if let Some(other) = layer.get(key.setting.name).filter(|other| other.key != key) {
-            return Err(refuse(format!("it is another name of {}; give only one", other.key.name)));
+            return Err(refuse(format!(
+                "it is an alias of {}. Set only one of them",
+                other.key.name
+            )));
         }
         layer.insert(key.setting.name, Entry { key, value, place });
     }

@@ -121,11 +121,13 @@ fn every_name_of_every_setting_has_an_effect() {
 #[test]
 fn a_setting_without_an_effect_is_refused() {
     let refusal = |name, text| Options::default().with_settings([(name, text)]).unwrap_err().why;
-    assert!(refusal("max_guests", "1").contains("not for a database without a list of nodes"));
-    assert!(refusal("backup_keep", "1").contains("not for"));
-    assert!(refusal("status", "localhost:1").contains("starts no such service"));
+    assert!(
+        refusal("max_guests", "1").contains("does not apply to a database without a list of nodes")
+    );
+    assert!(refusal("backup_keep", "1").contains("does not apply to"));
+    assert!(refusal("status", "localhost:1").contains("does not start that service"));
     assert!(refusal(KEY.name, "a passphrase").contains("give folder"));
-    assert!(refusal(FORMER_KEY.name, "a passphrase").contains("needs key"));
+    assert!(refusal(FORMER_KEY.name, "a passphrase").contains("requires key"));
     assert!(refusal(FORMER_KEY_FILE.name, "").contains("empty"));
     assert!(refusal("memory", "2000000").contains("with its unit"));
     assert!(refusal("max_connections", "4294967296").contains("whole number"));
@@ -181,9 +183,7 @@ fn every_setting_that_a_message_names_is_a_key() {
 
 fn row(setting: &Setting) -> String {
     let names: Vec<_> = setting.names().map(|name| format!("`{name}`")).collect();
-    let instead = setting.in_python.map(|instead| format!("Python has {instead}."));
-    let meaning = format!("{}. {} {}", setting.help, setting.advice, instead.unwrap_or_default());
-    let meaning = meaning.split_whitespace().collect::<Vec<_>>().join(" ");
+    let meaning = format!("{}.", setting.help);
     let mut default = match setting.default {
         Preset::Value(text) | Preset::Words(text) => text.to_owned(),
         _ => String::new(),
@@ -208,6 +208,14 @@ fn row(setting: &Setting) -> String {
     format!("| {} |\n", cells.join(" | ")).replace("|  |", "| |")
 }
 
+/// The item of the list below the table, if the setting needs more than its one sentence.
+fn note(setting: &Setting) -> Option<String> {
+    let instead = setting.in_python.map(|instead| format!("In Python, use {instead}."));
+    let text = format!("{} {}", setting.advice, instead.unwrap_or_default());
+    let text = text.trim();
+    (!text.is_empty()).then(|| format!("- `{}`: {text}\n", setting.name))
+}
+
 fn values(setting: &Setting) -> String {
     let usual = match setting.kind {
         Kind::Switch => "switch".to_owned(),
@@ -228,18 +236,30 @@ fn values(setting: &Setting) -> String {
     }
 }
 
-/// The page with a new table under the heading of each topic. Its other text is written by hand.
+/// The offset after the last line of the paragraph that contains `at`.
+fn paragraph_end(page: &str, at: usize) -> usize {
+    page[at..].find("\n\n").map_or(page.len(), |length| at + length + 1)
+}
+
+/// The page with a new table under the heading of each topic, and a new list of notes directly
+/// after it. Its other text is written by hand.
 fn with_tables(page: &str) -> String {
     let topics: BTreeSet<_> = SETTINGS.iter().map(|setting| setting.topic).collect();
     let mut page = page.to_owned();
     for topic in topics {
         let heading = page.find(&format!("\n## {topic}\n")).expect(topic);
         let start = heading + page[heading..].find("\n| setting |").expect(topic) + 1;
-        let end = page[start..].find("\n\n").map_or(page.len(), |length| start + length + 1);
-        let rows = SETTINGS.iter().filter(|setting| setting.topic == topic).map(|it| row(it));
+        let mut end = paragraph_end(&page, start);
+        if page[end..].starts_with("\n- `") {
+            end = paragraph_end(&page, end);
+        }
+        let settings = || SETTINGS.iter().copied().filter(|setting| setting.topic == topic);
+        let rows: String = settings().map(row).collect();
+        let notes: String = settings().filter_map(note).collect();
+        let gap = if notes.is_empty() { "" } else { "\n" };
         let head =
             "| setting | meaning | default | values | for |\n| --- | --- | --- | --- | --- |\n";
-        page.replace_range(start..end, &(head.to_owned() + &rows.collect::<String>()));
+        page.replace_range(start..end, &format!("{head}{rows}{gap}{notes}"));
     }
     page
 }

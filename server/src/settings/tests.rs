@@ -117,28 +117,31 @@ fn a_mistake_names_its_line_its_key_and_the_remedy() {
         ("backup-keep = 3", "backup-keep: there is no such key; the nearest is backup_keep"),
         ("secret = 'hush'", "secret: there is no such key; the nearest is secret_file"),
         ("data-dir = 'x'", "data-dir: there is no such key; the nearest is folder"),
-        ("[backup]\nkeep = 3", "backup: the file has no sections; write keys such as backup_keep"),
-        ("[node]\nstatus = 'a:1'", "node: the file has no sections; write keys such as status"),
+        (
+            "[backup]\nkeep = 3",
+            "backup: sections are not supported. Write keys such as backup_keep",
+        ),
+        ("[node]\nstatus = 'a:1'", "node: sections are not supported. Write keys such as status"),
         ("listen = db0:7000", "listen: "),
         ("folder = 'twice'", "folder: duplicate key"),
-        ("memory = 2", "memory: \"2\" is no size"),
-        ("election_timeout = 300", "election_timeout: \"300\" is no time from 20ms"),
-        ("nodes = ['http://a:1']", "nodes: \"http://a:1\" is no address"),
+        ("memory = 2", "memory: \"2\" is not a size"),
+        ("election_timeout = 300", "election_timeout: \"300\" is not a time from 20ms"),
+        ("nodes = ['http://a:1']", "nodes: \"http://a:1\" is not an address"),
         ("nodes = ['0.0.0.0:1']", "nodes: no node can be reached at 0.0.0.0:1"),
-        ("nodes = []", "nodes: give 1 to"),
-        ("nodes = -3", "nodes: \"-3\" is no whole number from 1 to 9"),
-        ("tls = true", "tls: it takes text"),
-        ("tls = '$HOME/certs'", "tls: only a shell knows"),
-        ("status = 'a:1'\nlisten = 'a:1'", "status: another key has a:1"),
-        ("tls = '~/certs'", "tls: only a shell knows"),
+        ("nodes = []", "nodes: the list must have 1 to"),
+        ("nodes = -3", "nodes: \"-3\" is not a whole number from 1 to 9"),
+        ("tls = true", "tls: the value must be text"),
+        ("tls = '$HOME/certs'", "tls: the $ in \"$HOME/certs\" is not expanded"),
+        ("status = 'a:1'\nlisten = 'a:1'", "status: another setting already uses a:1"),
+        ("tls = '~/certs'", "tls: the ~ in \"~/certs\" is not expanded"),
         ("name = \"a\\u001b\"", "name: \"a\\u{1b}\" has control characters"),
         ("backup_keep = 3", "backup_keep: it has no effect without backup_folder"),
-        ("max_guests = 100000", "max_guests: \"100000\" is no whole number from 0 to 16384"),
-        ("segment_size_bytes = 2", "segment_size_bytes: \"2\" is no size from 1MiB"),
+        ("max_guests = 100000", "max_guests: \"100000\" is not a whole number from 0 to 16384"),
+        ("segment_size_bytes = 2", "segment_size_bytes: \"2\" is not a size from 1MiB"),
         ("connect_timeout_ms = 1", "connect_timeout_ms: this setting would have no effect"),
         ("verify_depth = 4", "verify_depth: it has no effect without tls"),
-        ("restore = 'a'\njoin = 'a:1'", "restore: a backup begins a new cluster"),
-        ("status = 'a:65535'\nnodes = 2", "status: it needs 2 ports in a row"),
+        ("restore = 'a'\njoin = 'a:1'", "restore: restore creates a new cluster"),
+        ("status = 'a:65535'\nnodes = 2", "status: 2 nodes need 2 consecutive ports"),
     ] {
         let error = Desk::new().settings(line).unwrap_err();
         assert!(error.contains(&format!("node.toml, line 2: {words}")), "{error}");
@@ -150,17 +153,23 @@ fn a_mistake_names_its_line_its_key_and_the_remedy() {
 fn a_program_keeps_or_refuses_the_keys_of_a_process() {
     let kept = |settings: &Settings| settings.expect_all_kept().map_err(|it| it.to_string());
     let mut settings = Desk::new().settings("log_level = 'debug'").unwrap();
-    assert_refused(kept(&settings), "line 2: log_level: this program sets up its own log");
+    assert_refused(
+        kept(&settings),
+        "line 2: log_level: this application configures its own logging",
+    );
     assert_eq!(settings.take_log().level.as_deref(), Some("debug"));
     assert_eq!(kept(&settings), Ok(()));
-    assert_refused(kept(&Desk::new().settings("nodes = 3").unwrap()), "a program is one node");
+    assert_refused(
+        kept(&Desk::new().settings("nodes = 3").unwrap()),
+        "an application runs only one node",
+    );
 }
 
 #[test]
 fn two_names_of_a_setting_compete_only_in_one_source() {
     let desk = Desk::new();
     let both = desk.settings("memory = '1GiB'\nsegment_size_bytes = 2000000");
-    assert_refused(both, "line 3: segment_size_bytes: it is another name of memory");
+    assert_refused(both, "line 3: segment_size_bytes: it is an alias of memory");
     let variable = [("QUORATE_SERVE_SEGMENT_SIZE_BYTES", "2000000")];
     let settings = desk.read(b"folder = 'data'\nmemory = '1GiB'", &variable, &[]).unwrap();
     assert_eq!(settings.number(MEMORY), Some(2_000_000));
@@ -207,16 +216,28 @@ fn folder_certificate_and_machine_must_agree() {
     let id = |more: &str, name| desk.place(&format!("{lines}\n{more}"), name).map(|it| it.node_id);
     desk.certify(&[0, 1]);
     assert_eq!(id("", "db1"), Ok(1));
-    assert_refused(id("", "192.0.2.7"), "the folder has no node-2.pem");
+    assert_refused(id("", "192.0.2.7"), "the directory has no node-2.pem");
     desk.certify(&[1]);
     assert_eq!(id("", "container"), Ok(1));
-    assert_refused(id("", "db0"), "by its certificate, but node 0 (db0:7000) by its address");
-    assert_refused(id("node_id = 2", "db1"), "node 2 by node_id, but node 1 by its certificate");
+    assert_refused(
+        id("", "db0"),
+        "its certificate, but node 0 (db0:7000) according to its address",
+    );
+    assert_refused(
+        id("node_id = 2", "db1"),
+        "node 2 according to node_id, but node 1 according to its certificate",
+    );
     desk.place(&lines, "db1").unwrap().save(&desk.0.path().join("etc/data")).unwrap();
     desk.certify(&[0]);
-    assert_refused(id("", "db0"), "node 1 by its folder, but node 0 by its certificate");
+    assert_refused(
+        id("", "db0"),
+        "node 1 according to its data directory, but node 0 according to its certificate",
+    );
     desk.certify(&[0, 1]);
-    assert_refused(id("", "db0"), "by its folder, but node 0 (db0:7000) by its address");
+    assert_refused(
+        id("", "db0"),
+        "its data directory, but node 0 (db0:7000) according to its address",
+    );
     fs::write(desk.0.path().join("etc/data/node.json"), "{").unwrap();
     assert_refused(id("", "db1"), "node.json: it is damaged");
 }

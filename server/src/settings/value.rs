@@ -30,7 +30,7 @@ pub(super) fn parse(key: &Key, raw: Raw, base: &Path) -> Result<Value, String> {
     let is_list = matches!(kind, Kind::Addresses | Kind::Names | Kind::Nodes | Kind::Files);
     match raw {
         Raw::List(entries) if is_list => list(kind, &entries, base),
-        Raw::List(_) => Err("it takes one value, not a list".to_owned()),
+        Raw::List(_) => Err("expected one value, not a list".to_owned()),
         Raw::One(text) if kind == Kind::Nodes && text.trim().parse::<i64>().is_ok() => {
             in_range(TRY_NODES, key.name, text.trim())
         }
@@ -54,7 +54,7 @@ fn list(kind: Kind, entries: &[String], base: &Path) -> Result<Value, String> {
     let most = if kind == Kind::Files { 2 } else { ENTRIES_MAX };
     let is_empty = entries.iter().all(|entry| entry == REMOVED);
     if entries.len() > most || (is_empty && kind == Kind::Nodes) {
-        return Err(format!("give 1 to {most} entries"));
+        return Err(format!("the list must have 1 to {most} entries"));
     }
     if kind == Kind::Files {
         let paths = entries.iter().map(|entry| path(plain(entry)?, base));
@@ -62,7 +62,7 @@ fn list(kind: Kind, entries: &[String], base: &Path) -> Result<Value, String> {
     }
     let entry = |entry: &String| match (kind, plain(entry)?) {
         (Kind::Names, name) if name.contains([':', '/', ' ']) => {
-            Err(format!("{name:?} is no host name; leave out scheme and port"))
+            Err(format!("{name:?} is not a host name. Omit the scheme and the port"))
         }
         (Kind::Names, text) | (Kind::Nodes, text @ REMOVED) => Ok(text.to_owned()),
         (_, text) => address(text),
@@ -72,7 +72,7 @@ fn list(kind: Kind, entries: &[String], base: &Path) -> Result<Value, String> {
 
 fn plain(text: &str) -> Result<&str, String> {
     match text.trim() {
-        "" => Err("it is empty; give a value, or leave it out".to_owned()),
+        "" => Err("it is empty. Set a value, or remove the setting".to_owned()),
         text if text.len() > TEXT_BYTES_MAX => Err(format!("it has over {TEXT_BYTES_MAX} bytes")),
         text if text.contains(char::is_control) => Err(format!("{text:?} has control characters")),
         text => Ok(text),
@@ -81,7 +81,7 @@ fn plain(text: &str) -> Result<&str, String> {
 
 fn path(text: &str, base: &Path) -> Result<PathBuf, String> {
     if let Some(sign) = text.chars().next().filter(|sign| "~$".contains(*sign)) {
-        return Err(format!("only a shell knows the {sign} of {text:?}; write the whole path"));
+        return Err(format!("the {sign} in {text:?} is not expanded. Write the full path"));
     }
     Ok(base.join(text).components().collect())
 }
@@ -93,7 +93,7 @@ fn address(text: &str) -> Result<String, String> {
     match host_and_port(text) {
         Some(_) => Ok(text.to_owned()),
         None => Err(format!(
-            "{text:?} is no address; give HOST:PORT without a scheme, such as db0:7000, \
+            "{text:?} is not an address. Use HOST:PORT without a scheme, such as db0:7000, \
              [::1]:7000 or 0.0.0.0:7000"
         )),
     }
