@@ -139,10 +139,12 @@ pub(super) fn switch(name: &str, value: &str) -> Result<bool, Failure> {
     let (same, other) = if read { (on, off) } else { (off, on) };
     let difference = format!("{name} is {value:?}, which ZooKeeper reads as {same}");
     if name == "forceSync" {
-        warn!("{difference}, so every write is synced; write {name}={other} to sync less often");
+        warn!("{difference}, so every write is fsynced. Set {name}={other} to fsync less often");
         return Ok(read);
     }
-    refuse(format!("{difference}; write {name}={same} to keep that, or else {name}={other}"))
+    refuse(format!(
+        "{difference}. Set {name}={same} to keep that behaviour, or {name}={other} to change it"
+    ))
 }
 
 /// Refuses a number that ZooKeeper reads as octal, unlike most people and the keys of its file.
@@ -150,7 +152,11 @@ pub(super) fn expect_no_octal(name: &str, value: &str) -> Result<(), Failure> {
     let digits = value.trim_start_matches('+');
     let differs = digits.starts_with('0') && digits.parse().is_ok_and(|number: u64| number > 7);
     if differs && matches!(kind(name), Kind::Property | Kind::Bare) {
-        return wrong_value(name, value, "without a leading 0, which means octal to ZooKeeper");
+        return wrong_value(
+            name,
+            value,
+            "written without a leading 0, which ZooKeeper reads as octal",
+        );
     }
     Ok(())
 }
@@ -178,16 +184,18 @@ pub(super) fn check_spellings(passed_over: &[(&str, &str, &Spelling)]) -> Result
         let written = spelling.passed_over.as_deref().unwrap_or(name);
         if overrides || opens(name, value) {
             return refuse(format!(
-                "ZooKeeper does not read {written}, and here it would change a protection; remove \
-                 it, or write {proper}"
+                "ZooKeeper ignores {written}, but in Quorate it would change a security or \
+                 durability setting. Remove it, or write {proper}"
             ));
         }
         match name {
             "forceSync" => warn!(
-                "ZooKeeper does not read {written}, so every write is synced; write {proper} to \
-                 make it count"
+                "ZooKeeper ignores {written}, so every write is fsynced. To apply the setting, \
+                 write {proper}"
             ),
-            _ => warn!("ZooKeeper does not read {written}, but here it counts; write {proper}"),
+            _ => {
+                warn!("ZooKeeper ignores {written}, but Quorate applies it. Write {proper} instead")
+            }
         }
     }
     Ok(())

@@ -40,7 +40,7 @@ pub(super) fn write(
 ) -> io::Result<PathBuf> {
     let (old, like) = (fs::read(main)?, fs::metadata(main)?);
     if !like.is_file() || old.contains(&0) {
-        return Err(io::Error::other("it is no plain file in UTF-8 or Latin-1"));
+        return Err(io::Error::other("not a regular file in UTF-8 or Latin-1"));
     }
     let with_suffix = |suffix: &str| {
         let mut name = main.as_os_str().to_owned();

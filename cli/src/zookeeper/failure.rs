@@ -27,9 +27,9 @@ pub(super) enum Failure {
     Database(#[from] quorate::Error),
     #[error(transparent)]
     Migration(#[from] quorate_coordination::migration::MigrationError),
-    #[error("a thread of the server has failed; see the log above, and start the server again")]
+    #[error("a server thread has failed. Check the log above, then restart the server")]
     Broken,
-    #[error("the server was told to end")]
+    #[error("the server is shutting down")]
     Stopped,
 }
 

@@ -41,8 +41,8 @@ pub(super) fn expect_no_data_left_behind(settings: &Settings) -> Result<(), Fail
     expect_no_note(data_dir, ELSEWHERE)?;
     if settings.needs_initialize && !data_dir.join(INITIALIZE).exists() {
         return Err(Failure::Data(format!(
-            "the server finds no data, and db.autocreate is false; nothing was changed. To start \
-             without data, create the empty file {:?}",
+            "cannot start: the server has no data, and db.autocreate is false. To start without \
+             data, create the empty file {:?}",
             data_dir.join(INITIALIZE)
         )));
     }
@@ -57,9 +57,9 @@ pub(super) fn expect_no_data_left_behind(settings: &Settings) -> Result<(), Fail
         let names = names(&old).map_err(Failure::io(format!("cannot read {}", old.display())))?;
         if names.iter().any(is_data) {
             return Err(Failure::Data(format!(
-                "{} holds ZooKeeper's data, and Quorate has none here; nothing was changed. Take \
-                 the data over with `quorate zookeeper import` on one server. On the other \
-                 servers, or for an empty tree, move that folder away",
+                "cannot start: {} contains ZooKeeper data that has not been imported. Run `quorate \
+                 zookeeper import` on one server. On the other servers, or to start with an empty \
+                 znode tree, move that directory elsewhere",
                 old.display()
             )));
         }
@@ -73,8 +73,8 @@ fn expect_no_note(data_dir: &Path, name: &str) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::Data(format!(
-        "the server finds no data; nothing was changed. {} To start without it all the same, \
-         delete {file:?}",
+        "cannot start: the server's data is missing. {} To start without that data, delete \
+         {file:?}",
         quorate::printable(read_text(&file)?.trim())
     )))
 }
@@ -113,7 +113,8 @@ pub(super) fn load_identity(folder: &Path) -> Result<Option<Identity>, Failure> 
     }
     serde_json::from_str(&read_text(&file)?).map(Some).map_err(|error| {
         Failure::Data(format!(
-            "{} is damaged ({error}); delete this file, and start the server while the others run",
+            "cannot start: {} is damaged ({error}). Delete this file, then start the server while \
+             the other servers are running",
             file.display()
         ))
     })
@@ -129,7 +130,7 @@ pub(super) fn delete(file: &Path) -> Result<(), Failure> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         deleted => deleted.and_then(|()| File::open(file.with_file_name("."))?.sync_all()),
     };
-    deleted.map_err(Failure::io(format!("cannot delete {file:?}; delete it by hand")))
+    deleted.map_err(Failure::io(format!("cannot delete {file:?} (delete it manually)")))
 }
 
 pub(super) fn save(folder: &Path, name: &str, bytes: &[u8]) -> Result<(), Failure> {

@@ -47,15 +47,15 @@ pub(super) fn prepare(settings: &Settings) -> Result<(), Failure> {
     };
     let key = migrate::key_of(&settings.database);
     let database = migrate::read_standalone(&growing, key, settings.database.database.clone())?;
-    let doing = format!("cannot write {import:?}; the data is unchanged, in {growing:?}");
+    let doing = format!("cannot write {import:?} (the data is unchanged, in {growing:?})");
     migrate::save(&database, data_dir, key).map_err(Failure::io(doing))?;
     drop(database);
     let former = unused_name(&growing);
     rename(&growing, &former)?;
     info!(
         ?former,
-        "the ensemble begins with the data of this standalone server; its former folder can be \
-         deleted once all servers serve"
+        "the ensemble starts with the data of this standalone server. Its former data directory \
+         can be deleted once all servers are serving clients"
     );
     Ok(())
 }
@@ -73,16 +73,19 @@ fn is_standalone(settings: &Settings, folder: &Path) -> Result<bool, Failure> {
 
 fn expect_founder(ensemble: &EnsembleOptions, import: &Path) -> Result<(), Failure> {
     let remedy = if import.exists() {
-        format!("Delete {import:?} to begin with that data, or move the folder `quorate` away")
+        format!(
+            "An import also exists. Delete {import:?} to start with the standalone data, or move \
+             the directory `quorate` elsewhere to use the import"
+        )
     } else if !ensemble.founders.contains(&ensemble.myid) {
-        "An ensemble can begin with it only if this server is a participant, and is named in \
-         quorate.founders if that is set. To join without it, move the folder `quorate` away"
+        "To keep that data, make this server a participant, and list it in quorate.founders if \
+         set. To join without it, move the directory `quorate` elsewhere"
             .to_owned()
     } else {
         return Ok(());
     };
     Err(Failure::Data(format!(
-        "the folder has the data of a standalone server; nothing was changed. {remedy}"
+        "cannot start: the data directory belongs to a standalone server. {remedy}"
     )))
 }
 
@@ -94,5 +97,5 @@ fn unused_name(beside: &Path) -> PathBuf {
 
 fn rename(from: &Path, to: &Path) -> Result<(), Failure> {
     let renamed = fs::rename(from, to).and_then(|()| File::open(to.join(".."))?.sync_all());
-    renamed.map_err(Failure::io(format!("cannot rename {from:?} to {to:?}; no data was changed")))
+    renamed.map_err(Failure::io(format!("cannot rename {from:?} to {to:?} (no data was changed)")))
 }

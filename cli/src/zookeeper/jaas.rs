@@ -11,7 +11,7 @@ enum Token {
 /// The names and passwords of the `user_NAME` options in a section.
 pub(super) fn users(text: &str, section: &str) -> Result<Vec<(String, String)>, &'static str> {
     use Token::{Sign, Text};
-    let tokens = tokens(text).ok_or("a quotation or a comment has no end")?;
+    let tokens = tokens(text).ok_or("unterminated quote or comment")?;
     let mut users = Vec::new();
     for block in tokens.split_inclusive(|token| *token == Sign('}')) {
         let body = match block.strip_prefix(&[Sign(';')]).unwrap_or(block) {
@@ -23,13 +23,15 @@ pub(super) fn users(text: &str, section: &str) -> Result<Vec<(String, String)>, 
             let [Text(module), Text(_), options @ ..] = entry else { return Err(MALFORMED) };
             // Kafka's guides name their PlainLoginModule here, and ZooKeeper only reads its users.
             if !module.ends_with("DigestLoginModule") && !module.ends_with("PlainLoginModule") {
-                return Err("only DigestLoginModule is supported, and Kerberos is not");
+                return Err(
+                    "only DigestLoginModule and PlainLoginModule are supported, not Kerberos",
+                );
             }
             for option in options.chunks(3) {
                 let [Text(name), Sign('='), Text(value)] = option else { return Err(MALFORMED) };
                 let Some(user) = name.strip_prefix("user_") else { continue };
                 if value.contains("${") {
-                    return Err("${...} is not expanded in passwords; write the password itself");
+                    return Err("${...} is not expanded in passwords. Write the password itself");
                 }
                 users.push((user.to_owned(), value.clone()));
             }

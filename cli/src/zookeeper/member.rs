@@ -112,7 +112,8 @@ impl<'s> Member<'s> {
         let Reconciler { cluster, options, .. } = &*self.reconciler;
         let Ok(params) = identity.params(options) else { return }; // the node was opened with them
         if let Err(error) = cluster.reload_credentials(&params) {
-            warn!(%error, "the certificates between the servers stay as they were");
+            warn!(%error, "reload failed, so the previous certificates stay in use between the \
+                           servers");
         }
     }
 
@@ -159,23 +160,23 @@ impl<'s> Member<'s> {
         let servers = options.for_files(config);
         let written =
             match (&self.settings.file, self.ports.lines_beside(&servers.0[&options.myid])) {
-                (None, _) => Err("-D flags set the servers or the client port".to_owned()),
+                (None, _) => Err("the servers or the client port are set by -D flags".to_owned()),
                 (_, None) => Err("the server could not start with its new client port".to_owned()),
                 (Some(file), Some(ports)) => dynamic::write(file, &servers, version, &ports)
                     .map_err(|error| format!("{}: {error}", file.display())),
             };
         match written {
             Ok(file) => {
-                info!(?file, "the new list of servers is written");
+                info!(?file, "wrote the new server list");
                 self.written = Some(version);
             }
             Err(why) => {
                 self.unwritten = Some((version, Instant::now()));
                 if failed.is_none() {
                     warn!(
-                        "the new list of servers is not written to the configuration ({}). It \
-                         counts all the same, but update the server.N lines: a server that loses \
-                         its disk has only them",
+                        "cannot write the new server list to the configuration ({}). The list is \
+                         in effect, but a server that loses its disk relies on the server.N lines. \
+                         Update them manually",
                         printable(&why)
                     );
                 }
@@ -187,7 +188,7 @@ impl<'s> Member<'s> {
     fn complain(&mut self, outcome: Result<(), Failure>) {
         let complaint = outcome.err().map(|failure| failure.to_string()).unwrap_or_default();
         if !complaint.is_empty() && complaint != self.complaint {
-            warn!("updating the list of servers will be tried again: {}", printable(&complaint));
+            warn!("cannot update the server list, will retry: {}", printable(&complaint));
         }
         self.complaint = complaint;
     }

@@ -34,7 +34,7 @@ pub(super) enum Migration {
     /// Import the data of a stopped ZooKeeper, on one server of the new ensemble
     #[command(after_help = "Example:\n  quorate zookeeper import /var/lib/zookeeper")]
     Import(Import),
-    /// Write the data of stopped servers, or of a backup, as a snapshot for ZooKeeper
+    /// Export the data of stopped servers, or of a backup, as a ZooKeeper snapshot
     #[command(after_help = "Example:\n  quorate zookeeper export /var/lib/zookeeper --into back")]
     Export(Export),
 }
@@ -61,7 +61,7 @@ pub(super) struct Import {
     #[arg(long, env = "QUORATE_WITHOUT_LOGS")]
     without_logs: bool,
 
-    /// Accept a tree that differs from ZooKeeper's digest of it
+    /// Accept a znode tree that does not match ZooKeeper's digest
     #[arg(long, env = "QUORATE_IGNORE_DIGEST")]
     ignore_digest: bool,
 
@@ -74,12 +74,12 @@ pub(super) struct Import {
 
 #[derive(clap::Args, Clone, Debug)]
 pub(super) struct Export {
-    /// A backup file, or a server's dataDir (its dataLogDir, if it has one); of several servers
-    /// of one ensemble, the newest is taken
+    /// A backup file, or a server's dataDir (its dataLogDir, if it has one). With several servers
+    /// of one ensemble, the most recent data is used
     #[arg(value_name = "SOURCE", required = true)]
     sources: Vec<PathBuf>,
 
-    /// ZooKeeper's dataDir, which gets a new folder version-2
+    /// ZooKeeper's dataDir, in which a new directory version-2 is created
     #[arg(long, value_name = "DIR", env = "QUORATE_INTO")]
     into: PathBuf,
 
@@ -92,7 +92,7 @@ pub(super) struct Export {
 
 #[derive(clap::Args, Clone, Debug)]
 struct Limit {
-    /// The most that one copy of the tree may take in memory, GiB, 1 to 32
+    /// Memory limit for one copy of the znode tree, in GiB, 1 to 32
     #[arg(long, value_name = "GIB", env = "QUORATE_MEMORY", default_value_t = 32)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=32))]
     memory: u64,
@@ -119,8 +119,8 @@ impl Import {
         }
         if let Some(earlier) = earlier.iter().find(|path| path.exists() && !self.check) {
             return Err(Failure::Data(format!(
-                "{earlier:?} exists, and an import begins a new ensemble; nothing was imported, \
-                 move it away or name another folder with --into"
+                "nothing was imported: {earlier:?} already exists, and an import starts a new \
+                 ensemble. Move it elsewhere, or choose another directory with --into"
             )));
         }
         let mut options = ImportOptions::new(&self.data_dir);
@@ -133,7 +133,7 @@ impl Import {
             tell(&report, "the files can be imported; nothing was written");
             return Ok(());
         }
-        let doing = format!("nothing was imported, since {file:?} cannot be written");
+        let doing = format!("nothing was imported: cannot write {file:?}");
         save(&database, into, key.as_ref()).map_err(Failure::io(doing))?;
         let next = "start this server, and the other servers without data and without an import";
         tell(&report, &format!("wrote {file:?}; {next}"));
@@ -174,7 +174,7 @@ impl Export {
                 Source::Node(node) if newest.iter().all(|it| it.cluster_id == node.cluster_id) => {
                     node
                 }
-                _ => return refuse("several sources must be servers of one ensemble"),
+                _ => return refuse("multiple sources must all be servers of the same ensemble"),
             };
             let (epoch, term, entry) = node.position;
             output::line(&format!("{source:?} ends at epoch {epoch}, term {term}, entry {entry}"));
@@ -211,7 +211,8 @@ fn read_source(
     let places = [source.join(FOLDER), source.to_owned()];
     let Some(folder) = places.iter().find(|folder| folder.join("checkpoint-0").is_dir()) else {
         return refuse(
-            "it has no folder `quorate` with data; name a dataDir, dataLogDir or backup",
+            "it has no directory `quorate` with data. Pass a dataDir, a dataLogDir or a backup \
+             file",
         );
     };
     match key::read_node(folder, ensemble::dictionary(), params.clone(), key) {
@@ -265,7 +266,7 @@ pub(super) fn open(settings: &Settings, options: Options) -> Result<Database, Fa
         return plain(options);
     };
     expect_no_later_log(&file, settings.log_dir.as_ref().unwrap_or(data_dir))?;
-    info!(?file, "the server begins with imported data");
+    info!(?file, "starting with imported data");
     let mark = format!("{} {}.{}\n", metadata.len(), metadata.mtime(), metadata.mtime_nsec());
     if !folder::has_data(settings) {
         folder::save(data_dir, BEGUN, mark.as_bytes())?;
@@ -297,14 +298,14 @@ fn expect_no_later_log(file: &Path, log_dir: &Path) -> Result<(), Failure> {
     match logs.find(|log| modified(log) > modified(file)) {
         None => Ok(()),
         Some(log) => Err(Failure::Data(format!(
-            "{log:?} was written after the import; nothing was changed. Stop ZooKeeper, delete \
-             {file:?} and import again"
+            "cannot start: the import is out of date, because {log:?} was written after it. Stop \
+             ZooKeeper, delete {file:?} and import again"
         ))),
     }
 }
 
-const TWO_IMPORTS: &str = "another server has an import too. Keep the one with the greatest last \
-                           zxid, and delete this file on all other servers";
+const TWO_IMPORTS: &str = "another server also has an import. Keep the import with the highest \
+                           last zxid, and delete this file on all other servers";
 
 fn explain(file: &Path, failure: Failure) -> Failure {
     let Failure::Open(error) = &failure else { return failure };
@@ -312,12 +313,13 @@ fn explain(file: &Path, failure: Failure) -> Failure {
         // Choosing one of the imports could drop writes that only another one has.
         OpenError::Cluster(ClusterError::BackupsDiffer { .. }) => TWO_IMPORTS,
         OpenError::Cluster(ClusterError::Running { .. }) => {
-            "the other servers have an ensemble already. Delete this file to join it, or stop \
-             them and move their folders `quorate` away"
+            "the other servers already form an ensemble. To join it without the imported data, \
+             delete this file. To replace its data, stop them and move their `quorate` directories \
+             elsewhere"
         }
         OpenError::Restore(RestoreError::NotEmpty) => {
-            "this server has data already. Delete this file to go on with that data, or move the \
-             folder `quorate` away on all servers"
+            "this server already has data. To keep that data, delete this file. To replace it, \
+             move the directory `quorate` elsewhere on all servers"
         }
         OpenError::Restore(error) => &error.to_string(),
         _ => return failure,

@@ -40,14 +40,14 @@ Examples:
   quorate zookeeper --standalone 127.0.0.1:2181
   quorate zookeeper conf/zoo.cfg
 
-Properties are also taken from SERVER_JVMFLAGS and JVMFLAGS. Without TLS the ports stay on \
-loopback, unless quorate.insecure=true is set. The log goes to standard error; QUORATE_LOG=debug \
-shows more. SIGHUP reads the certificates again.
+Properties are also read from SERVER_JVMFLAGS and JVMFLAGS. Ports without TLS listen on loopback \
+only, unless quorate.insecure=true is set. The log goes to standard error, and QUORATE_LOG=debug \
+shows more detail. SIGHUP reloads the certificates.
 
 Exit status:
-  0    ended by SIGTERM or SIGINT
+  0    stopped by SIGTERM or SIGINT
   1    the server could not start, or failed
-  2    wrong arguments or settings";
+  2    invalid arguments or settings";
 
 /// The time for an orderly end. Acknowledged writes do not depend on it.
 const END_LIMIT: Duration = Duration::from_secs(3);
@@ -60,15 +60,15 @@ pub(crate) struct ZooKeeperOptions {
     #[arg(value_name = "ZOO_CFG", required_unless_present = "standalone")]
     file: Option<PathBuf>,
 
-    /// Serve at HOST:PORT without any file, alone and in memory
+    /// Run a standalone in-memory server at HOST:PORT, without a configuration file
     #[arg(long, value_name = "ADDRESS", env = "QUORATE_STANDALONE", conflicts_with = "file")]
     standalone: Option<String>,
 
-    /// A system property of ZooKeeper, or any key of the file
+    /// Set a ZooKeeper system property, or any key of the configuration file
     #[arg(short = 'D', value_name = "NAME=VALUE")]
     properties: Vec<String>,
 
-    /// The form of the log's lines
+    /// The log format
     #[arg(long, value_name = "FORMAT", env = "QUORATE_LOG_FORMAT", default_value = "text")]
     log_format: log::Format,
 
@@ -118,7 +118,7 @@ fn read_settings(options: &ZooKeeperOptions) -> Result<Settings, Failure> {
 fn warn_of_scripts(file: &Path) {
     for script in ["java.env", "zookeeper-env.sh"].map(|name| file.with_file_name(name)) {
         if properties::read_text(&script).is_ok_and(|text| text.contains("-D")) {
-            tracing::warn!(?script, "this script is not run; pass its flags in SERVER_JVMFLAGS");
+            tracing::warn!(?script, "this script is not run. Pass its flags in SERVER_JVMFLAGS");
         }
     }
 }
@@ -138,7 +138,7 @@ fn serve(options: &ZooKeeperOptions) -> Result<(), Failure> {
         node::run(&settings, &told)
     });
     while let Ok(Some(Request::Reload)) = requests.recv() {
-        info!("SIGHUP: certificates are read again; other settings need a restart");
+        info!("SIGHUP: reloading certificates. Other settings need a restart");
         ports.reload_certificates();
         stop.ask_for_reload();
     }

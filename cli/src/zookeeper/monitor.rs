@@ -35,8 +35,9 @@ impl StatusPort {
         };
         if !options.insecure && !ports::is_loopback("status port", &endpoint)? {
             return refuse(format!(
-                "other machines could reach the status port {endpoint}, which has no TLS; use a \
-                 loopback address, or quorate.statusInsecure=true if the network is trusted"
+                "the status port {endpoint} has no TLS and would be reachable from other machines. \
+                 Use a loopback address, or set quorate.statusInsecure=true if the network is \
+                 trusted"
             ));
         }
         Ok(Some(Self { address: endpoint.to_string(), options }))
@@ -56,7 +57,7 @@ impl MetricsPort {
             return Ok(None);
         }
         let stays_off = |why: &str| {
-            warn!("the metrics port stays off: {}", quorate::printable(why));
+            warn!("the metrics port is disabled: {}", quorate::printable(why));
             Ok(None)
         };
         let port = match from.number("metricsProvider.httpPort", 0..=u16::MAX) {
@@ -68,11 +69,11 @@ impl MetricsPort {
         let is_insecure = is_insecure(from)?;
         let is_loopback = || ports::is_loopback("metrics port", &endpoint).unwrap_or(false);
         if !is_insecure && !is_loopback() {
-            let remedy = "to open it to a trusted network, set quorate.statusInsecure=true";
+            let remedy = "To open it to a trusted network, set quorate.statusInsecure=true";
             if !endpoint.is_wildcard() {
-                return stays_off(&format!("{endpoint} is beyond loopback; {remedy}"));
+                return stays_off(&format!("{endpoint} is not a loopback address. {remedy}"));
             }
-            warn!("the metrics port {port} has no TLS, so it listens on loopback only; {remedy}");
+            warn!("the metrics port {port} has no TLS, so it listens on loopback only. {remedy}");
         }
         let mut at = AdminOptions::new(endpoint.listen_addresses(is_insecure).swap_remove(0));
         // Prometheus asks by the name of the server's line, or by that of its machine.

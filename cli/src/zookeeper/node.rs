@@ -31,8 +31,8 @@ const RECOVER_ADVICE_AFTER: Duration = Duration::from_secs(30);
 /// The part of the time for an orderly end in which a leader hands over.
 const HAND_OVER_LIMIT: Duration = Duration::from_millis(1500);
 
-const LISTEN_ADVICE: &str = "; if the others reach it there through NAT or a container's ports, \
-    set quorumListenOnAllIPs=true";
+const LISTEN_ADVICE: &str = ". If the other servers reach this address through NAT or a \
+                             container's published ports, set quorumListenOnAllIPs=true";
 
 pub(super) fn run(settings: &Settings, stop: &Stop) -> Result<(), Failure> {
     match settings.folder() {
@@ -53,9 +53,8 @@ pub(super) fn run(settings: &Settings, stop: &Stop) -> Result<(), Failure> {
         }
         (None, None) => run_standalone(settings, stop),
         (None, Some(_)) => Err(Failure::Data(
-            "the folder belongs to a server of an ensemble; nothing was changed. List its \
-             server.N lines, with standaloneEnabled=false if there is only one. If the other \
-             servers are lost for good, then run `quorate recover`"
+            "cannot start standalone: the data directory belongs to an ensemble. List its server.N \
+             lines, with standaloneEnabled=false if there is only one"
                 .to_owned(),
         )),
     }
@@ -134,7 +133,7 @@ fn open_node(
     loop {
         let pause = |missing: &str| {
             if !missing.is_empty() {
-                probes.wait(&format!("it waits for {missing}"));
+                probes.wait(&format!("waiting for {missing}"));
             }
             stop.pause()
         };
@@ -166,16 +165,16 @@ fn expect_fitting_data(
 ) -> Result<(), Failure> {
     if let Some(Identity { myid: owner, .. }) = saved.filter(|it| it.myid != ensemble.myid) {
         return Err(Failure::Data(format!(
-            "myid is {}, but the folder holds the data of server.{owner}; nothing was changed. \
-             Correct myid, or start with an empty folder",
+            "cannot start: myid is {}, but the data directory belongs to server.{owner}. Correct \
+             myid or dataDir",
             ensemble.myid
         )));
     }
     let has_import = settings.data_dir.iter().any(|dir| dir.join(folder::IMPORT_FILE).exists());
     if has_import && !ensemble.founders.contains(&ensemble.myid) {
         return Err(Failure::Data(format!(
-            "this server is no founder, so the ensemble would begin without its import; nothing \
-             was changed. Move {} to a founder before the founders start",
+            "cannot start: this server has an import but is not a founder, so the ensemble would \
+             start without that data. Move {} to a founder before the founders start",
             folder::IMPORT_FILE
         )));
     }
@@ -183,8 +182,8 @@ fn expect_fitting_data(
         && ensemble.for_files(config) != ensemble.servers
     {
         warn!(
-            "the server.N lines differ from the last reconfig, which counts; to make them count, \
-             add the line version={:x} to their file",
+            "the server.N lines are ignored because they differ from the last reconfig. To apply \
+             them, add the line version={:x} to their file",
             config.version
         );
     }
@@ -194,8 +193,10 @@ fn expect_fitting_data(
 fn hand_over(cluster: &Cluster) {
     match cluster.hand_over(HAND_OVER_LIMIT) {
         Ok(None) => {}
-        Ok(Some(leader)) => info!("node {leader} has taken over the lead"),
-        Err(error) => warn!(%error, "the lead was not handed over, so the others elect a leader"),
+        Ok(Some(leader)) => info!("transferred leadership to node {leader}"),
+        Err(error) => {
+            warn!(%error, "leadership transfer failed, so the other servers will elect a leader")
+        }
     }
 }
 
@@ -266,9 +267,9 @@ impl Watch {
         let at =
             if own.is_wildcard() { format!("127.0.0.1:{}", own.port) } else { own.to_string() };
         warn!(
-            "the stored ensemble needs a majority of the servers {:?}, whatever the files list; \
-             start them. Only if they are lost for good, run `quorate recover --from {}`, which \
-             can lose the newest writes",
+            "waiting for a majority of the stored ensemble's servers {:?}, whatever the \
+             configuration lists. Start them. Only if they are permanently lost, run `quorate \
+             recover --from {}`, which can lose the latest writes",
             self.identity.config.servers.voters(),
             printable(&at)
         );
@@ -282,8 +283,8 @@ fn explain_removal(failure: Failure) -> Failure {
             OpenError::Cluster(ClusterError::Removed)
             | OpenError::Rejected { reason: RejectReason::Removed, .. },
         ) => Failure::Data(
-            "the ensemble has removed this server's node; to join again, move its folder \
-             `quorate` away and start it anew"
+            "this server's node was removed from the ensemble. To rejoin without its local data, \
+             move its directory `quorate` elsewhere and restart the server"
                 .to_owned(),
         ),
         other => other,

@@ -28,7 +28,7 @@ impl Ports {
         let secure = own.and_then(|own| own.secure_client.as_ref());
         let secure = match endpoint(from, "secureClientPort", secure)? {
             Some(endpoint) => Some((endpoint, security::client_tls(from)?)),
-            None if plain.is_none() => return refuse("clientPort is missing; add clientPort=2181"),
+            None if plain.is_none() => return refuse("clientPort is missing. Add clientPort=2181"),
             None => None,
         };
         if let Some(plain) = plain.as_ref().filter(|_| !is_insecure) {
@@ -62,7 +62,7 @@ impl Ports {
                 }
                 match probe(&new, old, may_be_open) {
                     Ok(()) => (*old, has_moved) = (new, true),
-                    Err(error) => tracing::warn!(%error, "the client port cannot move to {new}"),
+                    Err(error) => tracing::warn!(%error, "cannot move the client port to {new}"),
                 }
             }
         }
@@ -98,8 +98,10 @@ impl Ports {
     pub(super) fn reload_certificates(&self) {
         match self.secure.as_ref().map(|(_, tls)| tls.reload()) {
             None => {}
-            Some(Ok(())) => info!("the key store and the trust store were read again"),
-            Some(Err(error)) => warn!(%error, "the former certificates stay in use"),
+            Some(Ok(())) => info!("reloaded the key store and the trust store"),
+            Some(Err(error)) => {
+                warn!(%error, "reload failed, so the previous certificates stay in use")
+            }
         }
     }
 
@@ -128,7 +130,9 @@ fn probe(new: &Endpoint, old: &Endpoint, may_be_open: bool) -> std::io::Result<(
     let tried = Endpoint::new(&new.host, if new.port == old.port { 0 } else { new.port });
     for address in tried.listen_addresses(may_be_open) {
         if !TcpListener::bind(address)?.local_addr()?.ip().is_loopback() && !may_be_open {
-            return Err(std::io::Error::other("beyond loopback it needs quorate.insecure"));
+            return Err(std::io::Error::other(
+                "an address other than loopback needs quorate.insecure=true",
+            ));
         }
     }
     Ok(())
@@ -144,9 +148,9 @@ fn endpoint(
     let host = host.filter(|host| listed.is_none() || !Endpoint::new(host, 0).is_wildcard());
     let host = host.or(listed.map(|listed| listed.host.as_str())).unwrap_or(WILDCARD);
     match (from.number(name, 0..=u16::MAX)?, listed.map(|listed| listed.port)) {
-        (Some(port @ 1..), Some(other)) if port != other => {
-            refuse(format!("{name} is {port}, but this server's line says {other}; remove one"))
-        }
+        (Some(port @ 1..), Some(other)) if port != other => refuse(format!(
+            "{name} is {port}, but this server's server.N line has port {other}. Remove one of them"
+        )),
         (port, listed) => Ok(listed.or(port).map(|port| Endpoint::new(host, port))),
     }
 }
@@ -154,7 +158,7 @@ fn endpoint(
 fn expect_loopback(what: &str, endpoint: &Endpoint) -> Result<(), Failure> {
     if endpoint.is_wildcard() {
         warn!(
-            "the {what} {} has no TLS, so it listens on loopback only; to open it to a trusted \
+            "the {what} {} has no TLS, so it listens on loopback only. To open it to a trusted \
              network, set quorate.insecure=true",
             endpoint.port
         );
@@ -164,14 +168,15 @@ fn expect_loopback(what: &str, endpoint: &Endpoint) -> Result<(), Failure> {
         return Ok(());
     }
     refuse(format!(
-        "other machines could reach the {what} {endpoint} without TLS; use a loopback address, \
-         secureClientPort for clients, or quorate.insecure=true if the network is trusted"
+        "the {what} {endpoint} has no TLS and would be reachable from other machines. Use a \
+         loopback address or, for clients, secureClientPort. If the network is trusted, set \
+         quorate.insecure=true"
     ))
 }
 
 pub(super) fn is_loopback(what: &str, endpoint: &Endpoint) -> Result<bool, Failure> {
     let found = (endpoint.to_string().to_socket_addrs())
-        .or_else(|error| refuse(format!("cannot find the {what} {endpoint}: {error}")))?;
+        .or_else(|error| refuse(format!("cannot resolve the {what} {endpoint}: {error}")))?;
     Ok(quorate_monitor::net::are_loopback(found.as_slice()))
 }
 

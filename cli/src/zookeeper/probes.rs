@@ -59,16 +59,16 @@ impl Probes {
                     monitor.follow(&self.progress);
                     self.status = Some(monitor);
                 }
-                Err(error) => failures.push(format!("the status page stays off: {error}")),
+                Err(error) => failures.push(format!("the status page is disabled: {error}")),
             }
         }
         if let Some(at) = settings.ports.admin.as_ref().filter(|_| self.admin.is_none()) {
-            let failed = |error| failures.push(format!("the AdminServer stays off: {error}"));
+            let failed = |error| failures.push(format!("the AdminServer is disabled: {error}"));
             self.admin = ReportPort::admin(at, &options).map_err(failed).ok();
         }
         if let Some(port) = settings.metrics_port.as_ref().filter(|_| self.metrics.is_none()) {
             options.insecure = port.is_insecure;
-            let failed = |error| failures.push(format!("the metrics port stays off: {error}"));
+            let failed = |error| failures.push(format!("the metrics port is disabled: {error}"));
             self.metrics = ReportPort::metrics(&port.at, &options).map_err(failed).ok();
             let address = self.metrics.as_ref().map(ReportPort::address);
             address.inspect(|address| info!("the metrics are at http://{address}/metrics"));
@@ -95,11 +95,11 @@ impl Probes {
     ) -> Result<bool, Failure> {
         let mut warned: Option<Instant> = None;
         while let Some(why) = quorate_server::lacks_address(address) {
-            let reason = format!("it waits for its own address {}: {why}", printable(address));
+            let reason = format!("waiting for its own address {}: {why}", printable(address));
             self.wait(&reason);
             if warned.is_none_or(|at| at.elapsed() > WARNING_INTERVAL) {
                 warned = Some(Instant::now());
-                warn!("the server cannot listen yet, so {reason}{advice}");
+                warn!("the server cannot listen yet, and is {reason}{advice}");
             }
             thread::sleep(4 * POLL);
             stop.pause()?;

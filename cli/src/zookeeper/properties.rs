@@ -46,13 +46,13 @@ impl Properties {
             let (name, value) = split(&whole);
             let Some((name, value)) = unescape(name).zip(unescape(value)) else {
                 return refuse(format!(
-                    "line {number}: \\u needs four hexadecimal digits; write a backslash as \\\\"
+                    "line {number}: \\u needs four hexadecimal digits. Write a backslash as \\\\"
                 ));
             };
             // To Java such a space is a part of the name or of the value.
             let is_odd = |char: char| char.is_whitespace() && !char.is_ascii();
             if indented.split(value.trim()).any(|around| around.contains(is_odd)) {
-                properties.add(&name, &value, Some(format!("{name} beside a special space")));
+                properties.add(&name, &value, Some(format!("{name} next to a non-ASCII space")));
             } else {
                 let is_read = dialect::is_read(&name, Source::File);
                 properties.add(&name, &value, (!is_read).then(|| format!("{name} in the file")));
@@ -181,9 +181,10 @@ pub(super) fn read_text(file: &Path) -> Result<String, Failure> {
     let mut bytes = Vec::new();
     match File::open(file).and_then(|it| it.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)) {
         Err(error) => refuse(format!("cannot read {}: {error}", file.display())),
-        Ok(length) if length as u64 > FILE_BYTES_MAX => {
-            refuse(format!("{} is longer than 1 MiB; is it the right file?", file.display()))
-        }
+        Ok(length) if length as u64 > FILE_BYTES_MAX => refuse(format!(
+            "{} is larger than 1 MiB. Check that it is the right file",
+            file.display()
+        )),
         Ok(_) => Ok(decode(&bytes)),
     }
 }

@@ -40,8 +40,8 @@ const HARMLESS_SSL: [&str; 6] = [
 
 pub(super) fn unsupported<T>(name: &str) -> Result<T, Failure> {
     refuse(format!(
-        "the security setting {name} is not supported with this value; remove it if the server \
-         may run without it"
+        "the security setting {name} is not supported with this value. Remove it if the server may \
+         run without it"
     ))
 }
 
@@ -79,14 +79,14 @@ pub(super) fn authentication(from: &Properties, to: &mut ServerOptions) -> Resul
     }
     if to.required_schemes == ["sasl"] && users.is_empty() {
         tracing::warn!(
-            "no client can log in: SASL is demanded, but has no users; name a JAAS file with a \
-             Server section in -Djava.security.auth.login.config",
+            "no client can log in: SASL is required, but no users are defined. Set \
+             -Djava.security.auth.login.config to a JAAS file with a Server section",
         );
     }
     if from.text("requireClientAuthScheme").is_some() && to.required_schemes.is_empty() {
         tracing::warn!(
-            "requireClientAuthScheme is no setting of ZooKeeper and keeps no client out; set \
-             sessionRequireClientSASLAuth=true to demand SASL"
+            "requireClientAuthScheme is not a ZooKeeper setting and does not restrict clients. To \
+             require SASL, set sessionRequireClientSASLAuth=true"
         );
     }
     Ok(())
@@ -196,8 +196,8 @@ pub(super) fn between_servers(from: &Properties) -> Result<(ClusterParams, Crede
     };
     if from.is_on("sslQuorum")? && params.tls.is_none() {
         return refuse(
-            "sslQuorum needs certificates that name the nodes; make them with `quorate cert`, and \
-             set quorate.cert, quorate.key and quorate.ca",
+            "sslQuorum needs certificates that identify the nodes. Create them with `quorate \
+             cert`, and set quorate.cert, quorate.key and quorate.ca",
         );
     }
     if let Some(tls) = &mut params.tls {
@@ -208,8 +208,9 @@ pub(super) fn between_servers(from: &Properties) -> Result<(ClusterParams, Crede
     for name in ["enableSasl", "learnerRequireSasl", "serverRequireSasl"] {
         if from.is_on(&format!("quorum.auth.{name}"))? && secret.is_none() && params.tls.is_none() {
             return refuse(format!(
-                "quorum.auth.{name} is on, but servers prove a shared secret here; name a file \
-                 with 16 or more random characters in quorate.secretFile"
+                "quorum.auth.{name} is on, but Quorate's servers authenticate with a shared secret \
+                 instead of SASL. Set quorate.secretFile to a file with 16 or more random \
+                 characters"
             ));
         }
     }

@@ -63,7 +63,7 @@ impl Settings {
         // A name in the wrong case is the better explanation of a missing setting.
         for name in from.unused() {
             if let Some(known) = from.spelling(name) {
-                return refuse(format!("there is no setting {name}; write it as {known}"));
+                return refuse(format!("unknown setting {name}. Write it as {known}"));
             }
         }
         dialect::check_spellings(&from.passed_over())?;
@@ -144,8 +144,8 @@ fn ensemble(
     servers.check()?;
     if from.text("oraclePath").is_some() {
         return refuse(
-            "oraclePath is not supported, so one of two servers cannot go on alone; remove \
-                 it, and add a third server or use weight.N",
+            "oraclePath is not supported, so one of two servers cannot continue by itself. Remove \
+             it, and add a third server or use weight.N",
         );
     }
     let is_founder = |id| founders.is_empty() || founders.contains(&Some(id));
@@ -172,12 +172,15 @@ fn servers(from: &Properties) -> Result<(ServerList, Option<i64>), Failure> {
     let listed = from.servers()?;
     let Some(file) = from.text("dynamicConfigFile") else { return Ok((listed, version(from))) };
     if !listed.0.is_empty() {
-        return refuse("server.N stands beside dynamicConfigFile; list the servers in one file");
+        return refuse(
+            "server.N lines cannot be combined with dynamicConfigFile. List the servers in one \
+             file",
+        );
     }
     let dynamic = Properties::read(Path::new(file))?;
     let servers = dynamic.servers()?;
     match dynamic.unused().iter().find(|it| **it != "version" && !it.starts_with("weight.")) {
-        Some(name) => refuse(format!("{name} has no effect in {file}; move it to zoo.cfg")),
+        Some(name) => refuse(format!("{name} has no effect in {file}. Move it to zoo.cfg")),
         None => Ok((servers, version(&dynamic).or(dynamic::version_in_name(file)))),
     }
 }
@@ -197,10 +200,13 @@ fn ids(
 
 fn myid(data_dir: Option<&Path>, servers: &ServerList) -> Result<ServerId, Failure> {
     let Some(file) = data_dir.map(|dir| dir.join("myid")) else {
-        return refuse("dataDir is missing; a server of an ensemble reads its file myid there");
+        return refuse(
+            "dataDir is missing. Set it to the directory that contains this server's myid file",
+        );
     };
-    let text = read_text(&file)
-        .or_else(|why| refuse(format!("{why}; write the N of this server's server.N into it")))?;
+    let text = read_text(&file).or_else(|why| {
+        refuse(format!("{why}. Write this server's id (the N of its server.N line) into that file"))
+    })?;
     let line = text.trim().lines().next().unwrap_or_default().trim();
     match line.parse() {
         Ok(id) if servers.0.contains_key(&id) => Ok(id),
@@ -230,22 +236,26 @@ fn database(
     }
     if from.is_on("quorate.inMemory")? {
         if key.is_some() {
-            return refuse("quorate.dataKeyFile has no effect on a server in memory; leave it out");
+            return refuse("quorate.dataKeyFile has no effect on an in-memory server. Remove it");
         }
         return Ok(options);
     }
     let variable = quorate_server::DATA_KEY_VARIABLE;
     if key.is_none() && std::env::var_os(variable).is_some() {
-        return refuse(format!("{variable} does not encrypt a server; set quorate.dataKeyFile"));
+        return refuse(format!(
+            "{variable} does not encrypt this server's data. Set quorate.dataKeyFile instead"
+        ));
     }
     let Some(data_dir) = data_dir else {
-        return refuse("dataDir is missing; name a folder for the data, as in dataDir=/var/lib/zk");
+        return refuse(
+            "dataDir is missing. Set it to a directory for the data, such as dataDir=/var/lib/zk",
+        );
     };
     if !from.is_on_by_default("datadir.autocreate")?
         && let Some(dir) = [data_dir].into_iter().chain(log_dir).find(|dir| !dir.is_dir())
     {
         return refuse(format!(
-            "the folder {} is missing, and datadir.autocreate is false; mount or create it",
+            "the directory {} is missing, and datadir.autocreate is false. Mount or create it",
             dir.display()
         ));
     }
@@ -291,7 +301,9 @@ fn server(from: &Properties, tick_ms: i32) -> Result<ServerOptions, Failure> {
     to.min_session_timeout_ms = timeout("minSessionTimeout")?.unwrap_or(2 * tick_ms);
     to.max_session_timeout_ms = timeout("maxSessionTimeout")?.unwrap_or(20 * tick_ms);
     if to.min_session_timeout_ms > to.max_session_timeout_ms {
-        return refuse("minSessionTimeout is above maxSessionTimeout (defaults: 2 and 20 ticks)");
+        return refuse(
+            "minSessionTimeout is greater than maxSessionTimeout (defaults: 2 and 20 ticks)",
+        );
     }
     let handshake = from.number("quorate.handshakeTimeout", 1..=DAY_MS)?;
     to.handshake_limit_ms = handshake.unwrap_or(to.handshake_limit_ms);
@@ -310,7 +322,7 @@ fn server(from: &Properties, tick_ms: i32) -> Result<ServerOptions, Failure> {
         *field = from.number(name, 0..=INT_MAX)?.filter(|limit| *limit > 0).unwrap_or(*field);
     }
     if to.max_request_bytes > REQUEST_BYTES_MAX {
-        warn!("jute.maxbuffer is lowered to {REQUEST_BYTES_MAX}, the longest possible request");
+        warn!("jute.maxbuffer was lowered to {REQUEST_BYTES_MAX}, the maximum request size");
         to.max_request_bytes = REQUEST_BYTES_MAX;
     }
     to.insecure = from.is_on("quorate.insecure")?;
@@ -349,13 +361,13 @@ fn report_unused(from: &Properties) -> Result<(), Failure> {
     let mut names = from.unused();
     for name in &names {
         if name.starts_with("quorate.") || name.starts_with("enforce.") {
-            return refuse(format!("there is no setting {name}; correct or remove it"));
+            return refuse(format!("unknown setting {name}. Correct or remove it"));
         }
     }
     // A name without a value may be the rest of a password that slipped to the next line.
     names.retain(|name| from.text(name).is_some());
     if !names.is_empty() {
-        info!(?names, "these settings have no effect here");
+        info!(?names, "these settings have no effect in Quorate");
     }
     Ok(())
 }

@@ -120,7 +120,7 @@ fn plain_ports_stay_on_loopback_unless_insecure() {
 #[test]
 fn a_refusal_names_the_cause() {
     for (text, cause) in [
-        ("tickTime=2000 # ms", "a line of its own"),
+        ("tickTime=2000 # ms", "a line of their own"),
         ("dataDir=C:\\users", "line 6"),
         ("dataDir=DIR/other", "myid"),
         ("clientPort=", "clientPort is missing"),
@@ -129,8 +129,8 @@ fn a_refusal_names_the_cause() {
         ("server.5=localhost:1:2", "both at"),
         ("group.1=1\ngroup.2=5:30", "several groups"),
         ("quorate.founders=5", "majority"),
-        ("quorate.insecur=true", "no setting"),
-        ("clientPort=\nclientport=1", "write it as clientPort"),
+        ("quorate.insecur=true", "unknown setting"),
+        ("clientPort=\nclientport=1", "Write it as clientPort"),
         ("sslquorum=true", "sslQuorum"),
         ("sslQuorum=true", "quorate.cert"),
         ("quorum.auth.enableSasl=true", "quorate.secretFile"),
