@@ -25,6 +25,9 @@ use crate::{names, operator, output};
 /// A quorum answers much sooner. Without one, old data with a warning is better than a long wait.
 pub(crate) const FRESH_LIMIT: Duration = Duration::from_secs(5);
 
+/// An ordinary election takes less time. A lag that ends sooner needs no warning.
+const ELECTION_LIMIT: Duration = Duration::from_secs(2);
+
 pub(crate) const READ_ONLY: &str = "the database was opened with --read-only";
 
 /// The first bytes of a SQLite file.
@@ -34,30 +37,29 @@ pub(crate) const SQLITE_MAGIC: &[u8; 16] = b"SQLite format 3\0";
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "A running cluster")]
 pub(crate) struct Node {
-    /// Where any of its nodes listens: host:port, [ipv6]:port or unix:/path. Several, with commas
-    /// between, are tried in order
+    /// Address of any node: host:port, [ipv6]:port or unix:/path. Several addresses, separated by
+    /// commas, are tried in order
     #[arg(long, value_name = "ADDR")]
     pub(crate) node: Option<String>,
 
-    /// How long to wait for an answer or a commit, in seconds, 1 to 86400
+    /// How long to wait for a response or a commit, in seconds, 1 to 86400
     #[arg(long, value_name = "SECONDS", env = "QUORATE_TIMEOUT", default_value_t = 40)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400))]
     timeout: u64,
 
-    /// For a cluster that speaks TLS: its CA, a file in PEM
+    /// CA certificate (PEM) of a cluster that uses TLS
     #[arg(long, value_name = "FILE", env = "QUORATE_CA")]
     ca: Option<PathBuf>,
 
-    /// Your certificate, made by `quorate cert operator` or `quorate cert user`
+    /// Your certificate, from `quorate cert operator` or `quorate cert user`
     #[arg(long, value_name = "FILE", env = "QUORATE_CERT")]
     cert: Option<PathBuf>,
 
-    /// The key of that certificate; the variable may hold the key itself
+    /// Key of that certificate. The variable may also hold the key itself
     #[arg(long, value_name = "FILE", env = "QUORATE_KEY", hide_env_values = true)]
     key: Option<PathBuf>,
 
-    /// For a cluster that has a secret: a file with it. The variable QUORATE_SECRET may hold the
-    /// secret itself
+    /// File with the cluster's secret. Alternatively, set QUORATE_SECRET to the secret itself
     #[arg(long, value_name = "FILE", env = "QUORATE_SECRET_FILE")]
     secret_file: Option<PathBuf>,
 
@@ -74,7 +76,7 @@ impl Node {
     pub(crate) fn guest_options(&self) -> Result<GuestOptions, Failure> {
         let reach = self.reach();
         if !reach.is_complete() {
-            return Err(Failure::new("TLS needs all three: --ca, --cert and --key"));
+            return Err(Failure::new("incomplete TLS options. Pass all of --ca, --cert and --key"));
         }
         Ok(GuestOptions::default()
             .with_credentials(operator::credentials(&reach).map_err(Failure::new)?)
@@ -105,15 +107,16 @@ impl Node {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "A database")]
 pub(crate) struct Source {
-    /// The folder of a closed database, or a backup file
+    /// The data directory of a closed database, or a backup file
     #[arg(long, value_name = "PATH", conflicts_with = "node")]
     pub(crate) db: Option<PathBuf>,
 
-    /// A running database that this user shares on this machine, as by quorate serve --share
+    /// A running database that the current user shares on this machine, as with `quorate serve
+    /// --share`
     #[arg(long, value_name = "NAME", conflicts_with_all = ["db", "node", "schema", "classes"])]
     pub(crate) attach: Option<String>,
 
-    /// The schema of a new database
+    /// Schema file for a new database
     #[arg(long, value_name = "FILE", conflicts_with = "node")]
     pub(crate) schema: Option<PathBuf>,
 
@@ -139,7 +142,7 @@ pub(crate) struct Source {
 
 impl Source {
     pub(crate) fn expect_no_idle_key(&self) -> Result<(), Failure> {
-        let why = "it is for a folder or a backup, and the key of TLS is --key";
+        let why = "it applies only to a data directory or a backup (the TLS key is --key)";
         if self.db.is_none() {
             return self.key.expect_none(why).map_err(Failure::new);
         }
@@ -147,7 +150,8 @@ impl Source {
         let lone = self.node.key.as_ref().filter(|key| self.node.cert.is_none() && key.is_file());
         match lone.map(fs::read_to_string) {
             Some(Ok(text)) if !text.contains("PRIVATE KEY") => Err(Failure::new(
-                "--key is for TLS, and encrypts no folder; nothing was changed, give --key-file",
+                "nothing was changed: --key is the TLS key and does not encrypt a data directory. \
+                 Pass --key-file instead",
             )),
             _ => Ok(()),
         }
@@ -166,7 +170,7 @@ pub(crate) struct Opened {
 impl Opened {
     pub(crate) fn expect_writable(&self) -> Result<(), Failure> {
         self.read_only
-            .map_or(Ok(()), |why| Err(Failure::new(format!("{why}; nothing was written"))))
+            .map_or(Ok(()), |why| Err(Failure::new(format!("nothing was written: {why}"))))
     }
 
     /// Whether the records of a table are here.
@@ -184,7 +188,7 @@ pub(crate) fn is_named(source: &Source) -> bool {
 
 /// Tells that no database is named, and returns the exit status for that.
 pub(crate) fn unnamed(options: &str) -> u8 {
-    output::note(&format!("error: name the database: {options}, or the variable QUORATE_NODE"));
+    output::note(&format!("error: no database specified. Pass {options}, or set QUORATE_NODE"));
     USAGE
 }
 
@@ -209,22 +213,27 @@ pub(crate) fn open(source: &Source) -> Result<Opened, Failure> {
     if let Some(name) = &source.attach {
         let database = attach(name, &source.node, source.read_only)?;
         catch_up(&database).inspect(|why| warn_of_lag(why));
-        let effect = if source.read_only { "read-only" } else { "its owner commits the changes" };
-        let description = format!("Attached to the running database {name}; {effect}.");
+        let effect =
+            if source.read_only { "read-only" } else { "changes are committed by its owner" };
+        let description = format!("Attached to the running database {name} ({effect}).");
         return Ok(Opened { database, description, read_only });
     }
     let is_guest = source.db.is_none() && schema.is_none();
     let address = is_guest.then(|| address(&source.node)).flatten();
     let (database, description) = match (&source.db, address) {
         (Some(file), _) if file.is_file() => {
-            read_only = Some("a backup cannot be changed until quorate backup restore has run");
-            (backup(file, &source.key)?, format!("The backup {}, read-only.", file.display()))
+            read_only =
+                Some("a backup is read-only. Restore it with `quorate backup restore` first");
+            (
+                backup(file, &source.key)?,
+                format!("Opened the backup {} (read-only).", file.display()),
+            )
         }
         (Some(path), _) => {
             let key = source.key.read().map_err(Failure::new)?;
             (
                 folder(path, source.new_name.as_deref(), schema, key.as_ref(), !source.read_only)?,
-                format!("The folder {}.", path.display()),
+                format!("Opened the data directory {}.", path.display()),
             )
         }
         (None, Some(address)) => {
@@ -232,13 +241,13 @@ pub(crate) fn open(source: &Source) -> Result<Opened, Failure> {
             (database, of_guest(&address, source.read_only))
         }
         (None, None) if !source.classes.is_empty() => {
-            return Err(Failure::new("--classes needs a cluster: give --node ADDR"));
+            return Err(Failure::new("--classes needs a cluster. Pass --node ADDR"));
         }
         (None, None) => {
             let dictionary = schema.unwrap_or_else(|| empty("memory"));
             let name = dictionary.name().to_owned();
             let database = Database::open(&name, dictionary, params()).map_err(Failure::new)?;
-            (database, "An empty database in memory; it is gone when you leave.".to_owned())
+            (database, "Using an empty in-memory database, which is discarded on exit.".to_owned())
         }
     };
     Ok(Opened { database, description, read_only })
@@ -246,8 +255,8 @@ pub(crate) fn open(source: &Source) -> Result<Opened, Failure> {
 
 /// The [description](Opened::description) of a guest.
 pub(crate) fn of_guest(address: &str, is_read_only: bool) -> String {
-    let effect = if is_read_only { "read-only" } else { "changes go to all nodes" };
-    format!("A guest of the cluster at {address}; {effect}.")
+    let effect = if is_read_only { "read-only" } else { "changes are replicated to all nodes" };
+    format!("Connected to the cluster at {address} as a guest ({effect}).")
 }
 
 /// Memory is taken as it is used. People type slowly, so a transaction has no time limit.
@@ -308,13 +317,26 @@ fn visit(
 /// A command must see the writes of the command before it, even through another node. Returns the
 /// reason if a guest may not.
 pub(crate) fn catch_up(database: &Database) -> Option<String> {
-    lag(database).or_else(|| match database.connect() {
-        Ok(connection) => connection
-            .fresh(quorate::Freshness::Linearizable, Some(FRESH_LIMIT))
-            .err()
-            .map(|e| e.to_string()),
-        Err(error) => Some(error.to_string()),
-    })
+    match lag(database) {
+        // A node reports a lag during every election, also if it lacks nothing.
+        Some(why) => await_fresh(database, ELECTION_LIMIT).err().map(|_| why),
+        None => await_fresh(database, FRESH_LIMIT).err(),
+    }
+}
+
+/// [`lag`], unless it ends with an election. Only a recent lag is waited for, so that a long outage
+/// does not delay every statement.
+pub(crate) fn lasting_lag(database: &Database) -> Option<String> {
+    let status = database.guest_status()?;
+    let is_recent = status.age.is_some_and(|age| age < FRESH_LIMIT);
+    status.problem.filter(|_| !is_recent || await_fresh(database, ELECTION_LIMIT).is_err())
+}
+
+/// Blocks until every acknowledged commit is visible here, for `limit` at most.
+fn await_fresh(database: &Database, limit: Duration) -> Result<(), String> {
+    let connection = database.connect().map_err(|error| error.to_string())?;
+    let reached = connection.fresh(quorate::Freshness::Linearizable, Some(limit));
+    reached.map(drop).map_err(|error| error.to_string())
 }
 
 /// The reason why a guest's copy may be out of date.
@@ -336,8 +358,8 @@ pub(crate) fn expect_no_sqlite(path: &Path) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::new(format!(
-        "{name} is a database of SQLite; copy it in with quorate sqlite import --db FOLDER {name}, \
-         and open it with quorate shell FOLDER --file NAME"
+        "{name} is a SQLite database. Import it with `quorate sqlite import --db FOLDER {name}`, \
+         then open it with `quorate shell FOLDER --file NAME`"
     )))
 }
 
@@ -351,7 +373,8 @@ fn backup(file: &Path, key_file: &KeyFile) -> Result<Database, Failure> {
             return Failure::new(format!("{name}: {}", key::explain(error)));
         }
         Failure::new(format!(
-            "{name}: {error}\nFor a CSV or JSON file, start quorate shell alone and type .import \
+            "{name}: {error}\n\
+             To load a CSV or JSON file, run `quorate shell` without arguments and type .import \
              {name}"
         ))
     })?;
@@ -390,8 +413,8 @@ fn folder(
         };
         if given.as_ref().is_some_and(|given| !is_same(given)) {
             return Err(Failure::new(format!(
-                "the database in {name} has another schema; nothing was changed, leave out \
-                 --schema to open it"
+                "cannot open {name}: its database has a different schema. Omit --schema to use the \
+                 stored schema"
             )));
         }
         given.unwrap_or(kept)
@@ -399,11 +422,15 @@ fn folder(
         return Err(Failure::new(match doctor::examine(path) {
             Err(DoctorError::OtherKind) => of_node(path),
             Err(error) => format!("{error}\n{WHILE_OPEN}"),
-            Ok(_) => format!("{} is missing; put it back from a copy", kept.display()),
+            Ok(_) => format!(
+                "cannot open the database: {} is missing. Restore that file from a copy",
+                kept.display()
+            ),
         }));
     } else {
         return Err(Failure::new(format!(
-            "the folder {name} holds other files and no database; name a new or empty folder"
+            "cannot open {name}: it contains other files and no database. Choose a new or empty \
+             directory"
         )));
     };
     let database = dictionary.name().to_owned();
@@ -415,7 +442,7 @@ fn folder(
     };
     let database = opened.map_err(|error| refusal(path, error))?;
     if is_new {
-        output::note(&format!("note: created a database in the folder {name}"));
+        output::note(&format!("note: created a new database in {name}"));
     }
     Ok(database)
 }
@@ -435,22 +462,22 @@ fn refusal(path: &Path, error: OpenError) -> Failure {
 /// The refusal of a node's folder, with the commands that reach its data.
 pub(crate) fn of_node(folder: &Path) -> String {
     format!(
-        "the folder {} is that of a cluster's node, not of a database alone; no data was changed. \
-         While the node runs, use quorate shell --node ADDR or quorate backup --node ADDR FILE",
+        "cannot open {}: it is the data directory of a cluster node, not of a standalone database. \
+         With the node running, use `quorate shell --node ADDR` or `quorate backup --node ADDR \
+         FILE`",
         folder.display()
     )
 }
 
-const WHILE_OPEN: &str = "While a program has the folder open, use --node ADDR if it is a node of \
-                          a cluster, or --attach NAME if it shares the database, else open a \
-                          backup that the program writes.";
+const WHILE_OPEN: &str = "While the database is open elsewhere, use --node ADDR (a cluster node), \
+                          --attach NAME (a shared database) or a backup.";
 
 /// Refuses names that were hardly meant for a new folder.
 fn expect_creatable(path: &Path, may_create: bool) -> Result<(), Failure> {
     let name = path.to_string_lossy();
     let has_port = name.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
     if has_port || name.starts_with("unix:") {
-        return Err(Failure::new(format!("{name} looks like an address; give --node {name}")));
+        return Err(Failure::new(format!("{name} looks like an address. Pass --node {name}")));
     } else if !may_create {
         return Err(Failure::new(format!("there is no database in {name}")));
     }

@@ -125,7 +125,7 @@ impl<'d> AtNode<'d> {
             let has_time = first_loss.get_or_insert_with(Instant::now).elapsed() < self.limit;
             match loss {
                 Loss::NoService if may_repeat => {
-                    return Err(Stop::Moves("the present node runs no statements"));
+                    return Err(Stop::Moves("the current node does not run SQL statements"));
                 }
                 Loss::Gone { .. } if may_repeat && has_time && !interrupt::is_raised() => {
                     std::thread::sleep(PAUSE);
@@ -205,29 +205,31 @@ impl Drop for AtNode<'_> {
 }
 
 fn unreadable(why: impl std::fmt::Display) -> Stop {
-    Stop::Failed(Failure::new(format!("the node's rows cannot be read: {why}")))
+    Stop::Failed(Failure::new(format!("cannot read the rows from the node: {why}")))
 }
 
 /// The error of a statement whose session is lost. `before` is the state in which it began.
 fn lost(loss: Loss, before: State, progress: &Progress) -> Problem {
     let (cause, why) = match loss {
         Loss::Gone { why, .. } | Loss::Silence(why) => (Cause::Passing, why),
-        Loss::NoService => (Cause::Passing, "the present node runs no statements".to_owned()),
+        Loss::NoService => {
+            (Cause::Passing, "the current node does not run SQL statements".to_owned())
+        }
         Loss::Refusal(why) => (Cause::Other, why),
     };
     let temporary = if before.has_temporary { ", with its temporary tables" } else { "" };
-    let event = format!("the session at the node is lost{temporary} ({why})");
+    let event = format!("the session on the node was lost{temporary} ({why})");
     if progress.may_have_committed {
         let message = format!(
-            "the commit is in doubt: {event}; look for what it wrote before you run it again"
+            "the commit is in doubt: {event}. Check whether it was applied before you retry"
         );
         return Problem::new(Cause::InDoubt, message);
     }
     let outcome =
         if progress.has_rows { "the result is incomplete" } else { "nothing was written" };
     let advice = match cause {
-        Cause::Passing if before.is_in_transaction => "; run the transaction again",
-        Cause::Passing => "; run the statement again",
+        Cause::Passing if before.is_in_transaction => ". Retry the transaction",
+        Cause::Passing => ". Retry the statement",
         _ => "",
     };
     Problem::new(cause, format!("{outcome}: {event}{advice}"))

@@ -42,7 +42,7 @@ impl Inserts {
         let start = format!("INSERT INTO {} ({}", quote_name(name), quote_name(column));
         let mut inserts = Inserts { table: table.name, start, is_renumbered: false };
         if transfer::is_empty(&console.sql.opened.database, &table.class) == Some(false) {
-            inserts.renumber("the table has rows already");
+            inserts.renumber("the table already has rows");
         }
         Some(inserts)
     }
@@ -79,8 +79,9 @@ impl Inserts {
     fn renumber(&mut self, why: &str) {
         self.is_renumbered = true;
         output::note(&fitted(&format!(
-            "warning: the dump's rows of {} get new autoids ({why}), so their old numbers in other \
-             tables name other rows; a new database keeps the numbers",
+            "warning: the dump's rows of {} get new autoids ({why}), so other tables that store \
+             the old numbers now refer to the wrong rows. To keep the numbers, load the dump into \
+             a new database",
             self.table
         )));
     }

@@ -17,12 +17,11 @@ use crate::transfer::datum::Datum;
 use crate::transfer::export;
 use crate::transfer::options::{ExportOptions, ImportOptions};
 
-const ONLY_CLASSES: &str = "works only on classes, to which .open without a name goes back; for a \
-                            SQLite file use quorate sqlite export, .mode csv, or INSERT ... SELECT \
-                            from a class";
+const ONLY_CLASSES: &str = "does not work on a SQLite file. Use `quorate sqlite export`, .mode csv \
+                            or INSERT ... SELECT from a class, or return to the classes with .open";
 
-/// Statements end with a semicolon and may take several lines. Tab completes words, Ctrl-R searches
-/// the history, and Ctrl-C stops a statement.
+/// Statements end with a semicolon and may span several lines. Tab completes words, Ctrl-R searches
+/// the history, and Ctrl-C cancels a statement.
 #[derive(Debug, Parser)]
 #[command(multicall = true, disable_help_subcommand = true)]
 #[command(help_template = "{subcommands}\n\n{about}")]
@@ -38,17 +37,17 @@ enum Command {
         #[arg(long)]
         sql: bool,
     },
-    /// Read a CSV or JSON file: FILE [TABLE]
+    /// Import a CSV or JSON file: FILE [TABLE]
     #[command(name = ".import")]
     Import(Box<ImportOptions>),
-    /// Write a table as CSV or JSON: TABLE [FILE]
+    /// Export a table as CSV or JSON: TABLE [FILE]
     #[command(name = ".export")]
     Export(ExportOptions),
-    /// Print SQL that makes all tables again, or the named ones
+    /// Print SQL that recreates all tables, or the named ones
     #[command(name = ".dump")]
     Dump {
         tables: Vec<String>,
-        /// Write it to this new file
+        /// Write the dump to this new file
         #[arg(long, value_name = "FILE")]
         to: Option<PathBuf>,
         /// Replace the file if it exists
@@ -73,7 +72,7 @@ enum Command {
     /// Show this list, or the options of a COMMAND
     #[command(name = ".help")]
     Help { command: Option<String> },
-    /// Leave the shell, as Ctrl-D does
+    /// Exit the shell, as Ctrl-D does
     #[command(name = ".quit", alias = ".exit", alias = ".q")]
     Quit,
 }
@@ -109,7 +108,9 @@ pub(super) fn run(console: &mut Console<'_>, line: &str) -> Result<(), Failure> 
             console.expect_no_transaction(".import")?;
             console.sql.opened.expect_writable()?;
             if options.file == Path::new("-") && console.has_prompt {
-                return Err(Failure::new("standard input is the terminal here; name a file"));
+                return Err(Failure::new(
+                    "cannot import from standard input in an interactive shell. Pass a file name",
+                ));
             }
             options.file = at_home(&options.file);
             crate::transfer::commands::import_and_tell(
@@ -159,11 +160,11 @@ fn refusal(name: &str, error: &clap::Error) -> String {
             error.get(clap::error::ContextKind::SuggestedSubcommand).map(ToString::to_string);
         let best = similar.as_deref().and_then(|names| names.rsplit(", ").next());
         let hint = best.map_or(String::new(), |name| format!(" (did you mean {name}?)"));
-        return format!("there is no command {name}{hint}; .help lists the commands");
+        return format!("unknown command {name}{hint}. Type .help for a list of commands");
     }
     let message = error.to_string();
     let first = message.trim_start_matches("error: ").split("\n\n").next().unwrap_or_default();
-    format!("{}; see .help {name}", first.split_whitespace().collect::<Vec<_>>().join(" "))
+    format!("{}. See .help {name}", first.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
 fn print(console: &Console<'_>, text: &str) -> Result<(), Failure> {
@@ -217,7 +218,7 @@ fn tables(console: &mut Console<'_>) -> Result<(), Failure> {
     printer.end()?;
     if of_file.is_none() && !survey.files.is_empty() {
         let files = survey.files.join(", ");
-        output::note(&format!("note: .open NAME opens a SQLite file: {files}"));
+        output::note(&format!("note: use .open NAME to open one of these SQLite files: {files}"));
     }
     Ok(())
 }

@@ -80,14 +80,16 @@ impl<'d> Console<'d> {
             return Ok(());
         }
         Err(Failure::new(format!(
-            "{command} cannot run in a transaction; COMMIT or ROLLBACK first"
+            "{command} cannot run in a transaction. Run COMMIT or ROLLBACK first"
         )))
     }
 
     /// Runs the typed or pasted text, up to the first error. False if there was one.
     pub(super) fn run_typed(&mut self, pieces: &[Piece]) -> bool {
         interrupt::lower();
-        if let Some(why) = source::lag(&self.sql.opened.database).filter(|_| !pieces.is_empty()) {
+        if !pieces.is_empty()
+            && let Some(why) = source::lasting_lag(&self.sql.opened.database)
+        {
             source::warn_of_lag(&why);
         }
         for (at, piece) in pieces.iter().enumerate() {
@@ -98,7 +100,7 @@ impl<'d> Console<'d> {
                 output::note("note: the transaction was rolled back");
             }
             if at + 1 < pieces.len() {
-                output::note("note: the statements behind this one were not run");
+                output::note("note: the remaining statements were not run");
             }
             return false;
         }
@@ -112,7 +114,9 @@ impl<'d> Console<'d> {
         name: Option<&str>,
     ) -> Result<(), Failure> {
         if self.open_scripts == SCRIPTS_MAX {
-            return Err(Failure::new(format!("scripts read each other {SCRIPTS_MAX} deep")));
+            return Err(Failure::new(format!(
+                "scripts are nested more than {SCRIPTS_MAX} deep. Check for a recursive .read"
+            )));
         }
         self.open_scripts += 1;
         let done = self.run_lines(script, name);

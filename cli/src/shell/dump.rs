@@ -60,8 +60,8 @@ pub(super) fn declare(console: &mut Console<'_>, classes: &str) -> Result<(), Fa
         && opened.database.health().storage != quorate::StorageState::Memory
     {
         output::note(&format!(
-            "note: this database is called {}, so a program for {name} cannot open it; to keep \
-             the name, pipe the dump into a new folder",
+            "note: this database is named {}, so an application that expects {name} cannot open \
+             it. To keep the name, pipe the dump into a new data directory",
             from.name()
         ));
     }
@@ -89,15 +89,20 @@ pub(super) fn run(
     let all = console.sql.tables(&[])?;
     let mut tables = console.sql.tables(names)?;
     if !std::ptr::eq(transaction.dictionary(), console.dictionary()) {
-        return Err(Failure::new("the schema changed as the dump began; run it again"));
+        return Err(Failure::new(
+            "nothing was dumped: the schema changed as the dump began. Run .dump again",
+        ));
     }
     for table in tables.extract_if(.., |table| table.is_internal) {
-        output::note(&format!("note: {} is left out, because SQL cannot write it", table.name));
+        output::note(&format!(
+            "note: {} is not in the dump, because SQL cannot write to it",
+            table.name
+        ));
     }
     if names.is_empty() {
         for name in sqlite::names(opened)? {
-            let advice = "copy it with quorate sqlite export, or make a backup";
-            output::note(&format!("warning: the SQLite file {name} is left out; {advice}"));
+            let advice = "Copy it with `quorate sqlite export`, or use a backup";
+            output::note(&format!("warning: the SQLite file {name} is not in the dump. {advice}"));
         }
     }
     let dump = |out: &mut dyn Write| {
@@ -270,7 +275,8 @@ const NO_KEY: &str = "a reference from or to a row without a unique key";
 
 fn lost(table: &TableInfo, column: usize, what: &str) -> Failure {
     Failure::new(format!(
-        "{}.{} holds {what}, which SQL cannot spell; the dump is incomplete, make a backup instead",
+        "the dump is incomplete: {}.{} contains {what}, which SQL cannot express. Use `quorate \
+         backup` instead",
         table.name, table.columns[column].0
     ))
 }

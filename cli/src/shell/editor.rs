@@ -31,7 +31,7 @@ const KEYWORDS: &str = "ADD ALL ALTER AND AS ASC BEGIN BETWEEN BY CASE CAST COLU
 pub(super) fn converse(console: &mut Console<'_>, keeps_history: bool) -> u8 {
     talk(console, keeps_history).map_or_else(
         |error| {
-            output::note(&format!("error: the terminal cannot be read: {error}"));
+            output::note(&format!("error: cannot read from the terminal: {error}"));
             FAILURE
         },
         |()| SUCCESS,
@@ -54,14 +54,14 @@ fn talk(console: &mut Console<'_>, keeps_history: bool) -> Result<(), ReadlineEr
             Ok(typed) => typed + "\n",
             Err(ReadlineError::Interrupted) => {
                 if splitter.finish().is_none() {
-                    output::note("(Ctrl-D or .quit leaves the shell)");
+                    output::note("(use Ctrl-D or .quit to exit)");
                 }
                 entry.clear();
                 continue;
             }
             Err(ReadlineError::Eof) => break,
             Err(ReadlineError::Io(error)) if error.kind() == std::io::ErrorKind::InvalidData => {
-                output::note("error: the line is not UTF-8");
+                output::note("error: the line is not valid UTF-8");
                 continue;
             }
             Err(error) => return Err(error),
@@ -73,7 +73,7 @@ fn talk(console: &mut Console<'_>, keeps_history: bool) -> Result<(), ReadlineEr
             && editor.add_history_entry(std::mem::take(&mut entry).trim_end())?
             && let Some(Err(error)) = history.as_ref().map(|file| editor.append_history(file))
         {
-            output::note(&format!("note: the history is not kept: {error}"));
+            output::note(&format!("note: cannot save the history: {error}"));
             history = None;
         }
         console.height = editor.dimensions().map(|(_, rows)| rows.into());

@@ -25,7 +25,10 @@ impl OpenFile {
     pub(super) fn open(opened: &Opened, name: &str) -> Result<OpenFile, Failure> {
         check_name(name)?;
         if !CLASSES.iter().all(|class| opened.has(class)) {
-            return Err(Failure::new("no SQLite files were fetched; give --file with --classes"));
+            return Err(Failure::new(
+                "cannot open the SQLite file: --classes fetched no SQLite files. Pass --file \
+                 together with --classes",
+            ));
         }
         let flags = match opened.read_only {
             Some(_) => OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX,
@@ -112,7 +115,7 @@ pub(super) fn check_name(name: &str) -> Result<(), Failure> {
 
 /// Users of `sqlite3` expect a name to be a path.
 fn hint(name: &str) -> &'static str {
-    let plain = "; for the plain file of that name, run quorate sqlite import first";
+    let plain = ". To use the file of that name on disk, run `quorate sqlite import` first";
     if std::path::Path::new(name).is_file() { plain } else { "" }
 }
 

@@ -56,7 +56,9 @@ pub(crate) fn shell(options: &ShellOptions) -> u8 {
 /// Runs `quorate query`.
 pub(crate) fn query(options: &QueryOptions) -> u8 {
     if options.sql.is_empty() && io::stdin().is_terminal() {
-        output::note("error: give a statement, or use quorate shell to type several");
+        output::note(
+            "error: no SQL statement specified. Pass one as an argument, or use `quorate shell`",
+        );
         return USAGE;
     }
     status(script(&options.source, options.file.as_deref(), &options.printing, &options.sql))
@@ -95,7 +97,9 @@ fn script(
     }
     match done {
         _ if !console.is_in_transaction() => done,
-        Ok(()) => Err(Failure::new("BEGIN has no COMMIT; the transaction was rolled back")),
+        Ok(()) => {
+            Err(Failure::new("the transaction was rolled back: BEGIN has no matching COMMIT"))
+        }
         Err(failure) => {
             let message = format!("{}\nThe open transaction was rolled back.", failure.message);
             Err(Failure { message, is_closed_pipe: false, ..failure })

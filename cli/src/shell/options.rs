@@ -20,7 +20,7 @@ pub(crate) enum Mode {
 /// How results are printed.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Printing {
-    /// How rows are printed [default: table]
+    /// Output format [default: table]
     #[arg(long, conflicts_with_all = ["json", "csv"])]
     mode: Option<Mode>,
 
@@ -48,11 +48,11 @@ impl Printing {
 /// Options of `quorate shell`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ShellOptions {
-    /// The folder of a closed database, created if it is missing, or a backup file
+    /// The data directory of a closed database (created if it is missing), or a backup file
     #[arg(conflicts_with_all = ["db", "attach", "node", "classes"])]
     pub(super) path: Option<PathBuf>,
 
-    /// Open this SQLite file of the database; the classes can be read beside it
+    /// Open this SQLite file of the database. The classes remain readable
     #[arg(long, value_name = "NAME")]
     pub(super) file: Option<String>,
 
@@ -66,10 +66,10 @@ pub(crate) struct ShellOptions {
 /// Options of `quorate query`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct QueryOptions {
-    /// Statements or dot commands, run in their order [default: from standard input]
+    /// Statements or dot commands, run in order [default: read from standard input]
     pub(super) sql: Vec<String>,
 
-    /// Open this SQLite file of the database; the classes can be read beside it
+    /// Open this SQLite file of the database. The classes remain readable
     #[arg(long, value_name = "NAME")]
     pub(super) file: Option<String>,
 
@@ -83,16 +83,17 @@ pub(crate) struct QueryOptions {
 pub(crate) const SHELL_HELP: &str = "\
 Examples:
   quorate shell                          an empty database in memory
-  quorate shell data/shop                a folder
+  quorate shell data/shop                a data directory
   quorate shell --node 127.0.0.1:7000    a running cluster
-  quorate shell --attach shop            a program's shared database
-  quorate shell data/shop --file app     a SQLite file in a folder
+  quorate shell --attach shop            an application's shared database
+  quorate shell data/shop --file app     a SQLite file in a data directory
 
-Statements are SQLite's SQL and end with a semicolon. Type .help for the commands of the shell. \
-Without a terminal the shell reads a script, as quorate query does.
+Statements use SQLite's SQL dialect and end with a semicolon. Type .help to list the shell's \
+commands. Without a terminal, the shell reads a script, as `quorate query` does.
 
-The history is in ~/.quorate/history, or in the file that QUORATE_HISTORY names; an empty name \
-keeps none. Long results go to QUORATE_PAGER, PAGER or less. NO_COLOR turns colours off.";
+The history is stored in ~/.quorate/history, or in the file named by QUORATE_HISTORY. An empty \
+value disables it. Long results are shown with QUORATE_PAGER, PAGER or less. NO_COLOR turns \
+colours off.";
 
 pub(crate) const QUERY_HELP: &str = "\
 Examples:
@@ -101,15 +102,15 @@ Examples:
   quorate query --db data/shop .dump | quorate query --db data/copy
   quorate query '.import sales.csv' 'SELECT sum(price) FROM sales'
 
-Without --node, --attach, --db and the variable QUORATE_NODE the database is empty and in memory. \
-Each statement commits by itself unless it stands between BEGIN and COMMIT. The first error ends \
-the command. A node of quorate serve runs the statements itself; other nodes, and --classes, \
-copy the data into this process.
+Without --node, --attach, --db or QUORATE_NODE, the command uses an empty in-memory database. Each \
+statement commits by itself unless it is between BEGIN and COMMIT. The command stops at the first \
+error. A `quorate serve` node runs the statements itself. With any other node, or with --classes, \
+the data is copied into this process.
 
 Exit status:
   0    all statements ran, or the reader closed the output
-  1    a statement failed, or the database was not reached
-  2    wrong arguments
-  3    a commit is in doubt: it may still happen
-  4    a conflict, no quorum, or a busy or lost node: that transaction may be run again
+  1    a statement failed, or the database was unreachable
+  2    invalid arguments
+  3    a commit is in doubt: it may still take effect
+  4    a conflict, no quorum, or a busy or lost node: the transaction can be retried
   130  interrupted";

@@ -9,11 +9,15 @@ use super::file::OpenFile;
 use super::table;
 use super::target::{self, Target};
 use crate::failure::Failure;
-use crate::source::Opened;
+use crate::source::{self, Opened};
 use crate::statements::{Cause, Problem, Spelling};
 use crate::terminal::{Look, fitted};
 use crate::transfer::datum::Datum;
 use crate::{interrupt, output, sqlite};
+
+/// Follows "no such table" while the data may be out of date.
+const BEHIND: &str =
+    ". The node may be behind and not have this table yet. Check `quorate status`, then retry";
 
 /// The SQL session of a console.
 pub(super) struct Sql<'d> {
@@ -71,7 +75,8 @@ impl<'d> Sql<'d> {
         let mut tables = self.session.tables().map_err(Failure::new)?;
         let is_named = |table: &TableInfo, name: &String| table.name.eq_ignore_ascii_case(name);
         if let Some(name) = names.iter().find(|name| !tables.iter().any(|t| is_named(t, name))) {
-            return Err(Failure::new(format!("there is no table {name}; .tables lists them")));
+            let advice = if self.may_be_behind() { BEHIND } else { ". Type .tables for a list" };
+            return Err(Failure::new(format!("no such table: {name}{advice}")));
         }
         let can_read = |class: &String| match &self.target.remote {
             Some(remote) if !self.has_records() => {
@@ -107,10 +112,10 @@ impl<'d> Sql<'d> {
     ) -> Result<Option<u64>, Failure> {
         let ran = match &mut self.file {
             Some(_) if is_memory_limit(text) => self.run_here(text, printer),
-            Some(file) => return file.run(self.opened, text, printer),
+            Some(file) => file.run(self.opened, text, printer).map_err(Stop::Failed),
             None => self.run_on_classes(text, printer),
         };
-        ran.map_err(|stop| self.explained(stop, text))
+        ran.map_err(|stop| self.with_lag_hint(self.explained(stop, text)))
     }
 
     /// Runs an insert that gives an autoid. If the table refuses the number, this gives the reason.
@@ -122,7 +127,7 @@ impl<'d> Sql<'d> {
         match self.run_on_classes(text, printer) {
             Ok(_) => Ok(None),
             Err(Stop::Problem(Problem { cause: Cause::Autoid(reason), .. })) => {
-                Ok(reason.split("; ").next().map(str::to_owned))
+                Ok(Some(crate::failure::without_advice(&reason).to_owned()))
             }
             Err(stop) => Err(self.explained(stop, text)),
         }
@@ -181,9 +186,22 @@ impl<'d> Sql<'d> {
 
     fn move_because(&mut self, why: &str) -> Result<(), Failure> {
         output::note(&fitted(&format!(
-            "note: {why}, so the session goes on with a copy of the data"
+            "note: {why}, so the session continues on a local copy of the data"
         )));
         self.move_to_copy()
+    }
+
+    fn may_be_behind(&self) -> bool {
+        source::lag(&self.opened.database).is_some()
+    }
+
+    /// A node without a quorum may lack the commit that created a table.
+    fn with_lag_hint(&self, mut failure: Failure) -> Failure {
+        if failure.message.starts_with("no such table") && self.may_be_behind() {
+            let line_end = failure.message.find('\n').unwrap_or(failure.message.len());
+            failure.message.insert_str(line_end, BEHIND);
+        }
+        failure
     }
 
     fn explained(&self, stop: Stop, text: &str) -> Failure {

@@ -162,7 +162,7 @@ impl<'d> Link<'d> {
 
 impl Loss {
     fn senseless() -> Loss {
-        Loss::Refusal("the node's answer makes no sense".to_owned())
+        Loss::Refusal("invalid response from the node".to_owned())
     }
 }
 
@@ -172,7 +172,7 @@ impl From<CallError> for Loss {
             CallError::UnknownProcedure { .. } | CallError::Refused { .. } => Loss::NoService,
             CallError::NoQuorum { reason } => Loss::Silence(reason),
             CallError::Stopped | CallError::Busy { .. } => {
-                Loss::Silence("the node did not take the request".to_owned())
+                Loss::Silence("the node did not accept the request".to_owned())
             }
             CallError::Commit(CommitError::Denied { reason }) => Loss::Refusal(reason),
             other => Loss::Refusal(other.to_string()),

@@ -68,8 +68,8 @@ pub(crate) struct Service(Arc<Pool>);
 pub(crate) fn offer(database: &Database) -> io::Result<Option<Service>> {
     if !Allowance::install() {
         warn!(
-            "this process has used SQLite before, so it cannot limit a statement's memory; shell \
-             and query will copy the data"
+            "cannot limit the memory of SQL statements, because this process has already used \
+             SQLite. `quorate shell` and `quorate query` will copy the data instead"
         );
         return Ok(None);
     }

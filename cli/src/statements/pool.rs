@@ -35,10 +35,10 @@ const UNKNOWN: &str =
     "the node has changed or restarted, the connection broke, or the session was idle for an hour";
 const BROKEN: &str = "the connection broke";
 const IDLE: &str = "the session was idle for an hour";
-const CROWDED: &str = "the old versions that its query reads have filled the node's memory";
+const CROWDED: &str = "the old record versions that its query reads filled the node's memory";
 const STOPPING: &str = "the node is stopping";
-const FULL: &str = "the node has as many SQL sessions as it takes";
-const PANICKED: &str = "a defect ended it; see the node's log";
+const FULL: &str = "the node has reached its limit of SQL sessions";
+const PANICKED: &str = "an internal error, which is in the node's log";
 
 pub(super) struct Pool {
     limits: Limits,
@@ -113,7 +113,7 @@ impl Pool {
                 Answer::Taken
             }
             Some(Request::Hello) => Answer::Welcome(request.client().classes.clone()),
-            None => Answer::Broken("the request makes no sense".to_owned()),
+            None => Answer::Broken("invalid request".to_owned()),
         };
         request.answer(wire::encode(&answer, &[]));
     }
@@ -323,8 +323,8 @@ impl State {
         if let Some(asked) = job.asked.as_mut().filter(|it| !has_thread(it) && now >= it.until) {
             asked.task = Task::Refuse(Problem::new(
                 Cause::Passing,
-                "the statement wrote nothing: other statements kept all of the node's threads for \
-                 SQL busy; run it again, or give --classes to run it on a copy of those tables",
+                "the statement was not run: all SQL threads of the node are busy. Retry, or pass \
+                 --classes to run it on a local copy of those tables",
             ));
         }
         Some(job)

@@ -144,7 +144,7 @@ impl Work {
         unconfirmed: Option<(u64, String)>,
         draft: &mut Draft,
     ) -> Result<End, Problem> {
-        let senseless = || Problem::new(Cause::Other, "nothing was run: the order makes no sense");
+        let senseless = || Problem::new(Cause::Other, "nothing was run: invalid request");
         let (Order { step, carried }, tail) = wire::decode(order).ok_or_else(senseless)?;
         let signals = Arc::clone(&self.signals);
         let failed = |error: Error| problem(&error, &signals);

@@ -110,16 +110,16 @@ Examples:
   quorate import --db data/shop items.csv
   quorate import --node 127.0.0.1:7000 new.jsonl Item
 
-Encoding, separator, header, decimal sign and order of dates are found in the file. Where it can \
-be read in two ways, the import stops and names the line, the column and the option that decides. \
-Up to 10000 rows or 8 MiB are one transaction; if a larger import fails, the message says which \
-rows are written.
+The encoding, separator, header, decimal sign and date order are detected from the file. If the \
+file is ambiguous, the import stops and reports the line, the column and the option to pass. Up to \
+10000 rows or 8 MiB are imported in one transaction. If a larger import fails, the error says \
+which rows were written.
 
 Exit status:
-  0    imported
-  1    not imported, or only in part
-  2    wrong arguments
-  3    a commit is in doubt: it may still happen
+  0    success
+  1    nothing or only a part was imported
+  2    invalid arguments
+  3    a commit is in doubt: it may still take effect
   130  interrupted";
 
 pub(crate) const EXPORT_HELP: &str = "\
@@ -127,11 +127,11 @@ Examples:
   quorate export --db data/shop Item items.csv
   quorate export --node 127.0.0.1:7000 Item --format jsonl
 
-The file holds the table at one moment, and quorate import reads it back. For the result of a \
-query use quorate query with --csv or --json.
+The file is a consistent snapshot of the table, and `quorate import` can read it back. To export \
+the result of a query, use `quorate query` with --csv or --json.
 
 Exit status:
-  0    exported
-  1    not exported; no file was made or changed
-  2    wrong arguments
+  0    success
+  1    the export failed; no file was created or changed
+  2    invalid arguments
   130  interrupted";

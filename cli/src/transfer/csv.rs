@@ -48,7 +48,10 @@ impl Layout {
         let samples = separators.iter().map(|&by| Sample::take(input, start, by, fields));
         let sample = best(samples.collect::<Result<_, _>>()?)?;
         if !sample.has_quoting {
-            notes.push("not all quotes enclose a cell, so all were kept as text".to_owned());
+            notes.push(
+                "some quotes do not enclose a whole cell, so all quotes were kept as text"
+                    .to_owned(),
+            );
         }
         let is_told = options.header.is_some() || options.no_header;
         let Some(row) = (if is_told { sample.rows.first() } else { sample.header()? }) else {
@@ -56,8 +59,8 @@ impl Layout {
         };
         if !is_told && sample.rows[0].line < row.line {
             notes.push(format!(
-                "line {} is the header, and the lines above it were left out; --header LINE \
-                 chooses another line",
+                "line {} was used as the header, and the lines above it were skipped. Pass \
+                 --header LINE to choose another line",
                 row.line
             ));
         }
@@ -202,16 +205,16 @@ impl Sample {
         let line = row.line;
         if width == 2 && line == self.rows[0].line + 1 && self.rows[0].cells.len() == 1 {
             return Err(format!(
-                "line {} may be a title or the header of a single column; give --header {line} \
-                 or --separator none",
+                "line {} may be a title or the header of a single column. Pass --header {line} for \
+                 a title, or --separator none for a single column",
                 line - 1
             ));
         }
         match row.cells.iter().position(is_data) {
             None => self.below_titles(position, false).map(Some),
             Some(column) => Err(format!(
-                "line {line}, column {}: {} looks like data, not like the name of a column; give \
-                 --no-header, or --header LINE with the line of the names",
+                "line {line}, column {}: {} looks like data, not a column name. Pass --no-header, \
+                 or --header LINE with the line of the column names",
                 column + 1,
                 cited(&row.cells[column].text())
             )),
@@ -253,8 +256,8 @@ impl Sample {
         }
         let (first, line) = (above[0].line, header.line);
         Err(format!(
-            "line {first} or line {line} may be the header; give --header {first} to keep all \
-             rows, or --header {line} to leave out the lines above it"
+            "line {first} or line {line} may be the header. Pass --header {first} to keep all \
+             rows, or --header {line} to skip the lines above it"
         ))
     }
 }
@@ -268,7 +271,7 @@ fn best(mut samples: Vec<Sample>) -> Result<Sample, String> {
         && first.agreeing > 0
     {
         return Err(format!(
-            "line {}: both {:?} and {:?} may separate the cells; choose with --separator",
+            "line {}: the separator may be {:?} or {:?}. Choose one with --separator",
             first.rows[0].line, first.separator, second.separator
         ));
     }
@@ -375,8 +378,8 @@ impl<'a> Reader<'a> {
                 Some(' ' | '\t') => _ = self.text.take()?,
                 Some(char) => {
                     return Err(self.text.here(&format!(
-                        "{char:?} follows the end of the quoted cell that begins in line {line}; \
-                         a quote inside a cell must be doubled (\"\")"
+                        "unexpected {char:?} after the quoted cell that begins in line {line}. \
+                         Double each quote inside a cell (\"\")"
                     )));
                 }
             }
@@ -396,4 +399,4 @@ impl<'a> Reader<'a> {
     }
 }
 
-const TOO_LONG: &str = "the row is longer than any record can be; a closing quote may be missing";
+const TOO_LONG: &str = "the row exceeds the maximum record size. Check for a missing closing quote";

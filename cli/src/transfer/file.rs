@@ -95,7 +95,7 @@ impl<'o> File<'o> {
         let number = name.parse::<usize>().ok().filter(|at| (1..=header.len()).contains(at));
         names::find(&header, name).or(number.map(|number| number - 1)).ok_or_else(|| {
             let all = super::listed(header.into_iter());
-            format!("the file has no column {}; its columns are {all}", cited(name))
+            format!("the file has no column {}. Its columns are: {all}", cited(name))
         })
     }
 
@@ -118,15 +118,15 @@ impl<'o> File<'o> {
         let is_filled = |at: &usize| !row.cells[*at].text().trim().is_empty();
         if let Some(extra) = (width..row.cells.len()).find(is_filled) {
             return Err(format!(
-                "{}: {} stands beyond the {width} columns; put quotes around a cell that holds \
-                 the separator, or give --skip-bad-rows",
+                "{}: {} is beyond the last of the {width} columns. Quote cells that contain the \
+                 separator, or pass --skip-bad-rows",
                 self.place(row.line, extra),
                 cited(&row.cells[extra].text())
             ));
         } else if row.cells.len() < least && !self.options.fill {
             return Err(format!(
-                "{}: the row has only {} of {least} cells; --fill takes the missing cells as \
-                 empty, and --skip-bad-rows leaves the row out",
+                "{}: the row has only {} of {least} cells. Pass --fill to treat the missing cells \
+                 as empty, or --skip-bad-rows to skip the row",
                 self.place(row.line, row.cells.len()),
                 row.cells.len()
             ));
@@ -175,20 +175,20 @@ fn wrapper(
             let others = members.iter().map(|(other, _)| other.as_str()).filter(|it| *it != key);
             if !is_envelope(key, others.clone(), options, fields) {
                 return Err(format!(
-                    "line {line}: the object may be one row, or hold the rows in {0}; give \
-                     --format jsonl for one row, or --rows {0} to leave out the other keys",
+                    "line {line}: the object may be one row, or contain the rows in {0}. Pass \
+                     --format jsonl for one row, or --rows {0} to ignore the other keys",
                     cited(key)
                 ));
             }
-            let mut note = format!("the rows are the items of the key {}", cited(key));
+            let mut note = format!("the rows were read from the key {}", cited(key));
             if members.len() > 1 {
-                note += &format!("; left out: {}", output::shown(&super::listed(others)));
+                note += &format!(". Ignored keys: {}", output::shown(&super::listed(others)));
             }
             notes.push(note);
             Ok(Some(key.clone()))
         }
         [first, second, ..] => Err(format!(
-            "line {line}: both {} and {} may hold the rows; choose with --rows KEY",
+            "line {line}: the rows may be in {} or {}. Choose one with --rows KEY",
             cited(first),
             cited(second)
         )),

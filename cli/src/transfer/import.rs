@@ -50,8 +50,9 @@ pub(crate) fn import(database: &Database, options: &ImportOptions) -> Result<Imp
     if class.is_none() {
         if let Some(file) = quorate_sqlite::file_with_table(database, &table) {
             crate::output::note(&format!(
-                "warning: this import makes a second table {table}, as a class, and does not \
-                 change the one in the SQLite file {file:?}; DROP TABLE {table} removes the class"
+                "warning: this import creates a second table {table}, as a class, and does not \
+                 change the table in the SQLite file {file:?}. To remove the class, run DROP TABLE \
+                 {table}"
             ));
         }
         summary = create(database, &table, &planned).map_err(refused)?;
@@ -78,9 +79,15 @@ pub(super) fn table_name(
     let stem = options.file.file_stem().map(|stem| stem.to_string_lossy());
     let known = stem.as_deref().and_then(|stem| class_named(dictionary, stem));
     let of_file = known.map(|class| class.name.clone()).or_else(|| names::identifier(&stem?));
-    let name = options.table.clone().or(of_file).ok_or("name the table behind the file")?;
+    let name = options
+        .table
+        .clone()
+        .or(of_file)
+        .ok_or("cannot derive a table name from the file name. Pass TABLE after the file")?;
     if quorate_sqlite::CLASSES.iter().any(|class| class.eq_ignore_ascii_case(&name)) {
-        return Err(format!("{name} is an internal class of SQLite files; name another table"));
+        return Err(format!(
+            "{name} is an internal class that stores SQLite files. Choose another table"
+        ));
     }
     Ok(class_named(dictionary, &name).map_or(name, |class| class.name.clone()))
 }
@@ -133,7 +140,7 @@ fn plan(
             (Some((line, text)), Some(_)) => {
                 let (place, number) = (file.place(*line, at), at + 1);
                 return Err(format!(
-                    "{place}: {text} is in a column without a name; give --ignore {number} or \
+                    "{place}: {text} is in a column without a name. Pass --ignore {number} or \
                      --rename {number}=FIELD"
                 ));
             }
@@ -165,7 +172,7 @@ fn match_fields(
         let (number, header) = (at + 1, cited(name));
         let position = names::find(&fields, name).ok_or_else(|| {
             format!(
-                "column {number} ({header}) is no field of {table}, which has {}; give --ignore \
+                "column {number} ({header}) matches no field of {table} ({}). Pass --ignore \
                  {number} or --rename {number}=FIELD",
                 listed(fields.iter().copied())
             )
@@ -173,8 +180,7 @@ fn match_fields(
         let field = declared[position];
         if let Some(first) = sources[position].replace(number) {
             return Err(format!(
-                "the columns {first} and {number} both name the field {}; leave one out with \
-                 --ignore",
+                "columns {first} and {number} both map to the field {}. Skip one with --ignore",
                 field.name
             ));
         }
@@ -184,8 +190,8 @@ fn match_fields(
         column.iter_mut().for_each(|column| column.known = Some(ty.clone()));
         if field.ty == Type::Autoid && !keeps_autoids {
             notes.push(format!(
-                "{name} is an autoid: the rows got new numbers, not those of the file; \
-                 --keep-autoids keeps those"
+                "{name} is an autoid, so the rows got new numbers. Pass --keep-autoids to keep the \
+                 numbers from the file"
             ));
             *column = None;
         }
@@ -196,7 +202,9 @@ fn match_fields(
     if absent.clone().next().is_some() && !wanted.is_empty() {
         absent.clone().try_for_each(|(field, _)| expect_no_rule(dictionary, class, field))?;
         let absent = listed(absent.map(|(field, _)| field.name.as_str()));
-        notes.push(format!("these fields have no column and got their defaults: {absent}"));
+        notes.push(format!(
+            "these fields have no column in the file and were set to their defaults: {absent}"
+        ));
     }
     Ok(())
 }
@@ -217,7 +225,7 @@ fn expect_no_rule(
         return Ok(());
     }
     Err(format!(
-        "the file lacks the column {}, by which rows of {} expire; add it",
+        "the file has no column {}, which determines when rows of {} expire. Add the column",
         field.name, class.name
     ))
 }
@@ -239,7 +247,7 @@ fn targets(
         }));
         for ((target, _), name) in kept.iter_mut().zip(names) {
             if !target.field.is_empty() && names::key(&target.field) != names::key(&name) {
-                notes.push(format!("the column {} is named {name}", cited(&target.field)));
+                notes.push(format!("the column {} was renamed to {name}", cited(&target.field)));
             }
             target.field = name;
         }
@@ -257,7 +265,7 @@ fn create(database: &Database, table: &str, planned: &Planned) -> Result<String,
     };
     let fields: Vec<FieldDef> = planned.iter().map(field).collect();
     super::change_schema(database, |editor| editor.add_class(table, &fields))
-        .map_err(|why| format!("the table {table} is missing and cannot be created: {why}"))?;
+        .map_err(|why| format!("cannot create the table {table}: {why}"))?;
     let described = fields.iter().map(|field| match &field.ty {
         Type::Signed(8) => format!("{} int8", field.name),
         ty => format!("{} {}", field.name, ty.display(database.dictionary())),

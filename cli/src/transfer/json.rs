@@ -117,7 +117,7 @@ impl<'a> Reader<'a> {
         while self.space()? != Some('}') {
             let key = self.key()?;
             if !keys.insert(key.clone()) {
-                return Err(self.text.here(&format!("the key {} comes twice", cited(&key))));
+                return Err(self.text.here(&format!("duplicate key {}", cited(&key))));
             }
             members.push((key, self.value(depth + 1)?));
             self.comma_or('}')?;
@@ -142,7 +142,9 @@ impl<'a> Reader<'a> {
         let (mut raw, mut has_escapes) = (String::new(), false);
         loop {
             match self.text.take()? {
-                None | Some('\n') => return Err(at_start("this quote is not closed in its line")),
+                None | Some('\n') => {
+                    return Err(at_start("this quote is not closed on the same line"));
+                }
                 Some('"') => break,
                 Some('\\') => {
                     has_escapes = true;
@@ -160,7 +162,7 @@ impl<'a> Reader<'a> {
             return Ok(raw);
         }
         serde_json::from_str(&format!("\"{raw}\""))
-            .map_err(|_| at_start("this text has an escape that JSON does not have"))
+            .map_err(|_| at_start("this string has an invalid JSON escape sequence"))
     }
 
     /// A number, `true`, `false` or `null`; also `NaN` and `Infinity`, which Python writes.
@@ -178,7 +180,9 @@ impl<'a> Reader<'a> {
             "null" => Ok(Datum::Null),
             "true" | "false" => Ok(Datum::Boolean(word == "true")),
             _ if word.parse::<f64>().is_ok() => Ok(Datum::Number(word)),
-            _ => Err(format!("line {line}, character {column}: {} is no JSON", cited(&word))),
+            _ => {
+                Err(format!("line {line}, character {column}: {} is not valid JSON", cited(&word)))
+            }
         }
     }
 
@@ -214,7 +218,7 @@ impl<'a> Reader<'a> {
     fn expected(&mut self, wanted: &str) -> String {
         match self.text.peek() {
             Ok(Some(char)) => self.text.here(&format!("expected {wanted}, found {char:?}")),
-            Ok(None) => self.text.here(&format!("expected {wanted}, but the text ends")),
+            Ok(None) => self.text.here(&format!("expected {wanted}, found the end of the text")),
             Err(error) => error,
         }
     }
@@ -223,8 +227,8 @@ impl<'a> Reader<'a> {
         self.bytes += bytes;
         if self.bytes > ROW_BYTES_MAX {
             return Err(self.text.here(
-                "the object is larger than any record can be; if one of its keys holds the rows, \
-                 name it with --rows KEY",
+                "the object exceeds the maximum record size. If one of its keys contains the rows, \
+                 pass --rows KEY",
             ));
         }
         Ok(())

@@ -251,9 +251,9 @@ impl Load<'_> {
                 }
                 Ok(Ok(handle))
             }
-            Err(Error::UniqueViolation { index, key, .. }) => Ok(Err(at_line(&format!(
-                "another row has the key {key} of the unique index {index}"
-            )))),
+            Err(Error::UniqueViolation { index, key, .. }) => {
+                Ok(Err(at_line(&format!("duplicate key {key} in the unique index {index}"))))
+            }
             Err(error @ (Error::Value(_) | Error::AutoidRefused { .. })) => {
                 Ok(Err(at_line(&error)))
             }
@@ -267,7 +267,7 @@ impl Load<'_> {
         }
         state.skipped += 1;
         if state.skipped <= NAMED_ROWS {
-            let why = why.split("; ").next().unwrap_or_default();
+            let why = crate::failure::without_advice(&why);
             bar.suspend(|| output::note(&format!("left out {why}")));
         }
         Ok(())
@@ -320,7 +320,9 @@ impl<'t> Key<'t> {
             Type::Signed(_) => next.try_into().map(Value::Signed),
             _ => next.try_into().map(Value::Unsigned),
         };
-        let value = value.map_err(|_| format!("{name} has no number left above its greatest"))?;
+        let value = value.map_err(|_| {
+            format!("cannot generate a value for {name}: the maximum has been reached")
+        })?;
         values.retain(|(field, _)| *field != name);
         values.push((name, value));
         Ok(next)
@@ -343,22 +345,23 @@ impl State {
         let mut told = match self.written {
             0 if self.is_in_doubt => String::new(),
             0 => return "No row was written.".to_owned(),
-            _ if self.shares_lines => format!("The first {written} are written."),
-            _ if self.is_in_doubt => format!("{written} up to line {line} are written. "),
+            _ if self.shares_lines => format!("The first {written} were written."),
+            _ if self.is_in_doubt => format!("Wrote {written}, up to line {line}. "),
             _ => format!(
-                "{written} up to line {line} are written; --from-line {}{option} goes on.",
+                "Wrote {written}, up to line {line}. To continue, pass --from-line {}{option}.",
                 line + 1
             ),
         };
         if let (true, Some((first, last))) = (self.is_in_doubt, self.open_lines) {
-            told +=
-                &format!("The rows of the lines {first} to {last} may be written, all or none.");
+            told += &format!(
+                "The rows in lines {first} to {last} are in doubt: either all or none were written."
+            );
         }
         if self.keeps_autoids && (self.is_in_doubt || self.shares_lines) {
             told += " Import the other rows with --keep-autoids.";
         }
         if !self.links.is_empty() {
-            told += " References from written rows to this same table may be missing.";
+            told += " References from the written rows to other rows of this table may be missing.";
         }
         told
     }

@@ -88,7 +88,11 @@ pub(crate) fn table<'d>(dictionary: &'d Dictionary, name: &str) -> Result<&'d Cl
     let is_table = |class: &&ClassDef| !quorate_sqlite::CLASSES.contains(&class.name.as_str());
     class_named(dictionary, name).ok_or_else(|| {
         let names = dictionary.live_classes().filter(is_table).map(|class| class.name.as_str());
-        format!("there is no table {}; the database has {}", datum::cited(name), listed(names))
+        format!(
+            "there is no table {}. Tables in the database: {}",
+            datum::cited(name),
+            listed(names)
+        )
     })
 }
 

@@ -24,10 +24,10 @@ pub(crate) struct ImportOptions {
     /// A CSV or JSON file, or - for standard input
     pub(crate) file: PathBuf,
 
-    /// The table, created if it is missing [default: the name of the file]
+    /// The table, created if it is missing [default: the file's name]
     pub(crate) table: Option<String>,
 
-    /// The kind of file [default: as its content shows]
+    /// The file format [default: detected from the content]
     #[arg(long)]
     pub(crate) format: Option<Format>,
 
@@ -35,27 +35,27 @@ pub(crate) struct ImportOptions {
     #[arg(long, value_name = "NAME", value_parser = encoding)]
     pub(crate) encoding: Option<&'static Encoding>,
 
-    /// The character between cells, or tab, or none
+    /// The cell separator: a character, tab or none
     #[arg(long, value_name = "CHAR", value_parser = separator, alias = "delimiter")]
     pub(crate) separator: Option<char>,
 
-    /// The line that has the names of the columns
+    /// The line with the column names
     #[arg(long, value_name = "LINE", conflicts_with = "no_header")]
     pub(crate) header: Option<u64>,
 
-    /// The first line is data, with the columns in the order of the table
+    /// Treat the first line as data. The columns must be in the table's order
     #[arg(long)]
     pub(crate) no_header: bool,
 
-    /// The key of a JSON file's outer object that holds the rows
+    /// The key of the outer JSON object that contains the rows
     #[arg(long, value_name = "KEY")]
     pub(crate) rows: Option<String>,
 
-    /// Put a column (its name or number) into a field of another name; may be repeated
+    /// Import a column (by name or number) into a field with another name; may be repeated
     #[arg(long, value_name = "COLUMN=FIELD", value_parser = pair)]
     pub(crate) rename: Vec<(String, String)>,
 
-    /// Leave a column out; may be repeated
+    /// Skip a column; may be repeated
     #[arg(long, value_name = "COLUMN")]
     pub(crate) ignore: Vec<String>,
 
@@ -71,35 +71,35 @@ pub(crate) struct ImportOptions {
     #[arg(long, value_name = "ORDER", hide_possible_values = true)]
     pub(crate) dates: Option<Order>,
 
-    /// The offset of times that have none, such as +01:00 [default: UTC]
+    /// The UTC offset for times without one, such as +01:00 [default: UTC]
     #[arg(long, value_name = "OFFSET", value_parser = offset, allow_hyphen_values = true)]
     pub(crate) utc_offset: Option<i64>,
 
-    /// A text that stands for null; may be repeated
+    /// Text to read as null; may be repeated
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     pub(crate) null: Vec<String>,
 
-    /// Remove the ' that an export for spreadsheets has put before formulas
+    /// Remove the ' that `quorate export --guard` puts before formulas
     #[arg(long)]
     pub(crate) unguard: bool,
 
-    /// Accept rows with too few cells, and take the missing cells as empty
+    /// Accept rows with too few cells, and treat the missing cells as empty
     #[arg(long)]
     pub(crate) fill: bool,
 
-    /// Name and leave out the rows that do not fit, instead of stopping
+    /// Report and skip invalid rows instead of stopping
     #[arg(long)]
     pub(crate) skip_bad_rows: bool,
 
-    /// Leave out the rows that begin above this line
+    /// Skip the rows that begin before this line
     #[arg(long, value_name = "LINE")]
     pub(crate) from_line: Option<u64>,
 
-    /// Leave out the rows that begin below this line
+    /// Skip the rows that begin after this line
     #[arg(long, value_name = "LINE")]
     pub(crate) to_line: Option<u64>,
 
-    /// Keep the autoids of the file even if the table has rows
+    /// Keep the file's autoids even if the table already has rows
     #[arg(long)]
     pub(crate) keep_autoids: bool,
 
@@ -114,18 +114,18 @@ pub(crate) struct ExportOptions {
     /// The table
     pub(crate) table: String,
 
-    /// The new file [default: standard output]
+    /// The file to write [default: standard output]
     pub(crate) file: Option<PathBuf>,
 
-    /// The kind of file [default: as the end of its name shows, else csv]
+    /// The file format [default: from the file's extension, otherwise csv]
     #[arg(long)]
     pub(crate) format: Option<Format>,
 
-    /// The character between cells, or tab [default: a comma, in .tsv a tab]
+    /// The cell separator: a character or tab [default: a comma, or a tab for .tsv]
     #[arg(long, value_name = "CHAR", value_parser = separator, alias = "delimiter")]
     pub(crate) separator: Option<char>,
 
-    /// Write for Excel: begin with a byte order mark, by which it knows UTF-8, and --guard CSV
+    /// Write for Excel: start with a UTF-8 byte order mark. For CSV, this implies --guard
     #[arg(long)]
     pub(crate) bom: bool,
 
@@ -133,7 +133,7 @@ pub(crate) struct ExportOptions {
     #[arg(long)]
     pub(crate) guard: bool,
 
-    /// Write all text as it is, even with --bom
+    /// Write all text unchanged, even with --bom
     #[arg(long, conflicts_with = "guard")]
     pub(crate) no_guard: bool,
 
@@ -148,8 +148,9 @@ pub(crate) struct ExportOptions {
 
 fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {
     let known = |name: &str| Encoding::for_label_no_replacement(name.as_bytes());
-    (known(name).or_else(|| known(&name.replace('-', ""))))
-        .ok_or("known are the encodings of web browsers, such as windows-1252 or macintosh")
+    (known(name).or_else(|| known(&name.replace('-', "")))).ok_or(
+        "unknown encoding. Use a name that web browsers accept, such as windows-1252 or macintosh",
+    )
 }
 
 fn separator(text: &str) -> Result<char, &'static str> {
@@ -157,15 +158,15 @@ fn separator(text: &str) -> Result<char, &'static str> {
         "tab" | "\\t" => Ok('\t'),
         "none" => Ok(NO_SEPARATOR),
         _ => (text.parse().ok().filter(|char| !matches!(char, '"' | '\n' | '\r')))
-            .ok_or("a separator is one character other than a quote, or the word tab"),
+            .ok_or("expected one character other than a quote, or the word tab"),
     }
 }
 
 fn pair(text: &str) -> Result<(String, String), &'static str> {
-    let (column, field) = text.rsplit_once('=').ok_or("write it as COLUMN=FIELD")?;
+    let (column, field) = text.rsplit_once('=').ok_or("expected COLUMN=FIELD")?;
     Ok((column.to_owned(), field.to_owned()))
 }
 
 fn offset(text: &str) -> Result<i64, &'static str> {
-    dates::offset(text).ok_or("write it as +01:00 or -05:00")
+    dates::offset(text).ok_or("expected an offset such as +01:00 or -05:00")
 }

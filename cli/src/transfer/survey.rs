@@ -64,13 +64,14 @@ impl Choice {
             ([Some(a), Some(b)], _) => {
                 let (first, second) = (a.min(b), a.max(b));
                 let (line, text) = first;
-                Err((second.0, format!("{} is spelled unlike {text} in line {line}", second.1)))
+                Err((
+                    second.0,
+                    format!("{} has a different format from {text} in line {line}", second.1),
+                ))
             }
             ([Some(_), None], _) => Ok(0),
             ([None, Some(_)], _) => Ok(1),
-            (_, Some((line, text))) => {
-                others.ok_or((*line, format!("{text} can be read in two ways")))
-            }
+            (_, Some((line, text))) => others.ok_or((*line, format!("{text} is ambiguous"))),
             (_, None) => Ok(0),
         }
     }
@@ -281,7 +282,8 @@ pub(super) fn read(
     }
     notes.extend(rows.empty_line().map(|line| {
         format!(
-            "empty rows, as in line {line}, were passed over; a row of nulls needs \\N in a cell"
+            "empty rows were skipped, the first in line {line}. To import a row of nulls, write \
+             \\N in one of its cells"
         )
     }));
     match last.filter(|_| size.rows > 1 && options.to_line.is_none()).as_ref().and_then(total) {
@@ -299,8 +301,8 @@ fn check_size(file: &File<'_>, columns: &[Option<Column>], row: &Row) -> Result<
     }
     let largest = sizes.enumerate().max_by_key(|(_, bytes)| *bytes).map_or(0, |(at, _)| at);
     Err(format!(
-        "{}: the row has {bytes} bytes, and a record holds {MAX_VARIABLE_BYTES} at most; leave \
-         out the column with --ignore {}, or the row with --skip-bad-rows",
+        "{}: the row has {bytes} bytes, and a record holds at most {MAX_VARIABLE_BYTES}. Skip the \
+         column with --ignore {}, or the row with --skip-bad-rows",
         file.place(row.line, largest),
         largest + 1
     ))
@@ -315,8 +317,8 @@ fn total(row: &Row) -> Option<String> {
     is_total.then(|| {
         let (line, above, text) = (row.line, row.line - 1, cited(text));
         format!(
-            "line {line}: {text} looks like the sum of the rows above; --to-line {above} leaves it \
-             out, and --to-line {line} imports it"
+            "line {line}: {text} looks like a total of the rows above. Pass --to-line {above} to \
+             skip it, or --to-line {line} to import it"
         )
     })
 }
@@ -333,14 +335,15 @@ pub(super) fn conclude(
     let common_order = Choice::common(of(Kind::Date).map(|column| &column.order));
     let mut conclude = |at: usize, column: &Column| {
         let (kind, obstacle) = column.kind();
-        let or_text = if column.known.is_none() { ", or keep the column with --text" } else { "" };
-        let stop = |(line, why), ask| format!("{}: {why}; {ask}{or_text}", file.place(line, at));
+        let or_text =
+            if column.known.is_none() { ", or import the column as text with --text" } else { "" };
+        let stop = |(line, why), ask| format!("{}: {why}. {ask}{or_text}", file.place(line, at));
         let (mut sign, mut order, mut assumed, mut borrowed) = (0, 0, None, None);
         if kind == Kind::Number {
             let implied = (file.implies_point() && !column.has_open_comma).then_some(0);
             let is_open = common_sign.is_none() && column.decimal.only == [None, None];
             assumed = column.decimal.open.as_ref().filter(|_| is_open);
-            let ask = "give --decimal point (1,234.5) or --decimal comma (1.234,5)";
+            let ask = "Pass --decimal point (1,234.5) or --decimal comma (1.234,5)";
             sign = column.decimal.decide(common_sign.or(implied)).map_err(|why| stop(why, ask))?;
             let is_as_written = sign == 0 && !column.has_open_comma;
             borrowed = column.decimal.borrowed().filter(|_| !is_as_written);
@@ -351,7 +354,7 @@ pub(super) fn conclude(
                 return Err(stop((*line, why), ask));
             }
         } else if kind == Kind::Date {
-            let ask = "give --dates dmy (day first) or --dates mdy (month first)";
+            let ask = "Pass --dates dmy (day first) or --dates mdy (month first)";
             order = column.order.decide(common_order).map_err(|why| stop(why, ask))?;
             borrowed = column.order.borrowed();
         }
@@ -359,12 +362,19 @@ pub(super) fn conclude(
         let is_local = kind == Kind::Date && column.known != Some(Type::Date);
         let local = column.local.as_ref().filter(|_| is_local && options.utc_offset.is_none());
         for (cell, what) in [
-            (obstacle.as_ref(), "makes this a column of text"),
-            (column.null_word.as_ref().filter(|_| kind != Kind::Text), "was read as no value"),
-            (assumed, "was read with a decimal point; --decimal comma reads it as thousands"),
-            (borrowed, "has two readings, and got that of the other columns"),
-            (guarded, "keeps its apostrophe; --unguard removes the guards before formulas"),
-            (local, "has no offset and was read as UTC; --utc-offset gives another"),
+            (obstacle.as_ref(), "makes this a text column"),
+            (
+                column.null_word.as_ref().filter(|_| kind != Kind::Text),
+                "was read as a missing value",
+            ),
+            (
+                assumed,
+                "was read with a decimal point. Pass --decimal comma if the point separates \
+                 thousands",
+            ),
+            (borrowed, "is ambiguous, and was read in the format of the other columns"),
+            (guarded, "keeps its apostrophe. Pass --unguard to remove apostrophes before formulas"),
+            (local, "has no UTC offset and was read as UTC. Pass --utc-offset to change that"),
         ] {
             notes.extend(
                 cell.map(|(line, text)| format!("{}: {text} {what}", file.place(*line, at))),

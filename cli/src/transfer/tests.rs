@@ -97,10 +97,13 @@ fn a_damaged_file_is_refused_with_its_place_and_nothing_is_written() {
     for (file, expected) in [
         (&b"item_name,price\n\"a,1\nb,2\n"[..], "line 2, character 1: this quote is never closed"),
         (b"item_name,price\n\"a\"b\",1\n", "line 2, character 4"),
-        (b"item_name;price\na;1.5\nb;2,5\n", "\"2,5\" is spelled unlike \"1.5\" in line 2"),
+        (
+            b"item_name;price\na;1.5\nb;2,5\n",
+            "\"2,5\" has a different format from \"1.5\" in line 2",
+        ),
         (b"item_name\n\xc3\xa9\xc3\xa9\xc3\xa9\nb\xff\n", "line 3, character 2: these bytes"),
         (b"[{\"price\": 1},\n {\"price\": 2", "line 2, character 13"),
-        (b"{\"price\": 1, \"price\": 2}", "comes twice"),
+        (b"{\"price\": 1, \"price\": 2}", "duplicate key \"price\""),
         (b"PK\x03\x04", "save the sheet as CSV"),
         (b"", "no rows"),
         (late.as_bytes(), "line 22, column 2 (\"price\"): \"much\" is not a number"),
@@ -117,8 +120,11 @@ fn a_damaged_file_is_refused_with_its_place_and_nothing_is_written() {
 fn a_failure_midway_says_which_rows_stay_and_where_to_go_on() {
     let database = database("class N { int4 n; unique tree<n> by_n; };");
     let error = imported(&database, "n\n1\n2\n3\n4\n5\n6\n1\n8\n", "N").expect_err("1 is twice");
-    assert!(error.contains("line 8: another row has the key"), "{error}");
-    assert!(error.contains("5 rows up to line 6 are written; --from-line 7"), "{error}");
+    assert!(error.contains("line 8: duplicate key"), "{error}");
+    assert!(
+        error.contains("Wrote 5 rows, up to line 6. To continue, pass --from-line 7"),
+        "{error}"
+    );
     imported(&database, "n\n1\n2\n3\n4\n5\n6\n7\n8\n", "N --from-line 7").expect("it is mended");
     assert_eq!(exported(&database, "N", "a.csv"), "n\n1\n2\n3\n4\n5\n6\n7\n8\n");
 }
@@ -133,7 +139,7 @@ fn a_new_table_gets_types_that_lose_nothing() {
     let told = imported(&database, file, "T").expect("it is clear");
     let types = "(Zip string, Grosse_m double, n int8, ok boolean, day date, at datetime, \
                  phone string, huge string, land string, n_2 string)";
-    assert!(told.contains(types) && told.contains("\"NA\" was read as no value"), "{told}");
+    assert!(told.contains(types) && told.contains("\"NA\" was read as a missing value"), "{told}");
     let first = "01067,1.5,,true,2024-02-01,2024-02-01T09:00:00Z,+4912,99999999999999999999,NA,";
     assert_eq!(exported(&database, "T", "a.csv").lines().nth(1), Some(first));
 }
@@ -318,7 +324,7 @@ fn no_value_is_dropped_or_bent_to_fit() {
     imported(&database, "g\nIn Work\n", "E").expect("only the spelling differs");
     assert!(imported(&database, order, "T --format jsonl").expect("a row").contains("customer"));
     let told = imported(&database, "n\n1\n\n3\n\n", "Gaps").expect("it is clear");
-    assert!(told.contains("empty rows, as in line 3"), "{told}");
+    assert!(told.contains("empty rows were skipped, the first in line 3"), "{told}");
     imported(&database, "a ,b\n x, y \n", "Spaces").expect("a stray space");
     assert_eq!(exported(&database, "Spaces", "a.csv"), "a,b\n\" x\",\" y \"\n");
 }
@@ -342,7 +348,7 @@ fn rows_without_an_integer_primary_key_are_numbered() {
     let rows = "id,s 1,a 2,b 3,c 4,d 5,e 6,f 7,g 20,h 21,i 10,j 22,k 23,l ";
     assert_eq!(exported(&database, "N", "a.csv").replace('\n', " "), rows);
     let error = imported(&database, format!("id,s\n{},m\n,n\n", i64::MAX), "N").expect_err("full");
-    assert!(error.contains("line 3: id has no number left"), "{error}");
+    assert!(error.contains("line 3: cannot generate a value for id"), "{error}");
 }
 
 #[test]
@@ -375,7 +381,7 @@ fn rows_added_to_others_get_new_autoids_unless_the_option_keeps_them() {
     assert!(told.contains("imported 2 rows") && told.contains("got new numbers"), "{told}");
     imported(&database, "id,s\n20,g\n", "A --keep-autoids").expect("the number is free");
     let error = imported(&database, "id,s\n1,h\n", "A --keep-autoids").expect_err("it is taken");
-    assert!(error.contains("another row has the key"), "{error}");
+    assert!(error.contains("duplicate key"), "{error}");
     assert_eq!(exported(&database, "A", "a.csv"), "id,s\n1,a\n2,b\n3,c\n4,e\n5,f\n20,g\n");
 }
 
@@ -383,7 +389,7 @@ fn rows_added_to_others_get_new_autoids_unless_the_option_keeps_them() {
 fn an_import_that_kept_autoids_names_the_option_that_goes_on_with_them() {
     let database = database("class A { autoid id; unique tree<id> by_id; };");
     let error = imported(&database, "id\n2\n4\n6\n8\n10\n2\n14\n", "A").expect_err("2 is twice");
-    assert!(error.contains("--from-line 7 --keep-autoids goes on"), "{error}");
+    assert!(error.contains("To continue, pass --from-line 7 --keep-autoids"), "{error}");
     let mended = "id\n2\n4\n6\n8\n10\n12\n14\n";
     imported(&database, mended, "A --from-line 7 --keep-autoids").expect("it is mended");
     assert_eq!(exported(&database, "A", "a.csv"), mended);

@@ -88,8 +88,8 @@ impl Input {
         let (decoded, _) = self.encoding.decode_without_bom_handling(&sample);
         let mut words = decoded.split(['\n', '\r', ',', ';', '\t', '"']);
         notes.push(format!(
-            "the file is not UTF-8 and was read as {}, which gives {}; --encoding NAME chooses \
-             another encoding",
+            "the file is not UTF-8 and was read as {} (sample: {}). If that is wrong, pass \
+             --encoding NAME",
             self.encoding.name(),
             cited(words.find(|word| !word.is_ascii()).unwrap_or_default()),
         ));
@@ -116,15 +116,18 @@ fn seekable(path: &Path) -> io::Result<File> {
 
 fn other_kind(start: &[u8]) -> Option<&'static str> {
     let kinds: [(&[u8], &str); 6] = [
-        (b"PK\x03\x04", "a ZIP archive or a workbook; unpack it, or save the sheet as CSV"),
-        (b"\xd0\xcf\x11\xe0", "an Excel workbook; save the sheet as CSV"),
-        (b"\x1f\x8b", "compressed with gzip; unpack it, or pipe it from zcat to the file -"),
-        (b"PAR1\x15", "a Parquet file; convert it to CSV or JSON"),
+        (b"PK\x03\x04", "a ZIP archive or a workbook. Extract it, or save the sheet as CSV"),
+        (b"\xd0\xcf\x11\xe0", "an Excel workbook. Save the sheet as CSV"),
+        (
+            b"\x1f\x8b",
+            "compressed with gzip. Decompress it, or pipe it from zcat and pass - as the file",
+        ),
+        (b"PAR1\x15", "a Parquet file. Convert it to CSV or JSON"),
         (
             b"SQLite format 3\0",
-            "a database of SQLite; export its tables as CSV, or use quorate sqlite import",
+            "a SQLite database. Export its tables as CSV, or use `quorate sqlite import`",
         ),
-        (b"\xff\xfe\0\0", "UTF-32; convert it to UTF-8"),
+        (b"\xff\xfe\0\0", "UTF-32. Convert it to UTF-8"),
     ];
     kinds.iter().find(|(magic, _)| start.starts_with(magic)).map(|(_, kind)| *kind)
 }
@@ -231,7 +234,8 @@ impl<'a> Text<'a> {
         if let Some(encoding) = self.malformed {
             let name = encoding.name();
             return Err(self.here(&format!(
-                "these bytes are not {name}; mend them, or name the encoding with --encoding"
+                "these bytes are not valid {name}. Fix them, or pass the file's encoding with \
+                 --encoding"
             )));
         }
         let Some((input, decoder)) = &mut self.source else { return Ok(false) };

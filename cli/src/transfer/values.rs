@@ -165,7 +165,7 @@ fn nested(
     let style = Style { dates: Reading { order: Order::Ymd, is_chosen: false }, ..style };
     match (ty, datum) {
         (Type::Array(_, count), Datum::List(items)) if items.len() != *count as usize => {
-            Err(format!("the list has {} values, but the field takes {count}", items.len()))
+            Err(format!("the list has {} values, but the field needs {count}", items.len()))
         }
         (Type::Vector(item) | Type::Array(item, _), Datum::List(items)) => {
             let one = |datum: &Datum| match (datum, &**item) {
@@ -183,7 +183,7 @@ fn nested(
                 let unknown = || format!("the struct has no field {}", cited(key));
                 let at = names::find(&names, key).ok_or_else(unknown)?;
                 if *std::mem::replace(&mut given[at], member) != Datum::Missing {
-                    return Err(format!("two keys name the struct's field {}", names[at]));
+                    return Err(format!("two keys map to the struct's field {}", names[at]));
                 }
             }
             let values = fields.iter().zip(given);
@@ -240,9 +240,9 @@ fn temporal(ty: &Type, text: &str, style: Style) -> Result<Value, String> {
     let Some(moment) = dates::moment(text, style.dates) else {
         let chosen = |order| dates::moment(text, Reading { order, is_chosen: true }).is_some();
         return Err(match style.dates.is_chosen {
-            true => no("a date in the order that --dates gives"),
+            true => no("a date in the order set by --dates"),
             false if [Order::Dmy, Order::Mdy].into_iter().any(chosen) => {
-                no("a clear date; give its order with --dates dmy, mdy or ymd")
+                no("an unambiguous date. Pass --dates dmy, mdy or ymd")
             }
             false => no("a date such as 2024-12-31 or 2024-12-31 14:30:00+01:00"),
         });
@@ -252,7 +252,7 @@ fn temporal(ty: &Type, text: &str, style: Style) -> Result<Value, String> {
         return utc.map(Value::DateTime).ok_or_else(|| no("between the years 1677 and 2262"));
     }
     let days = moment.days.try_into().ok().filter(|_| moment.time_ns.unwrap_or(0) == 0);
-    days.map(Value::Date).ok_or_else(|| no("a date alone, and the field holds no time of day"))
+    days.map(Value::Date).ok_or_else(|| no("a plain date, and the field cannot hold a time of day"))
 }
 
 /// The first unique index whose keys are the same in every database.
@@ -306,13 +306,15 @@ fn referred(
     let class = &dictionary.classes()[class.0 as usize];
     let name = &class.name;
     let index = portable_key(dictionary, class).ok_or_else(|| {
-        format!("{name} has no unique key to refer to it by; leave the column out with --ignore")
+        format!(
+            "cannot refer to a row of {name}: it has no unique key. Skip the column with --ignore"
+        )
     })?;
     let parts = match index.parts.len() {
         1 => vec![datum.clone()],
         count => match structured(datum)? {
             Datum::List(parts) if parts.len() == count => parts,
-            _ => return Err(format!("a key of {name} is a JSON array of {count} values")),
+            _ => return Err(format!("a key of {name} must be a JSON array of {count} values")),
         },
     };
     let style = Style { dates: Reading { order: Order::Ymd, is_chosen: false }, ..style };
