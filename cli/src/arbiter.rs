@@ -25,14 +25,15 @@ Examples:
   quorate arbiter --listen 127.0.0.1:7100 --folder arbiter
   quorate arbiter --listen 0.0.0.0:7100 --folder /var/lib/quorate-arbiter --tls certs
 
-It holds no data, and serves many pairs. Run it on a third machine, with the secret or the CA of \
-the nodes; quorate cert arbiter makes its certificate. Without --secret-file, --tls and --insecure \
-it takes the user's secret. SIGHUP reads certificates and secrets again.
+An arbiter holds no application data and can serve many pairs. Run it on a third machine, with the \
+same secret or CA as the nodes. `quorate cert arbiter` creates its certificate. Without \
+--secret-file, --tls or --insecure, it uses the current user's secret. SIGHUP reloads certificates \
+and secrets.
 
 Exit status:
-  0    ended by SIGTERM or SIGINT
-  1    it could not start, or failed
-  2    wrong arguments; nothing was changed";
+  0    stopped by SIGTERM or SIGINT
+  1    the arbiter could not start, or failed
+  2    invalid arguments; nothing was changed";
 
 /// How often the process checks that the arbiter still runs.
 const LOOK: Duration = Duration::from_secs(1);
@@ -78,11 +79,15 @@ fn serve(settings: &ArbiterSettings, params: &ArbiterParams) -> Result<(), Box<d
     loop {
         match requests.recv_timeout(LOOK) {
             Ok(Request::Reload) => match reload(settings, &arbiter) {
-                Ok(()) => info!("certificates and secrets were read again"),
-                Err(error) => error!("the arbiter goes on with its former settings: {error}"),
+                Ok(()) => info!("reloaded certificates and secrets"),
+                Err(error) => {
+                    error!("reload failed, so the arbiter keeps its previous settings: {error}")
+                }
             },
             Err(RecvTimeoutError::Timeout) if arbiter.is_running() => {}
-            Err(RecvTimeoutError::Timeout) => return Err("it has failed; start it again".into()),
+            Err(RecvTimeoutError::Timeout) => {
+                return Err("the arbiter has failed. Restart it".into());
+            }
             Ok(Request::Stop) | Err(RecvTimeoutError::Disconnected) => break,
         }
     }
@@ -106,7 +111,7 @@ fn open_status(
 
 fn reload(settings: &ArbiterSettings, arbiter: &Arbiter) -> Result<(), Box<dyn Error>> {
     if !settings.can_be_read_again() {
-        return Err("a pipe cannot be read again; restart it instead".into());
+        return Err("a pipe cannot be read a second time. Restart the arbiter instead".into());
     }
     Ok(arbiter.reload(&settings.params()?)?)
 }
@@ -117,8 +122,9 @@ fn close(arbiter: Arc<Arbiter>) -> Result<(), Box<dyn Error>> {
         drop(arbiter);
         closed.send(())
     })?;
-    wait.recv_timeout(END_LIMIT)
-        .map_err(|_| format!("it did not close within {END_LIMIT:?}; look at its disk"))?;
+    wait.recv_timeout(END_LIMIT).map_err(|_| {
+        format!("the arbiter did not shut down within {END_LIMIT:?}. Check its disk")
+    })?;
     info!("the arbiter has stopped");
     Ok(())
 }
@@ -149,12 +155,18 @@ fn flag(key: &'static Key) -> Arg {
     let flag = serve::flag(key);
     let needed = |flag: Arg| flag.required(true).help_heading(None);
     match key.name {
-        "listen" => needed(flag).help("Where the nodes reach it: HOST:PORT or unix:/path"),
-        "folder" => needed(flag).help("A folder of its own; made if it is not there"),
-        "tls" => flag.help("A folder with ca.pem, arbiter.pem and arbiter.key"),
-        "cert_file_pem" => flag.help("The own certificate [default: arbiter.pem in the folder]"),
-        "pkey_file_pem" => flag.help("Its key [default: arbiter.key in the folder]"),
-        "status" => flag.help("Serve the status, /metrics and /health there, without a password"),
+        "listen" => needed(flag)
+            .help("Address at which the nodes reach the arbiter: HOST:PORT or unix:/path"),
+        "folder" => needed(flag).help("The arbiter's own data directory, created if it is missing"),
+        "tls" => flag.help("Directory with ca.pem, arbiter.pem and arbiter.key"),
+        "cert_file_pem" => {
+            flag.help("The arbiter's certificate [default: arbiter.pem in the --tls directory]")
+        }
+        "pkey_file_pem" => {
+            flag.help("Key of that certificate [default: arbiter.key in the --tls directory]")
+        }
+        "status" => flag
+            .help("Serve the status, /metrics and /health at this address, without authentication"),
         _ => flag,
     }
 }

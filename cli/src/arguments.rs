@@ -30,35 +30,36 @@ pub(crate) struct Arguments {
 /// The subcommands.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Subcommand {
-    /// Show a cluster at work on this machine: load, a killed leader, conflicts, and a full check
+    /// Run a demo cluster on this machine: load data, kill the leader, and verify the result
     #[command(
-        long_about = "Show a cluster at work on this machine.\n\n\
-            Starts the nodes as processes on loopback. Each loads its share of 28 298 airports \
-            into one replicated database; in mid-load the leader is killed with SIGKILL, and \
-            restarted when the others have gone on. Then all nodes update and delete airports, \
-            increment the same counters and move money between the same accounts. At the end \
-            each node's records and indexes are compared with the acknowledged writes. Writes no \
-            file, except that --stay keeps the user's secret in ~/.quorate.",
+        long_about = "Run a demo cluster on this machine.\n\n\
+                      Starts the nodes as processes on the loopback interface. Each node loads its \
+                      share of 28 298 airports into one replicated database. During the load, the \
+                      leader is killed with SIGKILL, and it is restarted once the other nodes \
+                      commit again. Then all nodes update and delete airports, increment the same \
+                      counters and move money between the same accounts. Finally, each node's \
+                      records and indexes are compared with the acknowledged writes. The demo \
+                      writes no files, except that --stay stores the user's secret in ~/.quorate.",
         after_help = help::DEMO,
         after_long_help = help::whole(help::DEMO, help::DEMO_MORE)
     )]
     Demo(DemoOptions),
-    /// Run a node of a cluster, or a few for a try
+    /// Run a cluster node, or a local test cluster
     #[command(after_help = serve::HELP)]
     Serve(serve::ServeOptions),
-    /// Decide which node of a pair goes on when the two lose each other
+    /// Run an arbiter, which decides which node of a pair continues when they are disconnected
     #[command(after_help = arbiter::HELP)]
     Arbiter(arbiter::ArbiterOptions),
-    /// Type SQL for a running cluster, a folder, a backup or an empty database
+    /// Open a SQL shell on a running cluster, a data directory, a backup or an empty database
     #[command(after_help = data::SHELL_HELP)]
     Shell(data::ShellOptions),
     /// Run SQL from arguments or standard input, for scripts
     #[command(after_help = data::QUERY_HELP)]
     Query(data::QueryOptions),
-    /// Read a CSV or JSON file into a table
+    /// Import a CSV or JSON file into a table
     #[command(after_help = transfer::IMPORT_HELP)]
     Import(Box<transfer::ImportCommand>),
-    /// Write a table as CSV or JSON
+    /// Export a table as CSV or JSON
     #[command(after_help = transfer::EXPORT_HELP)]
     Export(transfer::ExportCommand),
     /// Run a program on replicated SQLite files; import, export, list and remove them
@@ -75,46 +76,46 @@ pub(crate) enum Subcommand {
     #[command(after_help = help::CHANGE)]
     #[command(after_long_help = help::whole(help::CHANGE, help::MEMBER_MORE))]
     Member(MemberOptions),
-    /// Form a cluster again from a survivor, after a majority of rank was lost for good
+    /// Rebuild a cluster from a surviving node, after a majority of votes is permanently lost
     #[command(
-        long_about = "Form a cluster again from a survivor, after a majority of rank was lost for \
-            good.\n\n\
-            The cluster goes on from the state of this one node, in a new epoch. Transactions \
-            that others acknowledged and this node does not hold are lost, and the lost nodes can \
-            come back only without their state. Choose the survivor with the greatest log index \
-            (see quorate status).",
+        long_about = "Rebuild a cluster from a surviving node, after a majority of votes is \
+                      permanently lost.\n\n\
+                      The cluster continues from this node's state, in a new epoch. Transactions \
+                      that other nodes acknowledged and this node does not have are lost. The \
+                      other nodes lose their state when they rejoin. Choose the survivor with the \
+                      highest log index (see `quorate status`).",
         after_help = help::CHANGE,
         after_long_help = help::whole(help::CHANGE, help::RECOVER_MORE)
     )]
     Recover(RecoverOptions),
-    /// Compare schema files, or write C, C++ or Python for one
+    /// Compare schema files, or generate C, C++ or Python code from one
     Schema(SchemaOptions),
-    /// Examine the folder of a closed database, and save the intact part of a damaged one
+    /// Check the data directory of a closed database, and salvage a damaged one
     #[command(after_help = help::DOCTOR)]
     #[command(after_long_help = help::whole(help::DOCTOR, help::DOCTOR_MORE))]
     Doctor(DoctorOptions),
     /// The former name of quorate backup
     #[command(hide = true, name = "snapshot", after_help = help::SNAPSHOT)]
     BackupAction(ActionOptions),
-    /// Make keys for folders and backups, and encrypt or decrypt a folder
+    /// Generate encryption keys, and encrypt or decrypt a data directory
     #[command(subcommand, after_help = key::HELP)]
     Key(key::Action),
-    /// Make, renew and revoke the certificates of a cluster that speaks TLS
+    /// Create, renew and revoke the TLS certificates of a cluster
     #[command(after_help = help::CERT)]
     Cert(CertOptions),
-    /// Serve ZooKeeper's clients, with ZooKeeper's own configuration file
+    /// Run a ZooKeeper-compatible server from ZooKeeper's own configuration file
     #[command(after_help = zookeeper::HELP)]
     Zookeeper(zookeeper::ZooKeeperOptions),
-    /// Run a command while holding a lock on a server of ZooKeeper's protocol
+    /// Run a command while holding a lock on a ZooKeeper-compatible server
     #[command(after_help = help::whole(lock::LOCK_HELP, lock::COMMON_HELP))]
     Lock(lock::LockOptions),
     /// Run a command as the leader of an election, or print the leader
     #[command(after_help = help::whole(lock::ELECT_HELP, lock::COMMON_HELP))]
     Elect(lock::ElectOptions),
-    /// Print a script that completes this command in a shell
+    /// Print a shell completion script
     #[command(after_help = help::COMPLETIONS)]
     Completions {
-        /// Which shell
+        /// The shell to print the script for
         shell: Shell,
     },
     /// One node of the demo; speaks JSON lines on standard input and output.
@@ -164,21 +165,21 @@ impl Arguments {
             && kill >= nodes
         {
             let message =
-                format!("--kill {kill} names no node: they are numbered 0 to {}", nodes - 1);
+                format!("--kill {kill} is out of range: the nodes are numbered 0 to {}", nodes - 1);
             return Err(Self::command().error(ErrorKind::ValueValidation, message));
         }
         if let Subcommand::Demo(DemoOptions { stay: true, nodes, json, .. }) = arguments.subcommand
             && (json || nodes == 1)
         {
             let message = if json {
-                "--stay prints commands for people: leave out --json"
+                "--stay cannot be used with --json"
             } else {
-                "--stay needs --nodes 2 or more: a database alone listens nowhere"
+                "--stay needs --nodes 2 or more: a standalone database accepts no connections"
             };
             return Err(Self::command().error(ErrorKind::ArgumentConflict, message));
         }
         if let Subcommand::Member(MemberOptions { node: None, .. }) = arguments.subcommand {
-            let message = "say which node to ask: --node ADDR, or the variable QUORATE_NODE";
+            let message = "no node specified. Pass --node ADDR or set QUORATE_NODE";
             return Err(Self::command().error(ErrorKind::MissingRequiredArgument, message));
         }
         if let Subcommand::Status(StatusOptions { reach, .. })
@@ -191,7 +192,7 @@ impl Arguments {
         | Subcommand::Recover(RecoverOptions { reach, .. }) = &arguments.subcommand
             && !reach.is_complete()
         {
-            let message = "TLS needs all three: --ca, --cert and --key, or the variables \
+            let message = "incomplete TLS options. Pass all of --ca, --cert and --key, or set \
                            QUORATE_CA, QUORATE_CERT and QUORATE_KEY";
             return Err(Self::command().error(ErrorKind::MissingRequiredArgument, message));
         }

@@ -23,15 +23,15 @@ pub(crate) const SHOWN_ERRORS: usize = 5;
 /// Options of `quorate schema compile`. None has a variable, which would change a build unseen.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct CompileOptions {
-    /// The schema
+    /// The schema file
     file: PathBuf,
-    /// The kind of code
+    /// The language to generate
     #[arg(long, value_enum, default_value = "c")]
     language: Choice,
-    /// The folder for the files; it is made if it is missing
+    /// Output directory, created if it is missing
     #[arg(long, value_name = "DIR", default_value = ".")]
     out: PathBuf,
-    /// For extremedb: text fields take any bytes, not only UTF-8
+    /// With --language extremedb: let text fields hold any bytes, not only UTF-8
     #[arg(long)]
     bytes: bool,
 }
@@ -53,8 +53,8 @@ pub(crate) fn compile(options: &CompileOptions) -> u8 {
     let paths = files.iter().map(|file| options.out.join(&file.name));
     if let Some(path) = paths.clone().find(|path| is_handwritten(path)) {
         output::note(&format!(
-            "error: {} exists and is not generated; nothing was written, rename it or choose \
-             another folder with --out",
+            "error: nothing was written: {} exists and is not a generated file. Rename it, or \
+             choose another directory with --out",
             path.display()
         ));
         return NOT_WRITTEN;
@@ -62,7 +62,7 @@ pub(crate) fn compile(options: &CompileOptions) -> u8 {
     for (path, file) in paths.zip(&files) {
         if let Err(error) = fs::create_dir_all(&options.out).and_then(|()| write(&path, &file.text))
         {
-            output::note(&format!("error: {} was not written: {error}", path.display()));
+            output::note(&format!("error: cannot write {}: {error}", path.display()));
             return NOT_WRITTEN;
         }
         output::line(&path.display().to_string());
@@ -79,8 +79,8 @@ fn generate(options: &CompileOptions) -> Result<Vec<File>, String> {
         (Choice::Python, _) => Language::Python,
     };
     let path = options.file.display().to_string();
-    let text = read_text(&options.file)
-        .map_err(|error| format!("error: {path}: {error}; nothing was written"))?;
+    let text =
+        read_text(&options.file).map_err(|error| format!("error: cannot read {path}: {error}"))?;
     let compiled = compile_with_includes(&options.file, &text, language, &Disk);
     let compiled = compiled.map_err(|error| match error {
         CompileError::Schema(errors) => {
@@ -110,7 +110,7 @@ impl Files for Disk {
         let file = fs::metadata(path)?;
         if !file.is_file() || file.len() > MAX_DDL_BYTES as u64 {
             return Err(io::Error::other(format!(
-                "it is no file of at most {MAX_DDL_BYTES} bytes"
+                "not a regular file of at most {MAX_DDL_BYTES} bytes"
             )));
         }
         read_text(path)
@@ -127,7 +127,7 @@ pub(crate) fn read_text(path: &Path) -> io::Result<String> {
         (text, _, false) => Ok(text.into_owned()),
         (text, ..) => {
             let line = 1 + text.lines().take_while(|line| !line.contains('\u{fffd}')).count();
-            Err(io::Error::other(format!("line {line} is not valid UTF-8; save the file as UTF-8")))
+            Err(io::Error::other(format!("line {line} is not valid UTF-8. Save the file as UTF-8")))
         }
     }
 }

@@ -24,11 +24,11 @@ const USABLE: u8 = 5;
 /// Options of `quorate doctor`.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct DoctorOptions {
-    /// The folder of the database
+    /// The data directory of the database
     pub(crate) folder: PathBuf,
 
-    /// If it cannot be opened, give up the transactions after the damage; damaged files are
-    /// renamed and kept
+    /// If the database cannot be opened, discard the transactions after the damage. Damaged files
+    /// are renamed and kept
     #[arg(long, env = "QUORATE_SALVAGE", value_parser = BoolishValueParser::new())]
     pub(crate) salvage: bool,
 
@@ -70,7 +70,10 @@ pub(crate) fn run(options: &DoctorOptions) -> u8 {
         Err(error) => return failed(&key::explain(error), options.json),
     };
     if found.is_encrypted && key.is_none() {
-        output::note("note: the folder is encrypted; without --key-file only checksums are tested");
+        output::note(
+            "note: the data directory is encrypted, so only checksums are verified. Pass \
+             --key-file for a full check",
+        );
     }
     let is_closed = !matches!(found.verdict, Verdict::Whole(_) | Verdict::Usable(_));
     let salvaged = if options.salvage && is_closed {

@@ -25,13 +25,14 @@ pub(crate) struct SchemaOptions {
 /// The subcommands of `quorate schema`.
 #[derive(clap::Subcommand, Clone, Debug)]
 pub(crate) enum SchemaAction {
-    /// Show the changes between two schemas, and whether the new one can be opened on existing data
+    /// Show the changes between two schemas, and whether existing data can be opened with the new
+    /// one
     #[command(after_help = help::DIFF)]
     #[command(after_long_help = help::whole(help::DIFF, help::DIFF_MORE))]
     Diff {
-        /// The schema that the data has; a database on disk keeps it in log/schema
+        /// The current schema file. A database on disk stores its schema in log/schema
         old: PathBuf,
-        /// The schema it is to be opened with
+        /// The new schema file
         new: PathBuf,
         /// Print one JSON object; --help describes its fields
         #[arg(long, env = "QUORATE_JSON", value_parser = BoolishValueParser::new())]
@@ -39,7 +40,7 @@ pub(crate) enum SchemaAction {
         #[command(flatten)]
         key: KeyFile,
     },
-    /// Write typed C, C++ or Python for a schema
+    /// Generate typed C, C++ or Python code from a schema
     #[command(after_help = help::COMPILE)]
     Compile(CompileOptions),
 }
@@ -47,7 +48,7 @@ pub(crate) enum SchemaAction {
 /// Why nothing was compared.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
-    #[error("error: {path}: {error}; nothing was compared")]
+    #[error("error: cannot read {path}: {error}")]
     Unreadable { path: String, error: std::io::Error },
     #[error("{}{}", errors.render_first(path, SHOWN_ERRORS), SchemaErrors::SEE_ALSO)]
     NoSchema { path: String, errors: SchemaErrors },

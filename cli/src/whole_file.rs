@@ -46,15 +46,17 @@ impl Write for WholeFile {
 /// Refuses a name that is taken.
 pub(crate) fn expect_free(path: &Path, replaces: bool) -> Result<(), Failure> {
     let why = match path.symlink_metadata() {
-        Ok(found) if !found.is_file() => "it exists and is no plain file; choose another name",
-        Ok(_) if !replaces => "it exists; choose another name, or replace it with --force",
+        Ok(found) if !found.is_file() => "it exists and is not a regular file. Choose another name",
+        Ok(_) if !replaces => {
+            "it already exists. Choose another name, or pass --force to overwrite it"
+        }
         _ => return Ok(()),
     };
     Err(failed(path, why))
 }
 
 pub(crate) fn no_draft(path: &Path, error: &io::Error) -> Failure {
-    failed(path, &format!("its folder takes no file ({})", error.kind()))
+    failed(path, &format!("cannot create a file in its directory ({})", error.kind()))
 }
 
 pub(crate) fn failed(path: &Path, why: &str) -> Failure {

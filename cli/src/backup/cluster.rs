@@ -29,7 +29,9 @@ pub(crate) fn of_cluster(options: &BackupOptions) -> u8 {
 fn to_file(address: &str, options: &BackupOptions) -> Result<(), Failure> {
     let key = options.key.path().and_then(|path| path.canonicalize().ok());
     if key.is_some() && key == options.file.canonicalize().ok() {
-        return Err(Failure::new("the backup would replace its own key; name another file"));
+        return Err(Failure::new(
+            "no backup was written: it would overwrite its own key file. Choose another file name",
+        ));
     }
     // Tried first, so that a wrong name is told before the node is asked.
     drop(WholeFile::create(&options.file, options.force)?);
@@ -47,7 +49,10 @@ fn to_file(address: &str, options: &BackupOptions) -> Result<(), Failure> {
 
 fn to_output(address: &str, options: &BackupOptions) -> Result<(), Failure> {
     if io::stdout().is_terminal() {
-        return Err(Failure::new("a backup is no text; name a file, or pipe it into a command"));
+        return Err(Failure::new(
+            "cannot write a backup to a terminal. Pass a file name, or pipe the output into a \
+             command",
+        ));
     }
     let mut origin = Origin::ask(address, options)?;
     let info = origin.write_to(io::stdout().lock()).map_err(Failure::new)?;
@@ -82,7 +87,8 @@ impl Origin {
         let (lag, origin) = Self::reach(address, options)?;
         if let Some(why) = lag {
             if options.require_quorum {
-                let message = format!("no backup was written, as it might lack commits: {why}");
+                let message =
+                    format!("no backup was written, because it might lack commits: {why}");
                 return Err(Failure { is_passing: true, ..Failure::new(message) });
             }
             source::warn_of_lag(&why);
@@ -102,7 +108,8 @@ impl Origin {
         if let Self::Node(backup) = self {
             if backup.lacks_key() {
                 output::note(
-                    "warning: the node is encrypted, and this backup is not; give --key-file FILE",
+                    "warning: this backup is not encrypted, although the node is. Pass --key-file \
+                     FILE to encrypt backups",
                 );
             }
             backup.confirm();

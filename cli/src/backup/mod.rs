@@ -62,7 +62,7 @@ fn read_folder(
     params: DatabaseParams,
 ) -> Result<Database, Box<dyn Error>> {
     if !folder.join("log").is_dir() {
-        return Err(format!("there is no database in the folder {}", folder.display()).into());
+        return Err(format!("there is no database in {}", folder.display()).into());
     }
     let schema = folder.join("log/schema");
     if !schema.exists() && matches!(doctor::examine(folder), Err(DoctorError::OtherKind)) {
@@ -99,8 +99,8 @@ fn save(
 fn verify(files: &[PathBuf], keys: &Keys, params: DatabaseParams) -> Done {
     let (backup, key) = read(files, keys)?;
     if key.is_some() && !backup.is_encrypted() {
-        let why = "the backup is not encrypted, so anyone could have written it";
-        return Err(format!("{why}; to check it for damage alone, give no key").into());
+        let why = "not verified: the backup is not encrypted, so the key cannot authenticate it";
+        return Err(format!("{why}. To check only for damage, omit the key").into());
     }
     let info = backup.verify(params)?;
     Ok(format!("{}\nit is whole", told(&info)))
@@ -121,7 +121,7 @@ fn restore(
 ) -> Done {
     let (mut backup, key) = read(files, keys)?;
     if key.is_some() && !backup.is_encrypted() {
-        output::note("note: a backup is not encrypted; the new folder will be");
+        output::note("note: a backup is not encrypted, but the new data directory will be");
     }
     if let Some(index) = to {
         backup = backup.up_to(index);
@@ -159,7 +159,7 @@ fn read(files: &[PathBuf], keys: &Keys) -> Result<(Backup<'static>, Option<Key>)
         return Err("--former-key-file has no effect without --key-file".into());
     }
     let one = |file| read_one(file, key.as_ref(), former.as_ref());
-    let (first, others) = files.split_first().ok_or("there is no file")?;
+    let (first, others) = files.split_first().ok_or("no backup file specified")?;
     let mut backup = one(first)?;
     for file in others {
         backup = backup.then(one(file)?).map_err(|error| at(file, &error))?;

@@ -26,11 +26,10 @@ const RUNNING: [&str; 2] = ["node", "attach"];
 /// Options of the short form of `quorate backup`, for a running cluster.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct BackupOptions {
-    /// The file for the backup of a running cluster, which only its owner can read; - for standard
-    /// output
+    /// The backup file to write, or - for standard output. Only the file's owner can read it
     pub(crate) file: PathBuf,
 
-    /// A running database that this user shares on this machine, in place of a cluster
+    /// Back up a running database that the current user shares on this machine
     #[arg(long, value_name = "NAME", conflicts_with = "node")]
     pub(crate) attach: Option<String>,
 
@@ -38,7 +37,7 @@ pub(crate) struct BackupOptions {
     #[arg(long)]
     pub(crate) force: bool,
 
-    /// Write no backup that may lack commits, as from a node without a quorum
+    /// Fail if the backup might lack commits, for example because the node has no quorum
     #[arg(long)]
     pub(crate) require_quorum: bool,
 
@@ -52,7 +51,7 @@ pub(crate) struct BackupOptions {
 /// Options of the subcommands of `quorate backup`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ActionOptions {
-    /// The memory limit for the data in a subcommand, GiB, 1 to 32
+    /// Memory limit for the data that a subcommand loads, in GiB, 1 to 32
     #[arg(long, value_name = "GIB", env = "QUORATE_MEMORY", default_value_t = 32, global = true)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=32))]
     pub(crate) memory: u64,
@@ -65,18 +64,19 @@ pub(crate) struct ActionOptions {
 /// The subcommands of `quorate backup`.
 #[derive(clap::Subcommand, Clone, Debug)]
 pub(crate) enum Action {
-    /// Write a backup of a closed database, or with --node of a running cluster
+    /// Back up a closed database, or a running cluster with --node
     #[command(allow_missing_positional = true)]
     Save {
-        /// The folder of the database
+        /// The data directory of the database
         #[arg(required_unless_present_any = RUNNING, conflicts_with_all = RUNNING)]
         folder: Option<PathBuf>,
         /// The backup file to write; it must not exist
         file: PathBuf,
-        /// Write only the transactions after this log index, at which an earlier backup ended
+        /// Write an incremental backup of the transactions after this log index, where an earlier
+        /// backup ended
         #[arg(long, value_name = "INDEX", env = "QUORATE_SINCE", conflicts_with_all = RUNNING)]
         since: Option<u64>,
-        /// A running database that this user shares on this machine, in place of a folder
+        /// Back up a running database that the current user shares on this machine
         #[arg(long, value_name = "NAME", conflicts_with = "node")]
         attach: Option<String>,
         #[command(flatten)]
@@ -84,7 +84,7 @@ pub(crate) enum Action {
         #[command(flatten)]
         cluster: Node,
     },
-    /// Read backups as a restore does, and check every record and index
+    /// Read backups as a restore would, and check every record and index
     Verify {
         /// A full backup followed by its increments in order, or a single increment
         #[arg(required = true)]
@@ -94,20 +94,20 @@ pub(crate) enum Action {
     },
     /// Show the header and the schema of a backup
     Inspect {
-        /// The backup
+        /// The backup file
         file: PathBuf,
         #[command(flatten)]
         key: KeyFile,
     },
-    /// Create a database alone from backups; for a cluster see quorate serve --restore
+    /// Create a standalone database from backups. For a cluster, see `quorate serve --restore`
     Restore {
         /// A full backup followed by its increments in order
         #[arg(required = true)]
         files: Vec<PathBuf>,
-        /// An empty folder for the new database
+        /// An empty data directory for the new database
         #[arg(long, value_name = "FOLDER", env = "QUORATE_INTO")]
         into: PathBuf,
-        /// Restore the state at this log index instead of the newest state
+        /// Restore the state at this log index instead of the latest state
         #[arg(long, value_name = "INDEX", env = "QUORATE_TO")]
         to: Option<u64>,
         #[command(flatten)]
@@ -120,7 +120,7 @@ pub(crate) struct Keys {
     #[command(flatten)]
     pub(crate) key: KeyFile,
 
-    /// The key of those backups that were made before the key was changed
+    /// Key file for backups that were written before the key was changed
     #[arg(long, value_name = "FILE")]
     pub(crate) former_key_file: Option<PathBuf>,
 }
@@ -155,7 +155,7 @@ pub(crate) fn action(
         (None, None) => return Ok(None),
         (None, Some(_)) => return ActionOptions::from_arg_matches(matches).map(Some),
         (Some(argument), None) => format!("'{argument}' needs a subcommand"),
-        (Some(argument), Some(action)) => format!("'{argument}' cannot stand before '{action}'"),
+        (Some(argument), Some(action)) => format!("'{argument}' cannot be used before '{action}'"),
     };
     Err(backup.error(ErrorKind::ArgumentConflict, message))
 }
@@ -167,12 +167,12 @@ Examples:
   quorate backup save data/shop shop.backup
   quorate backup restore shop.backup --into data/copy
 
-A cluster goes on working during its backup. quorate shell FILE looks into a backup, and \
-quorate serve --restore FILE begins a cluster with it.
+A cluster keeps working during a backup. `quorate shell FILE` opens a backup read-only, and \
+`quorate serve --restore FILE` starts a new cluster from one.
 
 Exit status:
-  0    done; a saved backup is complete and on disk
-  1    not done, or the backup is damaged; no backup was made or changed
-  2    wrong arguments
+  0    success; a saved backup is complete and on disk
+  1    the command failed, or the backup is damaged; no backup was created or changed
+  2    invalid arguments
   4    no quorum, with --require-quorum
   130  interrupted";

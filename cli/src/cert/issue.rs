@@ -55,7 +55,9 @@ impl<'f> Authority<'f> {
         let path = folder.join("ca.key");
         let key = fs::read_to_string(&path).map_err(|error| {
             let (path, folder) = (path.display(), folder.display());
-            format!("{path}: {error}; make a CA first: quorate cert ca {folder}")
+            format!(
+                "cannot read {path}: {error}. If there is no CA yet, run `quorate cert ca {folder}`"
+            )
         })?;
         // The CA's certificate is not needed: all CAs of this program have the same subject.
         Ok(Self { folder, issuer: Issuer::new(ca_params(), KeyPair::from_pem(&key)?) })
@@ -119,7 +121,7 @@ pub(super) fn refuse_old(folder: &Path, files: &[String]) -> Result<(), Box<dyn 
     match paths.into_iter().find(|path| path.exists()) {
         None => Ok(()),
         Some(path) => Err(format!(
-            "{} exists and is left as it is; nothing was made; move it away first",
+            "nothing was created: {} already exists. Move it elsewhere first",
             path.display()
         )
         .into()),

@@ -32,18 +32,18 @@ pub(crate) struct CertOptions {
 /// The subcommands of `quorate cert`.
 #[derive(clap::Subcommand, Clone, Debug)]
 pub(crate) enum CertAction {
-    /// Make a CA, which issues the others
+    /// Create a certificate authority (CA), which issues the other certificates
     Ca {
-        /// Where its files go; made if it is not there
+        /// Directory for the CA's files, created if it is missing
         folder: PathBuf,
-        /// How many days it is valid, 1 to 36500
+        /// How many days the CA is valid, 1 to 36500
         #[arg(long, value_name = "DAYS", env = "QUORATE_DAYS", default_value_t = 3650)]
         #[arg(value_parser = clap::value_parser!(u64).range(1..=36_500))]
         days: u64,
     },
-    /// Make certificates for nodes
+    /// Create certificates for nodes
     Node {
-        /// The folder of the CA
+        /// The directory of the CA
         folder: PathBuf,
         /// The ids of the nodes
         #[arg(required = true, value_name = "ID")]
@@ -51,56 +51,56 @@ pub(crate) enum CertAction {
         #[command(flatten)]
         life: Life,
     },
-    /// Make the certificate for quorate arbiter
+    /// Create the certificate for `quorate arbiter`
     Arbiter {
-        /// The folder of the CA
+        /// The directory of the CA
         folder: PathBuf,
         #[command(flatten)]
         life: Life,
     },
-    /// Make the certificate for quorate status, member and recover
+    /// Create the operator's certificate, for `quorate status`, `member` and `recover`
     Operator {
-        /// The folder of the CA
+        /// The directory of the CA
         folder: PathBuf,
         #[command(flatten)]
         life: Life,
     },
-    /// Make the certificate of a person or a program, with a role
+    /// Create a certificate with a role, for a person or an application
     User {
-        /// The folder of the CA
+        /// The directory of the CA
         folder: PathBuf,
-        /// The name for the log, the status and the files, such as ann
+        /// The user's name, such as ann. It appears in the log, the status and the file names
         #[arg(value_parser = user_name)]
         name: String,
         /// monitor (status), reader (also queries and backups), writer (also commits), or operator
         /// (also schema, members and revocations)
         #[arg(long, value_name = "ROLE")]
         role: UserRole,
-        /// The only tables that a reader may read, spelled as in the schema, such as Item,Order
+        /// Limit a reader to these tables, spelled as in the schema, such as Item,Order
         #[arg(long, value_name = "NAMES", value_delimiter = ',', visible_alias = "tables")]
         classes: Vec<String>,
         #[command(flatten)]
         life: Life,
     },
-    /// Replace certificates and their keys by new ones with the same rights
+    /// Replace certificates and their keys with new ones that have the same rights
     Renew {
-        /// The folder of the CA
+        /// The directory of the CA
         folder: PathBuf,
-        /// The names of their files in that folder, such as node-0, operator or ann
+        /// The certificates' file names in that directory, such as node-0, operator or ann
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
         #[command(flatten)]
         life: Life,
     },
-    /// Show the name, rights, serial number and last day of certificates
+    /// Show the name, rights, serial number and expiry date of certificates
     Show {
-        /// Files in PEM
+        /// Certificate files (PEM)
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
-    /// Make a running cluster refuse a certificate, and close its connections
+    /// Revoke a certificate in a running cluster, and close its connections
     Revoke(RevokeOptions),
-    /// Take a revocation back
+    /// Undo a revocation
     Reinstate(RevokeOptions),
 }
 
@@ -181,7 +181,7 @@ fn make_arbiter(folder: &Path, days: u64) -> Done {
 }
 
 fn make_user(folder: &Path, name: &str, role: UserRole, classes: &[String], days: u64) -> Done {
-    expect_classes(role, classes).map_err(|why| format!("{why}; nothing was made"))?;
+    expect_classes(role, classes).map_err(|why| format!("nothing was created: {why}"))?;
     let authority = Authority::read(folder)?;
     issue::refuse_old(folder, &[name.to_owned()])?;
     let owner =
@@ -199,11 +199,16 @@ fn expect_classes(role: UserRole, classes: &[String]) -> Result<(), String> {
     let is_odd = |name: &&String| name.is_empty() || printable(name.trim()) != **name;
     let bytes: usize = classes.iter().map(|name| CertificateInfo::class_uri(name).len() + 4).sum();
     if !classes.is_empty() && role != UserRole::Reader {
-        Err(format!("only a reader can be limited to classes, and not the role {role}"))
+        Err(format!("--classes applies only to the role reader, not to {role}"))
     } else if let Some(name) = classes.iter().find(is_odd) {
-        Err(format!("{name:?} is no name of a class; separate the names by commas alone"))
+        Err(format!(
+            "{name:?} is not a valid class name. Separate the names with commas and no spaces"
+        ))
     } else if bytes > CLASSES_BYTES_MAX {
-        Err(format!("the classes take {bytes} bytes, and a certificate holds {CLASSES_BYTES_MAX}"))
+        Err(format!(
+            "the class names need {bytes} bytes, and a certificate holds at most \
+             {CLASSES_BYTES_MAX}. List fewer classes"
+        ))
     } else {
         Ok(())
     }
@@ -214,11 +219,12 @@ fn user_name(name: &str) -> Result<String, String> {
     let is_plain = name.chars().all(|sign| sign.is_alphanumeric() || "._-@+".contains(sign));
     if !is_plain || !name.starts_with(char::is_alphanumeric) || name.chars().count() > NAME_MAX {
         return Err(format!(
-            "a name has at most {NAME_MAX} letters, digits and ._-@+, and no sign first"
+            "a name must start with a letter or digit, and have at most {NAME_MAX} letters, digits \
+             and ._-@+"
         ));
     }
     if name == "ca" || name.strip_prefix("node-").is_some_and(|id| id.parse::<u32>().is_ok()) {
-        return Err("the files of the CA or of a node have that name".to_owned());
+        return Err("this name is reserved for the files of the CA or of a node".to_owned());
     }
     Ok(name.to_owned())
 }
@@ -229,18 +235,26 @@ fn renew(folder: &Path, names: &[String], days: u64) -> Done {
     let read = |file: &&str| -> Result<CertificateInfo, Box<dyn Error>> {
         let old = CertificateInfo::read(folder.join(format!("{file}.pem")))?;
         if old.nodes.is_empty() && old.role.is_none() && !old.is_arbiter {
-            return Err(format!("{file}.pem is neither a node's nor a user's certificate").into());
+            return Err(format!(
+                "{file}.pem is not the certificate of a node, an arbiter or a user"
+            )
+            .into());
         }
         Ok(old)
     };
     let olds = files.iter().map(read).collect::<Result<Vec<_>, _>>();
-    let olds = olds.map_err(|why| format!("{why}; nothing was renewed"))?;
+    let olds = olds.map_err(|why| format!("nothing was renewed: {why}"))?;
     let mut text = format!("Renewed, for {days} days:\n");
     for (file, old) in files.iter().zip(olds) {
         let CertificateInfo { name, nodes, is_arbiter, role, classes, serial, .. } = old;
         let owner = Owner { name, nodes, is_arbiter, role, classes: classes.unwrap_or_default() };
         let issued = authority.issue(file, &owner, days, true);
-        issued.map_err(|why| format!("{why}; those before {file} are renewed, run it again"))?;
+        issued.map_err(|why| {
+            format!(
+                "cannot renew {file}: {why}. Any certificates listed before it were renewed. Run \
+                 the command again"
+            )
+        })?;
         let shown = folder.display();
         text += &format!("  {shown}/{file}.pem and {file}.key, in place of serial {serial}\n");
     }

@@ -32,7 +32,7 @@ pub(crate) enum Format {
     /// Time, level, message and fields
     #[default]
     Text,
-    /// One object a line, with timestamp, level, message, target and the fields
+    /// One JSON object per line, with timestamp, level, message, target and the fields
     Json,
 }
 
@@ -62,10 +62,10 @@ pub(crate) fn start(format: Format, filter: Option<&str>) -> Log {
         thread::Builder::new().name("quorate-logs".into()).spawn(write)
     });
     if let Err(error) = started {
-        output::note(&format!("quorate: there will be no log: {error}"));
+        output::note(&format!("quorate: cannot start logging, so there will be no log: {error}"));
     }
     if let Some(error) = complaint {
-        tracing::warn!(%error, ?given, "the log's filter cannot be read, so the usual one counts");
+        tracing::warn!(%error, ?given, "invalid log filter, using the default filter");
     }
     log
 }
@@ -182,7 +182,10 @@ impl Queue {
         let taken = mem::replace(&mut *waiting, writing);
         drop(waiting);
         if taken.dropped > 0 {
-            tracing::error!(lines = taken.dropped, "the log was not read, so lines were dropped");
+            tracing::error!(
+                lines = taken.dropped,
+                "the reader of the log is too slow, so lines were dropped"
+            );
         }
         // One call for each line, so that processes which share a pipe do not tear each other's.
         for line in taken.text.split_inclusive('\n') {

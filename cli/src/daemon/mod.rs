@@ -13,8 +13,8 @@ pub(crate) use signals::{Request, Signals};
 pub(crate) fn warn_if_quorum_ends(cluster: &quorate::Cluster) {
     if cluster.status().is_some_and(|status| status.quorum_needs_this_node()) {
         tracing::warn!(
-            "this stop takes the quorum: the other working nodes hold too little rank, and commit \
-             nothing until this node or a missing one is back"
+            "stopping this node breaks the quorum: the remaining nodes have too few votes, and \
+             cannot commit until this node or another missing node is back"
         );
     }
 }
@@ -24,6 +24,7 @@ pub(crate) fn allow_many_files() {
     let raised = getrlimit(Resource::RLIMIT_NOFILE)
         .and_then(|(_, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard, hard));
     if let Err(error) = raised {
-        tracing::warn!(%error, "cannot raise the limit of open files, which limits the clients");
+        tracing::warn!(%error, "cannot raise the open file limit, which may limit the number of \
+                                clients");
     }
 }

@@ -61,7 +61,7 @@ pub(crate) fn stopping() {
 fn report(state: &str, status: &str) {
     let Some(socket) = env::var_os("NOTIFY_SOCKET") else { return };
     if let Err(error) = send(&socket, state, status) {
-        tracing::warn!(%error, ?socket, "cannot report to systemd at NOTIFY_SOCKET");
+        tracing::warn!(%error, ?socket, "cannot notify systemd at NOTIFY_SOCKET");
     }
 }
 

@@ -63,17 +63,18 @@ const STOP_WITHIN: Duration = Duration::from_secs(30);
 /// The summary goes to standard output, progress to standard error.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct DemoOptions {
-    /// How many nodes to start, 1 to 7. With fewer than 3 none is killed: no quorum would be left
+    /// Number of nodes to start, 1 to 7. With fewer than 3, no node is killed, because no quorum
+    /// would remain
     #[arg(long, value_name = "COUNT", env = "QUORATE_DEMO_NODES", default_value_t = 3)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=7))]
     pub(crate) nodes: u32,
 
-    /// About how long to load and change data, in seconds, 1 to 3600
+    /// Approximate time to load and change data, in seconds, 1 to 3600
     #[arg(long, value_name = "SECONDS", env = "QUORATE_DEMO_SECONDS", default_value_t = 10)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub(crate) seconds: u64,
 
-    /// Which node to kill, instead of the leader
+    /// Kill this node instead of the leader
     #[arg(long, value_name = "NODE", env = "QUORATE_DEMO_KILL")]
     #[arg(value_parser = clap::value_parser!(u32).range(0..=6))]
     pub(crate) kill: Option<u32>,
@@ -96,15 +97,15 @@ pub(crate) struct DemoOptions {
 pub(crate) enum DemoError {
     #[error("interrupted")]
     Interrupted,
-    #[error("time is up after {seconds} s, while waiting for {what}{stderr}")]
+    #[error("timed out after {seconds} s while waiting for {what}{stderr}")]
     TimeUp { seconds: u64, what: &'static str, stderr: String },
     #[error("node {node} died unexpectedly ({status}){stderr}")]
     NodeDied { node: u32, status: String, stderr: String },
     #[error("node {node} failed: {reason}{stderr}")]
     NodeFailed { node: u32, reason: String, address_in_use: bool, stderr: String },
-    #[error("node {node} wrote a line that is not a report: {line}")]
+    #[error("unexpected output from node {node}: {line}")]
     Garbage { node: u32, line: String },
-    #[error("the system refused: {0}")]
+    #[error("system error: {0}")]
     System(#[from] io::Error),
 }
 
@@ -215,7 +216,8 @@ impl<'a> Conductor<'a> {
             match self.try_open() {
                 // Between choosing an address and binding it another program may take it.
                 Err(DemoError::NodeFailed { address_in_use: true, .. }) if attempt < 4 => {
-                    self.progress.note("an address was taken meanwhile; trying others");
+                    self.progress
+                        .note("an address is already in use, retrying with other addresses");
                     self.nodes.iter_mut().for_each(|node| node.life += 1);
                 }
                 result => return result,
@@ -556,7 +558,7 @@ impl Conductor<'_> {
         self.nodes[node as usize].may_end = true;
         self.nodes[node as usize].done = false;
         self.processes.kill(node)?;
-        self.pump("a killed node to be gone", |this| this.nodes[node as usize].closed)
+        self.pump("the killed node to exit", |this| this.nodes[node as usize].closed)
     }
 
     /// Waits for a new leader, if the leader of term `led` was killed, and then for a commit on

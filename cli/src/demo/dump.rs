@@ -92,7 +92,9 @@ fn walk_both_ways(
         if let (IndexKind::Tree, Some(previous)) = (index.kind, forwards.last()) {
             let order = key_order(index, records.get(previous), records.get(&handle));
             if order == Ordering::Greater || (order == Ordering::Equal && index.unique) {
-                problem.get_or_insert_with(|| format!("{previous} stands before {handle}"));
+                problem.get_or_insert_with(|| {
+                    format!("{previous} is wrongly ordered before {handle}")
+                });
             }
         }
         forwards.push(handle);
@@ -106,11 +108,13 @@ fn walk_both_ways(
     }
     backwards.reverse();
     if backwards != forwards {
-        problem.get_or_insert_with(|| "backwards it is another walk than forwards".to_owned());
+        problem.get_or_insert_with(|| "the backward scan differs from the forward scan".to_owned());
     }
     let distinct: BTreeSet<&Handle> = forwards.iter().collect();
     if distinct.len() != forwards.len() || distinct.iter().any(|h| !records.contains_key(h)) {
-        problem.get_or_insert_with(|| "it leads to other records than a scan".to_owned());
+        problem.get_or_insert_with(|| {
+            "the index and a table scan return different records".to_owned()
+        });
     }
     Ok((forwards.len() as u64, problem))
 }
@@ -133,7 +137,9 @@ fn look_up_all(
         let found: Vec<Handle> = rows.map(|(handle, _)| handle).collect();
         if found.len() != expected.len() || !found.iter().all(|h| expected.contains(h)) {
             let (found, expected) = (found.len(), expected.len());
-            return Ok(Some(format!("{key:?} leads to {found} records, not {expected}")));
+            return Ok(Some(format!(
+                "a lookup of {key:?} finds {found} records, expected {expected}"
+            )));
         }
     }
     Ok(None)
@@ -183,7 +189,7 @@ fn to_record(class: &str, values: &[Value]) -> Result<Record, Fatal> {
             };
             Record::Posting { node, number, operation }
         }
-        other => return Err(Fatal::new(format_args!("class {other} is not of the demo"))),
+        other => return Err(Fatal::new(format_args!("unexpected class {other}"))),
     })
 }
 
@@ -197,7 +203,10 @@ impl Fields<'_> {
     fn take<T>(&mut self, get: impl FnOnce(&Value) -> Option<T>) -> Result<T, Fatal> {
         let value = self.values.next();
         value.and_then(get).ok_or_else(|| {
-            Fatal::new(format_args!("a record of {} holds {value:?} where it cannot", self.class))
+            Fatal::new(format_args!(
+                "a record of {} has the unexpected value {value:?}",
+                self.class
+            ))
         })
     }
 

@@ -55,7 +55,7 @@ pub(crate) fn run(options: &DemoOptions, program: &[OsString]) -> u8 {
     let interrupted = match catch_signals() {
         Ok(interrupted) => interrupted,
         Err(error) => {
-            output::note(&format!("quorate: signals cannot be caught: {error}"));
+            output::note(&format!("quorate: cannot install signal handlers: {error}"));
             return FAILURE;
         }
     };

@@ -77,7 +77,7 @@ struct Open {
 /// Runs a node until it has stopped or its standard input closes.
 pub(crate) fn run() -> u8 {
     if let Err(error) = leave_signals_to_the_demo() {
-        crate::output::note(&format!("quorate: signals cannot be caught: {error}"));
+        crate::output::note(&format!("quorate: cannot install signal handlers: {error}"));
         return FAILURE;
     }
     start_logging();
@@ -114,7 +114,7 @@ impl Driver {
                 Ok(true) => return SUCCESS,
                 Err(Fatal { mut reason, address_in_use }) => {
                     if let Some(end) = self.open.as_mut().and_then(Open::listener_end) {
-                        reason = format!("{reason}; its listener has ended: {end}");
+                        reason = format!("{reason}. Its event loop has stopped: {end}");
                     }
                     self.reporter.say(&Report::Failed { reason, address_in_use });
                     return FAILURE;

@@ -28,17 +28,17 @@ impl Conductor<'_> {
             match event.what {
                 EventKind::Closed => {
                     self.nodes[node as usize].closed = true;
-                    output::note(&format!("node {node} has ended"));
+                    output::note(&format!("node {node} has stopped"));
                 }
                 EventKind::Report(Report::Status { leader: Some(leader), term })
                     if leader == node =>
                 {
-                    output::note(&format!("node {node} leads in term {term}"));
+                    output::note(&format!("node {node} is the leader in term {term}"));
                 }
                 _ => {}
             }
             if self.nodes.iter().all(|node| node.closed) {
-                output::note("no node is left");
+                output::note("all nodes have stopped");
                 return FAILURE;
             }
         }
@@ -51,26 +51,29 @@ impl Conductor<'_> {
         let status = format!("  {quorate} status --node {first}");
         let member = format!("  {quorate} member --node {first}");
         let mut paragraphs = vec![
-            "\nThe cluster runs on. Try this in another terminal.".to_owned(),
+            "\nThe cluster is still running. Try these commands in another terminal.".to_owned(),
             format!(
-                "Ask its data with SQL, once or in a shell:\n  {quorate} query --node {first} \\\n\
+                "Run a SQL query, or open a shell:\n  {quorate} query --node {first} \\\n\
                  {JOINED}\n  {quorate} shell --node {first}"
             ),
-            format!("Look at it, and let node {last} lead:\n{status}\n{member} transfer {last}"),
+            format!(
+                "Show the status, and make node {last} the leader:\n{status}\n\
+                 {member} transfer {last}"
+            ),
         ];
         if let Ok(&[reader]) = free_addresses(1).as_deref() {
             paragraphs.push(format!(
-                "Add a node without a vote, and read an airport there (needs the Python \
+                "Add a node without a vote, and read an airport from it (needs the Python \
                  package):\n{member} add {reader} --rank 0\n{}",
                 self.query(reader)
             ));
         }
         if let (None, Some(process)) = (self.failover_skipped(), self.processes.id(last)) {
             paragraphs.push(format!(
-                "Kill node {last}; the others go on:\n  kill -9 {process}\n{status}"
+                "Kill node {last}. The other nodes continue:\n  kill -9 {process}\n{status}"
             ));
         }
-        paragraphs.push("Ctrl-C ends all nodes; their data is in memory only.".to_owned());
+        paragraphs.push("Ctrl-C stops all nodes. Their data is in memory only.".to_owned());
         paragraphs.join("\n\n")
     }
 

@@ -144,7 +144,7 @@ impl Summary {
             text += "\n";
         }
         if let Some(error) = &self.error {
-            text += &format!("\nthe demo did not come to its end: {error}\n");
+            text += &format!("\nthe demo did not finish: {error}\n");
         }
         let elapsed = self.elapsed_s;
         let failed = self.checks.iter().filter(|check| !check.ok).count();

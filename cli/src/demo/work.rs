@@ -96,7 +96,7 @@ impl Worker {
         })?;
         match ended {
             Ended::Committed => Ok(()),
-            ended => Err(Fatal::new(format_args!("the setup ended as {ended:?}"))),
+            ended => Err(Fatal::new(format_args!("the setup was not committed ({ended:?})"))),
         }
     }
 

@@ -21,26 +21,26 @@ Examples:
   quorate key change data/shop --from next.key --decrypt
 
 Exit status:
-  0    done
-  1    not done
-  2    wrong arguments";
+  0    success
+  1    the command failed
+  2    invalid arguments";
 
 /// The subcommands of `quorate key`.
 #[derive(clap::Subcommand, Clone, Debug)]
 pub(crate) enum Action {
-    /// Write a random key into a new file, which only its owner can read
+    /// Generate a random key in a new file, which only its owner can read
     New {
         /// The key file; it must not exist
         file: PathBuf,
     },
-    /// Encrypt the folder of a closed database or node, change its key, or decrypt it
+    /// Encrypt or decrypt the data directory of a closed database or node, or change its key
     Change {
-        /// The folder
+        /// The data directory
         folder: PathBuf,
-        /// The file with its present key, if it is encrypted
+        /// The current key file, if the data directory is encrypted
         #[arg(long, value_name = "FILE")]
         from: Option<PathBuf>,
-        /// The file with its new key
+        /// The new key file
         #[arg(long, value_name = "FILE", required_unless_present = "decrypt")]
         to: Option<PathBuf>,
         /// Store the data without encryption
@@ -52,8 +52,8 @@ pub(crate) enum Action {
 // No doc comment: clap would show it as the summary of some commands.
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct KeyFile {
-    /// The key of an encrypted folder or backup, as from quorate key new; by default the file that
-    /// QUORATE_DATA_KEY_FILE names
+    /// Key file of an encrypted data directory or backup, as from `quorate key new`. Defaults to
+    /// the file named by QUORATE_DATA_KEY_FILE
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
 }
@@ -66,13 +66,14 @@ impl KeyFile {
     pub(crate) fn read(&self) -> Result<Option<Key>, String> {
         match self.path() {
             Some(path) if path.as_os_str().is_empty() => {
-                Err(format!("{VARIABLE} is empty; name a key file, or unset it"))
+                Err(format!("{VARIABLE} is empty. Set it to the path of a key file, or unset it"))
             }
             path => read(path.as_deref()).inspect(|key| {
                 if key.as_ref().is_some_and(Key::is_pem) {
                     crate::output::note(
-                        "warning: the key is a PEM file, whose renewal would make the data \
-                         unreadable; see `quorate key change`",
+                        "warning: the encryption key is a PEM file, and renewing that file would \
+                         make the data unreadable. Switch to a dedicated key with `quorate key \
+                         change`",
                     );
                 }
             }),
@@ -81,7 +82,7 @@ impl KeyFile {
 
     /// Refuses the flag. The variable is set once for many commands, so it is passed over.
     pub(crate) fn expect_none(&self, why: &str) -> Result<(), String> {
-        let refusal = |_| Err(format!("--key-file has no effect: {why}; leave it out"));
+        let refusal = |_| Err(format!("--key-file has no effect: {why}. Omit it"));
         self.key_file.as_ref().map_or(Ok(()), refusal)
     }
 
@@ -126,14 +127,14 @@ pub(crate) fn run(action: &Action) -> u8 {
 
 fn new(path: &Path) -> Done {
     let (mut bytes, name) = ([0; 32], path.display());
-    getrandom::fill(&mut bytes).map_err(|error| format!("no key was made: {error}"))?;
+    getrandom::fill(&mut bytes).map_err(|error| format!("cannot generate a key: {error}"))?;
     let written = NewFile::create(path).and_then(|mut file| {
         writeln!(file, "{}", bytes.map(|byte| format!("{byte:02x}")).concat())?;
         file.keep()
     });
     written.map_err(|error| match error.kind() {
         ErrorKind::AlreadyExists => {
-            format!("{name} exists, and a key is never replaced; name another file").into()
+            format!("no key was written: {name} already exists. Choose another file name").into()
         }
         _ => at(path, &error),
     })?;
@@ -143,9 +144,9 @@ fn new(path: &Path) -> Done {
 fn change(folder: &Path, from: Option<&Path>, to: Option<&Path>) -> Done {
     let (from, to, name) = (read(from)?, read(to)?, folder.display());
     if from == to {
-        return Err("--from and --to hold the same key; nothing was changed".into());
+        return Err("nothing was changed: --from and --to contain the same key".into());
     } else if !folder.join("log").is_dir() {
-        return Err(format!("there is no database in the folder {name}").into());
+        return Err(format!("there is no database in {name}").into());
     }
     quorate::change_key(folder, from.as_ref(), to.as_ref())
         .map_err(|error| naming("--from FILE", error))?;

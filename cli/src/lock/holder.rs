@@ -52,7 +52,10 @@ pub(super) fn hold(
     }
     // No process watches the lease now, so the command's descendants get no time.
     family.stop(now(), || None);
-    Err(Failure(FAILED, format!("the command was killed, since its supervisor ended by {status}")))
+    Err(Failure(
+        FAILED,
+        format!("the command was killed because its supervisor process died ({status})"),
+    ))
 }
 
 fn renew(guard: &Guard, timeout: Duration, orders: &Orders) {

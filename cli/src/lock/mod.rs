@@ -106,7 +106,12 @@ fn run(
     if let Some(signal) = relay.forward_to(&orders) {
         return Ok(family::status_of_signal(signal));
     }
-    let busy = || Failure(NOT_FREE, format!("{path:?} is held; nothing was run"));
+    let busy = || {
+        Failure(
+            NOT_FREE,
+            format!("the command was not run: the lock {path:?} is held by another client"),
+        )
+    };
     let guard = Arc::new(acquired?.ok_or_else(busy)?);
     let job = Job { path, command, program };
     let result = holder::hold(&session, &guard, &job, reader, &orders);

@@ -22,24 +22,25 @@ Examples:
 prints an empty line while there is no leader.";
 
 pub(crate) const COMMON_HELP: &str = "\
-The command gets QUORATE_LOCK_PATH, QUORATE_FENCE_PATH (the holder's znode) and \
-QUORATE_FENCING_TOKEN. Signals are passed on to it. If the cluster is silent for half of the \
-session timeout, the command and its descendants get SIGTERM, and SIGKILL after another quarter. \
-They also get both if the lock is lost, or if quorate is killed or stopped.
+The command receives QUORATE_LOCK_PATH, QUORATE_FENCE_PATH (the holder's znode) and \
+QUORATE_FENCING_TOKEN in its environment. Signals are forwarded to it. If the cluster does not \
+respond for half of the session timeout, the command and its descendants receive SIGTERM, and \
+SIGKILL after another quarter. They also receive both signals if the lock is lost, or if quorate \
+is killed or stopped.
 
 Exit status:
-  the command's own, or 128 and the number of the signal that ended it
-  2    wrong arguments
-  123  the lock was lost or in danger, and the command was stopped
+  the command's own status, or 128 plus the number of the signal that killed it
+  2    invalid arguments
+  123  the lock was lost or could not be confirmed, and the command was stopped
   124  the lock was not free in time, or there is no leader; nothing was run
-  125  the server was not reached, or refused
+  125  the server was unreachable or refused the request
   126  the command cannot be run
   127  the command was not found";
 
 /// Options of `quorate lock`.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct LockOptions {
-    /// The lock: an absolute path of a znode, or a name, which stands for /NAME
+    /// The lock: an absolute znode path, or a name, which stands for /NAME
     #[arg(value_parser = path)]
     pub(super) name: String,
 
@@ -47,7 +48,7 @@ pub(crate) struct LockOptions {
     #[arg(long, conflicts_with = "holders")]
     pub(super) shared: bool,
 
-    /// Allow this many holders at once; all users of the name must give the same number
+    /// Allow this many holders at a time. All users of the lock must pass the same number
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     pub(super) holders: Option<u32>,
 
@@ -62,15 +63,15 @@ pub(crate) struct LockOptions {
 /// Options of `quorate elect`.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct ElectOptions {
-    /// The election: an absolute path of a znode, or a name, which stands for /NAME
+    /// The election: an absolute znode path, or a name, which stands for /NAME
     #[arg(value_parser = path)]
     pub(super) name: String,
 
-    /// Print the present leader, and run no command
+    /// Print the current leader instead of running a command
     #[arg(long, conflicts_with_all = ["command", "follow", "timeout", "no_wait", "id"])]
     pub(super) leader: bool,
 
-    /// Print the present leader and each later one, and run no command
+    /// Print the current leader and each later one instead of running a command
     #[arg(long, conflicts_with_all = ["command", "timeout", "no_wait", "id"])]
     pub(super) follow: bool,
 
@@ -90,7 +91,7 @@ pub(super) struct Contest {
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     timeout: Option<Duration>,
 
-    /// Give up at once, with status 124
+    /// Exit with status 124 immediately instead of waiting
     #[arg(long, conflicts_with = "timeout")]
     no_wait: bool,
 
@@ -98,33 +99,33 @@ pub(super) struct Contest {
     #[arg(long, value_name = "TEXT")]
     id: Option<String>,
 
-    /// The servers of ZooKeeper's protocol, separated by commas
+    /// Addresses of the ZooKeeper-compatible servers, separated by commas
     #[arg(long, value_name = "HOST:PORT", env = "QUORATE_SERVER")]
     #[arg(default_value = "127.0.0.1:2181")]
     pub(super) server: String,
 
-    /// The silence after which the cluster frees the lock, 1 to 86400 seconds; the server has its
-    /// own bounds. It also limits the wait for a server
+    /// The cluster releases the lock after this many seconds without a heartbeat, 1 to 86400. The
+    /// server applies its own bounds. Also limits the wait for a server
     #[arg(long, value_name = "SECONDS", env = "QUORATE_SESSION_TIMEOUT", default_value_t = 10)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400))]
     session_timeout: u64,
 
-    /// A file with digest credentials, USER:PASSWORD. The variable QUORATE_AUTH may hold the
+    /// File with digest credentials, USER:PASSWORD. Alternatively, set QUORATE_AUTH to the
     /// credentials themselves
     #[arg(long, value_name = "FILE", env = "QUORATE_AUTH_FILE")]
     auth_file: Option<PathBuf>,
 
-    /// Use TLS, and trust the CAs in this PEM, JKS or PKCS12 file. Its password is taken from
+    /// Use TLS, and trust the CAs in this PEM, JKS or PKCS12 file. Its password is read from
     /// QUORATE_TRUST_STORE_PASSWORD
     #[arg(long, value_name = "FILE", env = "QUORATE_TRUST_STORE")]
     trust_store: Option<PathBuf>,
 
-    /// The client's certificate and key for TLS. The file's password is taken from
+    /// The client's certificate and key for TLS. The file's password is read from
     /// QUORATE_KEY_STORE_PASSWORD
     #[arg(long, value_name = "FILE", env = "QUORATE_KEY_STORE", requires = "trust_store")]
     key_store: Option<PathBuf>,
 
-    /// The client's key, if it is in a PEM file of its own
+    /// The client's key, if it is in a separate PEM file
     #[arg(long, value_name = "FILE", env = "QUORATE_KEY_FILE", requires = "key_store")]
     key_file: Option<PathBuf>,
 }
@@ -186,12 +187,12 @@ fn store(path: &Path, password_variable: &str) -> KeyStore {
 fn path(name: &str) -> Result<String, &'static str> {
     let names = name.strip_prefix('/').unwrap_or(name);
     if names.split('/').any(|name| matches!(name, "" | "." | "..")) {
-        return Err("each part between slashes needs a name other than . and ..");
+        return Err("a path component must not be empty, \".\" or \"..\"");
     }
     Ok(format!("/{names}"))
 }
 
 fn seconds(text: &str) -> Result<Duration, &'static str> {
     let seconds = text.parse().ok().and_then(|it| Duration::try_from_secs_f64(it).ok());
-    seconds.ok_or("give a number of seconds, such as 30 or 0.5")
+    seconds.ok_or("expected a number of seconds, such as 30 or 0.5")
 }

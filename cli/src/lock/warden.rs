@@ -97,7 +97,7 @@ fn supervise(options: &WardenOptions, program: &[OsString]) -> io::Result<u8> {
                 }
             }
             Ok(Event::HolderGone) | Err(RecvTimeoutError::Disconnected) => {
-                break "the lock is lost, or its holder has ended";
+                break "the lock was lost, or the process that held it has exited";
             }
             Ok(_) | Err(RecvTimeoutError::Timeout) => {}
         }
@@ -118,7 +118,7 @@ fn supervise(options: &WardenOptions, program: &[OsString]) -> io::Result<u8> {
     family.stop(kill_at.min(now() + timeout / 4), living);
     // Only now, since a full pipe or a terminal could block the message.
     let _ = SigSet::from(Signal::SIGTTOU).thread_block();
-    output::note(&format!("quorate: {reason}; the command {outcome}"));
+    output::note(&format!("quorate: the command {outcome}: {reason}"));
     Ok(LOST)
 }
 

@@ -39,7 +39,7 @@ pub(crate) fn choose<'a>(list: &'a str, reach: &Reach) -> Result<&'a str, String
     }
     // Wrong credentials give the same reason for each node.
     reasons.dedup();
-    answering.ok_or_else(|| format!("none of the nodes answers:\n  {}", reasons.join("\n  ")))
+    answering.ok_or_else(|| format!("none of the nodes responded:\n  {}", reasons.join("\n  ")))
 }
 
 fn has_shape(address: &str) -> bool {

@@ -14,8 +14,8 @@ const UNCHANGED: &str = "it is so already";
 /// Options of `quorate member`.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct MemberOptions {
-    /// Where a node listens: host:port, [ipv6]:port or unix:/path. Several, with
-    /// commas between, are tried in order
+    /// Address of any node: host:port, [ipv6]:port or unix:/path. Several addresses, separated by
+    /// commas, are tried in order
     #[arg(long, value_name = "ADDR", env = "QUORATE_NODE", global = true)]
     pub(crate) node: Option<String>,
 
@@ -32,45 +32,47 @@ pub(crate) struct MemberOptions {
 pub(crate) enum MemberAction {
     /// List the nodes
     List,
-    /// Add a node; it is started afterwards, under the id that is printed
+    /// Add a node. Start it afterwards with the id that is printed
     Add {
-        /// Where it will listen: host:port, [ipv6]:port or unix:/path
+        /// The new node's address: host:port, [ipv6]:port or unix:/path
         addr: String,
-        /// Its quorum rank, which it gets when it has caught up; 0 for none
+        /// Its number of votes, which it gets once it has caught up; 0 for none
         #[arg(long, value_name = "RANK", env = "QUORATE_RANK", default_value_t = 1)]
         rank: u32,
     },
-    /// Remove a node; it ends, and its id is not used again
+    /// Remove a node. The node stops, and its id is never reused
     Remove {
-        /// Its id
+        /// The node's id
         id: u32,
-        /// Also if the working nodes would be no quorum; it then waits for the missing ones
+        /// Proceed even if the working nodes would not form a quorum. The change then waits for the
+        /// missing nodes
         #[arg(long)]
         force: bool,
     },
-    /// Give a node another quorum rank
+    /// Change a node's rank (its number of votes)
     Rank {
-        /// Its id
+        /// The node's id
         id: u32,
         /// The new rank; 0 leaves it without a vote
         new_rank: u32,
-        /// Also if the working nodes would be no quorum; it then waits for the missing ones
+        /// Proceed even if the working nodes would not form a quorum. The change then waits for the
+        /// missing nodes
         #[arg(long)]
         force: bool,
     },
-    /// Tell the cluster that a node listens somewhere else, now or from its next start
+    /// Record a node's new address, which it uses now or from its next start
     Address {
-        /// Its id
+        /// The node's id
         id: u32,
-        /// Its new address
+        /// The node's new address
         addr: String,
     },
     /// Make a node the leader
     Transfer {
-        /// Its id
+        /// The node's id
         id: u32,
     },
-    /// Set the cluster's time back to the nodes' clocks, after those were ahead
+    /// Reset the cluster's time to the nodes' clocks, after those clocks were ahead
     ResetClock,
 }
 

@@ -48,25 +48,24 @@ pub(crate) struct Reach {
     #[arg(long, env = "QUORATE_JSON", value_parser = BoolishValueParser::new(), global = true)]
     pub(crate) json: bool,
 
-    /// How long to wait for the answer, in seconds, 1 to 86400
+    /// How long to wait for a response, in seconds, 1 to 86400
     #[arg(long, value_name = "SECONDS", env = "QUORATE_TIMEOUT", default_value_t = 40)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400), global = true)]
     pub(crate) timeout: u64,
 
-    /// For a cluster that speaks TLS: its CA, a file in PEM
+    /// CA certificate (PEM) of a cluster that uses TLS
     #[arg(long, value_name = "FILE", env = "QUORATE_CA", global = true)]
     pub(crate) ca: Option<PathBuf>,
 
-    /// Your certificate, made by `quorate cert operator` or `quorate cert user`
+    /// Your certificate, from `quorate cert operator` or `quorate cert user`
     #[arg(long, value_name = "FILE", env = "QUORATE_CERT", global = true)]
     pub(crate) cert: Option<PathBuf>,
 
-    /// The key of that certificate; the variable may hold the key itself
+    /// Key of that certificate. The variable may also hold the key itself
     #[arg(long, value_name = "FILE", env = "QUORATE_KEY", hide_env_values = true, global = true)]
     pub(crate) key: Option<PathBuf>,
 
-    /// For a cluster that has a secret: a file with it. The variable QUORATE_SECRET may hold the
-    /// secret itself
+    /// File with the cluster's secret. Alternatively, set QUORATE_SECRET to the secret itself
     #[arg(long, value_name = "FILE", env = "QUORATE_SECRET_FILE", global = true)]
     pub(crate) secret_file: Option<PathBuf>,
 }
@@ -96,9 +95,11 @@ struct Failure {
 impl Failure {
     fn refused(error: &AdminError) -> Self {
         let may_still_happen = matches!(error, AdminError::TimedOut { .. } | AdminError::Stopped);
-        let or =
-            if matches!(error, AdminError::WouldLoseQuorum(_)) { ", or add --force" } else { "" };
-        Self { error: format!("{error}{or}"), may_still_happen }
+        let hint = match error {
+            AdminError::WouldLoseQuorum(_) => ". Pass --force to override this check",
+            _ => "",
+        };
+        Self { error: format!("{error}{hint}"), may_still_happen }
     }
 
     /// A failure before any change was requested.
@@ -112,7 +113,7 @@ impl Failure {
     }
 
     fn unexpected(answer: &AdminAnswer) -> Self {
-        let error = format!("the node answered something else than was asked: {answer:?}");
+        let error = format!("unexpected response from the node: {answer:?}");
         Self { error, may_still_happen: true }
     }
 
@@ -159,9 +160,9 @@ fn secret(reach: &Reach) -> Result<Option<Vec<u8>>, String> {
     let Some(file) = &reach.secret_file else {
         return Ok(env::var_os("QUORATE_SECRET").map(OsString::into_vec));
     };
-    fs::read(file).map(Some).map_err(|error| {
-        format!("the file with the secret cannot be read: {error}; nothing was asked")
-    })
+    fs::read(file)
+        .map(Some)
+        .map_err(|error| format!("cannot read the secret file {}: {error}", file.display()))
 }
 
 /// Asks a node for the status of the cluster.

@@ -13,8 +13,9 @@ use crate::{SUCCESS, output};
 /// The word that the user must type, too long to be typed by accident.
 const CONFIRMATION: &str = "recover";
 
-const WITHOUT_ARBITER: &str = "warning: this node cannot ask an arbiter about the other node of \
-                               its pair. If that one runs, both will commit: switch it off.";
+const WITHOUT_ARBITER: &str = "warning: this node cannot check the other node of its pair through \
+                               an arbiter. If that node is still running, both will commit \
+                               independently. Make sure that it is shut down.";
 
 /// How long a node that is thought to be lost has for each step of showing that it is not.
 const ASK_SECONDS: u64 = 2;
@@ -22,7 +23,7 @@ const ASK_SECONDS: u64 = 2;
 /// Options of `quorate recover`.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct RecoverOptions {
-    /// Where the survivor listens: host:port, [ipv6]:port or unix:/path
+    /// Address of the surviving node: host:port, [ipv6]:port or unix:/path
     #[arg(long, visible_alias = "node", value_name = "ADDR", env = "QUORATE_FROM")]
     pub(crate) from: String,
 
@@ -57,8 +58,9 @@ pub(crate) fn recover(options: &RecoverOptions) -> u8 {
 
 fn run(options: &RecoverOptions) -> Result<String, Failure> {
     if choice::addresses(&options.from).len() > 1 {
-        let error = "nothing was changed: the survivor decides which commits are lost, so name one \
-                     node; choose the one whose status has the greatest index";
+        let error = "nothing was changed: --from accepts only one node, because the survivor \
+                     determines which commits are lost. Choose the node with the highest index in \
+                     `quorate status`";
         return Err(Failure { error: error.to_owned(), may_still_happen: false });
     }
     let status = ask_status(&mut dial(&options.from, &options.reach)?)?;
@@ -95,9 +97,9 @@ fn refuse_if_removed(own: &ClusterStatus, reach: &Reach) -> Result<(), Failure> 
     });
     let Some(witness) = witness else { return Ok(()) };
     let error = format!(
-        "node {} was removed from its cluster, which goes on: node {} has a quorum, so `recover` \
-         would make a second cluster; nothing was changed; end this node, and add a new one with \
-         `quorate member add` if its machine is to take part again",
+        "nothing was changed: node {} was removed from its cluster, and node {} still has a \
+         quorum, so recovery would create a second cluster. Stop this node. To reuse its machine, \
+         run `quorate member add`",
         own.node_id, witness.node_id
     );
     Err(Failure { error, may_still_happen: false })
@@ -109,24 +111,26 @@ fn warning(status: &ClusterStatus, from: &str) -> String {
     let gone: Vec<String> = gone.map(|member| member.info.node_id.to_string()).collect();
     let gone = if gone.is_empty() { "none".to_owned() } else { gone.join(", ") };
     format!(
-        "Node {node} at {from} holds the state up to log index {}. Nodes it is not connected \
-         to: {gone}.\n\
-         The cluster will go on from this state in a new epoch. Later transactions that other \
-         nodes\nacknowledged are lost, and nodes of the old epoch can come back only without \
-         their state.",
+        "Node {node} at {from} has the state up to log index {}. Nodes it is not connected to: \
+         {gone}.\n\
+         The cluster will continue from this state in a new epoch. Later transactions that other \
+         nodes\n\
+         acknowledged will be lost. Nodes of the old epoch lose their state when they rejoin.",
         status.index.0
     )
 }
 
 /// Waits for the confirmation on standard input.
 fn confirm() -> Result<(), Failure> {
-    output::note(&format!("Type {CONFIRMATION} to go on:"));
+    output::note(&format!("Type {CONFIRMATION} to continue:"));
     let mut line = String::new();
     let read = io::stdin().lock().read_line(&mut line);
     if read.is_ok() && line.trim() == CONFIRMATION {
         return Ok(());
     }
-    let error = "not confirmed; nothing was changed (--yes goes on without asking)".to_owned();
+    let error =
+        "nothing was changed: the recovery was not confirmed. Pass --yes to skip the prompt"
+            .to_owned();
     Err(Failure { error, may_still_happen: false })
 }
 

@@ -11,21 +11,22 @@ use crate::{SUCCESS, output};
 /// Options of both commands.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct RevokeOptions {
-    /// The certificate's serial number, as quorate status and the log show it, or a user's file
+    /// The certificate's serial number, as shown by `quorate status` and the log, or a user's
+    /// certificate file
     #[arg(value_name = "SERIAL|FILE", required_unless_present = "user", conflicts_with = "user")]
     #[arg(value_parser = serial)]
     serial: Option<Revoked>,
 
-    /// All certificates of this user instead, also those that are made later
+    /// Apply to all certificates of this user, including those created later
     #[arg(long, value_name = "NAME", value_parser = user)]
     user: Option<String>,
 
-    /// Revoke a node's certificate also if the other working nodes are no quorum
+    /// Revoke a node's certificate even if the other working nodes do not form a quorum
     #[arg(long)]
     force: bool,
 
-    /// Where a node listens: host:port, [ipv6]:port or unix:/path. Several, with
-    /// commas between, are tried in order
+    /// Address of any node: host:port, [ipv6]:port or unix:/path. Several addresses, separated by
+    /// commas, are tried in order
     #[arg(long, value_name = "ADDR", env = "QUORATE_NODE")]
     node: String,
 
@@ -63,7 +64,9 @@ fn run(options: &RevokeOptions, is_revoked: bool) -> Result<String, Failure> {
         return Ok(to_json(&Done { done, index: index.0, missing }));
     }
     for node in &missing {
-        output::note(&format!("warning: node {node} learns of it only when it has caught up"));
+        output::note(&format!(
+            "warning: the change takes effect on node {node} only once that node has caught up"
+        ));
     }
     Ok(format!("{subject} is {done}{}", if missing.is_empty() { " on all nodes" } else { "" }))
 }
@@ -75,18 +78,19 @@ fn serial(given: &str) -> Result<Revoked, String> {
         return match info.nodes.first() {
             // After a renewal the file has the new certificate, on which the quorum rests.
             Some(node) => Err(format!(
-                "node {node} may need this certificate; give the serial number of the one to end, \
-                 as quorate cert renew or quorate cert show prints it"
+                "node {node} may still need the certificate in this file. Pass a serial number \
+                 instead, as printed by `quorate cert renew` or `quorate cert show`"
             )),
             None if info.role.is_none() => {
-                Err("this is no user's certificate; a CA ends when it is taken out of ca.pem"
-                    .into())
+                Err("not a user's certificate. To stop trusting a CA, remove it from ca.pem".into())
             }
             None => Ok(Revoked::Issued { issuer: info.issuer, serial: info.serial }),
         };
     }
     if !given.contains(|sign: char| sign.is_ascii_digit()) {
-        return Err("this is no file; give a name after --user, or write 0x before a serial".into());
+        return Err(
+            "no such file. Pass a user name with --user, or prefix a serial number with 0x".into(),
+        );
     }
     Ok(Revoked::Serial(given.to_owned()))
 }
@@ -94,7 +98,7 @@ fn serial(given: &str) -> Result<Revoked, String> {
 fn user(given: &str) -> Result<String, &'static str> {
     let is_file = [".pem", ".key"].iter().any(|ending| given.ends_with(ending));
     if is_file {
-        Err("this is a file; give the certificate without --user")
+        Err("this looks like a file name. Pass the certificate file without --user")
     } else {
         Ok(given.into())
     }

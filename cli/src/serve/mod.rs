@@ -71,7 +71,7 @@ impl From<Error> for Ended {
 
 impl From<io::Error> for Ended {
     fn from(error: io::Error) -> Self {
-        Self { status: FAILURE, why: format!("the system refuses a thread or a process: {error}") }
+        Self { status: FAILURE, why: format!("cannot start a thread or process: {error}") }
     }
 }
 

@@ -133,7 +133,7 @@ fn await_start(
     {
         close(node)?;
     } else {
-        info!("the node has stopped before it served");
+        info!("the node was stopped during startup");
     }
     Ok(None)
 }
@@ -143,21 +143,23 @@ fn read_again(settings: &Settings) -> Option<Settings> {
     let checked = |newer| quorate_server::check(&newer, &Program::absent()).map(|_| newer);
     let newer = settings.read_again().and_then(checked);
     match &newer {
-        Ok(_) => info!("settings, certificates and secrets were read again; the start begins anew"),
-        Err(error) => error!("the node waits on with its former settings: {error}"),
+        Ok(_) => info!("reloaded settings, certificates and secrets. Starting the node again"),
+        Err(error) => {
+            error!("reload failed, so the node keeps waiting with its previous settings: {error}")
+        }
     }
     newer.ok()
 }
 
 fn reload(node: &mut Node) {
     match node.reload() {
-        Ok(keys) if keys.is_empty() => info!("certificates and secrets were read again"),
+        Ok(keys) if keys.is_empty() => info!("reloaded certificates and secrets"),
         Ok(keys) => warn!(
-            "certificates and secrets were read again; these keys have changed, and count only \
-             after a restart: {}",
+            "reloaded certificates and secrets. Restart the node to apply these changed settings: \
+             {}",
             keys.join(", ")
         ),
-        Err(error) => error!("the node goes on with its former settings: {error}"),
+        Err(error) => error!("reload failed, so the node keeps its previous settings: {error}"),
     }
 }
 
@@ -171,8 +173,8 @@ fn close(node: Node) -> Result<(), Ended> {
     })?;
     if wait.recv_timeout(END_LIMIT).is_err() {
         let why = format!(
-            "the node did not close within {END_LIMIT:?}; look at its disk. Its next start \
-             recovers as after a kill"
+            "the node did not shut down within {END_LIMIT:?}, so its next start will run crash \
+             recovery. Check its disk"
         );
         return Err(Ended { status: FAILURE, why });
     }

@@ -11,27 +11,27 @@ pub(super) const CHILD_VARIABLE: &str = "QUORATE_INTERNAL_CHILD";
 pub(crate) const HELP: &str = "\
 Examples:
   quorate serve                    one node at 127.0.0.1:7000
-  quorate serve --nodes 3          three nodes, for a try
+  quorate serve --nodes 3          a local test cluster of three nodes
   quorate serve /etc/quorate/node.toml
 
-Each setting is a key of the file (backup_folder = \"...\"), a variable \
-(QUORATE_SERVE_BACKUP_FOLDER) and a flag. A flag counts over a variable, and that over the file. \
-SIGHUP reads certificates and secrets again.
+Each setting can be a key in the file (backup_folder = \"...\"), an environment variable \
+(QUORATE_SERVE_BACKUP_FOLDER) or an option. An option overrides a variable, and a variable \
+overrides the file. SIGHUP reloads certificates and secrets.
 
 Exit status:
-  0    ended by SIGTERM or SIGINT; --check found no mistake
+  0    stopped by SIGTERM or SIGINT, or --check found no errors
   1    the node could not start, or failed
-  2    wrong arguments or settings; nothing was changed
-  3    the node may not take part with this folder any more";
+  2    invalid arguments or settings; nothing was changed
+  3    the node can no longer take part in its cluster with this data directory";
 
 /// Options of `quorate serve`.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct ServeOptions {
-    /// The settings, in TOML; the same file serves all machines
+    /// The settings file (TOML). All machines can use the same file
     #[arg(value_name = "FILE", env = FILE_VARIABLE)]
     pub(super) file: Option<String>,
 
-    /// Read the settings and the files that they name, say what was found, and end
+    /// Check the settings and the files that they refer to, print a report, and exit
     #[arg(long)]
     pub(super) check: bool,
 

@@ -67,9 +67,12 @@ pub(super) fn run(
                     return Err(Ended { status, why: format!("node {id} did not start") });
                 }
                 if nodes.0.iter().all(Option::is_none) {
-                    return Err(Ended { status: FAILURE, why: "no node is left".to_owned() });
+                    return Err(Ended {
+                        status: FAILURE,
+                        why: "all nodes have stopped".to_owned(),
+                    });
                 }
-                warn!("node {id} has ended; this starts it again: {}", advice.restart(id));
+                warn!("node {id} has stopped. To restart it, run: {}", advice.restart(id));
             }
             Ok(Event::Asked(Request::Reload)) => {
                 for child in nodes.0.iter().flatten().filter(|_| is_announced) {

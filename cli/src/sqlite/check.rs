@@ -15,16 +15,22 @@ const HEADER_BYTES: usize = 100;
 const STAND_INS_MAX: usize = 1000;
 
 const OTHER_KINDS: &[(&[u8], &str)] = &[
-    (b"\x1f\x8b", "compressed with gzip; unpack it first"),
-    (b"PK\x03\x04", "a ZIP archive; unpack it first"),
-    (b"\x28\xb5\x2f\xfd", "compressed with zstd; unpack it first"),
-    (b"\xfd7zXZ", "compressed with xz; unpack it first"),
-    (b"BZh", "compressed with bzip2; unpack it first"),
-    (b"QuorBak\n", "a backup of Quorate; give it as --db, or use quorate backup restore"),
-    (b"\x37\x7f\x06", "the -wal file of a SQLite file; name that file, with this one beside it"),
-    (b"\x18\xe2\x2d\0", "the -shm file of a SQLite file; name that file"),
-    (b"\xd9\xd5\x05\xf9", "the -journal file of a SQLite file; name that file"),
-    (b"** This file contains an SQLite 2", "of SQLite 2; dump it, and load that with --file"),
+    (b"\x1f\x8b", "compressed with gzip. Decompress it first"),
+    (b"PK\x03\x04", "a ZIP archive. Extract it first"),
+    (b"\x28\xb5\x2f\xfd", "compressed with zstd. Decompress it first"),
+    (b"\xfd7zXZ", "compressed with xz. Decompress it first"),
+    (b"BZh", "compressed with bzip2. Decompress it first"),
+    (b"QuorBak\n", "a Quorate backup. Open it with --db, or use `quorate backup restore`"),
+    (
+        b"\x37\x7f\x06",
+        "a SQLite -wal file. Import the main database file, with this file next to it",
+    ),
+    (b"\x18\xe2\x2d\0", "a SQLite -shm file. Import the main database file"),
+    (b"\xd9\xd5\x05\xf9", "a SQLite -journal file. Import the main database file"),
+    (
+        b"** This file contains an SQLite 2",
+        "a SQLite 2 database. Dump it as SQL, and load the dump with `quorate query --file NAME`",
+    ),
 ];
 
 /// Judges the start of a file of this length. Returns the length that its header declares.
@@ -47,16 +53,19 @@ fn other_kind(start: &[u8], length: u64) -> &'static str {
     let is_random = start.iter().take(512).collect::<HashSet<_>>().len() > 192;
     match OTHER_KINDS.iter().find(|(magic, _)| start.starts_with(magic)) {
         Some((_, kind)) => kind,
-        None if start.is_empty() => "empty; quorate shell --file NAME begins a new file",
+        None if start.is_empty() => {
+            "empty. To create a new SQLite file, use `quorate shell --file NAME`"
+        }
         None if start.iter().zip(SQLITE_MAGIC).all(|(a, b)| a == b) => {
-            "cut short within its header; copy it again"
+            "truncated within its header. Copy it again"
         }
-        None if is_text && has_sql => "SQL text; load it with quorate query --file NAME < FILE",
-        None if is_text => "text, and no SQLite file; quorate import reads CSV and JSON",
+        None if is_text && has_sql => "SQL text. Load it with `quorate query --file NAME < FILE`",
+        None if is_text => "text, not a SQLite file. For CSV and JSON, use `quorate import`",
         None if is_random && length.is_multiple_of(512) => {
-            "encrypted, or no SQLite file; decrypt it first, as with SQLCipher's sqlcipher_export"
+            "encrypted, or not a SQLite file. Decrypt it first, for example with SQLCipher's \
+             sqlcipher_export"
         }
-        None => "no SQLite file, or its header is damaged",
+        None => "not a SQLite file, or its header is damaged",
     }
 }
 
@@ -118,11 +127,13 @@ pub(super) fn cause(error: rusqlite::Error) -> String {
     match error.sqlite_error().map(|error| (error.code, error.extended_code)) {
         Some((ErrorCode::DatabaseCorrupt, _)) => damaged(&error.to_string()),
         Some((ErrorCode::NotADatabase, _)) => "its header is damaged, or it is encrypted".into(),
-        Some((ErrorCode::DatabaseBusy, _)) => "another program keeps it locked; try again".into(),
+        Some((ErrorCode::DatabaseBusy, _)) => {
+            "it is locked by another process. Try again later".into()
+        }
         Some((ErrorCode::OperationInterrupted, _)) => "interrupted".into(),
         Some((_, ffi::SQLITE_READONLY_ROLLBACK)) => {
-            "a crash has left half a transaction in it; read it once with sqlite3, which rolls \
-             that back"
+            "it contains an unfinished transaction from a crash. Read it once with sqlite3, which \
+             rolls the transaction back"
                 .into()
         }
         _ => format!("SQLite cannot read it: {error}"),
@@ -130,5 +141,5 @@ pub(super) fn cause(error: rusqlite::Error) -> String {
 }
 
 fn damaged(fault: &str) -> String {
-    format!("it is damaged ({fault}); import an older copy, or try .recover in sqlite3")
+    format!("it is damaged ({fault}). Import an older copy, or try .recover in sqlite3")
 }

@@ -42,8 +42,8 @@ pub(super) fn import(options: &Import) -> Result<(), Failure> {
             return Ok(());
         }
         Err(refused(format!(
-            "the database has a SQLite file {name:?} already; give another name behind the file, \
-             or --replace"
+            "the database already has a SQLite file {name:?}. Pass another NAME after the file, or \
+             --replace to overwrite it"
         )))
     };
     loop {
@@ -58,7 +58,8 @@ pub(super) fn import(options: &Import) -> Result<(), Failure> {
             copy(&backup, options.quiet, check)?;
             break;
         } else if began.elapsed() >= source.node.timeout() {
-            let why = format!("another connection is writing to {name:?}; try a longer --timeout");
+            let why =
+                format!("another connection is writing to {name:?}. Retry with a longer --timeout");
             let why = why + &super::held_by(&files, name);
             return Err(Failure { is_passing: true, ..refused(why) });
         }
@@ -98,7 +99,10 @@ pub(super) fn export(options: &Export) -> Result<(), Failure> {
     let kept = if *force { draft.persist(path) } else { draft.persist_noclobber(path) };
     kept.map_err(|error| failed(error.error))?;
     File::open(folder).and_then(|folder| folder.sync_all()).map_err(|error| {
-        Failure::new(format!("{} is written, but may not be on disk: {error}", path.display()))
+        Failure::new(format!(
+            "{} was written, but may not be on disk: fsync of its directory failed: {error}",
+            path.display()
+        ))
     })?;
     output::line(&format!("exported the SQLite file {name} to {} ({bytes} bytes)", path.display()));
     Ok(())
@@ -106,7 +110,9 @@ pub(super) fn export(options: &Export) -> Result<(), Failure> {
 
 fn expect_free(path: &Path, replaces: bool) -> Result<(), Failure> {
     if path == Path::new("-") {
-        return Err(Failure::new("SQLite cannot write to standard output; name a file"));
+        return Err(Failure::new(
+            "cannot export a SQLite file to standard output. Pass a file name",
+        ));
     }
     whole_file::expect_free(path, replaces)?;
     let (wal, journal) = (beside(path, "-wal"), beside(path, "-journal"));
@@ -114,8 +120,8 @@ fn expect_free(path: &Path, replaces: bool) -> Result<(), Failure> {
     let Some(log) = wal.exists().then_some(wal).or(has_journal.then_some(journal)) else {
         return Ok(());
     };
-    let why = "which SQLite would apply to the new file; choose another name";
-    Err(whole_file::failed(path, &format!("there is a log {}, {why}", log.display())))
+    let why = "and SQLite would apply it to the new file. Choose another name";
+    Err(whole_file::failed(path, &format!("the log {} exists, {why}", log.display())))
 }
 
 /// Copies all pages and commits, unless `check` fails before a step.

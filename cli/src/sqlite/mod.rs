@@ -43,7 +43,7 @@ fn list(source: &Source, is_json: bool) -> Result<(), Failure> {
     let opened = open(&Source { read_only: true, ..source.clone() }, None)?;
     let files = Files::of(&opened.database).list()?;
     let holders = Holder::all(&Files::of(&opened.database)).unwrap_or_else(|error| {
-        output::note(&format!("the holders of write locks are not shown: {error}"));
+        output::note(&format!("cannot show the holders of write locks: {error}"));
         BTreeMap::new()
     });
     if is_json {
@@ -149,7 +149,11 @@ pub(crate) fn reason(code: c_int) -> Option<Failure> {
 impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
         use Error::{Busy, Evicted, InDoubt, Missing, Outdated, Unavailable};
-        let hint = if matches!(error, Missing(_)) { "; quorate sqlite list names all" } else { "" };
+        let hint = if matches!(error, Missing(_)) {
+            ". Run `quorate sqlite list` to list the files"
+        } else {
+            ""
+        };
         Failure {
             is_in_doubt: error == InDoubt,
             is_passing: matches!(error, Busy | Outdated | Evicted | Unavailable(_)),

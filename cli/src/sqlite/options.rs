@@ -11,12 +11,12 @@ use crate::source::{Node, Source};
 /// The subcommands of `quorate sqlite`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Action {
-    /// Run a program, and replicate the SQLite databases that it keeps in a folder
+    /// Run a program, and replicate the SQLite databases that it keeps in a directory
     #[command(after_help = RUN_HELP)]
     Run(Run),
     /// Copy a SQLite file into the database, in one transaction
     Import(Import),
-    /// Copy a SQLite file out of the database, as it is at one moment
+    /// Copy a consistent snapshot of a SQLite file out of the database
     Export(Export),
     /// List the SQLite files of the database, with their sizes in bytes
     List {
@@ -27,9 +27,9 @@ pub(crate) enum Action {
         #[command(flatten)]
         source: Source,
     },
-    /// Delete a SQLite file of the database
+    /// Delete a SQLite file from the database
     Remove {
-        /// Its name in the database
+        /// The file's name in the database
         name: String,
 
         #[command(flatten)]
@@ -48,11 +48,11 @@ pub(crate) enum Action {
 
 #[derive(Args, Debug)]
 pub(crate) struct Run {
-    /// How fresh the program's reads are [default: current with --attach, local with --node]
+    /// Freshness of the program's reads [default: current with --attach, local with --node]
     #[arg(long, value_parser = ["local", "current", "linearizable"])]
     pub(super) freshness: Option<String>,
 
-    /// Fail a read once the data may be older than this
+    /// Fail a read if the data may be older than this
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     pub(super) max_age: Option<f64>,
 
@@ -67,11 +67,12 @@ pub(crate) struct Run {
 /// A folder, and the database that holds its files.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Target {
-    /// The folder whose databases are replicated, with all below it
+    /// The directory whose SQLite databases are replicated, including its subdirectories
     #[arg(long, value_name = "DIR")]
     pub(super) folder: PathBuf,
 
-    /// A running database that this user shares on this machine, as by quorate serve --share
+    /// A running database that the current user shares on this machine, as with `quorate serve
+    /// --share`
     #[arg(long, value_name = "NAME", conflicts_with = "node")]
     pub(super) attach: Option<String>,
 
@@ -81,7 +82,7 @@ pub(crate) struct Target {
 
 fn seconds(text: &str) -> Result<f64, &'static str> {
     let seconds = text.parse().ok().filter(|it| Duration::try_from_secs_f64(*it).is_ok());
-    seconds.ok_or("give seconds, such as 5 or 0.5")
+    seconds.ok_or("expected a number of seconds, such as 5 or 0.5")
 }
 
 #[derive(Args, Debug)]
@@ -89,10 +90,10 @@ pub(crate) struct Import {
     /// The file to read; it may be in use
     pub(super) file: PathBuf,
 
-    /// Its name in the database [default: that of FILE, without its ending]
+    /// The file's name in the database [default: the name of FILE without its extension]
     pub(super) name: Option<String>,
 
-    /// Replace the database's file of that name
+    /// Overwrite an existing file of that name in the database
     #[arg(long, alias = "force")]
     pub(super) replace: bool,
 
@@ -106,7 +107,7 @@ pub(crate) struct Import {
 
 #[derive(Args, Debug)]
 pub(crate) struct Export {
-    /// The name in the database
+    /// The file's name in the database
     pub(super) name: String,
 
     /// The file to write [default: NAME.sqlite]
@@ -129,9 +130,10 @@ Examples:
   quorate sqlite run --attach shop --folder data -- datasette data/app.db
   quorate sqlite run --node 127.0.0.1:7000 --folder data -- node server.js
 
-The command becomes the program, so signals and the exit status are the program's own. Otherwise:
-  2    wrong arguments
-  125  the program was not started
+The program replaces this process, so it receives signals directly and sets the exit status. If \
+the program does not start, the exit status is:
+  2    invalid arguments
+  125  the setup failed
   126  the program cannot be run
   127  the program was not found";
 
@@ -143,9 +145,9 @@ Examples:
   quorate sqlite export --node 127.0.0.1:7000 app copy.sqlite
 
 Exit status:
-  0    done
-  1    failed; no file was changed
-  2    wrong arguments
-  3    a commit is in doubt: it may still happen
-  4    another writer or no quorum: the command may be run again
+  0    success
+  1    the command failed; no file was changed
+  2    invalid arguments
+  3    a commit is in doubt: it may still take effect
+  4    another writer is active, or there is no quorum: the command can be retried
   130  interrupted; no file was changed";

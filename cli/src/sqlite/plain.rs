@@ -29,7 +29,7 @@ impl Plain {
     /// Opens and checks the file, or says why it cannot be imported.
     pub(super) fn open(path: &Path, is_quiet: bool) -> Result<Plain, String> {
         if path == Path::new("-") || !path.metadata().map_err(|e| e.to_string())?.is_file() {
-            return Err("it is a folder, a pipe or a device; name a SQLite file".into());
+            return Err("it is a directory, a pipe or a device. Pass a SQLite file".into());
         }
         let (path, start) = start_of(path).map_err(|error| error.to_string())?;
         let before = stamp(&path);
@@ -45,7 +45,7 @@ impl Plain {
         if let [Some((length, _)), None | Some((0, _))] = stamp(&path)
             && length < bytes
         {
-            return Err(format!("it is cut short: {length} of {bytes} bytes; copy it again"));
+            return Err(format!("it is truncated ({length} of {bytes} bytes). Copy it again"));
         }
         begun.map_err(check::cause)?;
         let plain = Plain { connection, bytes, path, stamp: (!is_locked).then_some(before) };
@@ -57,7 +57,10 @@ impl Plain {
     pub(super) fn expect_same(&self) -> Result<(), String> {
         match self.stamp.is_none_or(|before| before == stamp(&self.path)) {
             true => Ok(()),
-            false => Err("it could not be locked, and changed while it was read; try again".into()),
+            false => {
+                Err("it could not be locked, and it changed while it was being read. Try again"
+                    .into())
+            }
         }
     }
 }

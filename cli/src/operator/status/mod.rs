@@ -25,40 +25,40 @@ const DEGRADED: u8 = 5;
 const WATCH_TIMEOUT_S: u64 = 3;
 
 const JSON_HELP: &str = "\
-Print one JSON object. Besides the keys at the end of this help it has:
+Print one JSON object. In addition to the keys listed at the end of this help, it has:
   database  the database's name
   can_lose  how many more nodes may fail; null without a quorum
-  problems  for each: kind, node, text
-  guests    for each: node, name, role, address, serial, since_unix_ms
-  arbiter   null without one: address, ready, alone (a node), alone_since_unix_ms, trouble
-Each of its members also has lag (in transactions), behind_seconds, round_trip_seconds, \
-silent_seconds and health, which is that node's last report or null: version, phase, role, ready, \
+  problems  for each problem: kind, node, text
+  guests    for each guest: node, name, role, address, serial, since_unix_ms
+  arbiter   null, or: address, ready, alone (a node's id), alone_since_unix_ms, trouble
+Each entry of members also has lag (in transactions), behind_seconds, round_trip_seconds, \
+silent_seconds and health. health is null or that node's last report: version, phase, role, ready, \
 index, storage (ok, memory, full or failing), storage_since_unix_ms, storage_error, used_bytes, \
 allowed_bytes, memory_bytes, commits_per_second, commits, conflicts, failures, leader_changes, \
-misplaced_at (its own address, if the list has another), unreachable (the nodes that it lacks), \
-encrypted (null without a disk, or from an earlier release), key_fingerprint, \
-disk_free_bytes, last_backup_unix_ms, guests (their number), certificates (for each: kind, \
-which is node or ca, ends_unix_s and days_left), workers (their number), worker_list (for \
-each: process and oldest_snapshot) and arbiter.";
+misplaced_at (the node's own address, if the member list has a different one), unreachable (the \
+nodes that it cannot reach), encrypted (null without a disk, or for an earlier release), \
+key_fingerprint, disk_free_bytes, last_backup_unix_ms, guests (a count), certificates (for each: \
+kind, which is node or ca, ends_unix_s and days_left), workers (a count), worker_list (for each: \
+process and oldest_snapshot) and arbiter.";
 
 /// Options of `quorate status`.
 #[derive(clap::Args, Clone, Debug)]
 #[command(mut_arg("json", |json| json.long_help(JSON_HELP)))]
 pub(crate) struct StatusOptions {
-    /// Where a node of the cluster listens: host:port, [ipv6]:port or unix:/path. Several, with
-    /// commas between, are tried in order
+    /// Address of any node: host:port, [ipv6]:port or unix:/path. Several addresses, separated by
+    /// commas, are tried in order
     #[arg(long, value_name = "ADDR", env = "QUORATE_NODE")]
     node: String,
 
-    /// End with exit status 5 if the node can commit and any node has a problem
+    /// Exit with status 5 if the node can commit but any node has a problem
     #[arg(long, env = "QUORATE_CHECK", value_parser = BoolishValueParser::new())]
     check: bool,
 
-    /// Show the status again and again, until Ctrl-C
+    /// Refresh the status until Ctrl-C
     #[arg(long, env = "QUORATE_WATCH", value_parser = BoolishValueParser::new())]
     watch: bool,
 
-    /// The pause of --watch, in seconds, 1 to 3600
+    /// Refresh interval of --watch, in seconds, 1 to 3600
     #[arg(long, value_name = "SECONDS", env = "QUORATE_INTERVAL", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=3600))]
     interval: u64,

@@ -47,7 +47,9 @@ pub(super) fn start(target: &Target, folder: &Folder, again: &[OsString]) -> Res
     shell.arg("--folder").arg(&folder.path).process_group(0);
     pass_credentials(target, &mut shell);
     let ended = shell.stdin(Stdio::null()).stdout(Stdio::null()).status();
-    ended.map(drop).map_err(|error| Failure::new(format!("its companion process failed: {error}")))
+    ended
+        .map(drop)
+        .map_err(|error| Failure::new(format!("cannot start the companion process: {error}")))
 }
 
 /// Runs until the process has ended.
@@ -93,8 +95,8 @@ impl Companion {
         }
         for link in &survey.exits {
             self.say(format!(
-                "warning: databases behind {} are not replicated, as that link leads out of the \
-                 folder; give --folder the place where they are",
+                "warning: databases under {} are not replicated, because that symbolic link points \
+                 outside --folder. Set --folder to their real location",
                 link.display()
             ));
         }

@@ -26,9 +26,8 @@ const HEADERS_BYTES: u64 = 1 << 16;
 pub(super) fn expect_preloadable(program: &OsStr) -> Result<(), Failure> {
     let Some(why) = find(program).and_then(|path| hindrance(&path)) else { return Ok(()) };
     Err(Failure::new(format!(
-        "the SQLite of {program:?} cannot be reached, as the program {why}, and it would write \
-         plain files. Use a build that is linked dynamically; if it only starts your application, \
-         let it start quorate sqlite run"
+        "{program:?} {why}, so its SQLite databases would not be replicated. Use a dynamically \
+         linked build. If it is only a launcher, have it start `quorate sqlite run`"
     )))
 }
 
@@ -51,11 +50,11 @@ fn hindrance(path: &Path) -> Option<&'static str> {
     let mut bytes = Vec::new();
     File::open(path).ok()?.take(HEADERS_BYTES).read_to_end(&mut bytes).ok()?;
     if *bytes.strip_prefix(MAGIC)?.first()? != CLASS_64 {
-        return Some("is for 32 bits");
+        return Some("is a 32-bit executable");
     }
     let headers = table(&bytes, 0x20, 0x36)?;
     let is_dynamic = headers.iter().any(|header| number(header, 0, 4) == Some(PT_INTERP));
-    (!is_dynamic).then_some("is linked statically")
+    (!is_dynamic).then_some("is statically linked")
 }
 
 /// Lets a module be loaded where the functions of Python are missing, by marking them as weak.

@@ -78,7 +78,8 @@ enum Found {
 fn find() -> Result<Found, Failure> {
     if let Some(named) = env::var_os("QUORATE_LIBRARY").filter(|it| !it.is_empty()) {
         let library = path::absolute(&named).ok().filter(|path| path.is_file());
-        let missing = || Failure::new(format!("QUORATE_LIBRARY names no file: {named:?}"));
+        let missing =
+            || Failure::new(format!("QUORATE_LIBRARY is not the path of a file: {named:?}"));
         return library.map(Found::Library).ok_or_else(missing);
     }
     let command = env::current_exe().unwrap_or_default();
@@ -89,9 +90,9 @@ fn find() -> Result<Found, Failure> {
     let library = folders.iter().find_map(|folder| folder.join(SONAME).canonicalize().ok());
     library.map(Found::Library).ok_or_else(|| {
         Failure::new(format!(
-            "it needs Quorate's library {SONAME}, which is not in ../lib beside this command, \
-             /usr/local/lib or /usr/lib. Install the library for C and set QUORATE_LIBRARY to \
-             its path, or use the command of the Python package"
+            "{SONAME} is not in ../lib (relative to this command), /usr/local/lib or /usr/lib. \
+             Install Quorate's C library and set QUORATE_LIBRARY to its path, or use the Python \
+             package's `quorate` command"
         ))
     })
 }
@@ -132,8 +133,9 @@ fn cache() -> Result<PathBuf, Failure> {
     own.into_iter().chain([env::temp_dir()]).map(|it| it.join(&name)).find(is_fit).ok_or_else(
         || {
             Failure::new(
-                "there is no place for the files that it loads; set XDG_CACHE_HOME to a folder \
-                 of this user without spaces, on a file system without noexec",
+                "no usable cache directory for the preloaded files. Set XDG_CACHE_HOME to a \
+                 directory that you own, without spaces in its path, on a file system without \
+                 noexec",
             )
         },
     )

@@ -55,7 +55,10 @@ pub(super) fn run(options: &Run, again: &[OsString]) -> u8 {
 fn prepare(options: &Run, again: &[OsString]) -> Result<Command, Failure> {
     let Run { target, command, .. } = options;
     if env::var_os(Folder::variable("folder")).is_some() {
-        return Err(Failure::new("this is under quorate sqlite run already; give one folder"));
+        return Err(Failure::new(
+            "`quorate sqlite run` cannot be nested. Use one --folder that contains all the \
+             databases",
+        ));
     }
     elf::expect_preloadable(&command[0])?;
     let preload = Preload::install()?;
@@ -97,13 +100,13 @@ fn create_folder(path: &Path) -> Result<(), Failure> {
     }
     if path.exists() {
         return Err(Failure::new(format!(
-            "--folder {} is a file; name the folder that holds the databases",
+            "--folder {} is a file. Pass the directory that contains the databases",
             path.display()
         )));
     }
     fs::create_dir_all(path).map_err(|error| failed(path, &error))?;
     output::note(&format!(
-        "note: created the folder {}; only the databases in it are replicated",
+        "note: created the directory {}. Only the databases in it are replicated",
         path.display()
     ));
     Ok(())
@@ -112,7 +115,9 @@ fn create_folder(path: &Path) -> Result<(), Failure> {
 fn folder_of(target: &Target) -> Result<Folder, Failure> {
     let path = target.folder.canonicalize().map_err(|error| failed(&target.folder, &error))?;
     if path.parent().is_none() {
-        return Err(Failure::new("--folder / would take every database; name a folder below it"));
+        return Err(Failure::new(
+            "--folder / would replicate every database on this machine. Pass a subdirectory",
+        ));
     }
     let mut words = place_of(target).to_vec();
     for (flag, file) in target.node.credential_files().filter(|(_, file)| file.exists()) {

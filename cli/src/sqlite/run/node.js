@@ -18,7 +18,7 @@ process.dlopen = function (module, ...rest) {
       reach(addon);
     } catch (error) {
       // Its databases in the folder are refused then.
-      process.stderr.write(`quorate: better-sqlite3 cannot be reached: ${error.message}\n`);
+      process.stderr.write(`quorate: cannot hook into better-sqlite3: ${error.message}\n`);
     }
   }
   return result;

@@ -127,7 +127,10 @@ impl Survey {
             let is_gone = folder.name_of(path).is_ok_and(|name| !names.contains(&name));
             if is_gone && fs::remove_file(path).is_ok() {
                 let path = path.display();
-                warnings.push(format!("warning: the database has no file for {path} any more"));
+                warnings.push(format!(
+                    "warning: removed the placeholder {path}, because its replicated database no \
+                     longer exists"
+                ));
             }
         }
         let mark = |path: &Path| {
@@ -135,7 +138,10 @@ impl Survey {
         };
         let warning = |path: PathBuf| {
             let error = mark(&path).err()?;
-            Some(format!("warning: the database {} is not shown: {error}", path.display()))
+            Some(format!(
+                "warning: cannot create the placeholder for the database {}: {error}",
+                path.display()
+            ))
         };
         warnings.extend(names.iter().filter_map(|name| folder.path_of(name)).filter_map(warning));
         warnings
@@ -160,8 +166,8 @@ fn retire(path: &Path) -> Result<(), Failure> {
     let retired = beside(path, RETIRED);
     if retired.symlink_metadata().is_ok() {
         return Err(Failure::new(format!(
-            "{} is a plain SQLite database in the place of a replicated one, and {} exists too; \
-             move both out of the folder",
+            "the plain SQLite database {} has the name of a replicated one, and cannot be renamed \
+             because {} exists. Move both out of the directory",
             path.display(),
             retired.display()
         )));
@@ -174,8 +180,9 @@ fn retire(path: &Path) -> Result<(), Failure> {
         }
     }
     output::note(&format!(
-        "warning: {} shows the replicated database of that name from now on. The plain file is \
-         kept as {}; if its data should count instead, use quorate sqlite import --replace",
+        "warning: {} now refers to the replicated database of that name. The plain file was \
+         renamed to {}. To overwrite the replicated data with it, use `quorate sqlite import \
+         --replace`",
         path.display(),
         retired.display()
     ));

@@ -75,7 +75,7 @@ int sqlite3_quoraterun_init(void *connection, char **message, const void *routin
     (void)message;
     void *loaded = library ? dlopen(library, RTLD_NOW | RTLD_NODELETE) : NULL;
     if (!loaded) {
-        refuse("its library cannot be loaded:", library ? dlerror() : "the environment lacks it");
+        refuse("cannot load libquorate:", library ? dlerror() : "QUORATE_SQLITE_LIBRARY is unset");
         return SQLITE_ERROR;
     }
     Entry *entry = dlsym(loaded, "sqlite3_quorate_init");
@@ -109,7 +109,9 @@ static void add_vfs(void *sqlite) {
     open_one(":memory:", &connection);
     close_one(connection);
     cancel(load_quietly);
-    if (!find(VFS)) refuse(library, "was not added to SQLite; is it of this release of Quorate?");
+    if (!find(VFS)) {
+        refuse(library, "was not loaded into SQLite. Check that it is from this Quorate release");
+    }
 }
 
 /* The function that the caller would have got, of a SQLite that has the VFS if that is possible. */
@@ -164,9 +166,9 @@ static int check_lock(int file, const struct flock *lock) {
                      lock->l_start < LOCK_START + LOCK_BYTES;
     if (!is_sqlites || !is_in_folder(file, path)) return 0;
     return refuse(path,
-                  "was not read or written: this program's SQLite cannot be reached, as it is "
-                  "linked statically or names its own VFS. Let it use the shared libsqlite3, or "
-                  "first load the extension that $QUORATE_SQLITE_EXTENSION names");
+                  "was not read or written: this program's SQLite is statically linked or "
+                  "uses its own VFS. Link it to the shared libsqlite3, or first load the "
+                  "extension named by $QUORATE_SQLITE_EXTENSION");
 }
 
 int fcntl(int file, int command, ...) {
@@ -205,8 +207,8 @@ static int check_delete(int base, const char *name) {
     char path[PATH_MAX];
     if (!is_placeholder(base, name, path)) return 0;
     return refuse(path,
-                  "is replicated, and was not deleted; a copy of this file holds no data. Use "
-                  "`quorate sqlite export` and `quorate sqlite remove`");
+                  "was not deleted: it is a placeholder for a replicated database, and holds no "
+                  "data. Use `quorate sqlite export` and `quorate sqlite remove`");
 }
 
 int unlinkat(int base, const char *name, int flags) {
@@ -228,8 +230,8 @@ static int check_rename(int from_base, const char *from, int to_base, const char
     char path[PATH_MAX];
     if (!is_placeholder(from_base, from, path) && !is_placeholder(to_base, to, path)) return 0;
     return refuse(path,
-                  "is replicated, and was not renamed or replaced; use `quorate sqlite export` "
-                  "and `quorate sqlite import`");
+                  "was not renamed or replaced: it is a placeholder for a replicated database. "
+                  "Use `quorate sqlite export` and `quorate sqlite import`");
 }
 
 int renameat2(int from_base, const char *from, int to_base, const char *to, unsigned flags) {
