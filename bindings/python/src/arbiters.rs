@@ -41,8 +41,8 @@ pub(crate) fn parse(value: &Bound<'_, PyAny>) -> PyResult<Option<Arbiter>> {
         let found = value.getattr_opt(name)?.filter(|method| method.is_callable());
         let Some(method) = found.filter(|_| !value.is_instance_of::<PyType>()) else {
             let why = format!(
-                "arbiter is {value}; give an address as \"host:port\", or an object with the \
-                 methods read() and compare_and_swap(expected, new)"
+                "arbiter must be a \"host:port\" address or an object with the methods read() and \
+                 compare_and_swap(expected, new), not {value}"
             );
             return Err(error(value.py(), "ParameterError", why));
         };
@@ -79,7 +79,8 @@ fn in_interpreter<T>(
     method: &str,
     call: impl FnOnce(Python<'_>) -> Result<T, String>,
 ) -> io::Result<T> {
-    let result = attached(call).unwrap_or_else(|| Err("was not called, as Python ends".to_owned()));
+    let result = attached(call)
+        .unwrap_or_else(|| Err("was not called because Python is shutting down".to_owned()));
     result.map_err(|why| io::Error::other(format!("{method}() {why}")))
 }
 
@@ -88,7 +89,7 @@ fn raised(exception: impl std::fmt::Display) -> String {
 }
 
 fn wrong(result: &Bound<'_, PyAny>, right: &str) -> String {
-    format!("returned a value of {}; it must return {right}", result.get_type())
+    format!("returned a value of type {}, but must return {right}", result.get_type())
 }
 
 impl Raise for ReloadError {

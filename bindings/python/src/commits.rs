@@ -41,7 +41,7 @@ impl CommitHandle {
         Ok(underway.known_id().map(|id| id.to_string()))
     }
 
-    /// Waits until the commit is certain and visible on this node; None if that takes longer than
+    /// Waits until the commit is final and visible on this node; None if that takes longer than
     /// `timeout` seconds. Raises the same errors as `commit()`.
     #[pyo3(signature = (timeout=None))]
     fn wait(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<Option<Committed>> {
@@ -129,7 +129,10 @@ impl Underway {
     /// Adds to the exception that has ended a wait that the commit goes on.
     fn note(&self, py: Python<'_>, interrupted: PyErr) -> PyErr {
         let id = self.known_id().map_or_else(String::new, |id| format!(" {id}"));
-        let note = format!("transaction{id} goes on, and may commit; ask for its outcome");
+        let note = format!(
+            "transaction{id} is still in progress and may commit. Check its outcome before you \
+             retry"
+        );
         interrupted.add_note(py, note.as_str()).err().unwrap_or(interrupted)
     }
 

@@ -109,7 +109,8 @@ impl Cursor {
             });
         }
         if !matches!(self.range, Range::All) {
-            let message = "`after` is for a cursor over a whole index; this one walks a part";
+            let message =
+                "`after` needs a cursor over a whole index, but this cursor is limited to a key";
             return Err(error(py, "UsageError", message));
         }
         self.step(py, |cursor| {
@@ -358,8 +359,8 @@ enum Source {
 }
 
 /// An iterator that yields each record once, with its current values. The loop may write freely:
-/// records that it inserts, or deletes before reaching them, are left out. An index through a
-/// vector yields a record once for each matching element.
+/// records that it inserts, or deletes before reaching them, are left out. An index on a vector's
+/// elements yields a record once for each matching element.
 #[pyclass(frozen, module = "quorate")]
 pub(crate) struct Rows {
     transaction: Py<Transaction>,

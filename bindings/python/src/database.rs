@@ -105,8 +105,8 @@ impl Database {
         // The keys may be for the backups alone, which `make` would refuse.
         let (keys, options) = (Keys::of(options)?, options.copy()?);
         keys::NAMES.into_iter().try_for_each(|name| options.set_item(name, py.None()))?;
-        let needless = "a key was given, but a backup is not encrypted and there is no folder to \
-                        encrypt; nothing was restored, leave the key out";
+        let needless = "nothing was restored: a key was passed, but a backup is not encrypted and \
+                        there is no data directory to encrypt. Omit the key";
         let needless = error(py, "WrongKeyError", needless);
         Database::make(py, name, &options, move |name, mut options| {
             let backup = backups::read(&backups, &keys)?;
@@ -181,7 +181,9 @@ impl Database {
     fn reload(&self, py: Python<'_>) -> PyResult<Vec<&'static str>> {
         self.ask(py, |_| ())?;
         let reloaded = py.detach(|| self.node.lock().as_mut().map(quorate_server::Node::reload));
-        let no_file = || error(py, "UsageError", "only a database of open_node has settings");
+        let no_file = || {
+            error(py, "UsageError", "reload() needs a database that was opened with open_node()")
+        };
         reloaded.ok_or_else(no_file)?.or_raise(py)
     }
 
@@ -297,8 +299,8 @@ impl Database {
         drop(self.connections.take_all());
         if let tickets @ 1.. = self.tickets.load(Ordering::SeqCst) {
             let message = format!(
-                "not closed: {tickets} commits, calls or reads of tasks are under way; await them \
-                 first, the database goes on working"
+                "the database was not closed: {tickets} asynchronous commits, calls or reads are \
+                 still in progress. Await them first"
             );
             return Err(error(py, "BusyError", message));
         }
@@ -323,7 +325,7 @@ impl Database {
     /// nodes.
     fn outcome(&self, py: Python<'_>, transaction_id: &str) -> PyResult<(String, Option<u64>)> {
         let Some(id) = parse_id(transaction_id) else {
-            let message = format!("{transaction_id:?} is no transaction's id");
+            let message = format!("{transaction_id:?} is not a valid transaction id");
             return Err(error(py, "ParameterError", message));
         };
         let database = self.get(py)?;
@@ -432,7 +434,8 @@ impl Database {
     fn register(slf: &Bound<'_, Self>, names: Vec<String>, run: Py<PyAny>) -> PyResult<()> {
         let inner = slf.get().get(slf.py())?;
         if slf.get().procedures.set(run).is_err() {
-            return Err(error(slf.py(), "UsageError", "it has its procedures already"));
+            let message = "the database's procedures are already registered";
+            return Err(error(slf.py(), "UsageError", message));
         }
         let probe = Arc::<Probe>::default();
         let register = |name| procedures::register((slf, &inner), name, Arc::clone(&probe));
@@ -808,8 +811,8 @@ pub(crate) fn call_options(
     run_limit: Option<f64>,
 ) -> PyResult<CallOptions> {
     if procedures::is_one_running() {
-        let message = "a procedure cannot call another one, as all calls wait for it; use its \
-                       function: `f(tx, ...)`";
+        let message = "a procedure cannot use call(), which would deadlock. Call the other \
+                       procedure's function directly: `f(tx, ...)`";
         return Err(error(py, "UsageError", message));
     }
     let mut options = CallOptions::default();

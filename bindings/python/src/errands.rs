@@ -63,7 +63,10 @@ impl<T: Send + 'static> Errand<T> {
             self.done.until(py, end, |_| result.try_recv().map_or(Poll::Pending, Poll::Ready))?;
         Ok(ended.map(|ended| {
             self.result = None;
-            ended.map_err(|_| error(py, "Error", "the library panicked; see standard error"))
+            ended.map_err(|_| {
+                let message = "internal error: Quorate panicked. See standard error for details";
+                error(py, "Error", message)
+            })
         }))
     }
 

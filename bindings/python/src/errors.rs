@@ -17,11 +17,11 @@ use quorate::{
 };
 
 /// Mentions `listen()` only for `exdb`, because `quorate.open` starts the listener itself.
-pub(crate) const NOT_LISTENING: &str = "the node takes no part in its cluster: its listener has \
-                                        ended, or in a program of quorate.exdb no thread has \
-                                        called `listen()`";
+pub(crate) const NOT_LISTENING: &str = "the node is not taking part in its cluster because its \
+                                        event loop is not running. With quorate.exdb, call \
+                                        `listen()` in a thread first";
 
-const GIVE_LOCAL: &str = "give freshness=\"local\"";
+const GIVE_LOCAL: &str = "pass freshness=\"local\"";
 
 /// An exception of `quorate`, by the name of its class.
 pub(crate) fn error(py: Python<'_>, class: &str, message: impl Display) -> PyErr {
@@ -64,16 +64,12 @@ impl<T, E: Raise> OrRaise<T> for Result<T, E> {
 impl Raise for CommitError {
     fn raise(self, py: Python<'_>) -> PyErr {
         if self == CommitError::NotListening {
-            let message = format!("{NOT_LISTENING}; nothing was written");
+            let message = format!("nothing was written: {NOT_LISTENING}");
             return error(py, "NotListeningError", message);
         }
         let class = match &self {
             CommitError::Conflict | CommitError::SnapshotTooOld { .. } => "ConflictError",
-            CommitError::SegmentFull { .. } => {
-                let message = self.to_string();
-                let message = message.replace("larger segment", "greater segment_size_bytes");
-                return error(py, "SegmentFullError", message);
-            }
+            CommitError::SegmentFull { .. } => "SegmentFullError",
             CommitError::Expired { .. } | CommitError::SnapshotEnded => "ExpiredError",
             CommitError::NoQuorum { .. } if self.is_overloaded() => "OverloadedError",
             CommitError::NoQuorum { .. } => "NoQuorumError",
@@ -102,7 +98,7 @@ impl Raise for BeginError {
         let class = match self {
             BeginError::Closed => "ClosedError",
             BeginError::NotListening => {
-                let message = format!("{NOT_LISTENING}; nothing was begun");
+                let message = format!("transaction not started: {NOT_LISTENING}");
                 return error(py, "NotListeningError", message);
             }
             BeginError::Forked => "ForkedError",
@@ -125,8 +121,8 @@ impl Raise for ConnectError {
             ConnectError::Closed => error(py, "ClosedError", self),
             ConnectError::ConnectionLimit { limit } => {
                 let message = format!(
-                    "{limit} transactions and calls are open, as many as may be; end one, or open \
-                     the database with a greater max_connections"
+                    "the limit of {limit} open transactions and calls has been reached. Commit or \
+                     roll back a transaction, or open the database with a higher max_connections"
                 );
                 error(py, "BusyError", message)
             }
@@ -142,25 +138,25 @@ impl Raise for CloseError {
         };
         let what = if open == 1 { "1 transaction is" } else { &format!("{open} transactions are") };
         let message =
-            format!("{what} open; commit or roll back first, the database goes on working");
+            format!("the database was not closed: {what} still open. Commit or roll back first");
         error(py, "BusyError", message)
     }
 }
 
 impl Raise for FreshError {
     fn raise(self, py: Python<'_>) -> PyErr {
-        let as_it_is = "freshness=\"local\" reads the data that is here";
+        let as_it_is = "Pass freshness=\"local\" to read this node's data, which may be stale";
         let message = match self {
             FreshError::NoQuorum { reason } => {
-                format!("no quorum: {reason}; this node may be behind, {as_it_is}")
+                format!("no quorum for a fresh read: {reason}. {as_it_is}")
             }
             FreshError::TimedOut { limit_ms, visible } => format!(
-                "the requested data is not here after {limit_ms} ms: this node holds everything up \
-                 to index {visible}; try again, or {as_it_is}"
+                "the requested data did not arrive within {limit_ms} ms: this node has reached \
+                 index {visible}. Retry, or pass freshness=\"local\" to read data that may be stale"
             ),
-            FreshError::NotListening => format!("{NOT_LISTENING}; {as_it_is}"),
+            FreshError::NotListening => format!("cannot read fresh data: {NOT_LISTENING}"),
             FreshError::Stopped => {
-                format!("the node is stopped and becomes no newer; {as_it_is}")
+                format!("cannot read fresh data: the node is stopped. {as_it_is}")
             }
             other => other.to_string(),
         };
@@ -207,7 +203,7 @@ impl Raise for ClusterError {
             ClusterError::Ended => error(py, "StoppedError", self),
             ClusterError::NotListening => error(py, "NotListeningError", NOT_LISTENING),
             ClusterError::Alone => {
-                let message = "the database is not part of a cluster; open it as a node of one";
+                let message = "the database is standalone, and this call needs a cluster";
                 error(py, "ClusterError", message)
             }
             _ => error(py, "ClusterError", self),
@@ -233,16 +229,16 @@ impl Raise for CallError {
         let class = match self {
             CallError::TimedOut { limit_ms } => {
                 let message = format!(
-                    "the procedure ran for more than {limit_ms} ms; nothing was written, let it do \
-                     less at once or give it more time: `call(..., run_limit=seconds)`"
+                    "nothing was written: the procedure ran for more than {limit_ms} ms. Do less \
+                     work in each call, or raise the limit with `call(..., run_limit=seconds)`"
                 );
                 let cause = |made: &Bound<'_, PyAny>| made.setattr("_cause", "run limit");
                 return detailed(py, "ProcedureError", message, cause);
             }
             CallError::UnknownProcedure { ref name } => {
                 let message = format!(
-                    "the leader has no procedure {name:?}; nothing was written, give every node \
-                     the same `procedures`"
+                    "nothing was written: the leader has no procedure {name:?}. Open every node \
+                     with the same `procedures`"
                 );
                 let cause = |made: &Bound<'_, PyAny>| made.setattr("_cause", "unknown");
                 return detailed(py, "ProcedureError", message, cause);
@@ -263,7 +259,7 @@ impl Raise for CallError {
             CallError::Commit(error) => return error.raise(py),
             CallError::Stopped => "StoppedError",
             CallError::NotListening => {
-                let message = format!("{NOT_LISTENING}; nothing was written");
+                let message = format!("nothing was written: {NOT_LISTENING}");
                 return error(py, "NotListeningError", message);
             }
             _ => "CommitError",
@@ -327,7 +323,6 @@ pub(crate) fn at(path: &Path, error: &io::Error) -> PyErr {
 pub(crate) fn in_python(message: &str) -> String {
     let message = message.replace("ClusterParams::with_", "cluster parameter ");
     let message = message.replace("ClusterParams.", "cluster parameter ");
-    let message = message.replace("with a smaller one", "with a smaller segment_size_bytes");
     let message = message.replace(
         "Every node must call listen() or spawn_listener()",
         "With quorate.exdb every node must call listen()",

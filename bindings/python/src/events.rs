@@ -66,11 +66,15 @@ impl Kinds {
         let known = [INSERT, UPDATE, DELETE];
         let mut given = kinds.iter().flatten();
         if let Some(unknown) = given.find(|kind| !known.contains(&kind.as_str())) {
-            let message = format!("there is no kind {unknown:?} of changes: {}", known.join(", "));
+            let message = format!(
+                "unknown kind of change {unknown:?}. The valid kinds are {}",
+                known.join(", ")
+            );
             return Err(error(py, "ParameterError", message));
         }
         if [&kinds, &fields].into_iter().flatten().any(Vec::is_empty) {
-            let message = "no change is of no kind, or of no field; leave it out to get all";
+            let message =
+                "kinds and fields must not be empty. Omit the argument to receive all changes";
             return Err(error(py, "ParameterError", message));
         }
         Ok(Kinds { kinds, fields })
@@ -169,9 +173,9 @@ impl Events {
             Ok(event) => self.tell(py, &event),
             Err(Lagged { from, to, .. }) => {
                 let message = format!(
-                    "changes of the indexes {from} to {to} are missing: too many waited, or the \
-                     node took over the state of another one, or the worker had lost its owner; \
-                     read again the records that you need, later changes are complete"
+                    "missed the changes from index {from} to {to}: the queue overflowed, the node \
+                     received a state snapshot, or the worker lost its owner. Read the records \
+                     that you need again. Later changes are complete"
                 );
                 Err(error(py, "LaggedError", message))
             }
@@ -207,7 +211,8 @@ impl Drop for Events {
 }
 
 fn in_use(py: Python<'_>) -> PyErr {
-    let message = "another thread waits for these events; subscribe once for each";
+    let message = "another thread is already waiting on this subscription. Call subscribe() once \
+                   for each thread";
     error(py, "ThreadError", message)
 }
 

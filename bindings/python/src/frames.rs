@@ -55,7 +55,7 @@ pub(crate) fn load(
     if source.hasattr(intern!(py, "itertuples"))? {
         return pandas::load(source, schema, class, insert);
     } else if !source.hasattr(intern!(py, "__arrow_c_stream__"))? {
-        let message = "insert_many needs names of fields and rows, or one data frame";
+        let message = "insert_many() takes either field names and rows, or one data frame";
         return Err(PyTypeError::new_err(message));
     }
     let mut frame = Frame::read(source)?;
@@ -115,10 +115,11 @@ impl Frame {
             let untyped = schema.fields().iter().find(|of| *of.data_type() == DataType::Null);
             let message = match untyped {
                 Some(column) => format!(
-                    "column {} has no type, as it has no values; leave it out, or cast it to one",
+                    "column {} has no type because it has no values. Drop the column or cast it to \
+                     a type",
                     column.name()
                 ),
-                None => format!("the frame cannot be read: {wrong}"),
+                None => format!("cannot read the data frame: {wrong}"),
             };
             error(py, "UsageError", message)
         })
@@ -129,7 +130,8 @@ impl Frame {
 fn expect_distinct(py: Python<'_>, names: &[String]) -> PyResult<()> {
     let Some(name) = repeated(names.iter().map(String::as_str)) else { return Ok(()) };
     let message = format!(
-        "the frame has two columns named {name:?}; nothing was inserted, rename or drop one of them"
+        "nothing was inserted: the data frame has two columns named {name:?}. Rename or drop one \
+         of them"
     );
     Err(error(py, "UsageError", message))
 }
@@ -222,7 +224,7 @@ fn read(
     if rows.is_empty() || *column.data_type() == DataType::Null {
         return Ok(vec![Value::Null; rows.len()]);
     } else if rows.iter().any(|row| *row >= column.len()) {
-        return Err("the column is damaged: a row refers to a value that it lacks".to_owned());
+        return Err("the column is damaged: a row refers to a missing value".to_owned());
     }
     let Some(nulls) = column.nulls().filter(|nulls| nulls.null_count() > 0) else {
         return read_valid(schema, ty, column, rows);
@@ -306,8 +308,8 @@ fn read_moments(ty: &Type, column: &dyn Array, rows: &[usize]) -> Result<Vec<Val
         DataType::Timestamp(unit, zone) => {
             if zone.is_none() && *ty != Type::Date {
                 return Err(
-                    "the column has no time zone, and a moment needs one; give it its own \
-                            first, with `dt.replace_time_zone` of Polars, say"
+                    "the timestamp column has no time zone. Set one first, for example with \
+                     `dt.replace_time_zone` in Polars"
                         .to_owned(),
                 );
             }
@@ -361,7 +363,7 @@ fn read_nested(
             list(schema, ty, &**column.as_fixed_size_list().values(), spans)
         }
         DataType::Struct(_) => structs(schema, ty, column, rows),
-        other => Err(format!("no field takes columns of Arrow's type {other}")),
+        other => Err(format!("the Arrow type {other} is not supported")),
     }
 }
 
@@ -395,8 +397,9 @@ fn real(ty: &Type, value: f64) -> Result<Value, String> {
 /// No step between a file and here checks Arrow's text, and the engine trusts a `str`.
 #[inline]
 fn checked(text: &str) -> Result<&str, String> {
-    std::str::from_utf8(text.as_bytes())
-        .map_err(|_| "a text is not UTF-8; decode it first, or store it as bytes".to_owned())
+    std::str::from_utf8(text.as_bytes()).map_err(|_| {
+        "a string is not valid UTF-8. Decode it first, or store it as bytes".to_owned()
+    })
 }
 
 fn text_of(schema: &Dictionary, ty: &Type, text: &str) -> Result<Value, String> {
@@ -404,25 +407,25 @@ fn text_of(schema: &Dictionary, ty: &Type, text: &str) -> Result<Value, String> 
     let Type::Enum(id) = ty else { return Ok(Value::Text(text.to_owned())) };
     let declared = schema.enumeration(*id).expect("the dictionary is complete");
     let number = declared.number(text).map(Value::Enum);
-    number.ok_or_else(|| format!("{text:?} is no member of enum {}", declared.name))
+    number.ok_or_else(|| format!("{text:?} is not a member of enum {}", declared.name))
 }
 
 fn day(ns: i128) -> Result<Value, String> {
     if ns.rem_euclid(NS_PER_DAY) != 0 {
-        return Err("a moment has a time of day, for which a date has no room".to_owned());
+        return Err("a date field cannot hold a timestamp with a time of day".to_owned());
     }
     let days = ns.div_euclid(NS_PER_DAY).try_into();
-    days.map(Value::Date).map_err(|_| "a date is beyond the range of the field".to_owned())
+    days.map(Value::Date).map_err(|_| "a date is out of range for the field".to_owned())
 }
 
 fn time(count: i64, ns: u64) -> Result<Value, String> {
     let ns = u64::try_from(count).ok().and_then(|count| count.checked_mul(ns));
-    ns.map(Value::Time).ok_or_else(|| "a time is beyond the range of the field".to_owned())
+    ns.map(Value::Time).ok_or_else(|| "a time is out of range for the field".to_owned())
 }
 
 fn moment(ns: i128) -> Result<Value, String> {
     let ns = ns.try_into().map(Value::DateTime);
-    ns.map_err(|_| "a moment is beyond the range of the field".to_owned())
+    ns.map_err(|_| "a timestamp is out of range for the field".to_owned())
 }
 
 /// Reads lists, each of which is a span of `items`.
@@ -433,10 +436,10 @@ fn list(
     spans: impl Iterator<Item = Range<usize>> + Clone,
 ) -> Result<Vec<Value>, String> {
     let (Type::Vector(item) | Type::Array(item, _)) = ty else {
-        return Err(format!("a field of type {} holds no lists", ty.display(schema)));
+        return Err(format!("a field of type {} cannot hold a list", ty.display(schema)));
     };
     if spans.clone().any(|span| span.start > span.end || span.end > items.len()) {
-        return Err("the column is damaged: a list refers to items that it lacks".to_owned());
+        return Err("the column is damaged: a list refers to missing items".to_owned());
     }
     let positions: Vec<usize> = spans.clone().flatten().collect();
     let mut items = read(schema, item, items, &positions)?.into_iter();
@@ -462,7 +465,9 @@ fn structs(
             let number = Type::Unsigned(8);
             let (Some(ids), Some(creations)) = (part("id", &number)?, part("creation", &number)?)
             else {
-                return Err("a reference has an id and a creation".to_owned());
+                return Err(
+                    "a reference must be a struct with the fields `id` and `creation`".to_owned()
+                );
             };
             let reference = |(id, creation)| match (id, creation) {
                 (Value::Unsigned(id), Value::Unsigned(creation)) => {
@@ -488,6 +493,6 @@ fn structs(
             let one = |_| Value::Struct(parts.iter_mut().filter_map(Iterator::next).collect());
             Ok(rows.iter().map(one).collect())
         }
-        _ => Err(format!("a field of type {} holds no struct", ty.display(schema))),
+        _ => Err(format!("a field of type {} cannot hold a struct", ty.display(schema))),
     }
 }

@@ -42,7 +42,8 @@ fn named(given: &Bound<'_, PyAny>) -> PyResult<Freshness> {
     };
     found.ok_or_else(|| {
         let message = format!(
-            "freshness is {given:?}, not \"local\", \"current\", \"linearizable\" or an index"
+            "freshness must be \"local\", \"current\", \"linearizable\" or a log index, not \
+             {given:?}"
         );
         error(given.py(), "ParameterError", message)
     })

@@ -19,7 +19,7 @@ use crate::waiting::{attached, patiently};
 /// The time between two looks, at the interpreter or at the leader's health.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-const CAUSE: &str = "Python's interpreter lock, which a long call in its program keeps";
+const CAUSE: &str = "Python's interpreter lock, which is held by a long call in its application";
 
 /// Watches the calls of one database, which run one after another. Dropping it ends its thread.
 #[derive(Default)]
@@ -122,8 +122,7 @@ impl<'a> HeldUp<'a> {
             }
             (CallError::InDoubt(id), Some(hindrance)) => {
                 let message = format!(
-                    "the outcome of call {id} is not known, as {hindrance}; it may be done yet, so \
-                     ask for its outcome by its id before calling again"
+                    "call {id} is in doubt: {hindrance}. Check db.outcome() before you retry"
                 );
                 detailed(py, "InDoubtError", message, |made| {
                     made.setattr("transaction_id", id.to_string())

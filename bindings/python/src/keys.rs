@@ -30,7 +30,8 @@ impl Keys {
         }
         match (given.key(KEY).cloned(), given.key(FORMER_KEY).cloned()) {
             (None, Some(_)) => {
-                let why = "former_key needs key; `quorate key change` decrypts a folder";
+                let why = "former_key requires key. To decrypt a data directory, use `quorate key \
+                           change`";
                 Err(error(options.py(), "ParameterError", why))
             }
             (key, former) => Ok(Keys { key, former }),
@@ -51,8 +52,8 @@ pub(crate) fn parse_given(name: &str, given: &Bound<'_, PyAny>) -> PyResult<Key>
         .is_ok_and(|it| it.ends_with(".key") || Path::new(it).is_file())
     {
         // The file's name would become a passphrase that anybody can guess.
-        let why =
-            "this text names a file; give a pathlib.Path for a key file, or a passphrase as bytes";
+        let why = "the string looks like a file name. Pass a key file as a pathlib.Path, or a \
+                   passphrase as bytes";
         return Err(error(given.py(), "ParameterError", format!("{name}: {why}")));
     } else {
         Key::parse(&hidden(name, given)?)

@@ -93,10 +93,14 @@ pub(crate) fn cluster_of(py: Python<'_>, database: &Database) -> PyResult<Cluste
     let Some(cluster) = inner.cluster() else {
         let message = match inner.is_guest() {
             true if inner.is_attached() => {
-                "a worker cannot change the cluster; ask its owner, or use `quorate member`"
+                "a worker cannot change the cluster. Make this call in the owner process, or use \
+                 `quorate member`"
             }
-            true => "a guest cannot change the cluster; ask a node, or use `quorate member`",
-            false => "the database is alone, it has no cluster",
+            true => {
+                "a guest cannot change the cluster. Make this call on a node, or use `quorate \
+                 member`"
+            }
+            false => "the database is standalone, and this call needs a cluster",
         };
         return Err(error(py, "UsageError", message));
     };

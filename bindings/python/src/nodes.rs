@@ -31,7 +31,7 @@ pub(crate) fn open(
     given.fill(Interface::Python, Way::BesideFile);
     let log = settings.take_log();
     if log.is_json {
-        let why = "a Python program formats its log with the module logging; leave out the key";
+        let why = "a Python application formats its log with the logging module. Remove this key";
         return Err(settings.refuse("log_format", why).raise(py));
     }
     let schema = dictionary.map(|dictionary| quorate::Dictionary::clone(&dictionary.schema));

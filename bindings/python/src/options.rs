@@ -94,7 +94,7 @@ pub(crate) fn set(
         return Err(error(py, "ParameterError", format!("there is no parameter {name}")));
     };
     if !place.takes(setting) {
-        let why = format!("there is no parameter {name} here; {}", place.advice(setting));
+        let why = format!("there is no parameter {name} here. {}", place.advice(setting));
         return Err(error(py, "ParameterError", why));
     }
     if value.is_none() {
@@ -111,7 +111,8 @@ pub(crate) fn hidden(name: &str, value: &Bound<'_, PyAny>) -> PyResult<Vec<u8>> 
     let text = value.cast::<PyString>().ok().and_then(|text| text.to_str().ok());
     text.map(|text| text.as_bytes().to_vec()).ok_or_else(|| {
         let kind = value.get_type();
-        error(value.py(), "ParameterError", format!("{name} is no text in UTF-8: {kind}"))
+        let message = format!("{name} must be bytes or a valid UTF-8 string, got {kind}");
+        error(value.py(), "ParameterError", message)
     })
 }
 
@@ -132,18 +133,18 @@ impl Place {
     /// Where a setting belongs that this place does not take.
     fn advice(self, setting: &Setting) -> String {
         if self == Place::OpenNode && setting.is_for(Way::File) {
-            return "write it into the settings file".to_owned();
+            return "Set it in the settings file".to_owned();
         }
         let places = [
             (Place::Open, "quorate.open"),
             (Place::Cluster, "quorate.Cluster"),
-            (Place::Tls, "the dict tls"),
+            (Place::Tls, "quorate.Cluster or quorate.visit in the tls dict"),
             (Place::Visit, "quorate.visit"),
         ];
         match (setting.in_python, places.iter().find(|(place, _)| place.takes(setting))) {
-            (Some(instead), _) => format!("Python has {instead}"),
-            (None, Some((_, call))) => format!("it belongs to {call}"),
-            (None, None) => "it belongs to the settings file of quorate.open_node".to_owned(),
+            (Some(instead), _) => format!("In Python, use {instead}"),
+            (None, Some((_, call))) => format!("Pass it to {call}"),
+            (None, None) => "Set it in the settings file for quorate.open_node".to_owned(),
         }
     }
 }
@@ -184,7 +185,8 @@ fn convert(setting: &Setting, name: &str, value: &Bound<'_, PyAny>) -> PyResult<
         }
         Kind::Word(words) => {
             let word: String = take(name, value)?;
-            let wrong = format!("{name} is {word:?}, none of {}", words.join(", "));
+            let wrong =
+                format!("invalid {name} {word:?}. The valid values are {}", words.join(", "));
             parse(&word).map_err(|_| error(value.py(), "ParameterError", wrong))?
         }
         Kind::Names | Kind::Addresses => Value::List(take(name, value)?),
@@ -200,7 +202,7 @@ fn path(name: &str, value: &Bound<'_, PyAny>) -> PyResult<PathBuf> {
     let text = || hidden(name, value).map(|text| OsString::from_vec(text).into());
     let path: PathBuf = value.extract().or_else(|_| text())?;
     if path.as_os_str().is_empty() {
-        let why = format!("{name} is empty; give a path, \".\" is where the program runs");
+        let why = format!("{name} is empty. Pass a path, or \".\" for the current directory");
         return Err(error(value.py(), "ParameterError", why));
     }
     Ok(path)
@@ -215,12 +217,14 @@ fn durable(given: &mut Given, value: &Bound<'_, PyAny>) -> PyResult<()> {
         Ok(pair) if pair.len() == 2 => {
             let time = pair.get_item(1)?;
             let ms = time.extract().map_err(|_| {
-                wrong(&format!("has {time} as the time that a power cut may lose: give whole ms"))
+                wrong(&format!(
+                    "needs a whole number of milliseconds as its second item, not {time}"
+                ))
             })?;
             put(given, DURABILITY, "durable", Value::Number(ms)).or_raise(py)?;
             pair.get_item(0)?
         }
-        Ok(_) => return Err(wrong("is a folder, or a pair of a folder and milliseconds")),
+        Ok(_) => return Err(wrong("must be a directory or a (directory, milliseconds) pair")),
         Err(_) => value.clone(),
     };
     put(given, FOLDER, "durable", convert(FOLDER, "durable", &folder)?).or_raise(py)
@@ -232,7 +236,7 @@ fn max_age(given: &mut Given, value: &Bound<'_, PyAny>) -> PyResult<()> {
     }
     let py = value.py();
     let age = Duration::try_from_secs_f64(take("max_age", value)?).map_err(|_| {
-        let why = format!("max_age is {value}; give 0 or more seconds, or None for no limit");
+        let why = format!("max_age must be 0 or more seconds, or None for no limit, not {value}");
         error(py, "ParameterError", why)
     })?;
     let ms = Value::Number(age.as_millis().try_into().unwrap_or(u64::MAX));
@@ -242,7 +246,8 @@ fn max_age(given: &mut Given, value: &Bound<'_, PyAny>) -> PyResult<()> {
 fn role_secrets(given: &mut Given, value: &Bound<'_, PyAny>) -> PyResult<()> {
     let py = value.py();
     let wrong = |why: String| error(py, "ParameterError", format!("role_secrets: {why}"));
-    for (role, secret) in value.cast::<PyDict>().map_err(|_| wrong("give a dict by role".into()))? {
+    let secrets = value.cast::<PyDict>().map_err(|_| wrong("expected a dict by role".into()))?;
+    for (role, secret) in secrets {
         let role = role.to_string().parse::<UserRole>().map_err(|why| wrong(why.to_string()))?;
         let (setting, _) = table::find(&format!("{role}_secret")).expect("each role has a row");
         let secret = Value::Secret(hidden("role_secrets", &secret)?);
@@ -260,8 +265,8 @@ fn tls(given: &mut Given, place: Place, value: &Bound<'_, PyAny>) -> PyResult<()
             Place::Cluster if is_folder => set(given, place, TLS.name, value),
             // The value is not shown: it may be a key.
             _ => Err(PyTypeError::new_err(
-                "tls must be a dict of cert_file_pem, pkey_file_pem and ca_file_pem, or for a \
-                 node a folder that exists",
+                "tls must be a dict with cert_file_pem, pkey_file_pem and ca_file_pem. A node also \
+                 accepts an existing directory",
             )),
         };
     };
@@ -302,8 +307,10 @@ fn with_callbacks(
         params.arbiter = arbiters::parse(&value)?;
     }
     if let Some(value) = get("canceller")? {
-        let wrong =
-            || error(value.py(), "ParameterError", format!("canceller is {value}, no Canceller"));
+        let wrong = || {
+            let message = format!("canceller must be a quorate.Canceller, not {value}");
+            error(value.py(), "ParameterError", message)
+        };
         params.canceller = Some(value.cast::<PyCanceller>().map_err(|_| wrong())?.get().0.clone());
     }
     Ok(params)
@@ -315,6 +322,7 @@ fn take<'py, T: for<'a> FromPyObject<'a, 'py, Error = PyErr>>(
 ) -> PyResult<T> {
     value.extract().map_err(|problem: PyErr| {
         let py = value.py();
-        error(py, "ParameterError", format!("{name} is {value}: {}", problem.value(py)))
+        let message = format!("invalid value {value} for {name}: {}", problem.value(py));
+        error(py, "ParameterError", message)
     })
 }

@@ -62,12 +62,12 @@ pub(crate) fn key(
     if schema.is_masked(index)
         && parts.get(count - 2).is_some_and(|it| it.is_instance_of::<PyString>())
     {
-        let instead = "for IP, give ipaddress.ip_address(text) or ip_network(text)";
-        let message = format!("the index {} takes an address, not text; {instead}", index.name);
+        let instead = "For an IP address, pass ipaddress.ip_address(text) or ip_network(text)";
+        let message = format!("the index {} needs an address, not a string. {instead}", index.name);
         return Err(error(py, "FieldError", message));
     }
     if parts.len() > count {
-        let message = format!("the key has {count} parts, not {}", parts.len());
+        let message = format!("the index key has {count} parts, but {} were passed", parts.len());
         return Err(error(py, "FieldError", message));
     }
     key_types(schema, index)

@@ -69,7 +69,7 @@ pub(crate) fn register(
             Some(Some(answer)) => answer.map_err(Error::application),
             Some(None) => {
                 thread::sleep(CLOSING);
-                Err(Error::application("its node was closed"))
+                Err(Error::application("the node that ran it was closed"))
             }
             None => sleep_for_good(), // the program ends
         }

@@ -39,8 +39,8 @@ impl Dictionary {
         &self.text
     }
 
-    /// Every class: its name, fields and indexes. If parts of keys ignore case or lead through a
-    /// vector, `nocase` and `elements` list them for each such index.
+    /// Every class: its name, fields and indexes. If parts of keys ignore case or index a vector's
+    /// elements, `nocase` and `elements` list them for each such index.
     fn describe<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
         let classes = PyList::empty(py);
         for class in self.schema.live_classes() {

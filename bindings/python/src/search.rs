@@ -88,12 +88,12 @@ pub(crate) fn rect(area: &Bound<'_, PyAny>) -> PyResult<Rect> {
     match numbers(area)?[..] {
         [x, y] => Ok(Rect::point(x, y)),
         [x0, y0, x1, y1] => Ok(Rect::new(x0, y0, x1, y1)),
-        _ => Err(PyTypeError::new_err("give the area as (x0, y0, x1, y1), or a point as (x, y)")),
+        _ => Err(PyTypeError::new_err("the area must be a box (x0, y0, x1, y1) or a point (x, y)")),
     }
 }
 
 pub(crate) fn point(point: &Bound<'_, PyAny>) -> PyResult<[f64; 2]> {
-    numbers(point)?.try_into().map_err(|_| PyTypeError::new_err("give the point as (x, y)"))
+    numbers(point)?.try_into().map_err(|_| PyTypeError::new_err("the point must be (x, y)"))
 }
 
 /// Empty if an item is no number, so that the caller says which form it takes.

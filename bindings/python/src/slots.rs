@@ -166,12 +166,15 @@ impl Raise for SlotError {
     fn raise(self, py: Python<'_>) -> PyErr {
         match self {
             SlotError::Full { .. } => {
-                let advice = "close one, or open the database with a greater db_max_connections";
-                error(py, "BusyError", format!("{self}; {advice}"))
+                let advice =
+                    "Close a connection, or open the database with a higher db_max_connections";
+                error(py, "BusyError", format!("{self}. {advice}"))
             }
-            SlotError::Shut => error(py, "ClosedError", format!("{self}; connect later")),
+            SlotError::Shut => {
+                error(py, "ClosedError", format!("{self}. Try to connect again later"))
+            }
             _ => {
-                let text = format!("the process that has the database does not answer: {self}");
+                let text = format!("the process that owns the database is not responding: {self}");
                 let lost = error(py, "ClosedError", text);
                 lost.set_cause(py, Some(std::io::Error::other(self).into()));
                 lost

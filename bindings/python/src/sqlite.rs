@@ -64,7 +64,10 @@ pub(crate) fn sqlite_register(
             // SAFETY: `quorate.sqlite` looks the names up with ctypes, which unloads no library.
             unsafe { Library::from_symbols(address) }
         }
-        None => LOADER.get().cloned().unwrap_or(Err(Error::Other("it was not loaded".into()))),
+        None => LOADER
+            .get()
+            .cloned()
+            .unwrap_or(Err(Error::Other("the extension was not loaded".into()))),
     };
     let registered = library.and_then(|library| match source {
         Some(source) => library.register(name, move || files_of(&source)),

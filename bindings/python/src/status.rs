@@ -40,7 +40,7 @@ impl StatusServer {
         format!("http://{}/", self.address)
     }
 
-    /// Closes the port. A forked child leaves its parent's server alone.
+    /// Closes the port. In a forked child this does not affect the parent's server.
     fn close(&self) {
         let process = self.database.get().process;
         let taken = process.is_this().then(|| self.served.lock().take());

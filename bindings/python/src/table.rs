@@ -31,8 +31,8 @@ const AT_ONCE: usize = 512;
 const SCANNED_AT_ONCE: usize = 1 << 12;
 
 /// The records of a class in a transaction, as `Row`s: `tx.Airport`. Keys are those of its first
-/// unique index; another index is an attribute, `tx.Airport.by_city`. An index through a vector
-/// must always be named.
+/// unique index; another index is an attribute, `tx.Airport.by_city`. An index on a vector's
+/// elements must always be named.
 ///
 /// `table[key]`, `key in table`, `del table[key]`; a slice of keys is a range, in the order of the
 /// index; a key of several parts is a tuple. Iterating gives all records.
@@ -57,7 +57,7 @@ pub(crate) struct Table {
 
 #[pymethods]
 impl Table {
-    /// The same class with another index. Use this if the index has the name of a method.
+    /// The same class with another index. Use this if the index has the same name as a method.
     pub(crate) fn index(&self, py: Python<'_>, name: &str) -> PyResult<Table> {
         let class = self.row_class().class();
         let index = class.indexes.iter().position(|index| index.name == name);
@@ -88,7 +88,7 @@ impl Table {
     }
 
     /// The record with the least key, or `default` if there is none. With `key` only the records of
-    /// `all(key)` count.
+    /// `all(key)` are considered.
     #[pyo3(signature = (key=None, *, default=None))]
     fn min<'py>(
         &self,
@@ -136,7 +136,7 @@ impl Table {
         Ok(self.find(key)?.or(default))
     }
 
-    /// The records with these keys, in order, with None for a missing key. With some hundred keys
+    /// The records with these keys, in order, with None for a missing key. With a few hundred keys
     /// this is somewhat faster than single lookups.
     fn get_many<'py>(&self, keys: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyList>> {
         let py = keys.py();
@@ -244,7 +244,8 @@ impl Table {
     ) -> PyResult<Neighbours> {
         let (py, [x, y]) = (point.py(), search::point(point)?);
         let left = limit.map_or(Ok(usize::MAX), |limit| limit.extract());
-        let left = left.map_err(|_| error(py, "UsageError", "give a limit from 0 on, or None"))?;
+        let left = left
+            .map_err(|_| error(py, "UsageError", "limit must be a non-negative integer or None"))?;
         let search = self.search(py, |index| index.nearest(x, y))?;
         Ok(Neighbours { transaction: self.transaction.clone_ref(py), search, left: left.into() })
     }
@@ -284,7 +285,7 @@ impl Table {
     /// faster than single inserts. If a row has an error, the rows before it are inserted and none
     /// after it.
     ///
-    /// `insert_many(frame)` takes the columns of a data frame, or of any other source of Arrow
+    /// `insert_many(frame)` uses the columns of a data frame, or of any other source of Arrow
     /// streams, for the fields of the same names. After an error some of its first rows may be
     /// inserted.
     ///
@@ -342,7 +343,7 @@ impl Table {
         Ok(Rows::of(self.transaction.clone_ref(py), self.class, found))
     }
 
-    /// All records, for data frames: `polars.DataFrame(tx.Airport)`. They are copied at once.
+    /// All records, for data frames: `polars.DataFrame(tx.Airport)`. They are copied immediately.
     #[pyo3(signature = (requested_schema=None))]
     fn __arrow_c_stream__<'py>(
         &self,
@@ -384,7 +385,7 @@ impl Keywords for Table {
         keywords: impl Iterator<Item = (Bound<'py, PyAny>, Bound<'py, PyAny>)>,
     ) -> PyResult<Bound<'py, PyAny>> {
         if positional.len() > 0 {
-            return Err(PyTypeError::new_err("insert() takes fields by their names only"));
+            return Err(PyTypeError::new_err("insert() accepts fields only as keyword arguments"));
         }
         slf.get().insert_fields(slf.py(), keywords)
     }
@@ -445,7 +446,10 @@ impl Table {
             (Some(index), Some(lookup)) => Ok((class, &class.indexes[index], lookup)),
             _ => {
                 let message = match class.indexes.first() {
-                    Some(index) => format!("name the index, as in {}.{}", class.name, index.name),
+                    Some(index) => format!(
+                        "this operation needs an index. Name one, as in {}.{}",
+                        class.name, index.name
+                    ),
                     None => format!("class {} has no index to find records by", class.name),
                 };
                 Err(error(py, "UsageError", message))
@@ -511,7 +515,7 @@ impl Table {
             step if step.is_none() => false,
             step if step.eq(1)? => false,
             step if step.eq(-1)? => true,
-            _ => return Err(error(py, "UsageError", "a range of keys has the step 1 or -1")),
+            _ => return Err(error(py, "UsageError", "the step of a key range must be 1 or -1")),
         };
         // In both directions the range includes `start` and excludes `stop`.
         let first = limit(end(intern!(py, "start"))?)?.map_or(Limit::Unbounded, Limit::Included);
@@ -604,8 +608,10 @@ impl Table {
     ) -> PyResult<Option<Bound<'py, PyAny>>> {
         let (class, index, _) = self.by(py)?;
         if index.kind == IndexKind::Hash {
-            let message =
-                format!("the hash {}.{} has no order; use a tree", class.name, index.name);
+            let message = format!(
+                "the hash index {}.{} has no order. Use a tree index",
+                class.name, index.name
+            );
             return Err(error(py, "UsageError", message));
         }
         if self.row_class().schema.index_form(index) == IndexForm::Spatial {
@@ -654,7 +660,7 @@ impl Table {
 /// The names of fields, from a list or from a data frame's columns.
 fn names(given: &Bound<'_, PyAny>) -> PyResult<Vec<String>> {
     if given.is_instance_of::<PyString>() {
-        return Err(PyTypeError::new_err("fields is a text; give a list of names"));
+        return Err(PyTypeError::new_err("fields must be a list of names, not a string"));
     }
     given.try_iter()?.map(|name| name?.extract()).collect()
 }

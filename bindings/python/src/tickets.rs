@@ -93,7 +93,8 @@ impl Ticket {
         database.process.check(py)?;
         let taken = self.look.lock().take();
         let Some(mut look) = taken else {
-            return Poll::Ready(Err(error(py, "UsageError", "a ticket gives its outcome once")));
+            let message = "the result of this request has already been retrieved";
+            return Poll::Ready(Err(error(py, "UsageError", message)));
         };
         let polled = look(py, context);
         if polled.is_pending() {

@@ -33,7 +33,7 @@ use crate::waiting::{PATIENCE, let_go, limit_of, patiently};
 
 type Submitted = Result<quorate::CommitHandle, quorate::CommitError>;
 
-const RETURNED: &str = "a procedure's, which has returned";
+const RETURNED: &str = "ended when its procedure returned";
 
 enum State {
     Running(Running),
@@ -45,10 +45,10 @@ enum State {
     Over(&'static str),
 }
 
-/// A view of the database at one moment, and changes that are made all together or not at all.
+/// A view of the database at one moment, and changes that are committed atomically.
 ///
 /// `Database.transaction` begins one. Each class of the schema is an attribute, a `Table`. As a
-/// context manager it commits at the end of the block, and rolls back if that ends with an
+/// context manager it commits at the end of the block, and rolls back if the block raises an
 /// exception. A commit that raises `ConflictError` wrote nothing; `Database.run` tries again.
 ///
 ///     >>> import quorate
@@ -159,7 +159,7 @@ impl Transaction {
     }
 
     /// The records of a class. For a dataclass, a pydantic model or an `Index` of one, type
-    /// checkers know the rows and keys. Give a name if the class has the name of a method.
+    /// checkers know the rows and keys. Pass a string if the class has the same name as a method.
     fn table<'py>(slf: &Bound<'py, Self>, name: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
         static TYPED: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
         match name.cast::<PyString>() {
@@ -208,7 +208,7 @@ impl Transaction {
         }
     }
 
-    /// A record's lasting handle. A new record's handle is lasting once it is committed.
+    /// A record's permanent handle. A new record's handle becomes permanent once it is committed.
     #[staticmethod]
     fn handle(row: &Bound<'_, Row>) -> Handle {
         Handle(row.get().handle())
@@ -219,7 +219,8 @@ impl Transaction {
     pub(crate) fn autoid(slf: &Bound<'_, Self>, row: &Bound<'_, Row>) -> PyResult<Option<u64>> {
         let (py, this, handle) = (slf.py(), slf.get(), row.get().handle());
         if handle.is_provisional() && !row.get().is_of(slf) {
-            let message = "the row is new in another transaction; ask that one for its autoid";
+            let message =
+                "the row was inserted by another transaction. Call autoid() on that transaction";
             return Err(error(py, "UsageError", message));
         }
         let result = if this.called_at_ms.is_some() {
@@ -250,7 +251,7 @@ impl Transaction {
         Ok(autoid)
     }
 
-    /// Changes some fields of a record at once.
+    /// Changes several fields of a record in one step.
     #[pyo3(signature = (row, /, **fields))]
     fn update(
         slf: &Bound<'_, Self>,
@@ -260,7 +261,7 @@ impl Transaction {
         Transaction::assign(slf, row.get(), fields.into_iter().flatten())
     }
 
-    /// Changes several records at once, given as pairs of a row and a dict of its new values.
+    /// Changes several records in one step, given as pairs of a row and a dict of its new values.
     /// Unique keys are checked after the last change, so records can exchange them. All changes are
     /// made, or none.
     fn update_together(slf: &Bound<'_, Self>, changes: &Bound<'_, PyAny>) -> PyResult<()> {
@@ -269,8 +270,8 @@ impl Transaction {
         for change in changes.try_iter()? {
             let (row, fields): (Bound<'_, Row>, Bound<'_, PyDict>) = change?.extract()?;
             if !row.get().is_of(slf) {
-                let message = "a row is of another transaction; nothing was written, get it in \
-                               this one with `tx.get(row)`";
+                let message = "nothing was written: a row belongs to another transaction. Get it \
+                               in this transaction with `tx.get(row)`";
                 return Err(error(py, "UsageError", message));
             }
             let class = &this.view.rows[row.get().handle().class.0 as usize];
@@ -323,7 +324,7 @@ impl Transaction {
         crate::sql::run_in(slf, statement, parameters)
     }
 
-    /// Commits, and waits until the commit is certain and visible on this node.
+    /// Commits, and waits until the commit is final and visible on this node.
     ///
     /// With `everywhere` it waits until all live nodes show it; `limit` is in seconds.
     #[pyo3(signature = (*, everywhere=false, limit=None))]
@@ -427,7 +428,9 @@ impl Keywords for Transaction {
         keywords: impl Iterator<Item = (Bound<'py, PyAny>, Bound<'py, PyAny>)>,
     ) -> PyResult<Bound<'py, PyAny>> {
         let (Some(row), 0) = (positional.next(), positional.len()) else {
-            return Err(PyTypeError::new_err("update() takes one row, and fields by their names"));
+            return Err(PyTypeError::new_err(
+                "update() takes one row, followed by fields as keyword arguments",
+            ));
         };
         Transaction::assign(slf, row.cast::<Row>()?.get(), keywords)?;
         Ok(slf.py().None().into_bound(slf.py()))
@@ -826,8 +829,8 @@ fn refuse(py: Python<'_>, state: Taken<'_, State>, is_open: bool) -> PyErr {
     match how {
         Some(how) => over(py, how),
         None if lender == Some(thread::current().id()) => {
-            let message = "a procedure's transaction commits when the procedure returns, and is \
-                           rolled back when it raises";
+            let message = "cannot commit or roll back inside a procedure. Return to commit, or \
+                           raise an exception to roll back";
             error(py, "UsageError", message)
         }
         None => in_use(py),
@@ -835,12 +838,12 @@ fn refuse(py: Python<'_>, state: Taken<'_, State>, is_open: bool) -> PyErr {
 }
 
 pub(crate) fn in_use(py: Python<'_>) -> PyErr {
-    let message =
-        "another thread uses this transaction; nothing was done, give each thread its own";
+    let message = "nothing was done: another thread is using this transaction. Use a separate \
+                   transaction in each thread";
     error(py, "ThreadError", message)
 }
 
 fn over(py: Python<'_>, how: &str) -> PyErr {
-    let message = format!("the transaction is over: it was {how}; begin another one");
+    let message = format!("the transaction is no longer open: it was {how}. Begin a new one");
     error(py, "TransactionOverError", message)
 }

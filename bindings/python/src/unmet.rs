@@ -11,10 +11,10 @@ pub(crate) fn first(program: &Schema, database: &Schema) -> Option<String> {
     declarations(program).into_iter().find_map(|(name, wanted)| {
         let there = match found.get(&name) {
             Some(other) if *other == wanted => return None,
-            Some(other) => format!("it is {other} there"),
-            None => "the database lacks it".to_owned(),
+            Some(other) => format!("the database declares it as {other}"),
+            None => "the database does not have it".to_owned(),
         };
-        Some(format!("this program declares {name} as {wanted}, but {there}"))
+        Some(format!("this application declares {name} as {wanted}, but {there}"))
     })
 }
 

@@ -295,7 +295,8 @@ pub(crate) fn plain<'py>(value: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny
         return Ok(PyList::new(value.py(), items.collect::<PyResult<Vec<_>>>()?)?.into_any());
     }
     let kind = value.get_type().name()?;
-    Err(error(value.py(), "FieldError", format!("no field can hold a {kind}; nothing was written")))
+    let message = format!("nothing was written: values of type {kind} cannot be stored");
+    Err(error(value.py(), "FieldError", message))
 }
 
 fn compound(schema: &Schema, ty: &Type, value: &Bound<'_, PyAny>) -> PyResult<Value> {
@@ -307,7 +308,7 @@ fn compound(schema: &Schema, ty: &Type, value: &Bound<'_, PyAny>) -> PyResult<Va
         Type::Struct(id) => {
             let declared = schema.structure(*id).expect("the dictionary is complete");
             let Ok(given) = value.cast::<PyDict>() else {
-                return Err(unfit(value, &format!("struct {} is a dict", declared.name)));
+                return Err(unfit(value, &format!("struct {} must be a dict", declared.name)));
             };
             for name in given.keys() {
                 let name = name.str()?;
@@ -325,22 +326,21 @@ fn compound(schema: &Schema, ty: &Type, value: &Bound<'_, PyAny>) -> PyResult<Va
         }
         Type::Vector(item) | Type::Array(item, _) => {
             let Ok(items) = value.try_iter() else {
-                return Err(unfit(value, &format!("{} is a sequence", ty.display(schema))));
+                return Err(unfit(value, &format!("{} must be a sequence", ty.display(schema))));
             };
             let items = items.map(|value| convert(schema, item, &value?));
             Ok(Value::List(items.collect::<PyResult<_>>()?))
         }
         Type::Ref(_) => {
-            let message = "a reference takes a row or its handle; nothing was written, insert or \
-                           find the other record first, and give its row";
+            let message = "nothing was written: a reference must be a row or a handle. Insert or \
+                           look up the other record first, and pass its row";
             Err(error(py, "FieldError", message))
         }
         _ => {
             let (ty, given) = (ty.display(schema), value.get_type());
             let given = given.name()?;
             let message = format!(
-                "a field of type {ty} cannot hold a {given}; nothing was written, give a value \
-                 that it can hold"
+                "nothing was written: a field of type {ty} cannot hold a value of type {given}"
             );
             Err(error(py, "FieldError", message))
         }
@@ -353,8 +353,8 @@ pub(crate) fn half_a_character(text: &Bound<'_, PyString>, raised: &PyErr) -> Py
     let make = || {
         let at: usize = raised.value(py).getattr("start")?.extract()?;
         let message = format!(
-            "the text has half of a character (a surrogate) at position {at}, which no field can \
-             hold; nothing was written"
+            "nothing was written: the string has a lone surrogate at position {at}, which is not \
+             valid in UTF-8"
         );
         let class = py.import("quorate._errors")?.getattr("FieldTextError")?;
         Ok(PyErr::from_value(class.call1((message, text, at))?))
@@ -365,7 +365,7 @@ pub(crate) fn half_a_character(text: &Bound<'_, PyString>, raised: &PyErr) -> Py
 /// An error for a value of a wrong type, which is a `TypeError`, too.
 fn unfit(value: &Bound<'_, PyAny>, wanted: &str) -> PyErr {
     let given = value.get_type().name().map_or_else(|_| "it".to_owned(), |name| name.to_string());
-    error(value.py(), "FieldTypeError", format!("{wanted}, not a {given}; nothing was written"))
+    error(value.py(), "FieldTypeError", format!("nothing was written: {wanted}, not {given}"))
 }
 
 /// A date or time as fields store it.
@@ -375,7 +375,7 @@ where
 {
     let py = given.py();
     times(py)?.call_method1(how, (given,))?.extract().map_err(|_: PyErr| {
-        error(py, "FieldError", format!("{given} is beyond the range of the field"))
+        error(py, "FieldError", format!("{given} is out of range for the field"))
     })
 }
 
@@ -389,7 +389,7 @@ fn reference(
     if let Type::Ref(class) = ty
         && *class != handle.class
     {
-        let message = format!("{given} is no {}; nothing was changed", ty.display(schema));
+        let message = format!("nothing was changed: {given} is not a {}", ty.display(schema));
         return Err(error(given.py(), "FieldError", message));
     }
     Ok(Value::Ref(handle.reference()))
@@ -397,7 +397,7 @@ fn reference(
 
 fn real(ty: &Type, given: &Bound<'_, PyAny>) -> PyResult<Value> {
     let wrong = || {
-        let message = format!("{given} is too large for the field; nothing was changed");
+        let message = format!("nothing was changed: {given} is too large for the field");
         error(given.py(), "FieldError", message)
     };
     let value: f64 = given.extract().map_err(|_| wrong())?;
@@ -436,7 +436,7 @@ fn number(ty: &Type, value: &Bound<'_, PyInt>) -> PyResult<Value> {
         (_, Ok(value)) => Ok(Value::Unsigned(value)),
         (Ok(value), _) => Ok(Value::Signed(value)),
         (Err(error), _) if error.is_instance_of::<PyOverflowError>(py) => {
-            let message = format!("{value} does not fit 64 bits; nothing was changed");
+            let message = format!("nothing was changed: {value} does not fit in 64 bits");
             Err(crate::errors::error(py, "FieldError", message))
         }
         (Err(error), _) => Err(error),
@@ -454,7 +454,11 @@ fn member(
         return Ok(Value::Enum(number));
     }
     let known: Vec<&str> = declared.members.iter().map(|(name, _)| name.as_str()).collect();
-    let message = format!("{name:?} is no member of enum {}: {}", declared.name, known.join(", "));
+    let message = format!(
+        "{name:?} is not a member of enum {}. Its members are {}",
+        declared.name,
+        known.join(", ")
+    );
     Err(error(py, "FieldError", message))
 }
 
@@ -513,7 +517,7 @@ pub(crate) fn push_key(
         return Ok(());
     };
     if tuple.len() > parts {
-        let message = format!("the key has {parts} parts, not {}", tuple.len());
+        let message = format!("the index key has {parts} parts, but {} were passed", tuple.len());
         return Err(error(given.py(), "FieldError", message));
     }
     for (value, ty) in tuple.iter_borrowed().zip(types) {
@@ -523,8 +527,8 @@ pub(crate) fn push_key(
 }
 
 pub(crate) fn without_keys(py: Python<'_>, index: &IndexDef) -> PyErr {
-    let instead = "use overlapping, within, containing or nearest";
-    let message = format!("the spatial index {} has no keys and no order; {instead}", index.name);
+    let instead = "Use overlapping(), within(), containing() or nearest()";
+    let message = format!("the spatial index {} has no keys and no order. {instead}", index.name);
     error(py, "UsageError", message)
 }
 

@@ -22,7 +22,7 @@ use crate::logs;
 pub(crate) const PATIENCE: Duration = Duration::from_millis(20);
 
 /// The note added to the exception that interrupts a wait.
-pub(crate) const GOES_ON: &str = "the interrupted operation goes on";
+pub(crate) const GOES_ON: &str = "the interrupted operation continues in the background";
 
 /// How often the process was forked on the way to this one, also by code that runs no hooks of
 /// Python.
@@ -58,18 +58,18 @@ impl Process {
         if self.is_this() {
             return Ok(());
         }
-        let message = "this was opened before the process was forked, and belongs to the parent; \
-                       open it in the child (uWSGI: `lazy-apps`), or start children with the \
-                       `spawn` method. Only a database of `shared=True` or `attach` follows a \
-                       fork, without its transactions, connections, subscriptions and sessions";
+        let message = "cannot use this object: it was opened before the fork and belongs to the \
+                       parent process. Open it in the child (uWSGI: `lazy-apps`), or start child \
+                       processes with the `spawn` method";
         Err(error(py, "ForkedError", message))
     }
 }
 
 /// A limit that Python gives in seconds.
 pub(crate) fn limit_of(py: Python<'_>, seconds: f64) -> PyResult<Duration> {
-    Duration::try_from_secs_f64(seconds)
-        .map_err(|problem| error(py, "ParameterError", format!("limit is {seconds}: {problem}")))
+    Duration::try_from_secs_f64(seconds).map_err(|problem| {
+        error(py, "ParameterError", format!("invalid time limit {seconds}: {problem}"))
+    })
 }
 
 /// The end of a timeout in seconds. A time too long for the clock means no limit.
@@ -136,7 +136,8 @@ pub(crate) fn give_turn(py: Python<'_>) -> PyResult<()> {
     nothing.call0(py).map(drop)
 }
 
-/// Ends an ``open`` that waits for the cluster, from another thread: ``Cluster(canceller=...)``.
+/// Lets another thread cancel an ``open`` that is waiting for the cluster:
+/// ``Cluster(canceller=...)``.
 #[pyclass(frozen, name = "Canceller", module = "quorate")]
 #[derive(Default)]
 pub(crate) struct PyCanceller(pub(crate) Canceller);

@@ -142,13 +142,16 @@ fn chosen<'d>(
     }
     let find = |(at, name): (usize, &String)| {
         if names[..at].contains(name) {
-            let message = format!("the field {name:?} is named twice; name each column once");
+            let message = format!("the field {name:?} is listed twice");
             return Err(error(py, "UsageError", message));
         }
         live.clone().find(|(_, field)| field.name == *name).ok_or_else(|| {
             let known: Vec<&str> = live.clone().map(|(_, field)| field.name.as_str()).collect();
-            let message =
-                format!("class {} has no field {name:?}; it has {}", class.name, known.join(", "));
+            let message = format!(
+                "class {} has no field {name:?}. Its fields are {}",
+                class.name,
+                known.join(", ")
+            );
             error(py, "UnknownNameError", message)
         })
     };

@@ -66,7 +66,8 @@ pub(crate) fn result_columns(
     for (at, (name, declared)) in names.into_iter().zip(types).enumerate() {
         let Some(mut array) = any(rows, at)? else {
             let message = format!(
-                "no one type of Arrow holds all values of the column {name:?}; select it with CAST"
+                "cannot convert the column {name:?}: no single Arrow type can hold all its values. \
+                 Select it with CAST"
             );
             return Err(error(rows.py(), "FieldError", message));
         };

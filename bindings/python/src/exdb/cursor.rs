@@ -81,7 +81,7 @@ impl BaseCursor {
 
     #[getter(_connection)]
     fn connection<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, BaseConnection>> {
-        let message = "the cursor has no connection: make it with cursor()";
+        let message = "the cursor has no connection. Create it with cursor()";
         self.connection.get(py).ok_or_else(|| error(py, "UsageError", message))
     }
 
@@ -168,7 +168,8 @@ impl BaseCursor {
     fn _next_match<'py>(&self, py: Python<'py>) -> Moved<'py> {
         let (_, place) = self.prepare(py)?;
         let Place::Match(cursor, stem, is_forward) = &*place else {
-            let message = "NextMatch needs a record of ExactMatch, BestMatch or PrefixMatch";
+            let message = "NextMatch must follow an ExactMatch, BestMatch or PrefixMatch search \
+                           that found a record";
             return Err(error(py, "UsageError", message));
         };
         self.object(cursor.get().next_match(py, stem, *is_forward)?)
@@ -233,7 +234,7 @@ impl BaseCursor {
 impl BaseCursor {
     #[inline]
     fn choice<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, Choice>> {
-        let message = "the cursor has no class: give one to cursor(), find() or search()";
+        let message = "the cursor has no class. Pass one to cursor(), find() or search()";
         self.choice.get(py).ok_or_else(|| error(py, "UsageError", message))
     }
 

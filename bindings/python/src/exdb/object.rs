@@ -223,7 +223,8 @@ impl Object {
         // A copy does not know which data it is of.
         let is_lost = self.data_id(py).zip(tx.get().data_id).is_some_and(|(own, it)| own != it);
         if is_lost && self.peeked.get(py).is_some() {
-            let message = "the object is of data that the owner no longer has; find it again";
+            let message = "the object was read from data that the owner no longer has. Look the \
+                           record up again";
             return Err(error(py, "GoneError", message));
         }
         let Some(found) = Transaction::get(&tx, row.as_any())? else {

@@ -28,7 +28,9 @@ enum Given<'py> {
 fn texts(table: &Bound<'_, PyAny>) -> PyResult<LargeStringArray> {
     let batch = Frame::read(table)?.next(table.py())?;
     let texts = batch.and_then(|batch| batch.columns().first()?.as_string_opt().cloned());
-    texts.ok_or_else(|| error(table.py(), "UsageError", "a column of text cannot be read"))
+    texts.ok_or_else(|| {
+        error(table.py(), "UsageError", "cannot read a text column of the data frame")
+    })
 }
 
 enum Column<'a, 'py> {

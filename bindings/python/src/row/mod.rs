@@ -142,7 +142,8 @@ impl Row {
     fn __setattr__(&self, name: &Bound<'_, PyAny>, value: &Bound<'_, PyAny>) -> PyResult<()> {
         let py = name.py();
         let Origin::Transaction(seat) = &self.origin else {
-            let message = "a row of an event shows the past; get the record in a transaction";
+            let message = "a row from a change event is read-only. Get the record in a transaction \
+                           to change it";
             return Err(error(py, "UsageError", message));
         };
         let class = self.class();
@@ -368,7 +369,7 @@ impl Row {
         drop(taken);
         if is_deleted {
             let name = &self.class().class().name;
-            let message = format!("the {name} of this row was deleted by its transaction");
+            let message = format!("this {name} record was deleted by the row's transaction");
             return Err(error(py, "GoneError", message));
         }
         Ok(latest)
@@ -452,8 +453,8 @@ impl Row {
     fn change(&self, to: &Bound<'_, Transaction>, change: Change<'_>) -> PyResult<()> {
         let (py, transaction, handle) = (to.py(), to.get(), self.handle());
         if self.is_lost_to(transaction) {
-            let message = "the row is of data that the owner no longer has; nothing was written, \
-                           find the record again";
+            let message = "nothing was written: the row was read from data that the owner no \
+                           longer has. Look the record up again";
             return Err(error(py, "GoneError", message));
         }
         let (elsewhere, is_own) = (self.elsewhere(py), self.is_of(to));
@@ -511,8 +512,8 @@ impl Row {
         let (_last, overtaken) = transaction.inside(py, write)?.or_raise(py)?;
         let Some(field) = overtaken else { return Ok(()) };
         let message = format!(
-            "{}.{field} was changed since this row was read; nothing was written. The row shows \
-             the record as it is by now: try again",
+            "nothing was written: {}.{field} was changed since this row was read. The row now \
+             shows the current values, so you can retry",
             self.class().class().name
         );
         Err(error(py, "ConflictError", message))

@@ -68,8 +68,8 @@ impl Shown<'_> {
         }
         let class = self.class.class();
         let message = format!(
-            "{}.{} holds a date that Python does not have, whose years are 1 to 9999; read the \
-             other fields by their names, or the records as a data frame",
+            "cannot read {}.{}: the date is outside Python's range of years 1 to 9999. Read the \
+             other fields by name, or read the records as a data frame",
             class.name, class.fields[position].name
         );
         error(py, "FieldError", message)
@@ -84,7 +84,7 @@ impl Shown<'_> {
         };
         let Some(value) = value else {
             let message = format!(
-                "{}.{} is given out at commit, or earlier by tx.autoid(row)",
+                "{}.{} has no value until the commit. Call tx.autoid(row) to assign it now",
                 class.name, field.name
             );
             return Err(error(py, "UsageError", message));

@@ -140,7 +140,11 @@ impl RowClass {
         static ERROR: PyOnceLock<Py<PyType>> = PyOnceLock::new();
         let (py, class) = (name.py(), self.class());
         let known: Vec<&str> = self.live.iter().map(|at| &*class.fields[*at].name).collect();
-        let message = format!("class {} has no field {name}: {}", class.name, known.join(", "));
+        let message = format!(
+            "class {} has no field {name}. Its fields are {}",
+            class.name,
+            known.join(", ")
+        );
         match ERROR.import(py, "quorate._errors", "UnknownNameError") {
             Ok(error) => PyErr::from_type(error.clone(), message),
             Err(error) => error,

@@ -179,7 +179,7 @@ impl Fetched {
     #[inline]
     fn expect_open(&self, py: Python<'_>, session: Option<&SqlSession>) -> PyResult<()> {
         if self.is_closed {
-            return Err(misuse(py, "InterfaceError", "the cursor is closed; make another one"));
+            return Err(misuse(py, "InterfaceError", "the cursor is closed. Create a new one"));
         }
         session.map_or(Ok(()), |session| session.expect_open(py))
     }

@@ -103,15 +103,15 @@ fn run_job<'py>(py: Python<'py>, database: &Database, job: Job<'_>) -> PyResult<
             }
             Kind::Temporary => "temporary table or view",
             Kind::Freshness => {
-                let message = "db.sql runs each statement by itself, so it keeps no pragma; \
-                               nothing was run, give each call freshness=";
+                let message = "nothing was run: db.sql() runs each statement by itself, so this \
+                               pragma would have no effect. Pass freshness= to each call";
                 return Err(error(py, "SqlRefusedError", message));
             }
             _ => "transaction",
         };
         let message = format!(
-            "db.sql runs each statement by itself, so it keeps no {thing}; nothing was run, use \
-             quorate.dbapi.connect(db)"
+            "nothing was run: db.sql() runs each statement by itself, so it cannot keep a {thing}. \
+             Use quorate.dbapi.connect(db)"
         );
         Err(error(py, "SqlRefusedError", message))
     });

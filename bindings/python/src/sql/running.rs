@@ -28,9 +28,9 @@ use crate::waiting::PATIENCE;
 
 /// How long an interrupted caller waits for the helper, so that it can say how the statement ended.
 const GRACE: Duration = Duration::from_millis(250);
-const COMPLETED: &str = "the statement was completed all the same";
+const COMPLETED: &str = "the statement completed despite the interruption";
 pub(super) const COMMIT_GOES_ON: &str =
-    "the commit goes on, and may succeed; look for what it wrote";
+    "the commit is still in progress and may succeed. Check the data before you retry";
 
 /// Ends one statement from another thread, also if that begins only later.
 #[derive(Clone, Default)]

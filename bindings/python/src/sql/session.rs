@@ -387,8 +387,8 @@ impl SqlSession {
                 return Ok(());
             }
             if !held.is_idle {
-                let message = "a change of the schema commits by itself, so it cannot be part of \
-                               this transaction; nothing was run, commit or roll back first";
+                let message = "nothing was run: a schema change commits by itself, so it cannot be \
+                               part of this transaction. Commit or roll back first";
                 return Err(error(py, "SqlRefusedError", message));
             }
             self.control(py, held, "ROLLBACK")?;
@@ -475,7 +475,8 @@ impl Drop for SqlSession {
 
 #[cold]
 pub(super) fn in_use(py: Python<'_>) -> PyErr {
-    let message = "another thread uses this connection; nothing was done, give each thread its own";
+    let message = "nothing was done: another thread is using this connection. Use a separate \
+                   connection in each thread";
     error(py, "ThreadError", message)
 }
 

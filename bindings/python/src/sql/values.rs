@@ -95,7 +95,7 @@ impl Given {
         let is_sequence = !is_one_value && given.hasattr("__getitem__")?;
         let Some(items) = given.try_iter().ok().filter(|_| is_sequence) else {
             let message = format!(
-                "the parameters are a {}; give a sequence such as (value,), or a dict",
+                "the parameters must be a sequence such as (value,) or a dict, not {}",
                 given.get_type().name()?
             );
             return Err(error(given.py(), "SqlError", message));
@@ -122,7 +122,8 @@ impl Given {
             _ => None,
         };
         self.disguised.extend(disguise.map(|it| (self.values.len(), it)));
-        let unknown = || error(value.py(), "FieldError", "SQL has no such value");
+        let unknown =
+            || error(value.py(), "FieldError", "a parameter has a type that SQL does not support");
         self.values.push(plain_parameter(&stored)?.ok_or_else(unknown)?);
         Ok(())
     }
@@ -134,7 +135,7 @@ impl Given {
 
     /// Refuses a value that the statement compares with something that it can never equal.
     pub(super) fn check(&self, session: &mut Session, statement: &str) -> Result<(), Error> {
-        const ITEMS: &str = "to compare with its items, write IN (SELECT value FROM json_each(?))";
+        const ITEMS: &str = "To compare with its items, write IN (SELECT value FROM json_each(?))";
         if self.disguised.is_empty() {
             return Ok(());
         }
@@ -148,13 +149,15 @@ impl Given {
                     doubtful = Some(shown());
                     continue;
                 }
-                (Some(Disguise::List), _) => format!("a list where one value belongs; {ITEMS}"),
+                (Some(Disguise::List), _) => {
+                    format!("a list, but a single value is expected. {ITEMS}")
+                }
                 (Some(Disguise::Dict), Compared::Other | Compared::Address) => {
-                    "a dict where one value belongs".to_owned()
+                    "a dict, but a single value is expected".to_owned()
                 }
                 (Some(Disguise::Address), Compared::Other) => {
-                    "an address, but its column has no prefix index; write \
-                     inet_aton(?) or inet6_aton(?)"
+                    "an address, but its column has no prefix index. Write inet_aton(?) or \
+                     inet6_aton(?)"
                         .to_owned()
                 }
                 _ => continue,
@@ -166,7 +169,8 @@ impl Given {
         }
         if let Some(name) = doubtful {
             session.warn(&format!(
-                "parameter {name} is compared as JSON text; say so with json(?), or {ITEMS}"
+                "parameter {name} is compared as JSON text. If that is intended, write json(?). \
+                 {ITEMS}"
             ));
         }
         Ok(())
@@ -211,7 +215,8 @@ fn plain_parameter(value: &Bound<'_, PyAny>) -> PyResult<Option<SqlValue<'static
     } else if value.is_instance_of::<PyInt>() {
         let number = value.extract::<i64>().map(SqlValue::from);
         number.or_else(|_| value.extract::<u64>().map(SqlValue::from)).map_err(|_| {
-            error(value.py(), "FieldError", "a parameter does not fit 64 bits; nothing was run")
+            let message = "nothing was run: an integer parameter does not fit in 64 bits";
+            error(value.py(), "FieldError", message)
         })?
     } else if let Ok(text) = value.cast::<PyString>() {
         text.to_str().map_err(|raised| half_a_character(text, &raised))?.to_owned().into()
@@ -286,8 +291,8 @@ pub(super) fn typed<'py>(
         }
         let name = &field.name;
         let message = format!(
-            "the column {name:?} has a date beyond the years 1 to 9999, which Python's dates have; \
-             select it with CAST(... AS TEXT)"
+            "the column {name:?} has a date outside Python's range of years 1 to 9999. Select it \
+             with CAST(... AS TEXT)"
         );
         error(py, "FieldError", message)
     })

@@ -134,8 +134,8 @@ impl Raise for Error {
             Error::Call(inner) => inner.raise(py),
             Error::Options(_) | Error::KeyStore { .. } => error(py, "ParameterError", self),
             Error::NoTree => {
-                let advice = "open it on every node with coordination=True";
-                error(py, "UsageError", format!("the database has no ZooKeeper tree; {advice}"))
+                let advice = "Open it with coordination=True on every node";
+                error(py, "UsageError", format!("the database has no znode tree. {advice}"))
             }
             Error::NotSerializable => error(py, "UsageError", self),
             Error::Io { ref source, .. } => {

@@ -28,19 +28,19 @@ macro_rules! fill {
 
 impl<'py> Given<'py> {
     fn refuse(&self, message: String) -> PyErr {
-        error(self.0.py(), "ParameterError", format!("{message}; nothing was started"))
+        error(self.0.py(), "ParameterError", format!("nothing was started: {message}"))
     }
 
     fn take<T: for<'a> FromPyObject<'a, 'py>>(&self, name: &str) -> PyResult<Option<T>> {
         let Some(value) = self.0.get_item(name)? else { return Ok(None) };
         self.0.del_item(name)?;
-        let wrong = |_| self.refuse(format!("{name} has a wrong type or is out of range"));
+        let wrong = |_| self.refuse(format!("{name} has the wrong type or is out of range"));
         value.extract::<Option<T>>().map_err(wrong)
     }
 
     fn seconds(&self, name: &str) -> PyResult<Option<Duration>> {
         let time = self.take(name)?.map(Duration::try_from_secs_f64).transpose();
-        time.map_err(|_| self.refuse(format!("{name} is no number of seconds")))
+        time.map_err(|_| self.refuse(format!("{name} must be a non-negative number of seconds")))
     }
 
     fn part(&self, name: &str) -> PyResult<Option<Self>> {

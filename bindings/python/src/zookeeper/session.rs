@@ -156,8 +156,8 @@ fn waiting<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Error> + Send + 'static,
 ) -> PyResult<T> {
     if procedures::is_one_running() {
-        let message = "a procedure cannot wait for a session, which may be waiting for the \
-                       procedure; nothing was done, use `tx.tree`";
+        let message = "nothing was done: a procedure cannot use a session, because that could \
+                       deadlock. Use `tx.tree`";
         return Err(error(py, "UsageError", message));
     }
     let may_block = !is_main_thread(py)? && !is_greenlet(py)?;
