@@ -13,8 +13,8 @@
 ...         tx.Airport["LOWW"].flights
 1
 
-With ``cluster=quorate.Cluster(node_id, ["10.0.0.1:2010", ...])`` the same program is a node of a
-cluster. Programs written for eXtremeDB use ``quorate.exdb``.
+With ``cluster=quorate.Cluster(node_id, ["10.0.0.1:2010", ...])`` the same application is a node of
+a cluster. Applications written for eXtremeDB use ``quorate.exdb``.
 """
 
 from __future__ import annotations

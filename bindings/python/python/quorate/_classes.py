@@ -107,12 +107,13 @@ def members(cls: Any) -> dict[str, Member]:
     """The fields of a class by their names."""
     name = getattr(cls, "__name__", repr(cls))
     if not is_class(cls):
-        raise ParameterError(f"{name} is no dataclass and no pydantic model; make it one of them")
+        raise ParameterError(f"{name} must be a dataclass or a pydantic model")
     try:
         found = _of_model(cls) if is_model(cls) else _of_dataclass(cls)
     except NameError as error:
         raise ParameterError(
-            f"the types of {name} cannot be read: {error}; define them at the top of its module"
+            f"cannot resolve the type annotations of {name}: {error}. Define those types at the "
+            "top level of its module"
         ) from error
     return {
         field: Member(field, kind_of(hint, f"{name}.{field}"), default)
@@ -189,8 +190,8 @@ def _unwrapped(hint: Any, place: str, text: str | None) -> Kind:
         if _is_json(hint):
             return Kind(dict, "string", store=_to_json, load=_from_json)
         raise ParameterError(
-            f"{place} cannot be stored: JSON does not keep a {_shown(hint)}; give it str keys and"
-            " values of str, int, float, bool, list or dict, or make it a list of dataclasses"
+            f"{place} cannot be stored: JSON cannot represent {_shown(hint)}. Use str keys with "
+            "str, int, float, bool, list or dict values, or use a list of dataclasses"
         )
     if hint is UUID:
         return Kind(UUID, "string", store=partial(_of_uuid, is_text), load=_to_uuid)
@@ -205,10 +206,10 @@ def _unwrapped(hint: Any, place: str, text: str | None) -> Kind:
     if is_class(hint):
         return Kind(hint)
     if getattr(origin or hint, "__module__", None) == "quorate":
-        raise ParameterError(f"{place} cannot be a field; if it is an Index, remove its annotation")
+        raise ParameterError(f"{place} cannot be a field. If it is an Index, remove its annotation")
     raise ParameterError(
-        f"{place} cannot be stored: a schema has no type for {_shown(hint)}; use a number, str,"
-        " bytes, a date or time, UUID, Decimal, an Enum, a dataclass, or a list or dict of them"
+        f"{place} cannot be stored: there is no field type for {_shown(hint)}. Use a number, str, "
+        "bytes, a date or time, UUID, Decimal, an Enum, a dataclass, or a list or dict of these"
     )
 
 
@@ -219,12 +220,14 @@ def _shown(hint: Any) -> str:
 def _choice(hint: Any, place: str, text: str | None) -> Kind:
     choices = [choice for choice in get_args(hint) if choice is not None]
     if len({*map(type, choices)}) != 1:
-        raise ParameterError(f"{place} cannot be stored: give {_shown(hint)} values of one type")
+        raise ParameterError(
+            f"{place} cannot be stored: the values of {_shown(hint)} must all have the same type"
+        )
     kind = kind_of(type(choices[0]), place, text)
 
     def store(value: Any) -> Any:
         if value not in choices:
-            raise ValueError(f"{value!r} is none of {', '.join(map(repr, choices))}")
+            raise ValueError(f"{value!r} is not one of {', '.join(map(repr, choices))}")
         return kind.store(value) if kind.store else value
 
     return kind._replace(is_nullable=None in get_args(hint), store=store)
@@ -243,14 +246,17 @@ def _sequence(hint: Any, place: str, text: str | None) -> Kind:
     if item.is_plain and not all(base in (*_PLAIN,) for base in bases):
         return kind  # the database refuses each item that does not fit
     raise ParameterError(
-        f"{place} cannot be stored: the items of {_shown(hint)} differ in type; use a dataclass"
+        f"{place} cannot be stored: the items of {_shown(hint)} have different types. Use a "
+        "dataclass"
     )
 
 
 def _of_numbers(stored: type, numbers: Any) -> Any:
     for number in numbers:
         if isinstance(number, int) and stored(number) != number:
-            raise ValueError(f"{number} would be rounded in a tuple with floats; use a dataclass")
+            raise ValueError(
+                f"{number} would be rounded in a tuple that has floats. Use a dataclass"
+            )
     return numbers
 
 
@@ -272,13 +278,13 @@ def _enum(cls: type[Enum], place: str, text: str | None) -> Kind:
     if all(isinstance(member.value, str) for member in cls):
         return Kind(cls, "string", store=lambda it: cls(it).value, load=cls)
     raise ParameterError(
-        f"{place} cannot be stored: give {cls.__name__} values that are all int or all str"
+        f"{place} cannot be stored: the values of {cls.__name__} must be all int or all str"
     )
 
 
 def _name_of(cls: type[Enum], value: Any) -> Any:
     if isinstance(value, cls) and value.name not in cls.__members__:
-        raise ValueError(f"{value!r} is no single member; store combined flags in an int")
+        raise ValueError(f"{value!r} is not a single member. Store combined flags in an int field")
     return value.name if isinstance(value, Enum) else value
 
 
@@ -294,10 +300,10 @@ def _is_json(hint: Any) -> bool:
 
 def _to_json(value: Any) -> str:
     if not isinstance(value, Mapping):
-        raise TypeError(f"give a dict, not a {type(value).__name__}")
+        raise TypeError(f"expected a dict, not {type(value).__name__}")
     text = json.dumps({**value}, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
     if json.loads(text) != {**value}:
-        raise ValueError("JSON would change this dict; give it str keys, and lists for tuples")
+        raise ValueError("JSON would change this dict. Use str keys, and lists instead of tuples")
     return text
 
 
@@ -309,7 +315,7 @@ def _of_uuid(is_text: bool, value: Any) -> Any:
     if isinstance(value, bytes) and not is_text:
         return value
     if not isinstance(value, UUID | str):
-        raise TypeError(f"give a UUID, not a {type(value).__name__}")
+        raise TypeError(f"expected a UUID, not {type(value).__name__}")
     uuid = UUID(str(value))
     return str(uuid) if is_text else uuid.bytes
 
@@ -320,7 +326,7 @@ def _to_uuid(value: str | bytes) -> UUID:
 
 def _of_decimal(value: Any) -> str:
     if not isinstance(value, Decimal | int | str):
-        raise TypeError(f"give a Decimal, not a {type(value).__name__}")
+        raise TypeError(f"expected a Decimal, not {type(value).__name__}")
     return str(Decimal(value))
 
 
@@ -336,9 +342,9 @@ def stored(kind: Kind, value: Any, place: str) -> Any:
         try:
             value = kind.store(value)
         except (TypeError, ValueError, ArithmeticError, RecursionError) as error:
-            why = "it is no number" if isinstance(error, ArithmeticError) else error
+            why = ("it is not a number") if isinstance(error, ArithmeticError) else error
             wrong = FieldTypeError if isinstance(error, TypeError) else FieldError
-            raise wrong(f"{place} cannot take this value: {why}; nothing was written") from None
+            raise wrong(f"nothing was written: invalid value for {place}: {why}") from None
     if kind.item is not None and isinstance(value, list | tuple):
         return [stored(kind.item, item, place) for item in value]
     if is_class(kind.base) and isinstance(value, kind.base):
@@ -352,10 +358,14 @@ def values_of(cls: type, record: Any) -> dict[str, Any]:
     """The fields of an object of this class, as the database takes them."""
     name, fields = cls.__name__, members(cls)
     if not isinstance(record, cls):
-        raise FieldTypeError(f"nothing was written: give a {name}, not a {type(record).__name__}")
+        raise FieldTypeError(
+            f"nothing was written: expected an instance of {name}, not {type(record).__name__}"
+        )
     others = {*members(record.__class__), *(getattr(record, "__pydantic_extra__", None) or ())}
     if lost := others - fields.keys():
-        raise FieldError(f"nothing was written: {name} has no field {min(lost)}; declare it there")
+        raise FieldError(
+            f"nothing was written: {name} has no field {min(lost)}. Declare the field in {name}"
+        )
     values = {}
     for field, kind, _ in fields.values():
         value = stored(kind, getattr(record, field), f"{name}.{field}")
@@ -376,8 +386,8 @@ def loaded(kind: Kind, value: Any, place: str, make: Callable[[Any, Any], Any]) 
         return value if kind.load is None else kind.load(value)
     except (TypeError, ValueError, KeyError, ArithmeticError, AttributeError):
         raise FieldError(
-            f"{place} cannot be read: it holds {value!r:.60}, which is no {_shown(kind.base)};"
-            " correct it with SQL, or through the table without types"
+            f"cannot read {place}: the stored value {value!r:.60} is not a valid "
+            f"{_shown(kind.base)}. Correct it with SQL or through the untyped table"
         ) from None
 
 

@@ -25,12 +25,15 @@ class RowCopy:
     def __getitem__(self, name: str) -> Any:
         if name not in self.__values:
             known = ", ".join(self.__values)
-            raise UnknownNameError(f"class {self.__class_name} has no field {name}: {known}")
+            raise UnknownNameError(
+                f"class {self.__class_name} has no field {name}. Its fields are {known}"
+            )
         return self.__values[name]
 
     def __setattr__(self, name: str, value: object) -> None:
         raise UsageError(
-            "nothing was changed: this is a copy of a row; find the record in a transaction"
+            "nothing was changed: this is a read-only copy of a row. Look the record up in a "
+            "transaction to change it"
         )
 
     @property

@@ -47,16 +47,17 @@ _log = logging.getLogger("quorate")
 
 
 class Cluster:
-    """This node's place in a cluster.
+    """The settings that make a database a node of a cluster.
 
-    ``secret`` is text that a node or operator has to know; without it and ``tls`` every user of the
-    machine can take part. ``secret=True`` uses a secret that all programs of this user share.
-    ``tls`` is a dict of files, or a folder as ``quorate cert`` makes it. ``listen`` is the address
-    to bind if the other nodes reach this node at another one, as in a container.
-    ``quorate.options.ClusterTuning`` has the other options, such as callbacks and timeouts.
+    ``secret`` is a shared secret that nodes and operators must know. With neither ``secret`` nor
+    ``tls``, any user of the machine can connect. ``secret=True`` uses a secret that all
+    applications of this user share. ``tls`` is a dict of files, or a directory created by
+    ``quorate cert``. ``listen`` is the address to bind if the other nodes reach this node at a
+    different address, as in a container. ``quorate.options.ClusterTuning`` has the other options,
+    such as callbacks and timeouts.
 
-    ``nodes`` lists every node's address, or pairs of address and weight in a quorum; ``node_id`` is
-    this node's position in it. Each node's program gives the same list:
+    ``nodes`` lists every node's address, or pairs of address and rank (number of votes).
+    ``node_id`` is this node's position in it. Every node must pass the same list:
 
     >>> Cluster(0, ["127.0.0.1:2010", "127.0.0.1:2011", "127.0.0.1:2012"], secret=True)
     <quorate.Cluster node 0 of 3>
@@ -73,7 +74,7 @@ class Cluster:
         **options: Unpack[ClusterTuning],
     ) -> None:
         if isinstance(nodes, str):
-            raise ParameterError(f"nodes is {nodes!r}; give a list with every node's address")
+            raise ParameterError(f"nodes must be a list of every node's address, not {nodes!r}")
         ranked = [(node, 1) if isinstance(node, str) else node for node in nodes]
         self._options: dict[str, Any] = dict(
             node_id=node_id, nodes=ranked, secret=secret, tls=tls, listen=listen, **options
@@ -156,10 +157,10 @@ class Database:
         exception leaves it. ``serializable`` also protects the records that were only read.
 
         With ``freshness="current"`` it sees every commit that any node has acknowledged, and needs
-        no message while this node holds a read lease. ``"linearizable"`` does the same by a round
-        trip, and trusts no clock. A log index waits for that commit, and ``"local"`` for nothing.
-        The default is the database's ``freshness``. Where that or ``max_age`` cannot be kept, the
-        call raises ``NotFreshError``.
+        no message while this node holds a read lease. ``"linearizable"`` gives the same guarantee
+        with a round trip, without relying on clocks. A log index waits for that commit, and
+        ``"local"`` does not wait. The default is the database's ``freshness``. If the freshness or
+        ``max_age`` cannot be met, the call raises ``NotFreshError``.
 
         >>> with open("demo", "declare database demo; class Note { string text; };") as db:
         ...     with db.transaction() as tx:
@@ -180,8 +181,8 @@ class Database:
     ) -> T:
         """Runs ``body(tx)``, commits, and returns the body's result. Retries after a conflict.
 
-        So ``body`` may run many times, and should have no other effects. Callers that keep
-        conflicting at one record take turns.
+        ``body`` may therefore run many times, and should have no side effects. Callers that keep
+        conflicting on the same record are queued.
 
         >>> with open("demo", "declare database demo; class Note { string text; };") as db:
         ...     db.run(lambda tx: tx.Note.insert(text="hello"))
@@ -211,7 +212,7 @@ class Database:
                 if attempt + 1 == attempts:
                     raise
             time.sleep(random.uniform(0, min(attempt * 0.0002, 0.005)))
-        raise ParameterError(f"attempts is {attempts}; at least one is needed")
+        raise ParameterError(f"attempts must be at least 1, not {attempts}")
 
     def sql(
         self,
@@ -246,7 +247,7 @@ class Database:
 
         Calls run one after the other on the newest state, so they never conflict with each other. A
         call's writes are committed once or not at all. The procedure itself runs again after a
-        conflict with another transaction, so it should have no other effects. If it raises, nothing
+        conflict with another transaction, so it should have no side effects. If it raises, nothing
         is written and ``ProcedureError`` reports the exception. Arguments and result must be
         representable as JSON.
 
@@ -272,8 +273,8 @@ class Database:
     ) -> Events:
         """A blocking iterator over all future changes of these classes, or of all classes.
 
-        ``kinds`` selects among "insert", "update" and "delete". ``fields`` leaves out the updates
-        that change none of these fields.
+        ``kinds`` selects among "insert", "update" and "delete". ``fields`` omits the updates that
+        change none of these fields.
 
         >>> with open("demo", "declare database demo; class Note { string text; };") as db:
         ...     changes = db.subscribe("Note")
@@ -286,7 +287,7 @@ class Database:
     def session(self, **options: Unpack[SessionOptions]) -> Session:
         """Opens a ZooKeeper session within the process. It needs ``coordination=True``.
 
-        ``quorate.options.SessionOptions`` has the options, such as ``timeout`` and ``auth_data``.
+        ``quorate.options.SessionOptions`` lists the options, such as ``timeout`` and ``auth_data``.
 
         >>> with open("demo", "declare database demo;", coordination=True) as db:
         ...     with db.session(timeout=30) as session, session.Lock("/locks/orders"):
@@ -299,16 +300,16 @@ class Database:
         self, address: str = "127.0.0.1:2181", **options: Unpack[ServerOptions]
     ) -> Server:
         """Serves ZooKeeper's clients until the server or the database is closed. It needs
-        ``coordination=True`` and returns at once.
+        ``coordination=True`` and returns immediately.
 
-        Beyond loopback it needs ``tls``, a dict with ``key_store`` and ``trust_store``, or
+        A non-loopback address needs ``tls``, a dict with ``key_store`` and ``trust_store``, or
         ``insecure=True``. ``quorate.options.ServerOptions`` has the other options.
         """
         return Server(_native.Server(self._native, address, options))
 
     def share(self, name: str, kind: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
-        """The shared object of this name. If there is none, it is created as ``kind(*args,
-        **kwargs)``; so every node may call this. It needs ``coordination=True``.
+        """The shared object of this name. If there is none, it is created as
+        ``kind(*args, **kwargs)``, so every node may call this. It needs ``coordination=True``.
 
         ``kind`` is a class marked with ``@quorate.shared``. An object that exists keeps its
         attributes, and gains the attributes that are new in this version of the class.
@@ -318,12 +319,12 @@ class Database:
     def shared(
         self, name: str, *, timeout: float = _objects.TIMEOUT, freshness: str = UNNAMED
     ) -> Any:
-        """The shared object of this name, also if this program lacks its class.
+        """The shared object of this name, even if this application does not have its class.
 
         It waits ``timeout`` seconds for another node to create the object, then raises
-        ``NoObjectError``. ``freshness`` is that of each read through the result: "local",
-        "current" or "linearizable", as for ``transaction``. If it is left out, the database's
-        default counts.
+        ``NoObjectError``. ``freshness`` applies to each read of the returned object: "local",
+        "current" or "linearizable", as for ``transaction``. The default is the database's
+        ``freshness``.
         """
         return self._objects.find(self, name, timeout, None if freshness is UNNAMED else freshness)
 
@@ -341,14 +342,15 @@ class Database:
     def status(self) -> Status | None:
         """The cluster's state as this node sees it; None without a cluster.
 
-        ``can_lose`` is how many more nodes may fail, None if commits cannot go on now. ``problems``
-        lists all that is wrong. Each of the ``members`` has its ``health``, its ``lag`` in
-        transactions and its ``round_trip`` in seconds. ``quorate.status.Status`` has all keys.
+        ``can_lose`` is how many more nodes may fail, None if commits are not possible now.
+        ``problems`` lists the current problems. Each of the ``members`` has its ``health``, its
+        ``lag`` in transactions and its ``round_trip`` in seconds. ``quorate.status.Status`` has all
+        keys.
         """
         return self._native.status()
 
     def health(self) -> Health:
-        """Role, storage, memory, commits and ``problems`` of this node or database alone."""
+        """Role, storage, memory, commits and ``problems`` of this node or standalone database."""
         return self._native.health()
 
     def guest_status(self) -> GuestStatus | None:
@@ -368,10 +370,10 @@ class Database:
         host_names: str | Iterable[str] = (),
     ) -> StatusServer:
         """Serves a status page, ``/metrics`` and ``/health`` over HTTP, until the server or the
-        database is closed. It returns at once; with port 0 the system chooses a port.
+        database is closed. It returns immediately. With port 0 the system chooses a port.
 
-        There is no TLS and no password, so an address beyond loopback needs ``insecure=True``.
-        ``host_names`` are further names by which browsers and scrapers may ask for this machine.
+        There is no TLS and no password, so a non-loopback address needs ``insecure=True``.
+        ``host_names`` are additional names that browsers and scrapers may use for this machine.
         """
         return _native.serve_status(self._native, address, insecure, _names(host_names) or [])
 
@@ -393,28 +395,30 @@ class Database:
         commits. This needs a durable database without a cluster, and a log that still reaches back
         that far; otherwise it raises ``BackupError``.
 
-        The file is encrypted with ``key``, by default with the key of the folder, if it has one.
+        The file is encrypted with ``key``, by default with the key of the data directory, if it has
+        one.
         """
         return self._native.backup(path, since, key)
 
     def add_node(self, address: str, rank: int = 1) -> int:
         """Adds a node and returns its id. Start the node with that id, and with its address at the
-        end of the list of nodes: it receives the data, and then its rank.
+        end of the list of nodes: it receives the data, and then its votes.
 
-        This call and those below are for clusters. They wait until the change is made, and it
-        survives a change of leader. ``UsageError`` means that the change is impossible,
+        This call and those below are for clusters. They wait until the change is made, and the
+        change survives a change of leader. ``UsageError`` means that the change is impossible,
         ``ClusterError`` that it failed this time.
         """
         return _native.add_node(self._native, address, rank)
 
     def remove_node(self, node: int, *, force: bool = False) -> None:
-        """Removes a node permanently: no quorum needs it any more. Raises ``ClusterError`` if the
-        working nodes would be no quorum afterwards. With ``force`` the removal is logged anyway,
-        and takes effect when enough nodes are back."""
+        """Removes a node permanently: it no longer counts towards a quorum. Raises ``ClusterError``
+        if the working nodes would not form a quorum afterwards. With ``force`` the removal is
+        logged anyway, and takes effect when enough nodes are back."""
         _native.remove_node(self._native, node, force)
 
     def set_rank(self, node: int, rank: int, *, force: bool = False) -> None:
-        """Sets a node's weight in a quorum. Checked and forced as ``remove_node`` is."""
+        """Sets a node's number of votes. The quorum check and ``force`` are as for
+        ``remove_node``."""
         _native.set_rank(self._native, node, rank, force)
 
     def set_address(self, node: int, address: str) -> None:
@@ -426,13 +430,13 @@ class Database:
         _native.transfer_leadership(self._native, to)
 
     def set_arbiter(self, arbiter: str | TieBreaker | None) -> None:
-        """Gives this node another ``arbiter``, or none, until it is closed. The pair changes over
-        once both nodes have the same, and ``status`` shows that. The old arbiter need not answer.
-        After ``ParameterError`` the node keeps the one that it had."""
+        """Sets or removes this node's ``arbiter``, until the database is closed. The pair switches
+        once both nodes have the same arbiter, which ``status`` shows. The old arbiter need not be
+        reachable. After ``ParameterError`` the node keeps its previous arbiter."""
         _native.set_arbiter(self._native, arbiter)
 
     def recover(self) -> Recovery:
-        """Forms the cluster again from this node alone, because the majority is lost for good.
+        """Rebuilds the cluster from this node only. Use it when the majority is permanently lost.
 
         Choose the survivor with the greatest ``index``. Later commits that only the other nodes had
         are lost; ``may_be_lost`` in the result describes them as far as they are known.
@@ -440,9 +444,10 @@ class Database:
         return _native.recover(self._native)
 
     def reload(self) -> list[str]:
-        """For a database of ``open_node``: reads the certificates, secrets and ``arbiter`` of its
-        settings file again, and closes the connections that they refuse. Returns the other changed
-        keys, which count after a restart. After ``ParameterError`` all is as before."""
+        """For a database from ``open_node``: reloads the certificates, secrets and ``arbiter`` from
+        its settings file, and closes the connections that are no longer authorised. Returns the
+        other changed keys, which take effect after a restart. After ``ParameterError`` nothing has
+        changed."""
         return self._native.reload()
 
     def stop(self) -> None:
@@ -450,14 +455,16 @@ class Database:
         self._native.stop()
 
     def detach(self) -> None:
-        """Leaves the cluster cleanly; the other nodes go on. Raises ``NoQuorumError`` and stays a
-        member if the other working nodes would be no quorum; ``close`` does not check that."""
+        """Leaves the cluster cleanly; the other nodes continue. Raises ``NoQuorumError`` and stays
+        a member if the other working nodes would not form a quorum. ``close`` does not check
+        that."""
         self._native.detach()
 
     def close(self) -> None:
         """Closes the database; refused while transactions are open. If a node did not ``detach()``,
         the other nodes count it as lost. A worker closes only its own use of the database.
-        Connections of ``quorate.sqlite`` are rolled back and ended first, even if it is refused."""
+        Connections of ``quorate.sqlite`` are rolled back and ended first, even if the call is
+        refused."""
         self._objects.close()
 
     def __enter__(self) -> Database:
@@ -497,17 +504,18 @@ def open(
     shared: bool | str = False,
     **options: Unpack[OpenOptions],
 ) -> Database:
-    """Opens a database in memory, alone or as a node of a ``cluster``, which it waits for.
+    """Opens an in-memory database, standalone or as a node of a ``cluster``. A node waits until the
+    cluster is available.
 
     ``name`` identifies the database in messages; it is not a file name. ``schema`` is the schema's
-    text, or a ``Path`` to a file that holds it. ``durable`` is a folder to keep the data in;
-    with a pair of folder and milliseconds, a power cut may lose the commits of that many
-    milliseconds. ``procedures`` are functions that take a transaction and further arguments. Every
-    node can ``call`` them by name while this node leads, so give every node the same ones.
-    ``coordination`` adds ZooKeeper's tree, for sessions, recipes and shared objects. ``shared``
-    lets other processes ``attach`` under ``name``, or under the name that it gives.
+    text, or a ``Path`` to a file that holds it. ``durable`` is the data directory. With a pair of
+    directory and milliseconds, a power cut may lose the commits of that many milliseconds.
+    ``procedures`` are functions that take a transaction and further arguments. Every node can
+    ``call`` them by name while this node is the leader, so give every node the same ones.
+    ``coordination`` adds the znode tree, for sessions, recipes and shared objects. ``shared`` lets
+    other processes ``attach`` under ``name``, or under another name if it is a string.
     ``quorate.options.OpenOptions`` has the other options, such as ``memory`` and ``freshness``. The
-    names of a settings file count too: ``folder`` and ``durability`` for ``durable``, and
+    keys of a settings file are accepted too: ``folder`` and ``durability`` for ``durable``, and
     ``share``.
 
     >>> db = open("demo", "declare database demo; class Note { string text; list; };")
@@ -541,9 +549,9 @@ def restore(
 ) -> Database:
     """Opens a database from files that ``Database.backup`` wrote: a full backup, then the
     increments made with ``since``, in order. The schema is the backup's; the other arguments are as
-    for ``open``. ``key`` reads encrypted backups, and encrypts the new folder.
+    for ``open``. ``key`` reads encrypted backups, and encrypts the new data directory.
 
-    A ``durable`` folder must be empty; afterwards it is opened like any other. To start a
+    A ``durable`` directory must be empty; afterwards it is opened like any other. To start a
     ``cluster`` from a backup, one node restores it and the others open without data.
     """
     _check_name(name, is_kept=any(it is not None for it in (durable, folder, cluster)))
@@ -562,12 +570,12 @@ def open_node(
     canceller: Canceller | None = None,
     **options: Unpack[MemoryOptions],
 ) -> Database:
-    """Opens the node that a settings file of ``quorate serve`` describes, with all that its keys
-    ask for: the status port, workers, joining, restoring and backups on a timer.
+    """Opens the node that a settings file of ``quorate serve`` describes, with everything that the
+    file configures: the status port, workers, joining, restoring and scheduled backups.
 
-    It waits for its cluster without a limit; Ctrl-C or the ``canceller`` ends the wait. Without a
-    ``schema`` the file's counts. The other arguments are as for ``open``. A wrong file raises
-    ``ParameterError`` with the line and the key.
+    It waits for its cluster without a time limit. Ctrl-C or the ``canceller`` ends the wait. The
+    default ``schema`` is the one in the file. The other arguments are as for ``open``. An invalid
+    file raises ``ParameterError`` with the line and the key.
     """
     dictionary = None if schema is None else _schema.read(schema)
     named = _procedures.by_name(procedures)
@@ -606,17 +614,17 @@ def visit(
 ) -> Database:
     """Opens a copy of a running cluster's database, as a guest of the node at ``"host:port"``.
 
-    It returns when the data is here, and from then on follows the cluster's commits. Transactions,
-    SQL, data frames, subscriptions, backups and calls work as on a node, and so do sessions and
-    shared objects if the nodes have ``coordination=True``; but a guest has no node id and no vote.
-    What its role does not allow raises ``DeniedError``.
+    It returns when the data has been copied, and from then on follows the cluster's commits.
+    Transactions, SQL, data frames, subscriptions, backups and calls work as on a node, and so do
+    sessions and shared objects if the nodes have ``coordination=True``; but a guest has no node id
+    and no vote. An operation that its role does not allow raises ``DeniedError``.
 
     ``schema`` is checked as by ``attach``. ``classes`` are the only ones to copy, as names or as
-    the program's classes. ``secret``, ``secret_file`` and ``tls`` are as for ``Cluster``, with a
-    user's certificate. ``read_only`` refuses commits. ``timeout`` is how many seconds to wait for a
-    node, for more of the data, and for a commit. ``addresses`` are the nodes to move to, in place
-    of the cluster's list. Reads raise ``NotFreshError`` once the copy may be more than ``max_age``
-    seconds old. The rest are as for ``open``, such as ``freshness``.
+    the application's classes. ``secret``, ``secret_file`` and ``tls`` are as for ``Cluster``, with
+    a user's certificate. ``read_only`` refuses commits. ``timeout`` is how many seconds to wait for
+    a node, for more of the data, and for a commit. ``addresses`` are the nodes to fail over to,
+    instead of the cluster's list. Reads raise ``NotFreshError`` once the copy may be more than
+    ``max_age`` seconds old. The rest are as for ``open``, such as ``freshness``.
     """
     program = None if schema is None else _schema.read(schema)
     if classes is not None and not isinstance(classes, str):
@@ -642,12 +650,13 @@ def attach(
     ``shared``. This process becomes a worker: it reads the owner's memory in place, and the owner
     commits for it. Without an owner it raises ``OpenError``, after ``wait`` seconds.
 
-    With a ``schema``, as ``open`` takes it, it raises ``OpenError`` unless the database has all of
-    its classes, fields and indexes. The database may have more, and is not changed.
+    With a ``schema``, in any form that ``open`` accepts, it raises ``OpenError`` unless the
+    database has all of its classes, fields and indexes. The database may have more, and is not
+    changed.
 
-    If the owner ends, its last state stays readable, commits raise ``NoQuorumError``, and the
-    worker attaches to the next owner by itself. In a forked child the database and its shared
-    objects attach anew at their first use. ``quorate.options.AttachOptions`` has the options.
+    If the owner exits, its last state stays readable, commits raise ``NoQuorumError``, and the
+    worker attaches to the next owner automatically. In a forked child the database and its shared
+    objects attach again at their first use. ``quorate.options.AttachOptions`` has the options.
 
     >>> name, schema = f"demo-{os.getpid()}", "declare database d; class Note { string text; };"
     >>> with open(name, schema, shared=True), attach(name) as db:
@@ -685,11 +694,14 @@ def _check_name(name: str, *, is_kept: bool) -> None:
     any text, and some have dots on purpose, so this is not an error."""
     if isinstance(name, os.PathLike):
         path = os.fspath(name)
-        raise TypeError(f"a database has a name, no path; to keep it there give durable={path!r}")
+        raise TypeError(
+            "the first argument is the database's name, not a path. To store the data there, "
+            f"pass durable={path!r}"
+        )
     if not is_kept and isinstance(name, str) and ("." in name or "/" in name):
         _log.warning(
-            "the database %r is in memory only, and its data ends with it; to keep data on disk"
-            " give durable=%r",
+            "the database %r is in memory only, and its data is lost when it is closed. To keep "
+            "the data on disk, pass durable=%r",
             name,
             name,
         )

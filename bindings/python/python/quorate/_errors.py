@@ -8,9 +8,9 @@ from __future__ import annotations
 
 
 class Error(Exception):
-    """The root of all errors of this package."""
+    """The base class of all errors of this package."""
 
-    #: True if the same transaction, run again, may well succeed.
+    #: True if retrying the same transaction may succeed.
     retryable: bool = False
     #: eXtremeDB's number for the error, or 0.
     code: int = 0
@@ -31,14 +31,14 @@ class ParameterError(Error, ValueError):
 
 
 class OpenError(Error):
-    """The database was not opened; nothing is left behind. If its folder cannot be used,
+    """The database was not opened; nothing is left behind. If its data directory cannot be used,
     ``__cause__`` is the ``OSError`` that says why."""
 
     code = 900
 
 
 class WrongKeyError(OpenError):
-    """The key is missing, or is not that of the folder or backup. No data was changed."""
+    """The key is missing, or does not match the data directory or backup. No data was changed."""
 
 
 class BackupError(Error):
@@ -50,7 +50,7 @@ class ClosedError(Error):
 
 
 class BusyError(Error):
-    """The database is busy: too many transactions at once, or open ones during ``close``."""
+    """The database is busy: too many transactions are open, or some are open during ``close``."""
 
     code = 906
 
@@ -126,7 +126,7 @@ class UniqueViolation(Error):
 
 
 class LaggedError(Error):
-    """Events were missed, because too many were queued or the node received a state transfer. Later
+    """Events were missed, because too many were queued or the node received a state snapshot. Later
     events are complete again."""
 
 
@@ -154,7 +154,7 @@ class ExpiredError(CommitError):
 
 
 class InDoubtError(CommitError):
-    """The outcome is not known yet: ask ``Database.outcome(error.transaction_id)``."""
+    """The outcome is not known yet: check ``Database.outcome(error.transaction_id)``."""
 
     transaction_id: str
 
@@ -182,7 +182,7 @@ class NoClassError(Error):
 
 
 class EncodingError(Error, TypeError, ValueError):
-    """A value of a shared object has no stored form, is too large, or cannot be read. The call
+    """A value of a shared object cannot be serialised, is too large, or cannot be read. The call
     changed nothing."""
 
 
@@ -194,7 +194,7 @@ class AnswerLostError(CommitError):
 
 
 class ClusterError(Error):
-    """The node cannot go on, or cannot carry out the request."""
+    """The node cannot continue, or cannot carry out the request."""
 
     code = 900
 
@@ -206,7 +206,7 @@ class NoQuorumError(CommitError, ClusterError):
 
 
 class OverloadedError(NoQuorumError):
-    """Too many commits wait for their turn. Nothing was written; retry after a pause."""
+    """Too many commits are queued. Nothing was written; retry after a pause."""
 
 
 class StoppedError(CommitError, ClusterError):
@@ -216,11 +216,11 @@ class StoppedError(CommitError, ClusterError):
 
 
 class NotListeningError(CommitError, ClusterError):
-    """The node takes no part in its cluster, because no thread runs its listener."""
+    """The node is not taking part in its cluster, because no thread runs its event loop."""
 
     code = 901
 
 
 class NotFreshError(ClusterError):
-    """The node could not confirm in time that its data is as fresh as ``freshness`` or
-    ``max_age`` asks. Nothing was read or written."""
+    """The node could not confirm in time that its data is as fresh as ``freshness`` or ``max_age``
+    requires. Nothing was read or written."""

@@ -29,7 +29,7 @@ def moment(given: Any, is_for_date: bool | None = None) -> date | datetime | Non
     if not is_for_date:
         return found
     if found.time() != time():
-        raise FieldError(f"{given!r} has a time of day, for which a date has no room")
+        raise FieldError(f"a date field cannot hold {given!r}, which has a time of day")
     return found.date()
 
 
@@ -39,7 +39,7 @@ def _of_numpy(given: Any) -> datetime | None:
     if day is None:
         return None
     if not isinstance(day, date):
-        raise FieldError(f"{given!r} is beyond the years 1 to 9999, which Python's dates have")
+        raise FieldError(f"{given!r} is outside Python's range of years 1 to 9999")
     found = given.astype("datetime64[us]").item()
     assert isinstance(found, datetime)
     return found

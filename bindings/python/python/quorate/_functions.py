@@ -29,7 +29,7 @@ def finished(result: T, role: str) -> T:
     # A generator expression is a value, and not a body that is still to run.
     if isinstance(result, GeneratorType) and result.gi_code.co_name != "<genexpr>":
         warnings.warn(
-            f"{role} returned a generator, which Quorate does not run; wrap it in list()",
+            f"{role} returned a generator, which Quorate does not run. Wrap it in list()",
             RuntimeWarning,
             stacklevel=3,
         )
@@ -42,6 +42,6 @@ def finished(result: T, role: str) -> T:
 
 def _refusal(role: str) -> TypeError:
     return TypeError(
-        f"{role} was refused: Quorate neither awaits nor iterates it, so it would never run; "
-        "pass a function without `async` and `yield`"
+        f"{role} cannot be a coroutine or generator function, because Quorate would never await "
+        "or iterate it. Pass a function without `async` or `yield`"
     )

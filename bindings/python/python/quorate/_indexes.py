@@ -46,7 +46,8 @@ class Index(_Attribute, Generic[K]):
             raise ParameterError('an Index needs the names of its fields, as in Index[str]("name")')
         if kind not in ("tree", "hash"):
             raise ParameterError(
-                f'an Index is a "tree" or a "hash"; declare a {kind!r} in __indexes__'
+                f'the kind of an Index must be "tree" or "hash". Declare a {kind!r} index in '
+                "__indexes__"
             )
         self._parts = parts
         self._declared = f"{'unique ' if unique else ''}{kind}<{', '.join(parts)}>"
@@ -79,8 +80,8 @@ class IndexOf(Generic[T, K]):
             fields = members(kind.base) if is_class(kind.base) else {}
             if name not in fields:
                 raise ParameterError(
-                    f"{self._place} names {path}, which is no field; choose among"
-                    f" {', '.join(fields or members(self.owner))}"
+                    f"{self._place} refers to {path}, which is not a field. The fields are "
+                    f"{', '.join(fields or members(self.owner))}"
                 )
             kind = fields[name].kind.item or fields[name].kind
         return kind
@@ -91,14 +92,16 @@ class IndexOf(Generic[T, K]):
         for part, kind in zip(self.index._parts, kinds, strict=True):
             if kind.base is dict or (kind.base is Decimal and kind.text == "string"):
                 raise ParameterError(
-                    f"{self._place} cannot have {part}: a {kind.base.__name__} is stored as text,"
-                    " which compares differently; index an int or str field instead"
+                    f"{self._place} cannot include {part}: a {kind.base.__name__} is stored as "
+                    "text, which compares differently. Index an int or str field instead"
                 )
         for key in get_args(getattr(self.index, "__orig_class__", None)):
             if not self._fits(key, kinds):
                 names = ", ".join(getattr(it.base, "__name__", str(it.base)) for it in kinds)
                 wanted = names if len(kinds) == 1 else f"tuple[{names}]"
-                raise ParameterError(f"{self._place} has the wrong key type; say Index[{wanted}]")
+                raise ParameterError(
+                    f"{self._place} has the wrong key type. Declare it as Index[{wanted}]"
+                )
         return f"{self.index._declared} {self.name}"
 
     def _fits(self, key: Any, kinds: list[Kind]) -> bool:

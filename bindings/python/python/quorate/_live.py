@@ -26,8 +26,8 @@ _NOT_TAKEN = {
 
 def _refuse(*_args: object, **_named: object) -> NoReturn:
     raise UsageError(
-        "nothing was changed: a list, dict or struct of a row is a copy; assign the whole field,"
-        " as in row.tags = [*row.tags, tag]"
+        "nothing was changed: a list, dict or struct that is read from a row is a copy. Assign "
+        "the whole field, as in row.tags = [*row.tags, tag]"
     )
 
 
@@ -190,8 +190,8 @@ def _nested(tx: Transaction, place: str, cls: type, value: Any) -> Any:
         return row_maker(cls)(value, tx)
     if not tx.is_open:
         raise TransactionOverError(
-            f"{place} cannot be read: it refers to another record, and the transaction has ended;"
-            " read it inside the transaction"
+            f"cannot read {place}: it refers to another record, and the transaction has ended. "
+            "Read it inside the transaction"
         )
     row = tx.get(value)
     return None if row is None else row_maker(cls)(row, tx)
@@ -219,7 +219,7 @@ def _setter(cls: Any, name: str, kind: Kind) -> Callable[[Live, Any], None]:
     def assign(row: Live, value: Any) -> None:
         if is_frozen:
             raise dataclasses.FrozenInstanceError(
-                f"nothing was changed: {cls.__name__} is frozen; use its table's update"
+                f"nothing was changed: {cls.__name__} is frozen. Use the table's update() method"
             )
         try:
             write(row, value)

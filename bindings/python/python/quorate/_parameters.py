@@ -48,10 +48,10 @@ def _number(value: Decimal) -> int | float:
         return near
     if not math.isfinite(near) or abs(value - Decimal.from_float(near)) >= _ROUNDING_MAX:
         raise FieldError(
-            f"SQL keeps about 15 digits, and would round {value!r} to {near!r}; nothing was run, "
-            "keep it as text or as an integer of its smallest unit"
+            f"nothing was run: SQL keeps about 15 digits and would round {value!r} to {near!r}. "
+            "Store it as text, or as an integer in its smallest unit"
         )
-    warn("SQL rounds a Decimal to about 15 digits; quantize it first, or keep it as text")
+    warn("SQL rounds a Decimal to about 15 digits. Call quantize() first, or store it as text")
     return near
 
 
@@ -80,13 +80,17 @@ def _moment(value: datetime) -> str:
     try:
         utc = value.astimezone(timezone.utc)
     except OverflowError:
-        raise FieldError(f"{value!r} is beyond the years 1 to 9999 in UTC") from None
+        raise FieldError(
+            f"{value!r} is outside the years 1 to 9999 when converted to UTC"
+        ) from None
     return datetime.combine(utc.date(), utc.time()).isoformat(" ")
 
 
 def _in_json(value: Any, depth: int) -> Any:
     if depth > _DEPTH_MAX:
-        raise FieldError(f"a parameter has more than {_DEPTH_MAX} levels; nothing was run")
+        raise FieldError(
+            f"nothing was run: a parameter is nested more than {_DEPTH_MAX} levels deep"
+        )
     plain = _plain(value)
     if isinstance(plain, dict):
         return {str(name): _in_json(item, depth + 1) for name, item in plain.items()}

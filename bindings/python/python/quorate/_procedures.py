@@ -25,7 +25,7 @@ def by_name(functions: Iterable[Callable[..., Any]]) -> dict[str, Callable[..., 
     named: dict[str, Callable[..., Any]] = {}
     for function in functions:
         if function.__name__ in named:
-            message = f"two procedures are called {function.__name__}; nothing was opened"
+            message = f"the database was not opened: two procedures are named {function.__name__}"
             raise ParameterError(message)
         named[function.__name__] = function
     return named
@@ -44,7 +44,7 @@ def register(
         try:
             return encode(finished(procedures[name](tx, *json.loads(arguments)), name))
         except Exception:
-            _log.debug("procedure %s raised", name, exc_info=True)
+            _log.debug("procedure %s raised an exception", name, exc_info=True)
             raise
 
     native.register([*procedures, *built_in], run)

@@ -22,7 +22,8 @@ _ROWS_FOR_ARROW = 2000
 
 
 class Result(Sequence[Any]):
-    """All rows of a statement, as a sequence. It needs no transaction and no database any more.
+    """All rows of a statement, as a sequence. It stays valid after the transaction and the database
+    are closed.
 
     A row is a tuple, whose values are attributes too: ``row[0]`` or ``row.name``.
     """
@@ -132,7 +133,9 @@ class Result(Sequence[Any]):
 
     def _check_names(self) -> None:
         if len(set(self.columns)) < len(self.columns):
-            raise UsageError(f"of the columns {self.columns} two have one name; rename one with AS")
+            raise UsageError(
+                f"the columns {self.columns} contain a duplicate name. Rename one with AS"
+            )
 
     def __len__(self) -> int:
         return len(self._rows)

@@ -65,7 +65,7 @@ def schema(name: str, *classes: type, drop: Iterable[str] = ()) -> Dictionary:
 
     A dataclass lists former names in ``__was__``, the newest first, and dropped fields in
     ``__drop__``; an ``Enum`` does the same for its members. ``drop`` lists dropped classes. These
-    declarations must stay in the program, because the stored data keeps the original names.
+    declarations must stay in the application, because the stored data keeps the original names.
 
     >>> @dataclass
     ... class Airport:
@@ -100,12 +100,15 @@ def read(given: str | Dictionary | os.PathLike[str]) -> Dictionary:
             error.args = (_PLACE.sub(lambda place: f"[ {path}:{place[1]} ]", str(error)),)
             raise
     if not isinstance(given, str):
-        raise TypeError(f"schema is {given!r}; give its text, a Path to it, or quorate.schema(...)")
+        raise TypeError(
+            "schema must be schema text, a Path or the result of quorate.schema(...), not "
+            f"{given!r}"
+        )
     try:
         return Dictionary(given)
     except SchemaError as error:
         if not set("{;\n") & set(given):
-            error.args = (f"{error}\nfor a schema in a file give its Path({given!r})",)
+            error.args = (f"{error}\nto read the schema from a file, pass Path({given!r})",)
         raise
 
 
@@ -114,7 +117,7 @@ def text_of(file: os.PathLike[str]) -> str:
     try:
         return Path(file).read_text("utf-8-sig")  # some editors write a byte order mark
     except UnicodeDecodeError as error:
-        raise ParameterError(f"{os.fspath(file)} is no text in UTF-8: {error}") from error
+        raise ParameterError(f"{os.fspath(file)} is not valid UTF-8: {error}") from error
 
 
 def expect(database: _native.Database, program: Dictionary | None) -> None:
@@ -122,8 +125,8 @@ def expect(database: _native.Database, program: Dictionary | None) -> None:
     if program is not None and (unmet := database.unmet(program)):
         database.close()
         raise OpenError(
-            f"the database was not opened: {unmet}; give the nodes the new schema first, or"
-            " correct the program"
+            f"the database was not opened: {unmet}. Apply the new schema on the nodes first, or "
+            "correct the application's schema"
         )
 
 
@@ -235,8 +238,8 @@ def _default(cls: type, member: Member) -> str:
         escaped = value.replace("\\", "\\\\").replace('"', '\\"')
         return f' = "{escaped}"'
     raise ParameterError(
-        f"{cls.__name__}.{name} has a default that a schema cannot have, {value!r}; give it as a"
-        " default_factory"
+        f"the default {value!r} of {cls.__name__}.{name} cannot be written in a schema. Use a "
+        "default_factory instead"
     )
 
 

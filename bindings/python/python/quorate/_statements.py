@@ -17,7 +17,7 @@ Parameters = Sequence[Any] | Mapping[str, Any]
 #: PEP 249's seven facts of a column, of which the name and the declared type are known.
 Description = tuple[tuple[str, str | None, None, None, None, None, None], ...]
 
-ONLY_WRITES = "executemany is for INSERT, UPDATE and DELETE; nothing was run"
+ONLY_WRITES = "nothing was run: executemany() accepts only INSERT, UPDATE and DELETE"
 
 #: How often a batch that commits by itself is run, and how many of these runs are serializable.
 _ATTEMPTS = 100

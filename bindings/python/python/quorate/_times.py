@@ -16,8 +16,8 @@ _MICROSECOND = timedelta(microseconds=1)
 _REACH = timedelta(microseconds=2**63 // 1000)
 _PACKAGE = os.path.dirname(__file__) + os.sep
 _HINT = (
-    "For now take datetime.now(timezone.utc); of a local time .astimezone() makes one with its "
-    "zone, of one in UTC .replace(tzinfo=timezone.utc)"
+    "Use datetime.now(timezone.utc) for the current time, .astimezone() for a local time, or "
+    ".replace(tzinfo=timezone.utc) for a UTC time"
 )
 
 
@@ -53,13 +53,13 @@ def taken_for_utc(naive: datetime) -> datetime:
         from ._errors import FieldError
 
         raise FieldError(
-            f"{naive!r} has no time zone, and local time is not UTC at that moment; nothing was "
-            f"written. {_HINT}"
+            f"nothing was written: {naive!r} has no time zone, and local time differs from "
+            f"UTC at that time. {_HINT}"
         )
     # The text leaves the value out, so that Python shows it once for each line of the program.
     warnings.warn(
-        "a datetime without a time zone is taken for UTC, which is local time here; it will be "
-        f"refused on a machine in another zone. {_HINT}",
+        "a datetime without a time zone is treated as UTC here, but will be rejected on a "
+        f"machine in another time zone. {_HINT}",
         RuntimeWarning,
         stacklevel=_level_of_program(),
     )
@@ -77,4 +77,4 @@ def _level_of_program() -> int:
 def _wrong(expected: str, given: object) -> Exception:
     from ._errors import FieldError
 
-    return FieldError(f"a {expected} field cannot hold {given!r}; nothing was written")
+    return FieldError(f"nothing was written: a {expected} field cannot hold {given!r}")

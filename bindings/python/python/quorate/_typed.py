@@ -24,7 +24,9 @@ def table(tx: Transaction, given: object) -> TypedTable[Any] | TypedIndex[Any, A
         return TypedIndex(tx, given)
     if isinstance(given, type) and is_class(given):
         return TypedTable(tx, given)
-    raise TypeError(f"table() takes a dataclass, a pydantic model, an Index or a name: {given!r}")
+    raise TypeError(
+        f"table() takes a dataclass, a pydantic model, an Index or a name, not {given!r}"
+    )
 
 
 class _Rows(Generic[T]):
@@ -53,7 +55,7 @@ class _Rows(Generic[T]):
 class TypedTable(_Rows[T]):
     """The records of a dataclass or pydantic model in a transaction: ``tx.table(Airport)``.
 
-    Its rows pass for objects of the class. Assigning to a field writes it, after pydantic's
+    Its rows behave like objects of the class. Assigning to a field writes it, after pydantic's
     validation. A copy or pickle of a row is an ordinary object.
 
     >>> import quorate
@@ -83,8 +85,8 @@ class TypedTable(_Rows[T]):
         return row
 
     def update(self, row: T, record: T) -> None:
-        """Gives a row all values of an object at once. This also changes a frozen class. An autoid
-        stays, and so does a field whose value is ``DEFAULT``."""
+        """Replaces all values of a row with those of an object. This also works for a frozen class.
+        An autoid keeps its value, and so does a field that is set to ``DEFAULT``."""
         fields, values = members(self._class), values_of(self._class, record)
         values = {name: it for name, it in values.items() if fields[name].kind.text != "autoid"}
         self._tx.update(self.untyped(row), **values)
@@ -98,11 +100,13 @@ class TypedTable(_Rows[T]):
         name = self._class.__name__
         own = row._quorate_row if isinstance(row, Live) else None
         if row.__class__ is not self._class:
-            raise FieldTypeError(f"nothing was changed: give a {name}, not a {type(row).__name__}")
+            raise FieldTypeError(
+                f"nothing was changed: expected a row of {name}, not {type(row).__name__}"
+            )
         if not isinstance(own, Row):
             raise UsageError(
-                f"nothing was changed: this {name} is an ordinary object; give the row that"
-                " insert() or an index returned"
+                f"nothing was changed: this {name} is an ordinary object, not a row. Pass the row "
+                "that insert() or an index returned"
             )
         return own
 
@@ -110,7 +114,7 @@ class TypedTable(_Rows[T]):
 
         def __getitem__(self, key: object) -> None:
             name = self._class.__name__
-            raise TypeError(f"a key needs an index, as in tx.table({name}.by_id)[key]")
+            raise TypeError(f"a lookup by key needs an index, as in tx.table({name}.by_id)[key]")
 
         __contains__ = __getitem__
 
@@ -129,7 +133,7 @@ class TypedIndex(_Rows[T], Generic[T, K]):
     """The rows of a ``TypedTable`` by the keys of an ``Index``: ``tx.table(Airport.by_icao)``.
 
     ``index[key]``, ``key in index`` and ``del index[key]`` work as for a dict. A slice of keys is a
-    range without its end, and iterating gives all rows in the order of the index.
+    range that excludes its end, and iterating gives all rows in the order of the index.
     """
 
     __module__ = "quorate"

@@ -23,7 +23,7 @@ class Way(NamedTuple):
 
     def attach(self, is_cancelled: Callable[[], bool] = bool) -> _native.Database:
         if not isinstance(self.wait, int | float) or not self.wait >= 0:
-            raise ParameterError(f"wait is {self.wait!r}; give 0 or more seconds")
+            raise ParameterError(f"wait must be 0 or more seconds, not {self.wait!r}")
         _forks.notice()
         _logs.forward()
         end = time.monotonic() + self.wait
@@ -41,7 +41,9 @@ def shared_name(name: str, shared: object) -> str | None:
     if shared is None or isinstance(shared, bool):
         return name if shared else None
     if not isinstance(shared, str) or not shared:
-        raise ParameterError(f"shared is {shared!r}; give True, or the name that workers attach to")
+        raise ParameterError(
+            f"shared must be True or the name that workers attach to, not {shared!r}"
+        )
     return shared
 
 

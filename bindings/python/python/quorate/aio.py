@@ -1,14 +1,14 @@
-"""Databases in asyncio programs.
+"""Databases in asyncio applications.
 
-Reading and writing records takes microseconds and is done in place. A commit, a call or a fresh
-read is awaited on the event loop, and needs no thread::
+Reading and writing records takes microseconds and is done synchronously. A commit, a call or a
+fresh read is awaited on the event loop, and needs no thread::
 
     db = await quorate.aio.open("demo", schema, cluster=cluster)
     async with db.transaction() as tx:
         tx.Note.insert(text="hello")
 
-If a task is cancelled while it waits, its call goes on, and ``asyncio.run`` waits for it at its
-end. Any number of event loops may use a database, each in a thread of its own.
+If a task is cancelled while it waits, its call continues, and ``asyncio.run`` waits for the call
+before it returns. Any number of event loops may use a database, each in a thread of its own.
 """
 
 from __future__ import annotations
@@ -130,7 +130,7 @@ class Database:
         self, **options: Unpack[_Begin]
     ) -> AbstractAsyncContextManager[Transaction, None]:
         """As ``quorate.Database.transaction``, for ``async with`` only. If it is cancelled while it
-        commits, the commit goes on: ``tx.committed`` shows the outcome later.
+        commits, the commit continues: ``tx.committed`` shows the outcome later.
 
         While ``max_connections`` transactions are open it waits, and raises ``BusyError`` if none
         of them ends within ten seconds.
@@ -159,8 +159,8 @@ class Database:
         *,
         freshness: Freshness | int | None = None,
     ) -> Result:
-        """As ``quorate.Database.sql``. If it is cancelled, a long statement ends and changes
-        nothing; a short one, or one whose commit has begun, goes on."""
+        """As ``quorate.Database.sql``. If it is cancelled, a long statement is aborted and changes
+        nothing. A short one, or one whose commit has begun, continues."""
         job = Sql(await self._requests.native(), statement, parameters, freshness)
         return await self._requests.finish(job, self._requests.waits)
 
@@ -177,13 +177,13 @@ class Database:
         kinds: str | Iterable[str] | None = None,
         fields: str | Iterable[str] | None = None,
     ) -> AsyncGenerator[Change, None]:
-        """Every change of these classes, or of all, from the first step of the loop on. ``kinds``
+        """Every change of these classes, or of all, starting with the first iteration. ``kinds``
         and ``fields`` are those of ``quorate.Database.subscribe``.
 
         A subscriber needs no thread, and no commit waits for it. A subscriber that is too slow gets
         a ``LaggedError`` in place of the missed changes. Later changes are complete again, so it
-        may reread the data and go on with the same iterator. A cancelled step loses nothing.
-        In a worker whose owner is stalled, the first step may raise that error too.
+        may reread the data and continue with the same iterator. Cancelling a wait loses no change.
+        In a worker whose owner is stalled, the first iteration may raise that error too.
         """
         return Changes(self._requests, classes, kinds, fields)
 
@@ -198,8 +198,8 @@ class Database:
         return self.blocking.index
 
     def status(self) -> Status | None:
-        """The cluster's state as this node sees it; None without a cluster. A worker waits a tenth
-        of a second for its owner at most, and then gives None too."""
+        """The cluster's state as this node sees it; None without a cluster. A worker also returns
+        None if its owner does not answer within a tenth of a second."""
         return self.blocking._native.status(promptly=True)
 
     def health(self) -> Health:
@@ -223,7 +223,7 @@ class Database:
 
     def statistics(self) -> Statistics:
         """The database's counters and sizes. If the owner of a worker does not answer within a
-        tenth of a second, the figures that only it has are those of its last answer."""
+        tenth of a second, the owner's figures come from its last answer."""
         return self.blocking._native.statistics(promptly=True)
 
     async def commit(
@@ -233,8 +233,8 @@ class Database:
         return await self._requests.commit(tx, everywhere, limit)
 
     async def session(self, **options: Unpack[SessionOptions]) -> zookeeper.Session:
-        """As ``quorate.Database.session``. Its calls block; ``Session(await db.session())`` has
-        them for ``await``."""
+        """As ``quorate.Database.session``. Its methods block. Use ``Session(await db.session())``
+        to get awaitable ones."""
         return await here().call(_patient, self.blocking.session, **options)
 
     async def serve_zookeeper(
@@ -307,7 +307,7 @@ class Database:
         return await here().call(_patient, self.blocking.reload)
 
     async def detach(self) -> None:
-        """Leaves the cluster cleanly; the other nodes go on."""
+        """Leaves the cluster cleanly; the other nodes continue."""
         await here().call(_patient, self.blocking.detach)
 
     async def close(self) -> None:

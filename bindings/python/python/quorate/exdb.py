@@ -1,4 +1,4 @@
-"""eXtremeDB's Python interface: programs written for it run with a changed import.
+"""eXtremeDB's Python interface: applications written for it run with a changed import.
 
 ::
 
@@ -13,8 +13,8 @@
 Then ``listen()`` runs in a thread of its own, and other connections work until ``stop()``.
 
 Names, order and defaults of arguments are those of eXtremeDB. An argument that cannot be honoured
-is refused by its name, and the error names the alternative. Errors are those of ``quorate``; their
-``code`` is eXtremeDB's number.
+raises an error that names it and the alternative. Errors are those of ``quorate``; their ``code``
+is eXtremeDB's number.
 """
 
 from __future__ import annotations
@@ -143,16 +143,16 @@ def init_runtime(
     shm: bool | None = None,
     debug: bool | None = None,
 ) -> None:
-    """Chooses the features that the program will use; call it first. With ``is_shm`` other
+    """Chooses the features that the application will use; call it first. With ``is_shm`` other
     processes of this machine can ``connect`` to this process's databases, and this process to
     theirs. They read the data in shared memory.
 
-    With ``tmgr="mursiw"`` transactions that may write take turns, so none ever conflicts with
-    another one; that is for databases alone. With ``"mvcc"`` they run side by side, and ``commit``
+    With ``tmgr="mursiw"`` transactions that may write run one at a time, so they never conflict.
+    This works only for standalone databases. With ``"mvcc"`` they run concurrently, and ``commit``
     may raise a ``ConflictError``. Readers never wait.
 
     ``is_debug``, ``DiskCompression``, ``UsePosixLibraries``, ``UseAsyncIO`` and ``options`` as
-    pairs of a number and a value make no difference: they tune eXtremeDB's own runtime."""
+    pairs of a number and a value have no effect: they tune eXtremeDB's own runtime."""
     del DiskCompression, UsePosixLibraries, UseAsyncIO
     is_disk, is_shm = (is_disk if disk is None else disk), (is_shm if shm is None else shm)
     runtime.choose(is_disk, tmgr, is_shm, cluster, ha, options)
@@ -191,7 +191,9 @@ class Dictionary:
         for cls in self.classes.values():
             if found is not None and cls.indexes.get(found.name) is found:
                 return cls, found
-        raise UnknownNameError(f"there is no index {index!r}; there are {', '.join(self.indexes)}")
+        raise UnknownNameError(
+            f"there is no index {index!r}. The indexes are {', '.join(self.indexes)}"
+        )
 
     def __repr__(self) -> str:
         return f"<exdb.Dictionary {self.name}: {', '.join(self.classes)}>"
@@ -231,12 +233,12 @@ def load_dictionary(
 
 
 class ClusterParams:
-    """This node's place in a cluster. ``notifyCallback(code, node)`` is called with 0 when a node
-    is connected and 1 when it is not any more; ``quorumCallback(ids of neighbours)`` may forbid
-    this node to take part.
+    """The settings that make a database a node of a cluster. ``notifyCallback(code, node)`` is
+    called with 0 when a node is connected and 1 when it is not any more;
+    ``quorumCallback(ids of neighbours)`` may forbid this node to take part.
 
-    The arguments are attributes, which count when the database is opened. A size or time beyond
-    the library's range is then moved into it, with a warning in the log."""
+    The arguments are attributes, which are read when the database is opened. A size or time outside
+    the supported range is then clamped, with a warning in the log."""
 
     def __init__(
         self,
@@ -269,11 +271,11 @@ class ClusterParams:
         notes: list[str] = []
         nwtype = str(self.nwtype).upper()
         if self.MPICluster and nwtype != "MPI":
-            raise ParameterError(f"MPICluster goes with nwtype='MPI', not {self.nwtype!r}")
+            raise ParameterError(f"MPICluster requires nwtype='MPI', not {self.nwtype!r}")
         if whole("mode_mask", self.mode_mask) & ~(EARLY_DATA_SEND | DEBUG_OUTPUT):
             raise ParameterError(
-                f"mode_mask is {self.mode_mask:#x}: there are MCO_CLUSTER_MODE_EARLY_DATA_SEND and "
-                "MCO_CLUSTER_MODE_DEBUG_OUTPUT"
+                f"invalid mode_mask {self.mode_mask:#x}. The supported flags are "
+                "MCO_CLUSTER_MODE_EARLY_DATA_SEND and MCO_CLUSTER_MODE_DEBUG_OUTPUT"
             )
         options = network_options(self.nwparams or {}, notes)
         options |= size_options({name: getattr(self, name) for name in SIZES}, self.window, notes)
@@ -318,12 +320,13 @@ def open_database(
 ) -> Database:
     """Opens a database, and waits for a quorum of its cluster.
 
-    With ``is_disk`` it is kept in the folder ``disk_path``, by default ``<dbname>.quorate`` here,
-    and every commit is on disk. All data is in memory too, so there is no cache and there are no
-    pages: the sizes of those make no difference, nor do the numbers of classes and indexes and how
-    backups are prepared. ``db_segment_size`` and ``disk_max_database_size`` limit the same data, so
-    the greater one counts. A ``dbname`` that would lead to another place than here is refused
-    without a ``disk_path``. ``cipher_key`` encrypts the folder and its backups.
+    With ``is_disk`` it is kept in the data directory ``disk_path``, by default ``<dbname>.quorate``
+    in the current directory, and every commit is on disk. All data is in memory too, so there is no
+    cache and there are no pages. The arguments for their sizes, for the numbers of classes and
+    indexes, and for preparing backups have no effect. ``db_segment_size`` and
+    ``disk_max_database_size`` limit the same data, so the greater one applies. A ``dbname`` that
+    would point outside the current directory is refused without a ``disk_path``. ``cipher_key``
+    encrypts the data directory and its backups.
     """
     del cache_segment_size, disk_page_size, file_extension_quantum, max_indexes, max_classes
     del backup_map_size, backup_min_pages, backup_max_passes, backup_map_filename
@@ -340,7 +343,9 @@ def open_database(
         options["transaction_limit_ms"] = 0  # programs load all their data in one transaction
     if cipher_key is not None:
         if not is_disk:
-            raise ParameterError("cipher_key encrypts files only; give is_disk, or leave it out")
+            raise ParameterError(
+                "cipher_key encrypts only data on disk. Pass is_disk=True, or omit cipher_key"
+            )
         options["key"] = cipher_key
     if chosen.is_shm:
         options["shared"] = dbname
@@ -371,8 +376,8 @@ def open_database(
 
 def connect(dbname: str, port: int | None = None, **options: Never) -> Connection:
     """A connection to a database that this process has open, or with ``init_runtime(is_shm=True)``
-    another one of this machine. Other machines are refused: there is no server, so a ``port`` or
-    any other option raises ``ParameterError``."""
+    that another process on this machine has open. Other machines are refused: there is no server,
+    so a ``port`` or any other option raises ``ParameterError``."""
     opening.refuse_server(port, options)
     _forks.notice()
     with runtime.lock:
@@ -481,13 +486,13 @@ class _Attached(Database):
 
     def connect(self) -> Connection:
         if not self._is_open:
-            raise ClosedError(f"{self.name!r} is closed here; use exdb.connect again")
+            raise ClosedError(f"{self.name!r} is closed in this process. Call exdb.connect() again")
         return _AttachedConnection(self)
 
     def close(self) -> None:
         with contextlib.suppress(ForkedError):  # the slot is the parent's
             if self._connections.shut(0):
-                raise BusyError("1 connections are open; close them first")
+                raise BusyError("1 connection is open; close it first")
             self._is_open = False
             self._slot.leave()
             await_answer(self._slot, "echo", _SILENCE)  # so the next connection finds it free
@@ -524,7 +529,7 @@ class _Shared:
 
 
 class Connection(BaseConnection):
-    """One thread's way to work with a database. As a context manager it is closed at the end."""
+    """A connection to a database, for one thread. As a context manager it is closed at the end."""
 
     def __init__(self, database: Database) -> None:
         self.database = database
@@ -542,8 +547,9 @@ class Connection(BaseConnection):
         self._takes_turns = self._slot.takes_turns
 
     def startTransaction(self, type: int = MCO_READ_WRITE, priority: int = 0) -> None:
-        """Begins a transaction. There are no priorities: readers never wait. Writers meet at their
-        commits, or take turns (see ``init_runtime``). All types but ``MCO_READ_ONLY`` may write."""
+        """Begins a transaction. There are no priorities: readers never wait. Writers are checked
+        for conflicts at commit, or run one at a time (see ``init_runtime``). All types but
+        ``MCO_READ_ONLY`` may write."""
         del priority
         may_write = type != MCO_READ_ONLY
         is_free = self._is_open and not (may_write and self._takes_turns)
@@ -629,7 +635,7 @@ class Connection(BaseConnection):
         self._insert_new()
 
     def listen(self) -> None:
-        """Runs this node's part of the cluster; returns when the cluster stops."""
+        """Runs this node's event loop, and returns when the cluster stops."""
         self._check()
         self.database._native.listen()
 
@@ -646,10 +652,13 @@ class Connection(BaseConnection):
         self._check()
         declared = self.database.dictionary._events
         if id not in declared:
-            raise UnknownNameError(f"there is no event {id!r}; there are {sorted(declared)}")
+            raise UnknownNameError(f"there is no event {id!r}. The events are {sorted(declared)}")
         cls, is_field, kind = declared[id]
         if id in self._awaited:
-            raise ThreadError("another thread waits for this event; make a connection for each")
+            raise ThreadError(
+                "another thread is already waiting for this event. Use a separate connection in "
+                "each thread"
+            )
         try:
             self._awaited.add(id)
             watch, events = None, self._events.get(id)
@@ -666,7 +675,7 @@ class Connection(BaseConnection):
         return None
 
     def releaseAllEvents(self) -> None:
-        """Ends every ``waitEvent`` that waits now for the database, on whichever connection."""
+        """Releases all ``waitEvent`` calls that are waiting on this database, on any connection."""
         self._check()
         await_answer(self._slot, "release")
 
@@ -707,19 +716,21 @@ class Connection(BaseConnection):
         database = self.database
         options = database._options
         if options is None:
-            raise backups.refused(file, "only a database in memory takes a backup while it is open")
+            raise backups.refused(
+                file, "an open database can be restored only if it is standalone and in memory"
+            )
         if self._tx is not None or self._sql is not None:
             raise backups.refused(file, "a transaction is open")
         if any(database._native.statistics()["records"].values()):
-            raise backups.refused(file, "the database has its data")
+            raise backups.refused(file, "the database is not empty")
         try:
             _, schema, _ = _native.backup_head(file, cipher or None)
         except FileNotFoundError:
             raise backups.refused(file, "there is no backup with this name") from None
         if _native.Dictionary(schema).describe() != database.dictionary._native.describe():
-            raise backups.refused(file, "the backup has another schema")
+            raise backups.refused(file, "the backup has a different schema")
         if cipher and not backups.is_encrypted(file):
-            raise ParameterError("cipher: the backup is not encrypted; leave it out")
+            raise ParameterError("the backup is not encrypted. Omit cipher")
         database._reopen(self, file, options, cipher or None)
 
     def listBackup(
@@ -750,9 +761,9 @@ class Connection(BaseConnection):
         *,
         idx: str | Index | None = None,
     ) -> dict[str, Any]:
-        """The kind of an index and its number of entries, one for each record or element. Pass
-        the index alone, by its name or as ``Class.index``, or after its class. The result also has
-        eXtremeDB's keys if the index is passed alone, or in a transaction."""
+        """The kind of an index and its number of entries, one for each record or element. Pass only
+        the index, by its name or as ``Class.index``, or after its class. The result also has
+        eXtremeDB's keys if only the index is passed, or in a transaction."""
         dictionary = self.database.dictionary
         is_alone = index is None
         if index is None:
@@ -818,7 +829,10 @@ class Connection(BaseConnection):
         if not isinstance(value, Object):
             return value
         if value in self._inserting:
-            raise UsageError("new records refer to each other in a circle: flush() one before")
+            raise UsageError(
+                "new records refer to each other in a cycle. Call flush() before you assign the "
+                "last reference"
+            )
         return self._row(value)
 
     def _compare(self, cls: Class, past: tuple[Any, set[str]], row: Any, field: str | None) -> None:
@@ -830,8 +844,8 @@ class Connection(BaseConnection):
         for name in cls.fields if field is None else (field,):
             if name not in known and self._is_overtaken(_shown(shown, name), row, name):
                 self._conflict = ConflictError(
-                    f"{cls.name}.{name} was changed since this object showed it; "
-                    "nothing was written, begin again"
+                    f"nothing was written: {cls.name}.{name} was changed since this object read "
+                    "it. Retry the transaction"
                 )
             known.add(name)
 
@@ -865,7 +879,7 @@ class Connection(BaseConnection):
 
     def _check(self) -> None:
         if not self._is_open:
-            raise ClosedError("the connection is closed; make another one")
+            raise ClosedError("the connection is closed. Open a new one")
 
     def _without_transaction(self) -> _native.Transaction:
         """Answers for ``_transaction`` while ``_tx`` is None."""
@@ -945,7 +959,9 @@ class Connection(BaseConnection):
             return name
         classes = self.database.dictionary.classes
         if not isinstance(name, str) or name not in classes:
-            raise UnknownNameError(f"there is no class {name!r}; there are {', '.join(classes)}")
+            raise UnknownNameError(
+                f"there is no class {name!r}. The classes are {', '.join(classes)}"
+            )
         return classes[name]
 
 
@@ -973,7 +989,7 @@ class _AttachedConnection(Connection):
 
     def listen(self) -> None:
         self._check()
-        raise UsageError("the process that opened the database listens for it")
+        raise UsageError("only the process that opened the database can call listen()")
 
     def stop(self) -> None:
         with self._asking():
@@ -998,8 +1014,8 @@ class _AttachedConnection(Connection):
         super()._check()
         if self._slot.has_ended:
             raise ClosedError(
-                f"the process that has {self.database.name!r} ended the connection; only committed "
-                "transactions are written"
+                f"the process that owns {self.database.name!r} ended the connection, and "
+                "uncommitted changes were discarded. Call exdb.connect() again"
             )
 
     @contextlib.contextmanager
@@ -1013,7 +1029,7 @@ class _AttachedConnection(Connection):
             self._check()
             # Other workers wait for the next owner then, but this connection cannot.
             if isinstance(error, NoQuorumError) and "node is stopped" in str(error):
-                raise StoppedError("the node is stopped; nothing was written") from None
+                raise StoppedError("nothing was written: the node is stopped") from None
             raise
 
 
@@ -1031,7 +1047,7 @@ class Cursor(BaseCursor):
     @property
     def description(self) -> Description | None:
         """The name and declared type of each column of the last SQL statement, as PEP 249 has them;
-        None if it gives no rows."""
+        None if it returns no rows."""
         return None if self._fetched is None else self._fetched.description
 
     def find(self, cls: str | Class, idx: str | Index, value: Any) -> Object | None:
@@ -1041,8 +1057,8 @@ class Cursor(BaseCursor):
     def search(self, cls: str | Class, idx: str | Index, op: int, value: Any) -> Object | None:
         """Moves to the first record with a key ``==``, ``>`` or ``>=`` ``value``, or to the last
         record with a key ``<`` or ``<=`` ``value``. ``op`` is one of ``Operation`` or its number,
-        or ``MCO_EQ``, ``MCO_GT``, ``MCO_GE``, ``MCO_LT``, ``MCO_LE``. An index by hash finds equal
-        keys only.
+        or ``MCO_EQ``, ``MCO_GT``, ``MCO_GE``, ``MCO_LT``, ``MCO_LE``. A hash index finds equal keys
+        only.
 
         A ``patricia`` index also has ``ExactMatch``, ``PrefixMatch``, ``BestMatch`` and
         ``NextMatch``. An ``rtree`` has ``Equals``, ``Overlaps``, ``Contains`` and
@@ -1094,7 +1110,7 @@ class Cursor(BaseCursor):
         """The autoid of the current record. A new record keeps this number at the commit."""
         row = self._at().current()
         if row is None:
-            raise GoneError("the cursor is at no record")
+            raise GoneError("the cursor is not positioned on a record")
         for name, kind in self._class.fields.items():
             if kind == "autoid":
                 try:
@@ -1174,7 +1190,9 @@ class Cursor(BaseCursor):
             value = self._connection._stored(value)
         assert index is not None
         if index.kind == "hash":
-            raise UsageError(f"index {index.name} is by hash: it finds equal keys only")
+            raise UsageError(
+                f"index {index.name} is a hash index, which supports only equality searches"
+            )
         if operation in (Operation.GreaterOrEquals, Operation.GreaterThan):
             return native.seek(value, after=operation is Operation.GreaterThan)
         native.seek(value, after=operation is Operation.LessOrEquals)
@@ -1227,7 +1245,7 @@ def _row_type(fields: tuple[str, ...]) -> Any:
 def _one_of(method: str, given: Any, named: Any) -> Any:
     """An argument that has two names."""
     if given is None and named is None:
-        raise TypeError(f"{method}() wants an argument")
+        raise TypeError(f"{method}() is missing a required argument")
     return named if given is None else given
 
 

@@ -1,8 +1,8 @@
-"""The names and types of the options that calls take as keywords or as dicts.
+"""The names and types of the options that calls accept as keywords or as dicts.
 
 Every option may be left out, unless its class says otherwise. Times are in seconds unless a name
-has a unit. The names of a settings file take its text, such as ``memory="2GiB"``. An unknown name
-raises ``ParameterError``, and so do two names for one setting.
+has a unit. Options that are named like a settings file key accept the same text, such as
+``memory="2GiB"``. An unknown name raises ``ParameterError``, and so do two names for one setting.
 
 >>> import quorate
 >>> small: quorate.options.OpenOptions = {"segment_size_bytes": 16 << 20}
@@ -22,15 +22,16 @@ _File: TypeAlias = str | os.PathLike[str]
 
 
 class TieBreaker(Protocol):
-    """A program's own ``arbiter``: one register that both machines of a pair reach, such as a file
-    on a shared disk or an object with conditional writes. Each pair needs its own.
+    """An application's own ``arbiter``: one register that both machines of a pair reach, such as a
+    file on a shared disk or an object with conditional writes. Each pair needs its own.
 
-    **The register must never go back** to an earlier content, as a cache or a restored backup
-    would make it: both nodes could then go on alone. It may lose its content.
+    **The register must never revert** to earlier content, as it could with a cache or a restored
+    backup. Both nodes could then continue independently. It may lose its content.
 
-    A thread of the library reads it once a second, and writes at most 256 bytes once a minute.
-    The status shows an exception or a result of another type, and the node asks again. The node
-    keeps the object until it is closed, and ``close`` does not wait for a call that is under way.
+    A thread of the library reads it once a second, and writes at most 256 bytes once a minute. If a
+    method raises or returns the wrong type, the status shows the error and the node retries. The
+    node keeps the object until it is closed, and ``close`` does not wait for a call that is in
+    progress.
     """
 
     def read(self) -> bytes:
@@ -39,7 +40,7 @@ class TieBreaker(Protocol):
 
     def compare_and_swap(self, expected: bytes, new: bytes, /) -> bool:
         """Replaces the content by ``new`` if it equals ``expected``, in one atomic step for both
-        machines. Returns True once ``new`` is durable, and False if the content was another."""
+        machines. Returns True once ``new`` is durable, and False if the content was different."""
         ...
 
 
@@ -51,36 +52,39 @@ class MemoryOptions(TypedDict, total=False):
     segment_size_bytes: int
     """The same as ``memory``."""
     history_bytes: int
-    """Memory to find conflicts with; 64 MiB."""
+    """Memory for conflict detection; 64 MiB by default."""
     max_connections: int
-    """How many transactions may be open at once; 1000."""
+    """How many transactions may be open at the same time; 1000 by default."""
     transaction_limit_ms: int
-    """How long a transaction may be open and still commit; 60 000, and 0 for no limit."""
+    """How long a transaction may be open and still commit; 60 000 by default, 0 for no limit."""
     transact_attempts: int
-    """How often an SQL statement runs if it meets conflicts; 100."""
+    """How many times an SQL statement is tried if it conflicts; 100 by default."""
 
 
 class OpenOptions(MemoryOptions, total=False):
     """The options of ``quorate.open`` and ``quorate.restore``."""
 
     durability: str
-    """With a folder: "sync", or the time of commits that a power cut may lose, such as "100ms"."""
+    """With a data directory: "sync", or the period of commits that a power cut may lose, such as
+    "100ms"."""
     share: str | None
-    """The name by which workers attach, as ``shared`` gives it."""
+    """The name by which workers attach, as with ``shared``."""
     checkpoint_bytes: int | None
     """The growth of the log that starts a checkpoint; by default in proportion to the data."""
     fields_by_name: bool
-    """Lets an older schema open a folder after a schema change that reordered a row's values."""
+    """Lets an older schema open a data directory after a schema change that reordered a row's
+    values."""
     key: str | bytes | os.PathLike[str] | None
-    """Encrypts the folder and backups: 64 hex digits, a passphrase, or a key file's ``Path``."""
+    """Encrypts the data directory and backups: 64 hex digits, a passphrase, or a key file's
+    ``Path``."""
     former_key: str | bytes | os.PathLike[str] | None
-    """A folder that still has this key is changed to ``key``; a backup may have either."""
+    """A data directory that still uses this key is switched to ``key``. A backup may use either."""
     key_file: _File | None
     former_key_file: _File | None
     sweeping: bool
-    """With False no record expires; in a cluster, none while this node leads."""
+    """With False no record expires; in a cluster, none while this node is the leader."""
     freshness: Freshness | None
-    """What reads see unless they say otherwise, also in workers; "local"."""
+    """The default freshness of reads, also in workers; "local" by default."""
 
 
 class TlsOptions(TypedDict, total=False):
@@ -102,24 +106,26 @@ class ClusterTuning(TypedDict, total=False):
     """The further options of ``quorate.Cluster``. The defaults are for a local network."""
 
     insecure: bool
-    """Allows addresses beyond loopback without TLS."""
+    """Allows non-loopback addresses without TLS."""
     former_secret: str | bytes | None
-    """A second secret that counts too, while the secret is changed."""
+    """A second secret that is also accepted, for rotating the secret."""
     role_secrets: dict[Literal["monitor", "reader", "writer", "operator"], str | bytes]
-    """Secrets that give only one role each."""
+    """Secrets that grant only one role each."""
     secret_file: _File | None
-    """A file with the ``secret``. The next five likewise hold the former one and those of roles."""
+    """A file with the ``secret``. The next five options name files with the former secret and the
+    role secrets."""
     former_secret_file: _File | None
     monitor_secret_file: _File | None
     reader_secret_file: _File | None
     writer_secret_file: _File | None
     operator_secret_file: _File | None
     secret_optional: bool
-    """Also admits peers without a secret, while the first one is introduced."""
+    """Also admits peers without a secret, while a cluster's first secret is rolled out."""
     max_guests: int
-    """How many guests the node serves at once; 16."""
+    """How many guests the node serves at the same time; 16 by default."""
     arbiter: str | TieBreaker | None
-    """Lets either of two nodes go on alone: a ``quorate arbiter``'s address, or a tie-breaker."""
+    """Lets either node of a pair continue without the other: the address of a ``quorate arbiter``,
+    or a tie-breaker."""
 
     notify_callback: Callable[[str, str, tuple[int, str, int]], object] | None
     """Called for every cluster event with its name, details, and ``(node id, address, rank)``."""
@@ -127,14 +133,14 @@ class ClusterTuning(TypedDict, total=False):
     """Called with the ids of the connected nodes; a false result keeps this node out."""
     quorum_callback_limit_ms: int
     canceller: Canceller | None
-    """Lets another thread end an ``open`` that is waiting for the cluster."""
+    """Lets another thread cancel an ``open`` that is waiting for the cluster."""
 
     connect_timeout_ms: int
-    """How long ``open`` waits for the cluster; 60 000."""
+    """How long ``open`` waits for the cluster; 60 000 by default."""
     commit_limit_ms: int
-    """How long a commit waits before it is in doubt; 5000."""
+    """How long a commit waits before it is in doubt; 5000 by default."""
     election_timeout_ms: int
-    """The leader's silence that starts an election."""
+    """How long the leader may be silent before an election starts."""
     election_timeout: str
     """The same with its unit, such as "1s"."""
     heartbeat_ms: int
@@ -196,33 +202,36 @@ class AttachOptions(TypedDict, total=False):
     """The options of ``quorate.attach``."""
 
     wait: float
-    """Seconds to wait for an owner that has not started yet, also after a fork; 0."""
+    """Seconds to wait for an owner that has not started yet, also after a fork; 0 by default."""
     timeout: float
-    """Seconds to wait for a silent owner, and for the outcome of a commit without one; 10."""
+    """Seconds to wait for an unresponsive owner, and for the outcome of a commit after the owner is
+    lost; 10 by default."""
     read_only: bool
     """Refuses commits, calls and schema changes. That guards against mistakes only."""
     max_connections: int
-    """How many transactions this process may have open at once; 1000, and at most 32 767."""
+    """How many transactions this process may have open at the same time; 1000 by default, at most
+    32 767."""
     transaction_limit_ms: int
     """As for ``quorate.open``."""
     transact_attempts: int
     freshness: Freshness | None
-    """What reads see unless they say otherwise; by default as in the owner."""
+    """The default freshness of reads; by default the same as in the owner."""
     max_age: float | None
-    """Reads raise ``NotFreshError`` once the data may be older than so many seconds; no limit."""
+    """Reads raise ``NotFreshError`` once the data may be older than this many seconds; no limit by
+    default."""
 
 
 class TreeOptions(TypedDict, total=False):
     """``coordination`` of ``quorate.open``, where ``True`` stands for the defaults."""
 
     journal_bytes: int
-    """The history from which watches resume; 4 MiB."""
+    """The history from which watches resume; 4 MiB by default."""
     heartbeat: float
-    """The interval in which a node reports its live sessions to the others; 0.25."""
+    """The interval at which a node reports its live sessions to the others; 0.25 by default."""
     stall_limit: float
-    """The longest stall of the cluster that a server sits out; 10."""
+    """The longest stall of the cluster that a server tolerates; 10 by default."""
     collect_interval: float
-    """The interval of the search for due containers and TTL znodes; 60."""
+    """The interval between checks for empty containers and expired TTL znodes; 60 by default."""
     max_sessions: int
     max_ephemerals: int
     allows_ttl: bool
@@ -244,11 +253,11 @@ class SessionOptions(TypedDict, total=False):
     """The options of ``Database.session``, ``zookeeper.connect`` and ``zookeeper.Client``."""
 
     timeout: float
-    """The silence that ends the session; 10."""
+    """How long the session may be silent before it expires; 10 by default."""
     request_limit: float
-    """How long opening and each operation may wait; 15."""
+    """How long opening and each operation may wait; 15 by default."""
     watch_queue_bytes: int
-    """The size of each watch's queue; 16 MiB."""
+    """The size of each watch's queue; 16 MiB by default."""
     auth_data: Sequence[tuple[str, str]] | None
     """Logins, as ``[("digest", "user:password")]``."""
     tls: SessionTls | None
@@ -274,13 +283,14 @@ class ServerOptions(TypedDict, total=False):
 
     tls: ServerTls | None
     insecure: bool
-    """Allows a port without TLS beyond loopback."""
+    """Allows a non-loopback address without TLS."""
     linearizable: bool
     """Each read sees all acknowledged writes."""
     serves_read_only: bool
-    """Serves reads without a quorum to the clients that ask for it."""
+    """Serves reads without a quorum to the clients that request it."""
     words: Sequence[str]
-    """The four-letter words that are answered, or ``["*"]``; ruok, srvr, isro and envi."""
+    """The four-letter words that are answered, or ``["*"]``; by default ruok, srvr, isro and
+    envi."""
     admin: str | None
     """The address of the AdminServer, which is off by default. The next two need it."""
     admin_command_url: str

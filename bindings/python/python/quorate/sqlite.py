@@ -97,7 +97,7 @@ def connect(
 
 
 def register(db: Database | aio.Database | None = None) -> None:
-    """Makes the URI ``file:NAME?vfs=quorate`` open a file of ``db``, for programs that call
+    """Makes the URI ``file:NAME?vfs=quorate`` open a file of ``db``, for applications that call
     ``sqlite3.connect`` themselves, such as Django and SQLAlchemy.
 
     The database is kept alive until another is registered. Without ``db``, a URI names its database
@@ -129,7 +129,9 @@ def remove(db: Database | aio.Database, name: str, *, timeout: float = 5.0) -> N
 def _blocking(db: object) -> Database:
     database = getattr(db, "blocking", db)
     if not isinstance(database, Database):
-        raise TypeError(f"{db!r} is no database; give one of quorate.open, visit or attach")
+        raise TypeError(
+            f"db must be a database from quorate.open(), visit() or attach(), not {db!r}"
+        )
     return database
 
 
@@ -140,7 +142,10 @@ def _split(name: str, may_be_uri: bool) -> tuple[str, str]:
         path, _, query = name.removeprefix("file:").partition("#")[0].partition("?")
         name = unquote(path)
         if parse_qs(query, keep_blank_values=True).keys() & {"vfs", "node", "attach"}:
-            raise sqlite3.OperationalError("db is the database; leave out vfs=, node= and attach=")
+            raise sqlite3.OperationalError(
+                "the db argument already selects the database. Remove vfs=, node= and attach= "
+                "from the URI"
+            )
     # SQLite would open "" and ":memory:" without the VFS, and nothing would be replicated.
     _native.sqlite_check_name(name)
     return name, query
@@ -172,9 +177,9 @@ def _register(name: str, source: Callable[[], _native.Database] | None) -> None:
         else:
             return
     raise sqlite3.NotSupportedError(
-        f"Quorate's files cannot be added to this Python's SQLite, by its symbols ({reasons[0]}) "
-        f"or as an extension ({reasons[1]}); they need a sqlite3 module that uses a shared "
-        "libsqlite3 or has enable_load_extension"
+        "cannot register Quorate's VFS with this Python's SQLite, either through its symbols "
+        f"({reasons[0]}) or as an extension ({reasons[1]}). Use a sqlite3 module that links a "
+        "shared libsqlite3 or has enable_load_extension"
     )
 
 
@@ -189,6 +194,6 @@ def _by_symbols() -> Callable[[str], int | None]:
 def _as_extension() -> None:
     with closing(sqlite3.connect(":memory:")) as connection:
         if not hasattr(connection, "enable_load_extension"):
-            raise sqlite3.NotSupportedError("it loads none")
+            raise sqlite3.NotSupportedError("loading extensions is not supported")
         connection.enable_load_extension(True)
         connection.load_extension(_native.__file__)

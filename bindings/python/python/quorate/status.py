@@ -8,7 +8,7 @@ from typing import TypedDict
 
 
 class Problem(TypedDict):
-    """Something that is wrong: ``kind`` is for programs, ``text`` for people."""
+    """Something that is wrong: ``kind`` is for scripts, ``text`` for people."""
 
     kind: str
     node_id: int | None
@@ -21,16 +21,16 @@ class Arbiter(TypedDict):
     addr: str | None
     """None for a tie-breaker, and if only the other node has the setting."""
     ready: bool
-    """Whether this node would go on if the other one failed now."""
+    """Whether this node would continue if the other one failed now."""
     alone: int | None
-    """The node that goes on alone. No further failure is survived meanwhile."""
+    """The node that continues without its peer. Meanwhile no further failure can be survived."""
     alone_since: datetime | None
     trouble: str | None
     """Why this node cannot use the arbiter."""
 
 
 class Certificate(TypedDict):
-    """The end of a certificate that a node needs for new connections."""
+    """The expiry of a certificate that a node needs for new connections."""
 
     kind: str
     """One of "node" and "ca"."""
@@ -62,18 +62,20 @@ class Worker(TypedDict):
 
 
 class Health(TypedDict):
-    """The state of one node, or of a database alone, from ``Database.health``."""
+    """The state of one node, or of a standalone database, from ``Database.health``."""
 
     name: str
     version: str
     phase: str
     """One of "forming", "joining", "member", "stopping" and "ended"."""
     role: str
-    """One of "leader" (also a database alone), "follower", "candidate", "guest" and "worker"."""
+    """One of "leader" (also a standalone database), "follower", "candidate", "guest" and
+    "worker"."""
     ready: bool
     index: int
     storage: str
-    """One of "memory", "ok", "full" and "failing"; the last two have a reason and a beginning."""
+    """One of "memory", "ok", "full" and "failing"; the last two come with a reason and a start
+    time."""
     storage_reason: str | None
     storage_since: datetime | None
     used_bytes: int
@@ -82,7 +84,7 @@ class Health(TypedDict):
     memory_bytes: int
     """The memory in use, with old versions."""
     commits_per_second: int | None
-    """The rate of all nodes together. The counts that follow are this program's own."""
+    """The rate of all nodes together. The counts that follow are for this process only."""
     commits: int
     conflicts: int
     failures: int
@@ -100,22 +102,22 @@ class Health(TypedDict):
     guests: int
     workers: int
     worker_list: list[Worker]
-    """Those with the oldest snapshots first; of another node at most 100."""
+    """The workers with the oldest snapshots come first. At most 100 are listed for another node."""
     certificates: list[Certificate]
     """Empty without TLS."""
 
 
 class Member(TypedDict):
-    """A node of the cluster, as the asked node sees it."""
+    """A node of the cluster, as the reporting node sees it."""
 
     node_id: int
     addr: str
     qrank: int
-    """Its weight in a quorum."""
+    """Its number of votes."""
     connected: bool
     joined: bool
     lag: int | None
-    """How many transactions it lacks."""
+    """How many transactions it is behind."""
     round_trip: float | None
     silent_for: float | None
     health: Health | None
@@ -133,11 +135,11 @@ class Status(TypedDict):
     ready: bool
     phase: str
     can_lose: int | None
-    """How many more nodes may fail; None if commits cannot go on now."""
+    """How many more nodes may fail; None if commits are not possible now."""
     arbiter: Arbiter | None
     """None if neither this node nor its cluster has one."""
     problems: list[Problem]
-    """All that is wrong, the gravest first."""
+    """All current problems, the most serious first."""
     members: list[Member]
     guests: list[Guest]
     """The guests of all connected nodes."""
@@ -177,7 +179,7 @@ class Recovery(TypedDict):
     """The result of ``Database.recover``."""
 
     index: int
-    """The log index after which the cluster goes on."""
+    """The log index after which the cluster continues."""
     survivor_index: int
     """The newest commit that this node had."""
     may_be_lost: str

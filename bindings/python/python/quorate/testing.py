@@ -34,10 +34,10 @@ class LocalCluster:
     """A cluster of ``count`` nodes; ``cluster[0]`` is the first node's database.
 
     ``procedures`` are those of every node, ``options`` those of ``quorate.Cluster``. As a context
-    manager it ends all nodes at the end. Other users of the machine cannot connect to it; this
-    user's programs can, without being given a ``secret``. ``coordination`` and ``freshness`` are
-    as for ``open``. With ``durable`` each node keeps its data in a folder inside that one, which
-    ``key`` encrypts.
+    manager it stops all nodes at the end of the block. Other users of the machine cannot connect to
+    it; this user's applications can, without being given a ``secret``. ``coordination`` and
+    ``freshness`` are as for ``open``. With ``durable`` each node keeps its data in a subdirectory
+    of that directory, which ``key`` encrypts.
 
     >>> schema = "declare database t; class Note { string text; list; };"
     >>> with LocalCluster(3, schema) as cluster:
@@ -82,7 +82,7 @@ class LocalCluster:
         return len(self._nodes)
 
     def start(self, *nodes: int) -> None:
-        """Starts nodes that do not run, and waits until they take part."""
+        """Starts nodes that are not running, and waits until they take part."""
 
         canceller = Canceller()
         options: ClusterOptions = {"canceller": canceller, "secret": True, **self._options}
@@ -113,7 +113,7 @@ class LocalCluster:
                 self._nodes[node] = opened.result()
 
     def kill(self, node: int) -> None:
-        """Ends a node as a crash does, without notice to the other nodes."""
+        """Stops a node as a crash would, without notifying the other nodes."""
         self[node].close()
         self._nodes[node] = None
 

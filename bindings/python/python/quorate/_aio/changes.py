@@ -72,9 +72,9 @@ class Changes(AsyncGenerator[Change, None]):
         assert self._events is not None
         if native.may_have_changed(self._late_since):
             raise LaggedError(
-                f"changes after the index {self._late_since} may be missing: the owner was slow to "
-                "take the subscription; read again the records that you need, later changes are "
-                "complete"
+                f"changes after index {self._late_since} may be missing: the owner was slow to "
+                "accept the subscription. Read the records that you need again. Later changes "
+                "are complete"
             )
         return self._events
 
@@ -85,7 +85,10 @@ class Changes(AsyncGenerator[Change, None]):
 
     def _refuse_a_second_task(self) -> None:
         if self._is_waited_for:  # a generator raises that, too
-            raise RuntimeError("another task waits for these changes; call changes() for each task")
+            raise RuntimeError(
+                "another task is already waiting for these changes. Call changes() once for each "
+                "task"
+            )
 
     async def athrow(
         self,

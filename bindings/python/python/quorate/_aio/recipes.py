@@ -53,11 +53,11 @@ class _Holder(Awaited[H]):
         self.blocking.check(tx)
 
     def cancel(self) -> None:
-        """Lets a waiting ``acquire`` raise ``quorate.recipes.CancelledError``."""
+        """Makes a waiting ``acquire`` raise ``quorate.recipes.CancelledError``."""
         self.blocking.cancel()
 
     async def release(self) -> bool:
-        """Gives the lock up, also if the task is cancelled. False if it was not held."""
+        """Releases the lock, even if the task is cancelled. False if it was not held."""
         return await self._driver.step(self.blocking.release)
 
     async def wait_lost(self, timeout: float | None = None) -> bool:
@@ -77,7 +77,7 @@ class Lock(_Holder[recipes.Lock]):
     async def acquire(
         self, blocking: bool = True, timeout: float | None = None, ephemeral: bool = True
     ) -> bool:
-        """As ``quorate.recipes.Lock.acquire``. A cancelled task leaves the line."""
+        """As ``quorate.recipes.Lock.acquire``. A cancelled task withdraws its request."""
         return await self._driver.finish(
             lambda: self.blocking._acquire(blocking, timeout, ephemeral),
             lambda is_held: is_held and self.blocking.release(),
@@ -94,7 +94,7 @@ class Semaphore(_Holder[recipes.Semaphore]):
     lease_holders = awaited(recipes.Semaphore.lease_holders)
 
     async def acquire(self, blocking: bool = True, timeout: float | None = None) -> bool:
-        """As ``quorate.recipes.Semaphore.acquire``. A cancelled task leaves the line."""
+        """As ``quorate.recipes.Semaphore.acquire``. A cancelled task withdraws its request."""
         self.blocking.cancelled = False
         return await _take(self, lambda: self.blocking._acquire(blocking, timeout))
 
@@ -127,7 +127,7 @@ class Election(Awaited[recipes.Election]):
             warn_of_loss(self.blocking.lock.path)
 
     def cancel(self) -> None:
-        """Ends the waiting ``run``, or else the next one. A leader's function goes on."""
+        """Cancels the waiting ``run``, or else the next one. A leader's function continues."""
         self.blocking.cancel()
 
 
@@ -202,8 +202,8 @@ class Queue(Awaited[recipes.Queue]):
         self._removed = deque[bytes | recipes.EntryInDoubtError]()
 
     async def get(self) -> bytes | None:
-        """Removes the first entry and returns its value, or None if the queue is empty. An entry
-        that a cancelled call has removed goes to this object's next call."""
+        """Removes the first entry and returns its value, or None if the queue is empty. If a
+        cancelled call has already removed an entry, this object's next call returns it."""
         if self._removed:
             found: bytes | recipes.EntryInDoubtError | None = self._removed.popleft()
         else:

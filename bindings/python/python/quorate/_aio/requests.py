@@ -140,7 +140,9 @@ class Block:
 
     async def __aenter__(self) -> Transaction:
         if self.tx is not None:
-            raise RuntimeError("this block has its transaction; call transaction() for each block")
+            raise RuntimeError(
+                "this context manager already has a transaction. Call transaction() for each block"
+            )
         try:
             native = self.requests.blocking._objects.link.native
             begun = native.begin_or_start(self.write, self.serializable, self.freshness)
@@ -174,6 +176,6 @@ class Block:
             try:
                 await self.requests.commit(tx)
             except asyncio.CancelledError as cancelled:
-                note = "the commit goes on; the transaction's `committed` tells if it did"
+                note = "the commit is still in progress. Check `tx.committed` later for the outcome"
                 cancelled.add_note(note)
                 raise

@@ -36,7 +36,7 @@ def _recipe(
 
 
 class Watch:
-    """The events of ``Session.watch``, for ``async for``. A cancelled step loses none."""
+    """The events of ``Session.watch``, for ``async for``. Cancelling a wait loses no event."""
 
     def __init__(self, blocking: zookeeper.Watch) -> None:
         self.blocking = blocking
@@ -44,7 +44,7 @@ class Watch:
     async def next(self, timeout: float | None = None) -> WatchedEvent | None:
         """The next event; None after ``timeout`` seconds, or if the watch is closed."""
         if timeout is not None and not timeout >= 0:
-            raise ParameterError(f"timeout is {timeout}; give seconds from 0 on, or None")
+            raise ParameterError(f"timeout must be 0 or more seconds, or None, not {timeout}")
         native, bell = self.blocking._native, Bell()
         end = math.inf if timeout is None else time.monotonic() + timeout
         while True:
@@ -83,14 +83,14 @@ class Session(Awaited[SessionBase]):
     as ``blocking``. Its methods and recipes take the same arguments.
 
     A task that waits for a lock, a barrier, an entry or an event needs no thread. Requests share a
-    few, and go on if their task is cancelled. Functions that are given as watches or listeners run
-    in the session's thread, and not in the event loop.
+    few threads, and continue if their task is cancelled. Functions that are passed as watches or
+    listeners run in the session's thread, and not in the event loop.
     """
 
     def __init__(self, blocking: SessionBase) -> None:
         if not isinstance(blocking, SessionBase):
             kind = type(blocking).__name__
-            raise TypeError(f"give the result of `await db.session()` or a Client, not {kind}")
+            raise TypeError(f"expected the result of `await db.session()` or a Client, not {kind}")
         super().__init__(blocking, Driver())
 
     create: _Overloaded = awaited(SessionBase.create)
@@ -128,7 +128,7 @@ class Session(Awaited[SessionBase]):
 
     @property
     def state(self) -> State:
-        """Its present state."""
+        """The session's current state."""
         return self.blocking.state
 
     async def watch(self, path: str, *, recursive: bool = False, since: int | None = None) -> Watch:
@@ -148,7 +148,7 @@ class Session(Awaited[SessionBase]):
 
     @asynccontextmanager
     async def transaction(self) -> AsyncIterator[TransactionRequest]:
-        """Gathers operations, and commits them at the end of the ``async with`` block."""
+        """Collects operations, and commits them at the end of the ``async with`` block."""
         multi = self.blocking.transaction()
         yield multi
         await self._driver.call(lambda: multi.__exit__(None))

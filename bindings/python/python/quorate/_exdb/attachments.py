@@ -95,7 +95,7 @@ def _attach(name: str) -> _native.Database:
         return _native.Database.attach(name, options)
     except OpenError as error:
         if getattr(error, "_cause", None) == "no owner":
-            text = f"{name!r} is not open in this process, and no other one shares it: {error}"
+            text = f"{name!r} is not open in this process, and no other process shares it: {error}"
         else:
             text = f"cannot connect to {name!r}: {error}"
         raise ClosedError(text) from None

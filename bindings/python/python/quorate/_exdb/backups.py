@@ -63,7 +63,7 @@ def create(
 ) -> int:
     """Lets ``save`` write a new file, moves it to ``path``, and returns its log index."""
     if type not in range(3):
-        raise ParameterError(f"type is {type}; there are those of exdb.Backup, 0 to 2")
+        raise ParameterError(f"type must be one of the exdb.Backup types (0 to 2), not {type}")
     file = os.path.realpath(path)
     if os.path.lexists(file) and not _is_backup(file):
         raise _in_the_way(os.fspath(path), "file")
@@ -99,7 +99,7 @@ def _sync_names(folder: str) -> None:
 
 
 def _in_the_way(file: str, argument: str) -> FileExistsError:
-    message = f"this is no backup, so it is not replaced; name another {argument}"
+    message = f"refusing to overwrite a file that is not a backup. Choose another {argument}"
     return FileExistsError(errno.EEXIST, message, file)
 
 
@@ -192,6 +192,6 @@ def _told(file: str, label: str, key: object) -> tuple[int, BackupInfo]:
 def refused(file: str, why: str) -> UsageError:
     """The error for a backup that an open database cannot take."""
     return UsageError(
-        f"{why}: restore it into a new database, `quorate snapshot restore {file} --into FOLDER`, "
-        "then open_database(..., is_disk=True, disk_path=FOLDER)"
+        f"not restored: {why}. To restore into a new database, run `quorate snapshot restore "
+        f"{file} --into FOLDER`, then call open_database(..., is_disk=True, disk_path=FOLDER)"
     )

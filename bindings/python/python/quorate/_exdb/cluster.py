@@ -76,7 +76,7 @@ _WORDS = {
 
 @dataclass(frozen=True)
 class ClusterNodeParams:
-    """A node: its address, ``host:port``, and its weight in a quorum."""
+    """A node: its address, ``host:port``, and its number of votes."""
 
     addr: str
     qrank: int = 1
@@ -147,8 +147,8 @@ def size_options(
         options["cluster_send_buf_bytes"] = used = max(least, _SEND_BYTES)
         if asked := sizes["clusterSendBuf"]:
             notes.append(
-                f"clusterSendBuf is {asked}, too small for eight windows or "
-                f"messages of a synchronization; {used} is used"
+                f"clusterSendBuf is {asked}, which is too small for eight batches or "
+                f"synchronisation messages. Using {used} instead"
             )
     return options
 

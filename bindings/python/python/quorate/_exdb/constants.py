@@ -67,7 +67,7 @@ def operation_of(op: int, kind: str) -> Operation:
     if op not in known:
         *others, last = (operation.name for operation in known)
         raise ParameterError(
-            f"op is {op}; there are Operation.{', '.join(others)} and {last} for this index"
+            f"op must be Operation.{', '.join(others)} or {last} for this index, not {op}"
         )
     return Operation(op)
 
@@ -89,15 +89,15 @@ MCO_SSL_VERIFY_FAIL_IF_NO_PEER_CERT, MCO_SSL_VERIFY_CLIENT_ONCE = 2, 4
 
 #: Further names of eXtremeDB's package, each with its alternative here.
 MISSING = {
-    "SqlServer": "to reach a cluster from outside use quorate.dbapi.connect(address)",
-    "SqlEngine": "use open_database, and execute of a cursor",
-    "SqlOpenParameters": "use open_database, and execute of a cursor",
-    "IoT": "nodes of a cluster share their data, see ClusterParams",
+    "SqlServer": "use quorate.dbapi.connect(address) to connect to a cluster from outside",
+    "SqlEngine": "use open_database() and Cursor.execute()",
+    "SqlOpenParameters": "use open_database() and Cursor.execute()",
+    "IoT": "use a cluster to share data between nodes (see ClusterParams)",
     "Perfmon": "use Connection.getStats",
-    "privateMemoryDevice": "all data is in memory; give db_segment_size",
+    "privateMemoryDevice": "all data is in memory. Set its limit with db_segment_size",
     "sharedMemoryDevice": "use init_runtime(is_shm=True)",
     "fileDevice": "use open_database(..., is_disk=True, disk_path=...)",
     "multiFileDevice": "use open_database(..., is_disk=True, disk_path=...)",
     "raidDevice": "use open_database(..., is_disk=True, disk_path=...)",
-    "HV": "there is no server for browsers; use Connection.getStats",
+    "HV": "use Connection.getStats, as quorate.exdb has no web viewer",
 }

@@ -18,9 +18,9 @@ _DEPTH_MAX, _LINES_MAX = 16, 1000
 
 @dataclass(frozen=True)
 class Index:
-    """An index of a class: its ``fields``, if it is ``unique``; its ``kind`` is tree, hash,
-    prefix or spatial. The fields in ``nocase`` ignore case, those in ``elements`` lead through a
-    vector."""
+    """An index of a class: its ``fields``, whether it is ``unique``, and its ``kind`` (tree, hash,
+    prefix or spatial). The fields in ``nocase`` ignore case, and those in ``elements`` index the
+    elements of a vector."""
 
     name: str
     kind: str
@@ -42,9 +42,9 @@ class Class:
 #: Arguments of ``load_dictionary`` that want files for other languages.
 _WRITES = {
     "dumpxml": "the schema as XML",
-    "genhpp": "classes of C++",
-    "gencs": "classes of C#",
-    "genjava": "classes of Java",
+    "genhpp": ("C++ classes"),
+    "gencs": ("C# classes"),
+    "genjava": ("Java classes"),
 }
 
 
@@ -54,7 +54,9 @@ def index_of(cls: Class, index: str | Index) -> Index:
     name = index.name if isinstance(index, Index) else index
     found = cls.indexes.get(name)
     if found is None:
-        raise UnknownNameError(f"class {cls.name} has no index {name!r}: {', '.join(cls.indexes)}")
+        raise UnknownNameError(
+            f"class {cls.name} has no index {name!r}. Its indexes are {', '.join(cls.indexes)}"
+        )
     return found
 
 
@@ -62,7 +64,10 @@ def refuse_files(**wanted: bool) -> None:
     """Refuses the arguments of ``load_dictionary`` that would write files."""
     for name, is_wanted in wanted.items():
         if is_wanted:
-            raise ParameterError(f"{name}: {_WRITES[name]} are not written; leave it out")
+            raise ParameterError(
+                f"{name} is not supported: Quorate does not write {_WRITES[name]}. Omit the "
+                "argument"
+            )
 
 
 def read_schema(schema: str | os.PathLike[str], include_dir: str) -> _native.Dictionary:
@@ -83,7 +88,9 @@ def _with_includes(schema: str, folder: str | os.PathLike[str]) -> str:
             nonlocal lines
             lines += 1
             if depth == _DEPTH_MAX or lines > _LINES_MAX:
-                raise ParameterError(f"{line[1]} is included too often; do its files include it?")
+                raise ParameterError(
+                    f"{line[1]} is included too often. Check for a circular #include"
+                )
             path = (top / line[1]).resolve()
             if not path.is_relative_to(top) or not path.is_file():
                 return line[0]

@@ -25,16 +25,20 @@ def check(
         if runtime.chosen is None:
             raise UsageError("call init_runtime first")
         if dbname in runtime.opened:
-            raise UsageError(f"{dbname!r} is open; connect to it with exdb.connect({dbname!r})")
+            raise UsageError(
+                f"{dbname!r} is already open. Connect to it with exdb.connect({dbname!r})"
+            )
         if cluster is not None and not runtime.chosen.cluster:
-            raise UsageError("clusterParams want init_runtime(..., cluster=True)")
+            raise UsageError("clusterParams requires init_runtime(..., cluster=True)")
         if is_disk and not runtime.chosen.is_disk:
-            raise UsageError("is_disk wants init_runtime(is_disk=True, ...)")
+            raise UsageError("is_disk requires init_runtime(is_disk=True, ...)")
         chosen = runtime.chosen
     if db_log_type not in ("REDO_LOG", "UNDO_LOG", "NO_LOG"):
-        raise ParameterError(f"db_log_type is {db_log_type!r}; there is 'REDO_LOG'")
+        raise ParameterError(f"unknown db_log_type {db_log_type!r}. Use 'REDO_LOG'")
     if iot_agent_id:
-        raise ParameterError("iot_agent_id: nodes of a cluster share their data, see clusterParams")
+        raise ParameterError(
+            "iot_agent_id is not supported. Use clusterParams to share data between nodes"
+        )
     return chosen
 
 
@@ -53,8 +57,9 @@ def folder_of(dbname: str) -> str:
     is_steering = any(char < " " or "\x7f" <= char <= "\x9f" for char in dbname)
     if "/" in dbname or dbname.startswith(".") or is_steering:
         raise ParameterError(
-            f"dbname is {dbname!r}: with is_disk it names a folder here, so it has no slash, no "
-            "control character and no dot at its beginning; for data elsewhere give disk_path"
+            f"invalid dbname {dbname!r}: with is_disk it names a directory, so it must not start "
+            "with a dot or contain a slash or control character. Pass disk_path to choose the "
+            "location"
         )
     return f"{dbname}.quorate"
 
@@ -62,10 +67,12 @@ def folder_of(dbname: str) -> str:
 def reword_sharing(error: OpenError, dbname: str) -> None:
     """Gives the next step in this interface's words, if the database could not be shared."""
     if str(error).startswith("another process"):
-        error.args = (f"another process has {dbname!r} open; use it with exdb.connect({dbname!r})",)
+        error.args = (
+            f"another process has {dbname!r} open. Connect to it with exdb.connect({dbname!r})",
+        )
     elif "ulimit -f" in str(error):
-        cause = str(error).partition(";")[0]
-        error.args = (f"is_shm: {cause}; raise that limit, or lower db_segment_size",)
+        cause = str(error).partition(". ")[0]
+        error.args = (f"is_shm: {cause}. Raise that limit, or lower db_segment_size",)
 
 
 def refuse_server(port: int | None, options: Iterable[str]) -> None:
@@ -73,6 +80,6 @@ def refuse_server(port: int | None, options: Iterable[str]) -> None:
     if port is not None or options:
         words = ", ".join([*(["port"] if port is not None else []), *options])
         raise ParameterError(
-            f"{words}: there is no server to connect to; open a node of the cluster on this "
-            "machine, see clusterParams"
+            f"cannot use {words}: there is no server to connect to. Open a node of the cluster on "
+            "this machine with clusterParams"
         )

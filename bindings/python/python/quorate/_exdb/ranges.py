@@ -24,12 +24,17 @@ class Range:
             return {}
         used = min(max(asked, self.least), self.most)
         if used != asked:
-            notes.append(f"{name} is {asked}, outside {self.least} to {self.most}; {used} is used")
+            notes.append(
+                f"{name} is {asked}, which is outside the range {self.least} to {self.most}. "
+                f"Using {used} instead"
+            )
         return {self.option: used}
 
 
 def whole(name: str, value: Any) -> int:
     """The value of an argument that must be a whole number from 0 on."""
     if not hasattr(value, "__index__") or operator.index(value) < 0:
-        raise ParameterError(f"{name} is {value!r}; give a whole number, or 0 for the default")
+        raise ParameterError(
+            f"{name} must be a positive integer, or 0 for the default, not {value!r}"
+        )
     return operator.index(value)

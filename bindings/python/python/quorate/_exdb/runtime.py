@@ -45,21 +45,24 @@ def choose(
     """Checks the arguments of ``init_runtime`` and keeps them."""
     global chosen
     if tmgr not in ("mvcc", "mursiw"):
-        raise ParameterError(f"tmgr is {tmgr!r}; there are 'mvcc' and 'mursiw'")
+        raise ParameterError(f"tmgr must be 'mvcc' or 'mursiw', not {tmgr!r}")
     if tmgr == "mursiw" and cluster:
         raise ParameterError(
-            "tmgr='mursiw' is for databases alone; a cluster takes 'mvcc', where commit() may "
-            "raise a ConflictError: begin again then"
+            "tmgr='mursiw' works only for standalone databases. Use 'mvcc' in a cluster, and "
+            "retry a transaction when commit() raises ConflictError"
         )
     if ha:
-        raise ParameterError("ha: use cluster=True, which has all that and no master to lose")
+        raise ParameterError("ha is not supported. Use cluster=True for replication and failover")
     if isinstance(options, Mapping) and options:
-        raise ParameterError(f"options {sorted(options)}: there are none")
+        raise ParameterError(
+            f"unknown options {sorted(options)}: Quorate has no named runtime options"
+        )
     _forks.notice()
     with lock:
         asked = Runtime(bool(is_disk), bool(is_shm), bool(cluster), tmgr == "mursiw")
         if chosen not in (None, asked) and opened:
             raise UsageError(
-                "init_runtime was called before with other arguments; close databases first"
+                "init_runtime was already called with different arguments. Close all databases "
+                "first"
             )
         chosen = asked

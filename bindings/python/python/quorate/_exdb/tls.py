@@ -34,7 +34,9 @@ _DEPTH_MAX = 8
 def known(names: Collection[str], where: str, key: str) -> None:
     """Refuses a key that the argument ``where`` does not have."""
     if key not in names:
-        raise ParameterError(f"{where} has no {key!r}; there are {', '.join(sorted(names))}")
+        raise ParameterError(
+            f"unknown key {key!r} in {where}. The valid keys are {', '.join(sorted(names))}"
+        )
 
 
 def tls_options(given: Mapping[str, Any], notes: list[str] | None = None) -> dict[str, Any]:
@@ -70,21 +72,21 @@ def _trust(options: Mapping[str, Any], notes: list[str]) -> dict[str, Any]:
     if listed is None and chain and _is_version_1(chain[0]):
         # The library would blame ca_file_pem, in whose place this certificate stands.
         raise ParameterError(
-            "ssl_params: cert_file_pem holds an X.509 v1 certificate, and nodes need v3; nothing "
-            "was opened; make one for the same key with `openssl req -x509 -key KEY.pem -subj "
+            "ssl_params: cert_file_pem holds an X.509 v1 certificate, but nodes need v3. "
+            "Generate one for the same key with `openssl req -x509 -key KEY.pem -subj "
             "/CN=quorate -addext subjectAltName=DNS:quorate -days 3650 -out CERT.pem`"
         )
     if whole("verify_mode", options.get("verify_mode", 1)) == 0:
         notes.append(
-            "ssl_params: verify_mode is 0, so connections are encrypted, but no node proves its "
-            "identity; leave verify_mode out to have certificates checked"
+            "ssl_params: verify_mode is 0, so connections are encrypted but nodes are not "
+            "authenticated. Omit verify_mode to verify certificates"
         )
         return {"ca_file_pem": listed or own}
     if chain and _names_no_node(chain[0]):
         if listed is None:
             notes.append(
                 "ssl_params has no ca_file_pem, so only nodes with the same cert_file_pem can "
-                "take part; if each has its own, put them all into ca_file_pem"
+                "connect. If each node has its own certificate, put them all in ca_file_pem"
             )
             return {"verify_mode": "pinned", "ca_file_pem": own if len(chain) == 1 else chain[0]}
         if _decoded(chain[0]) in map(_decoded, _certificates(listed)):
@@ -93,8 +95,8 @@ def _trust(options: Mapping[str, Any], notes: list[str]) -> dict[str, Any]:
         return {"ca_file_pem": listed or own}  # the library names a file that it cannot use
     if len(chain) == 1:
         raise ParameterError(
-            "ssl_params: name ca_file_pem, the certificate that signed those of the nodes; or put "
-            "it behind the node's own in cert_file_pem"
+            "ssl_params: the CA certificate is missing. Set ca_file_pem to the certificate that "
+            "signed the nodes' certificates, or append it to cert_file_pem"
         )
     return {"ca_file_pem": b"\n".join(chain[1:])}
 

@@ -38,8 +38,8 @@ class Turns:
         other = holder[0]() if holder is not None and holder[1] == thread else None
         if other is not None and not other.has_ended:
             raise UsageError(
-                "this thread has a transaction open on another connection, for which "
-                "this one would wait for ever; end that first"
+                "this transaction would deadlock: the same thread has a transaction open on "
+                "another connection. Commit or roll back that one first"
             )
         try:
             await_answer(slot, "lock")

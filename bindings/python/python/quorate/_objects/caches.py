@@ -137,7 +137,7 @@ class Change:
             elif self._has_grown(name) and self._is_filled(name, is_frozen=True):
                 # The old entries stay, since nothing shows that they can be computed again.
                 state[name] = _only(state[name], self._was[name].__contains__)
-                losses[name] = "takes no more entries"
+                losses[name] = "accepts no more entries"
         try:
             writes = self._encode(state)
         except EncodingError:
@@ -147,7 +147,7 @@ class Change:
                 self._refuse(largest, error)
             raise
         for name, loss in losses.items():
-            shared.warn(name, f"{loss}, because the object would pass {stored.BYTES_MAX} bytes")
+            shared.warn(name, f"{loss}, because the object would exceed {stored.BYTES_MAX} bytes")
         return writes
 
     def _drop_unfit(self, state: dict[str, Any], name: str, flaw: EncodingError) -> None:
@@ -166,9 +166,9 @@ class Change:
             self._refuse(name, flaw)
 
     def _refuse(self, name: str, flaw: EncodingError) -> NoReturn:
-        unchanged = "" if "nothing was changed" in str(flaw) else "; nothing was changed"
+        unchanged = "" if "nothing was changed" in str(flaw) else "nothing was changed: "
         raise EncodingError(
-            f"{self._shared.name}.{name}: {flaw}{unchanged}. To keep it in each process instead,"
+            f"{unchanged}{self._shared.name}.{name}: {flaw}. To keep it in each process instead,"
             f" declare it with @quorate.shared(local=[{name!r}])"
         ) from None
 

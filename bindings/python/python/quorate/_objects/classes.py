@@ -72,7 +72,8 @@ class SharedClass:
         bases = kind.__mro__[:-1]
         if any(base.__module__ == "builtins" for base in bases):
             raise TypeError(
-                f"{self.name} extends a built-in type; keep that in an attribute instead"
+                f"the shared class {self.name} cannot extend a built-in type. Keep the built-in "
+                "value in an attribute instead"
             )
         members: dict[str, Any] = {}
         for base in reversed(bases):
@@ -147,8 +148,8 @@ class SharedClass:
             self.reading.add(name)
         elif is_deferred(member):
             raise TypeError(
-                f"{self.name}.{name} is a coroutine or generator, whose body would run after the"
-                " commit; make it a plain method, or mark it with @quorate.reads"
+                f"{self.name}.{name} is a coroutine or generator, so its body would run after the "
+                "commit. Make it a plain method, or mark it with @quorate.reads"
             )
         else:
             self.writing.add(name)
@@ -202,13 +203,13 @@ class SharedClass:
         if name not in self.warned:
             self.warned.add(name)
             _log.warning(
-                "%s.%s %s; if that is intended, declare it with @quorate.shared(local=[%r])",
+                "%s.%s %s. If that is intended, declare it with @quorate.shared(local=[%r])",
                 *(self.name, name, problem, name),
             )
 
     def warn_of_reading(self, name: str) -> None:
         if name not in self.warned and not is_cache(name):
-            self.warn(name, "was changed by a reading method, and such a change is not stored")
+            self.warn(name, "was changed by a @quorate.reads method, so the change is not stored")
 
     def class_data(self) -> ClassData:
         """The class's own data as it is now. The program may change it between calls."""
@@ -223,15 +224,15 @@ class SharedClass:
             if name.startswith("__") or is_cache(name):
                 continue
             if name.startswith("_"):
-                self.warn(name, "belongs to the class, so a method's change of it is not stored")
+                self.warn(name, "is a class attribute, so changes to it are not stored")
             else:
                 before.restore(name)
                 refused.append(name)
         if refused:
             raise UsageError(
-                f"{self.name}.{refused[0]} belongs to the class, which each process has for itself;"
-                " nothing was changed. Make it an attribute of the object in __init__, or declare"
-                f" it with @quorate.shared(local=[{refused[0]!r}])"
+                f"nothing was changed: {self.name}.{refused[0]} is a class attribute, which is "
+                "not shared between processes. Make it an instance attribute in __init__, or "
+                f"declare it with @quorate.shared(local=[{refused[0]!r}])"
             )
 
 
@@ -358,23 +359,25 @@ def shared(
     """Marks a class whose objects ``Database.share`` keeps in the database.
 
     ``name`` is the name by which nodes recognise the class, by default its own. With ``pickle``,
-    values of any type are stored, and this program runs the code that stored pickles name.
-    A writing method that takes more than ``run_limit`` seconds on the leader changes nothing.
+    values of any type are stored, and this application runs any code that a stored pickle refers
+    to. A writing method that takes more than ``run_limit`` seconds on the leader changes nothing.
     ``local`` names the attributes that are not stored; each process gets them from ``__init__``.
     """
     if not 0 < run_limit <= 3600:
-        raise ParameterError(f"run_limit is {run_limit}; it must be above 0 and at most 3600")
+        raise ParameterError(f"run_limit must be above 0 and at most 3600 seconds, not {run_limit}")
 
     if name is not None and not name.isprintable():
         raise ParameterError(f"the name {name!r} has characters that cannot be printed")
 
     names = [local] if isinstance(local, str) else list(local)
     if not all(isinstance(one, str) and one.isidentifier() for one in names):
-        raise ParameterError(f'local is {names!r}; give names of attributes, such as ["_cache"]')
+        raise ParameterError(
+            f'local must be a list of attribute names such as ["_cache"], not {names!r}'
+        )
 
     def mark(kind: type) -> type:
         if not isinstance(kind, type):
-            raise TypeError(f"@quorate.shared marks a class, not {kind!r}")
+            raise TypeError(f"@quorate.shared must be applied to a class, not {kind!r}")
         made = SharedClass(kind, name, bool(pickle), run_limit, names)
         kind.__quorate_shared__ = made  # type: ignore[attr-defined]
         _by_name[made.name] = *(one for one in named(made.name) if one.origin != made.origin), made
@@ -384,7 +387,7 @@ def shared(
 
 
 def reads(method: F) -> F:
-    """Marks a method of a shared class that changes nothing, and so runs on this node's memory."""
+    """Marks a read-only method of a shared class. It runs locally, on this node's data."""
     marked: Any = method
     if not isinstance(marked, _PROPERTIES):  # these are reading anyway
         marked._quorate_reads = True
@@ -396,7 +399,7 @@ def value(kind: C, /) -> C: ...
 @overload
 def value(*, name: str) -> Callable[[C], C]: ...
 def value(kind: type | None = None, /, *, name: str | None = None) -> Any:
-    """Marks a dataclass or enum whose values shared objects may hold, take and return.
+    """Marks a dataclass or enum whose values shared objects may hold, accept and return.
 
     Stored values carry ``name``, by default the name of the class.
     """
@@ -404,7 +407,10 @@ def value(kind: type | None = None, /, *, name: str | None = None) -> Any:
     def mark(kind: type) -> type:
         is_class = isinstance(kind, type)
         if not is_class or not (dataclasses.is_dataclass(kind) or issubclass(kind, enum.Enum)):
-            raise TypeError(f"@quorate.value marks an enum, or stands above @dataclass: {kind!r}")
+            raise TypeError(
+                "@quorate.value must be applied to an enum or placed above @dataclass, but got "
+                f"{kind!r}"
+            )
         values.register(kind, name or kind.__name__)
         return kind
 

@@ -77,7 +77,7 @@ class Directory:
             except Error as error:  # a guest, or a node without a quorum, can still read
                 if is_needed:
                     raise
-                _log.debug("the record of the shared object %r stays as it is: %r", name, error)
+                _log.debug("could not update the record of the shared object %r: %r", name, error)
             return self._proxy(database, path, record, shared, TIMEOUT, None)
         raise AssertionError("the attempts end with an error")
 
@@ -121,10 +121,10 @@ class Directory:
     ) -> SharedObject:
         path = stored.path_of(name)
         if not 0 <= timeout <= 3600:
-            raise ParameterError(f"timeout is {timeout}; it must be between 0 and 3600 seconds")
+            raise ParameterError(f"timeout must be between 0 and 3600 seconds, not {timeout}")
         if freshness not in (None, "local", "current", "linearizable"):
             raise ParameterError(
-                f'freshness is {freshness!r}, not "local", "current" or "linearizable"'
+                f'freshness must be "local", "current" or "linearizable", not {freshness!r}'
             )
         record, shared = self._await(path, timeout)
         return self._proxy(database, path, record, shared, timeout or TIMEOUT, freshness)

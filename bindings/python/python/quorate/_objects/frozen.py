@@ -28,9 +28,9 @@ _CACHE = re.compile(r"(?<![a-z])(cache[sd]?|memo|memoi[sz]ed?|lru)(?![a-z])")
 
 def refuse(*_: object, **__: object) -> NoReturn:
     raise UsageError(
-        "this is a read-only view of a shared object, and nothing was changed; assign the whole"
-        " attribute, or change it in a method that is not marked with @quorate.reads. For a copy"
-        " of your own, use copy.deepcopy()"
+        "nothing was changed: this is a read-only view of a shared object. Assign the whole "
+        "attribute, or change it in a method without @quorate.reads. For a private copy, use "
+        "copy.deepcopy()"
     )
 
 

@@ -83,8 +83,8 @@ class Layout:
                 changed, self.is_spoiled, part.is_spoiled = name, True, True
         if changed:
             raise UsageError(
-                f"the method changed an entry that it reached around the dict's methods, as by"
-                f" dict.get(self.{changed}, key); nothing was changed, use self.{changed}[key]"
+                "nothing was changed: the method modified an entry that it got by bypassing the "
+                f"dict's own methods, as in dict.get(self.{changed}, key). Use self.{changed}[key]"
             )
 
     def writes(self, state: dict[str, Any], deleted: list[str], template: Template) -> Writes:

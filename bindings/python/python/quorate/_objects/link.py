@@ -50,8 +50,8 @@ def attempts() -> Iterator[None]:
         pause = min(pause + 0.0002, 0.005)
         time.sleep(random.uniform(0, pause))
     raise ConflictError(
-        f"other changes came first for {_PATIENCE:.0f} s; the shared object was not changed by this"
-        " call, try again"
+        "the shared object was not changed: this call kept conflicting with other changes for "
+        f"{_PATIENCE:.0f} s. Try again"
     )
 
 
@@ -127,8 +127,8 @@ class Link:
     def send(self, request: bytes, run_limit: float = RUN_LIMIT) -> bytes:
         if runner.in_method.get():
             raise UsageError(
-                "a method of a shared object cannot change another one, since all changes wait for"
-                " it; nothing was changed, put both into one object"
+                "nothing was changed: a method of a shared object cannot change another shared "
+                "object, because that would deadlock. Combine both into one object"
             )
         change = _Change(request, run_limit)
         try:
@@ -240,6 +240,6 @@ def _may_divide(database: weakref.ref[_native.Database]) -> bool:
 
 def _too_long(run_limit: float) -> ProcedureError:
     return ProcedureError(
-        f"the method ran for more than {run_limit} s, and nothing was changed; let it do less, or"
-        " declare its class with @quorate.shared(run_limit=seconds)"
+        f"nothing was changed: the method ran for more than {run_limit} s. Do less work in each "
+        "call, or raise the limit with @quorate.shared(run_limit=seconds)"
     )

@@ -49,8 +49,9 @@ def ask(link: Link, call: Call, timeout: float) -> bytes:
             index, row = tx.snapshot, stored.table(tx).get(path)
         if row is None:
             lost = AnswerLostError(
-                f"the answer of {call.member!r} was deleted as abandoned, so clocks differ or"
-                " this program was paused; the call is done, read the object"
+                f"the call of {call.member!r} completed, but its result was deleted as abandoned "
+                "because clocks differ or this process was paused. Read the object instead of "
+                "calling again"
             )
             lost.index = index
             raise lost
@@ -59,10 +60,10 @@ def ask(link: Link, call: Call, timeout: float) -> bytes:
             return bytes(row.data)
         if time.monotonic() >= end and link.swap([Swap(path, row.stamp, None)]):
             raise NoClassError(
-                f"no node with the class {call.class_name!r} ran {call.member!r} within"
-                f" {timeout} s, and nothing was changed; start a program that has the class"
-                " and calls db.share() or db.shared(), or import the class here. A class that"
-                " has moved to another module needs one call of db.share()"
+                f"nothing was changed: no node with the class {call.class_name!r} ran "
+                f"{call.member!r} within {timeout} s. Import the class here, or start an "
+                "application that has it and calls db.share(). If the class moved to another "
+                "module, call db.share() once"
             )
         bell.wait(end - time.monotonic())
 
@@ -73,7 +74,7 @@ def _forget(link: Link, path: str, stamp: int) -> None:
     try:
         link.swap([Swap(path, stamp, None)])
     except Error as error:  # the call is done, and its caller must hear that
-        _log.debug("an answer stays in the database for a while: %r", error)
+        _log.debug("could not delete a call's result, which will be removed later: %r", error)
         time.sleep(_LEASE_WAIT)
 
 

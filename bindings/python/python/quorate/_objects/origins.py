@@ -78,7 +78,7 @@ def choose(
     for rival in rivals if best < Fit.SAME_FILE else ():
         if not (_is_same_file(rival.origin, chosen.origin) or (rival.is_named and chosen.is_named)):
             raise UsageError(
-                f"the shared object may be of class {rival.origin} or {chosen.origin}, and nothing"
-                " was run; call db.share() with its class once"
+                f"nothing was run: the shared object's class could be {rival.origin} or "
+                f"{chosen.origin}. Call db.share() once with the right class"
             )
     return chosen, best

@@ -70,7 +70,9 @@ class SharedObject:
         return sorted(found.methods | found.attributes)
 
     def __reduce_ex__(self, _: object) -> Any:
-        raise TypeError("a shared object cannot be copied or pickled; use db.shared(name) there")
+        raise TypeError(
+            "a shared object cannot be copied or pickled. Call db.shared(name) where you need it"
+        )
 
     def __repr__(self) -> str:
         replica = self._replica
@@ -83,9 +85,11 @@ def _assignable(replica: Replica, name: str) -> str:
             f"{name!r} is not a public name, and only public attributes can be assigned"
         )
     if replica.shared and name in replica.shared.local:
-        raise UsageError(f"{name} is declared local, so it cannot be stored; nothing was changed")
+        raise UsageError(f"nothing was changed: {name} is declared local, so it cannot be stored")
     if name in replica.record().methods:
-        raise UsageError(f"{name} is a method of the shared object; nothing was changed")
+        raise UsageError(
+            f"nothing was changed: {name} is a method of the shared object and cannot be assigned"
+        )
     return name
 
 

@@ -90,8 +90,8 @@ class Replica:
             return True
         self.seen = _UNSEEN
         _log.warning(
-            "a function such as heapq.heappop changed a value that was read from the shared object"
-            " %r. That change is not stored, and was dropped; make it in a method of the object",
+            "a function such as heapq.heappop changed a value that was read from the shared "
+            "object %r. The change was discarded. Make it in a method of the object instead",
             stored.name_of(self.path),
         )
         return False
@@ -114,8 +114,8 @@ class Replica:
         if not seen.view.is_intact():
             self.seen = _UNSEEN
             raise UsageError(
-                "a reading method changed its object through a function such as heapq.heappop;"
-                " nothing was changed, do that in a method that is not marked with @quorate.reads"
+                "nothing was changed: a @quorate.reads method modified its object through a "
+                "function such as heapq.heappop. Do that in a method without @quorate.reads"
             )
         return seen.view.lender.lend(result)
 

@@ -254,8 +254,9 @@ def _template(rows: Table, path: str, shared: SharedClass) -> Template:
         except Exception as error:
             problem = error
     _log.warning(
-        "%s.__init__ fails with the stored arguments of the shared object %r (%r), so new and"
-        " local attributes are missing here; call db.share() with arguments that it takes",
+        "%s.__init__ failed with the stored arguments of the shared object %r (%r), so new and "
+        "local attributes are missing in this process. Call db.share() with arguments that "
+        "__init__ accepts",
         shared.name,
         stored.name_of(path),
         problem,
@@ -306,7 +307,7 @@ def result_of(answer: bytes, pickles: bool) -> Any:
     try:
         value = values.decode(answer[1:], pickles)
     except EncodingError as error:
-        error.add_note("the call itself was done; only its answer cannot be read")
+        error.add_note("the call completed, but its result cannot be read")
         raise
     if answer[0] == ord("!"):
         raise exceptions.unpack(value)

@@ -61,7 +61,7 @@ def table(tx: Transaction) -> Table:
         return tx.table("ZkShared")
     except UnknownNameError:
         raise UsageError(
-            "the database cannot hold shared objects; open it on every node with coordination=True"
+            "the database cannot hold shared objects. Open it with coordination=True on every node"
         ) from None
 
 
@@ -87,17 +87,18 @@ def part(rows: Table, key: str) -> bytes:
 
 def damaged(key: str) -> EncodingError:
     return EncodingError(
-        f"the record {key!r} of a shared object, or one below it, is missing or damaged; nothing"
-        " was changed. Restore a backup, or delete the object with db.unshare()"
+        f"nothing was changed: the record {key!r} of a shared object, or one below it, is missing "
+        "or damaged. Restore a backup (loses later commits), or delete the object with "
+        "db.unshare() (loses its data)"
     )
 
 
 def path_of(name: str) -> str:
     if not isinstance(name, str):
-        raise TypeError(f"the name of a shared object is a str, not {type(name).__name__}")
+        raise TypeError(f"the name of a shared object must be a str, not {type(name).__name__}")
     if not 0 < len(name) <= _NAME_MAX:
         raise ParameterError(
-            f"{name!r:.80} cannot name a shared object; use 1 to {_NAME_MAX} characters"
+            f"the name of a shared object must have 1 to {_NAME_MAX} characters: {name!r:.80}"
         )
     return f"object/{quote(name, safe='', errors='surrogatepass')}"
 
@@ -108,15 +109,15 @@ def name_of(path: str) -> str:
 
 def missing(path: str) -> NoObjectError:
     return NoObjectError(
-        f"there is no shared object {name_of(path)!r}; one node creates it with db.share()"
+        f"there is no shared object {name_of(path)!r}. Create it with db.share() on any node"
     )
 
 
 def bounded(data: bytes, part: str) -> bytes:
     if len(data) > BYTES_MAX:
         raise EncodingError(
-            f"{part} would take {len(data)} bytes, and the limit is {BYTES_MAX}; nothing was"
-            " changed, keep large data in tables"
+            f"nothing was changed: {part} would take {len(data)} bytes, and the limit is "
+            f"{BYTES_MAX}. Keep large data in tables"
         )
     return data
 
@@ -167,16 +168,17 @@ def encode(
 
 def other_class(path: str, found: object, wanted: str) -> UsageError:
     return UsageError(
-        f"the shared object {name_of(path)!r} is of class {found!r}, not {wanted!r}; nothing was"
-        " changed. A renamed class keeps its objects with @quorate.shared(name=...)"
+        f"nothing was changed: the shared object {name_of(path)!r} is of class {found!r}, not "
+        f"{wanted!r}. If you renamed the class, pass its old name to @quorate.shared(name=...)"
     )
 
 
 def other_origin(path: str, record: Record, shared: SharedClass) -> UsageError:
     own = record.origins[-1] if record.origins else f"another {record.class_name}"
     return UsageError(
-        f"the shared object {name_of(path)!r} is of class {own}, not {shared.origin}; nothing was"
-        f" changed. If they are the same class, mark it with @quorate.shared(name={shared.name!r})"
+        f"nothing was changed: the shared object {name_of(path)!r} is of class {own}, not "
+        f"{shared.origin}. If they are the same class, mark it with "
+        f"@quorate.shared(name={shared.name!r})"
     )
 
 
@@ -207,7 +209,7 @@ class Record(NamedTuple):
             origins = tuple(Origin(*one) for one in record.origins)
             return record._replace(origins=origins, marks=Marks(*record.marks)), row.stamp
         except (KeyError, TypeError) as error:
-            raise EncodingError(f"the record {row.key!r} describes no shared object") from error
+            raise EncodingError(f"the record {row.key!r} is not a valid shared object") from error
 
     def including(self, shared: SharedClass, arguments: bytes) -> Record:
         """The record with one more version. Older programs may still run, so no method goes."""

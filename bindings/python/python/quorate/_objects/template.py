@@ -25,14 +25,14 @@ from .results import detached, parts_of
 from .snapshots import Snapshot
 from .tools import is_tool
 
-_OWN = "each call has its own copy of the object, so reach it through self"
+_OWN = "Each call gets its own copy of the object, so access it through self"
 
 
 class _Spent:
     """The class of an instance after its ``__init__``, in case a private attribute has kept it."""
 
     def __getattr__(self, *_: object) -> NoReturn:
-        raise UsageError(f"a private attribute has kept the self of __init__; {_OWN}")
+        raise UsageError(f"a private attribute still refers to the `self` from __init__. {_OWN}")
 
     __setattr__ = __reduce_ex__ = __getattr__
 
@@ -75,7 +75,7 @@ class Template:
         # A change through either of these would miss the other one.
         containers = {id(item) for item in own.values() if type(item) in (list, dict, set)}
         if alias := [name for name, item in private.items() if id(item) in containers]:
-            raise UsageError(f"{shared.name}.{alias[0]} is an alias of a public attribute; {_OWN}")
+            raise UsageError(f"{shared.name}.{alias[0]} is an alias of a public attribute. {_OWN}")
         #: No function has a stored form, so each process brings the one of its own ``__init__``.
         self._factories = {
             name: item.default_factory
@@ -100,7 +100,7 @@ class Template:
                     bare = self._bare(name, item)
                     size = len(values.encode({name: bare}, shared.pickles))
                     if size >= room:
-                        raise EncodingError(f"it takes {size} bytes, and {room} are left")
+                        raise EncodingError(f"it needs {size} bytes, and only {room} are left")
                     own[name], room = bare, room - size
                     continue
                 except EncodingError as error:

@@ -58,8 +58,8 @@ def register(kind: type, name: str) -> None:
     other = _by_name.get(name, kind)
     if other.__module__ != kind.__module__:
         logging.getLogger("quorate").warning(
-            "stored values called %r are now read as %r, not as %r; if these are different"
-            " things, give one another name with @quorate.value(name=...)",
+            "stored values named %r are now read as %r instead of %r. If these are different "
+            "types, rename one with @quorate.value(name=...)",
             name,
             kind,
             other,
@@ -79,7 +79,7 @@ def is_registered(kind: type) -> bool:
 
 @dataclasses.dataclass(frozen=True)
 class UnknownValue:
-    """A value that this program cannot rebuild: a pickle, or a value of a class that it has not
+    """A value that this application cannot rebuild: a pickle, or a value of a class that it has not
     registered. It is written back unchanged. A dataclass's fields are readable as attributes."""
 
     tag: str
@@ -189,12 +189,12 @@ def _instance(value: Any, pickles: bool) -> tuple[str, Any]:
         if found := _collection(value):
             return found
         is_fit = dataclasses.is_dataclass(value) or issubclass(kind, enum.Enum)
-        advice = "mark its class with @quorate.value" if is_fit else "use plain types"
+        advice = ("Mark its class with @quorate.value") if is_fit else "Use plain types"
         if PLAIN.get(kind) is defaultdict:
-            advice = "give it a built-in type as default_factory"
+            advice = "Use a built-in type as its default_factory"
         raise EncodingError(
-            f"a value of type {kind.__qualname__} cannot be stored; {advice}, or declare the"
-            " object's class with @quorate.shared(pickle=True)"
+            f"a value of type {kind.__qualname__} cannot be stored. {advice}, or declare the "
+            "object's class with @quorate.shared(pickle=True)"
         )
     try:
         return "pickle", _base64(pickle.dumps(value, 5))
@@ -217,11 +217,11 @@ def _others(value: Any, fields: dict[str, Any], pickles: bool) -> dict[str, Any]
             others[name] = item
             continue
         else:
-            flaw = "has no stored form"
+            flaw = "cannot be serialised"
         if (kind, name) not in _warned and not is_tool(item):
             _warned.add((kind, name))
             logging.getLogger("quorate").warning(
-                "%s.%s is no field and %s, so it is not stored; make it a field or a property",
+                "%s.%s is not a field and %s, so it is not stored. Make it a field or a property",
                 *(kind.__qualname__, name, flaw),
             )
     return others
@@ -276,7 +276,10 @@ def _dataclass_of(content: Any) -> Any:
         elif field.default is not dataclasses.MISSING:
             state[field.name] = field.default
         else:
-            raise EncodingError(f"a stored {name} lacks the field {field.name}; give it a default")
+            raise EncodingError(
+                f"a stored {name} has no value for the field {field.name}. Add a default to the "
+                "field"
+            )
     return rebuild(kind, {**state, _NEWER: stored} if stored else state)
 
 

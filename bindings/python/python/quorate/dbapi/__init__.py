@@ -1,4 +1,4 @@
-"""The database interface of PEP 249, for programs and libraries that speak it.
+"""The database interface of PEP 249, for applications and libraries that use it.
 
 >>> from quorate import dbapi
 >>> connection = dbapi.connect()
@@ -94,20 +94,23 @@ def connect(
     memory if none of them is given.
 
     A cluster is named by ``"host:port"`` of a node, with the ``options`` of ``quorate.visit`` such
-    as ``secret`` and ``tls``. A folder is created if it is missing, and takes the ``options`` of
-    ``quorate.open``. ``attach`` names the database that another process shares, with the
-    ``options`` of ``quorate.attach``. ``autocommit`` and ``serializable`` set those attributes of
-    the connection. ``freshness`` is that of its transactions, also on a database that is open.
+    as ``secret`` and ``tls``. ``folder`` is a data directory, which is created if it is missing. It
+    accepts the ``options`` of ``quorate.open``. ``attach`` names the database that another process
+    shares, with the ``options`` of ``quorate.attach``. ``autocommit`` and ``serializable`` set
+    those attributes of the connection. ``freshness`` applies to its transactions, and is also
+    accepted with an open ``Database``.
     """
     if database is not None and folder is not None:
-        raise ProgrammingError("give a database or a folder, not both")
+        raise ProgrammingError("pass either database or folder, not both")
     if attach is not None:
         if database is not None or folder is not None:
-            raise ProgrammingError("attach names the database, so give no other one and no folder")
+            raise ProgrammingError("attach cannot be combined with database or folder")
         connection = Connection(*_sources.of_owner(attach, dict(options)))
     elif isinstance(database, Database):
         if others := [name for name in options if name != "freshness"]:
-            raise ProgrammingError(f"the database is open, so it takes no {', '.join(others)}")
+            raise ProgrammingError(
+                f"cannot set {', '.join(others)} on a database that is already open"
+            )
         connection = Connection(database)
     else:
         connection = Connection(*_borrow(database, folder, dict(options)))
@@ -122,14 +125,17 @@ def _borrow(
 ) -> _sources.Loan:
     if folder is not None:
         if not os.fspath(folder):
-            raise ProgrammingError("folder is empty; name one, or leave it out for memory")
+            raise ProgrammingError(
+                "folder is an empty path. Pass a data directory, or omit folder for an in-memory "
+                "database"
+            )
         return _sources.of_folder(folder, options)
     if address is None:
         return _sources.of_memory(options)
     if not isinstance(address, str) or ":" not in address.strip(":"):
         raise ProgrammingError(
-            f"{address!r} is neither a quorate.Database nor a node's host:port; for a database on "
-            "disk give folder=..., for one in memory nothing"
+            f"{address!r} is neither a quorate.Database nor a node's host:port. Pass folder=... "
+            "for a database on disk, or no argument for one in memory"
         )
     return _sources.of_cluster(address, options)
 

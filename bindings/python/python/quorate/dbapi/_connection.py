@@ -19,7 +19,7 @@ _execute, _one = _Native._execute, _Native._one
 
 
 class Connection:
-    """A session of SQL, for one thread at a time; ``connect`` makes it.
+    """An SQL session, for one thread at a time. ``connect`` creates it.
 
     The first statement begins a transaction, which reads one snapshot until ``commit`` or
     ``rollback``. As a context manager it commits, or rolls back after an exception, and stays open.
@@ -48,8 +48,8 @@ class Connection:
 
     @property
     def autocommit(self) -> bool:
-        """If true, each statement outside of a ``BEGIN`` of the program's commits by itself, and
-        is serializable."""
+        """If true, each statement outside of an explicit ``BEGIN`` commits by itself, and is
+        serializable."""
         return self._autocommit
 
     @autocommit.setter
@@ -86,14 +86,14 @@ class Connection:
         return self.cursor().executemany(operation, seq_of_parameters)
 
     def commit(self) -> None:
-        """Commits the open transaction, if there is one. It ends also if that fails."""
+        """Commits the open transaction, if there is one. It ends even if the commit fails."""
         try:
             self._session.end("COMMIT")
         except _errors.Error as error:
             translate(error)
 
     def rollback(self) -> None:
-        """Ends the open transaction, if there is one, without a trace."""
+        """Rolls back the open transaction, if there is one."""
         try:
             self._session.end("ROLLBACK")
         except _errors.Error as error:
@@ -101,7 +101,8 @@ class Connection:
 
     @translated
     def close(self) -> None:
-        """Rolls back. The last connection to a database that ``connect`` opened closes that."""
+        """Rolls back and closes the connection. A database that ``connect`` opened is closed with
+        its last connection."""
         self._session.close()  # refuses while another thread runs a statement
         self._is_open = False
         self._end()
@@ -141,9 +142,9 @@ def _end(session: _native.SqlSession, give_back: Callable[[], None] | None) -> N
 
 
 class Cursor(_native.SqlCursor):
-    """Runs statements, and gives the rows of the last one. As a context manager it is closed."""
+    """Runs statements, and returns the rows of the last one. As a context manager it is closed."""
 
-    #: How many rows ``fetchmany`` gives if nothing is said.
+    #: The default number of rows for ``fetchmany``.
     arraysize = 1
 
     def __init__(self, connection: Connection) -> None:
@@ -156,15 +157,15 @@ class Cursor(_native.SqlCursor):
 
     @property
     def description(self) -> Description | None:
-        """For each column its name and declared type, which is None for an expression. None if
-        the statement gives no rows."""
+        """For each column its name and declared type, which is None for an expression. None if the
+        statement returns no rows."""
         return _Native._description(self)
 
     @property
     @translated
     def rowcount(self) -> int:
         """How many rows the last statement changed or found; -1 for other statements, and for a
-        query that was closed before all its rows were made."""
+        query that was closed before all its rows were produced."""
         return _Native._rowcount(self)
 
     @property

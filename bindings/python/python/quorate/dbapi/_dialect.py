@@ -161,12 +161,15 @@ class Dialect(SQLiteDialect):
                 options[key.removesuffix("_file")] = _OPTIONS[key](text)
             else:
                 known = ", ".join([*_OPTIONS, *_TLS_FILES])
-                raise exc.ArgumentError(f"a quorate URL has no {key!r}; it has one each of {known}")
+                raise exc.ArgumentError(
+                    f"unknown or repeated option {key!r} in the quorate URL. The valid options "
+                    f"are {known}"
+                )
         if url.password:
             options["secret"] = url.password
         if url.host:
             if url.port is None or url.database:
-                raise exc.ArgumentError("a node's URL is quorate://host:port, without a path")
+                raise exc.ArgumentError("a node's URL must be quorate://host:port, without a path")
             host = f"[{url.host}]" if ":" in url.host else url.host
             options["database"] = f"{host}:{url.port}"
         elif url.database and url.database != ":memory:":
@@ -200,7 +203,7 @@ class Dialect(SQLiteDialect):
             if lost := {it for text in texts for it in _UNREFLECTED.findall(text or "") if it}:
                 warn(
                     f"the keys of {table_name} with {' or '.join(sorted(lost))} are reflected as "
-                    "plain ones or left out; to copy them, run their SQL from sqlite_master"
+                    "plain keys or omitted. To copy them, run their SQL from sqlite_master"
                 )
         return super().get_indexes(connection, table_name, schema, **options)
 

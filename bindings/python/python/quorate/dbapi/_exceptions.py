@@ -13,11 +13,11 @@ T = TypeVar("T")
 
 
 class Warning(Exception):
-    """PEP 249 asks for it; nothing raises it."""
+    """Required by PEP 249, but never raised."""
 
 
 class Error(_errors.Error):
-    """The root of this module's errors. ``__cause__`` is the error of ``quorate`` behind one."""
+    """The base class of this module's errors. ``__cause__`` is the underlying ``quorate`` error."""
 
 
 class InterfaceError(Error):
@@ -33,7 +33,7 @@ class DataError(DatabaseError):
 
 
 class OperationalError(DatabaseError):
-    """The statement is right, and the database could not open, commit or answer now."""
+    """The statement is valid, but the database could not open, commit or answer now."""
 
 
 class IntegrityError(DatabaseError):
@@ -53,7 +53,7 @@ class NotSupportedError(DatabaseError):
 
 
 class ConflictError(OperationalError, _errors.ConflictError):
-    """Another transaction was first. Nothing was written; run the transaction again."""
+    """Another transaction committed first. Nothing was written; run the transaction again."""
 
 
 class NoQuorumError(OperationalError, _errors.NoQuorumError):
@@ -61,7 +61,7 @@ class NoQuorumError(OperationalError, _errors.NoQuorumError):
 
 
 class InDoubtError(OperationalError, _errors.InDoubtError):
-    """The outcome of the commit is not known yet: ask ``Database.outcome``."""
+    """The outcome of the commit is not known yet: check ``Database.outcome``."""
 
 
 class UniqueViolation(IntegrityError, _errors.UniqueViolation):

@@ -80,15 +80,16 @@ def _open_folder(path: Path, options: dict[str, Any]) -> Database:
         names = {entry.name for entry in path.glob("*")} - {"lost+found"}
         if names and "log" not in names:
             raise OpenError(
-                f"the folder {str(path)!r} holds other files and no database; name a new or empty "
-                "folder"
+                f"cannot open {str(path)!r}: the directory is not empty and contains no database. "
+                "Choose a new or empty directory"
             ) from None
         schema = "declare database main;"  # the library names a node's folder or a damaged one
     except (OSError, UnicodeError) as error:
-        raise OpenError(f"the folder {str(path)!r} cannot be used: {error}") from error
+        raise OpenError(f"cannot open the data directory {str(path)!r}: {error}") from error
     if schema is None:
         raise OpenError(
-            f"{str(kept)!r} is damaged; open the folder with quorate.open and its schema"
+            f"{str(kept)!r} is damaged. Open the data directory with quorate.open() and pass its "
+            "schema"
         )
     return _database.open(path.name or "main", schema, durable=path, **options)
 
@@ -100,8 +101,8 @@ def _borrow(key: Hashable, opens: Callable[[], Database], folder_key: object = N
             shared = _shared.get(key) or _shared.setdefault(key, _Shared(opens(), folder_key))
             if not _native.is_same_key(shared.folder_key, folder_key):
                 raise WrongKeyError(
-                    "another connection has the folder open, and the keys differ; give all "
-                    "connections the same key, or none if the folder is not encrypted"
+                    "another connection has opened the data directory with a different key. Pass "
+                    "the same key to all connections, or none if the directory is not encrypted"
                 )
             shared.users += 1
             if _shared.get(key) is shared:  # else the collector has just ended its last user

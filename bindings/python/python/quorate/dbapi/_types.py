@@ -38,20 +38,20 @@ Binary = bytes
 def Timestamp(
     year: int, month: int, day: int, hour: int = 0, minute: int = 0, second: int = 0
 ) -> datetime:
-    """A moment in UTC."""
+    """A datetime in UTC."""
     return datetime(year, month, day, hour, minute, second, tzinfo=timezone.utc)
 
 
 def DateFromTicks(ticks: float) -> date:
-    """The local date at so many seconds since the Unix epoch."""
+    """The local date for a Unix timestamp in seconds."""
     return date.fromtimestamp(ticks)
 
 
 def TimeFromTicks(ticks: float) -> time:
-    """The local time of day at so many seconds since the Unix epoch."""
+    """The local time of day for a Unix timestamp in seconds."""
     return datetime.fromtimestamp(ticks).time()
 
 
 def TimestampFromTicks(ticks: float) -> datetime:
-    """The moment at so many seconds since the Unix epoch."""
+    """The datetime for a Unix timestamp in seconds."""
     return datetime.fromtimestamp(ticks, timezone.utc)

@@ -1,6 +1,6 @@
-"""A replicated name server for unchanged Pyro4 and Pyro5 programs, and shared objects for them.
+"""A replicated name server for unchanged Pyro4 and Pyro5 applications, and shared objects for them.
 
-``python -m quorate.naming`` runs a name server, and ``serve`` starts one within a program.
+``python -m quorate.naming`` runs a name server, and ``serve`` starts one within an application.
 ``offer`` lets Pyro's clients call a shared object. They need Pyro4 or Pyro5, and either library
 serves the clients of both.
 """

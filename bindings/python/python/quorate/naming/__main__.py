@@ -30,45 +30,53 @@ _JOIN_MS = 24 * 3600 * 1000
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="python -m quorate.naming",
-        description="A name server for Pyro4 and Pyro5: alone, as a node of a cluster, or on"
-        " servers of ZooKeeper's protocol.",
-        epilog="Secrets come from variables: QUORATE_SECRET (the cluster's), QUORATE_ZOOKEEPER_AUTH"
-        " (user:password) and PYRO_HMAC_KEY. Pyro's other PYRO_* variables apply too.",
+        description="A name server for Pyro4 and Pyro5. It runs standalone, as a node of a "
+        "cluster, or on top of ZooKeeper-compatible servers.",
+        epilog="Secrets are read from environment variables: QUORATE_SECRET (the cluster secret), "
+        "QUORATE_ZOOKEEPER_AUTH (user:password) and PYRO_HMAC_KEY. Pyro's other PYRO_* "
+        "variables also apply.",
     )
     add = parser.add_argument_group("as in Pyro").add_argument
     add("-n", "--host", help="the host to listen on (default: localhost)")
-    add("-p", "--port", type=int, help="the port (default: 9090; 0 takes a free one)")
+    add("-p", "--port", type=int, help="the port (default: 9090; 0 picks a free port)")
     add("-u", "--unixsocket", metavar="PATH", help="listen on a Unix socket instead")
     add(
         "-s",
         "--storage",
         default="memory",
-        help="memory, sql:FILE or dbm:FILE; FILE is imported once, and the folder is FILE.quorate",
+        help="memory, sql:FILE or dbm:FILE. FILE is imported once, and the data directory is "
+        "FILE.quorate",
     )
     add("--bchost", help="the host at which broadcasts are answered (default: all)")
     add("--bcport", type=int, help="the port for broadcasts (default: 9091)")
     add("--nathost", help="the host that clients use, behind NAT")
     add("--natport", type=int, help="the port that clients use, behind NAT")
-    add("-x", "--nobc", action="store_true", help="answer no broadcasts")
+    add("-x", "--nobc", action="store_true", help="do not answer broadcasts")
     add("-k", "--key", help="Pyro4's HMAC key; prefer PYRO_HMAC_KEY, which other users cannot see")
-    group = parser.add_argument_group("Quorate's")
+    group = parser.add_argument_group("Quorate options")
 
     def flag(name: str, variable: str, text: str, **more: Any) -> None:
         default = os.environ.get(variable) or more.pop("default", None)
         more["default"] = default
         group.add_argument(name, help=f"{text} [{variable}]", **more)
 
-    flag("--nodes", "QUORATE_NODES", "every node's HOST:PORT, with commas, in one order everywhere")
-    flag("--node-id", "QUORATE_NODE_ID", "this node's place in --nodes, from 0", type=int)
+    flag(
+        "--nodes",
+        "QUORATE_NODES",
+        "every node's HOST:PORT, comma-separated, in the same order on all nodes",
+    )
+    flag("--node-id", "QUORATE_NODE_ID", "this node's position in --nodes, from 0", type=int)
     flag("--listen", "QUORATE_LISTEN", "this node's HOST:PORT, if not the one in --nodes")
-    flag("--folder", "QUORATE_FOLDER", "keep the names on disk there")
+    flag("--folder", "QUORATE_FOLDER", "store the names in this data directory")
     flag("--secret-file", "QUORATE_SECRET_FILE", "a file with the cluster's secret")
-    flag("--tls-ca", "QUORATE_CA", "the authority of --nodes or --zookeeper")
-    flag("--tls-cert", "QUORATE_CERT", "this server's certificate for them")
-    flag("--tls-key", "QUORATE_KEY", "the certificate's key")
-    group.add_argument("--insecure", action="store_true", help="allow --nodes without TLS anywhere")
-    flag("--zookeeper", "QUORATE_ZOOKEEPER", "keep the names at these HOST:PORT, with commas")
-    flag("--root", "QUORATE_PYRO_ROOT", "the znode above the names", default="/pyro")
+    flag("--tls-ca", "QUORATE_CA", "the CA certificate for --nodes or --zookeeper")
+    flag("--tls-cert", "QUORATE_CERT", "this server's TLS certificate")
+    flag("--tls-key", "QUORATE_KEY", "the certificate's private key")
+    group.add_argument(
+        "--insecure", action="store_true", help="allow non-loopback --nodes without TLS"
+    )
+    flag("--zookeeper", "QUORATE_ZOOKEEPER", "store the names at these comma-separated HOST:PORT")
+    flag("--root", "QUORATE_PYRO_ROOT", "the parent znode of the names", default="/pyro")
     group.add_argument("--max-names", type=int, default=MAX_NAMES, metavar="N")
     group.add_argument("--max-connections", type=int, default=MAX_CONNECTIONS, metavar="N")
     return parser
@@ -81,7 +89,9 @@ def _node_id(given: argparse.Namespace, nodes: list[str]) -> int:
         return int(given.node_id)
     hosts = [node.rpartition(":")[0].strip("[]") for node in nodes]
     if hosts.count(given.host) != 1:
-        raise ParameterError("give --node-id: the host of -n is not exactly one of --nodes")
+        raise ParameterError(
+            "pass --node-id: the host in -n does not match exactly one entry of --nodes"
+        )
     return hosts.index(given.host)
 
 
@@ -95,7 +105,7 @@ def _cluster(given: argparse.Namespace) -> Cluster | None:
     files = {"ca": given.tls_ca, "cert": given.tls_cert, "pkey": given.tls_key}
     if any(files.values()):
         if not all(files.values()):
-            raise ParameterError("give all of --tls-ca, --tls-cert and --tls-key")
+            raise ParameterError("pass --tls-ca, --tls-cert and --tls-key together")
         options["tls"] = {f"{part}_file_pem": path for part, path in files.items()}
     if given.secret_file:
         options["secret"] = Path(given.secret_file).read_bytes()
@@ -135,7 +145,7 @@ def _run(given: argparse.Namespace, parts: ExitStack) -> None:
     # Pyro5 cannot be imported while this variable is set.
     key = os.environ.pop("PYRO_HMAC_KEY", None)
     if key is not None and given.key is not None:
-        raise ParameterError("give either -k or PYRO_HMAC_KEY")
+        raise ParameterError("use either -k or PYRO_HMAC_KEY, not both")
     libraries = Libraries()
     kind, _, file = given.storage.partition(":")
     if given.storage != "memory" and not (kind in ("sql", "dbm") and file):
@@ -147,7 +157,7 @@ def _run(given: argparse.Namespace, parts: ExitStack) -> None:
         db = open_database("pyro", _SCHEMA, cluster=cluster, durable=folder, coordination=True)
         source = parts.enter_context(db)
     elif given.nodes or given.folder:
-        raise ParameterError("--zookeeper keeps the names, so it takes no --nodes or --folder")
+        raise ParameterError("--zookeeper cannot be combined with --nodes or --folder")
     if file:
         with closing(Directory(source, given.root, _session(given), given.max_names)) as directory:
             directory.import_once(lambda: _older_names(libraries, kind, file))

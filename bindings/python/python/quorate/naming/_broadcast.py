@@ -35,7 +35,8 @@ class Responder:
         if len(self._uri(served.host)) > _MAX_ANSWER_BYTES:
             self._sock.close()
             raise ParameterError(
-                f"the host {served.host!r} is too long for Pyro's broadcast; give its address"
+                f"the host name {served.host!r} is too long for Pyro's broadcast. Use its IP "
+                "address"
             )
         self._late: list[Any] = []
         self._has_late, self._ended = threading.Event(), threading.Event()

@@ -87,7 +87,7 @@ class Protocol:
                 self._send(sock, request, _frames.PING, 0, b"pong")
                 continue
             if request.kind != _frames.INVOKE:
-                raise FrameError(f"it sent a message of kind {request.kind} in place of a call")
+                raise FrameError(f"expected a call, but received a message of kind {request.kind}")
             flags, body = self._answer(request, Caller(self._codec(request), location))
             if not request.flags & _frames.ONEWAY:
                 self._send(sock, request, _frames.RESULT, flags, body)
@@ -101,8 +101,8 @@ class Protocol:
             if not error.frame.flags & _frames.ONEWAY:
                 codec = self._codec(error.frame)
                 refusal = MessageTooLargeError(
-                    f"the request is above the limit of {self._max_bytes} bytes; the call was not"
-                    " done, so send less at once"
+                    f"the call was not run: the request exceeds the limit of {self._max_bytes} "
+                    "bytes. Send less data in each call"
                 )
                 body = codec.dumps(codec.exception(refusal))
                 self._send(sock, error.frame, _frames.RESULT, _frames.EXCEPTION, body)
@@ -118,8 +118,8 @@ class Protocol:
         codec = self._codecs.get((request.version, request.serializer))
         if codec is None:
             raise FrameError(
-                f"the serializer {request.serializer} is not accepted; the server must have it"
-                " installed and, for Pyro4, named in PYRO_SERIALIZERS_ACCEPTED"
+                f"the serializer {request.serializer} is not accepted. Install it on the server "
+                "and, for Pyro4, list it in PYRO_SERIALIZERS_ACCEPTED"
             )
         return codec
 
@@ -178,7 +178,7 @@ class Protocol:
             try:
                 if items > MAX_BATCH_ITEMS:
                     raise Refusal(
-                        "the batch's results are too large; its later calls were not done"
+                        "the batch's results are too large, so its remaining calls were not run"
                     )
                 method, args, kwargs = call
                 result = self._call(caller, target, method, list(args), kwargs or {})

@@ -95,7 +95,7 @@ class Codec:
             return bytes(self._serializer.dumps(value))
         except Exception as error:
             raise SerializeError(
-                f"the call was done, but {self._name} cannot encode its result: {error}"
+                f"the call completed, but {self._name} cannot encode its result: {error}"
             ) from error
 
     def uri(self, text: str) -> Any:

@@ -49,7 +49,7 @@ class Entry(NamedTuple):
         fields = {"uri": self.uri, "metadata": sorted(self.metadata), "token": self.token}
         data = _utf8(json.dumps(fields, ensure_ascii=False))
         if len(data) > MAX_ENTRY_BYTES:
-            raise NamingError(f"the metadata is above {MAX_ENTRY_BYTES} bytes; nothing was changed")
+            raise NamingError(f"nothing was changed: the metadata exceeds {MAX_ENTRY_BYTES} bytes")
         return data
 
 
@@ -65,7 +65,7 @@ def _utf8(text: str) -> bytes:
     try:
         return text.encode()
     except UnicodeEncodeError:  # one such text would make every listing fail in some serializers
-        raise NamingError("a text has half of a character; nothing was changed") from None
+        raise NamingError("nothing was changed: a string contains a lone surrogate") from None
 
 
 def _decode(data: bytes | None) -> list[Entry]:
@@ -80,19 +80,19 @@ def _decode(data: bytes | None) -> list[Entry]:
 def tags(metadata: Any) -> frozenset[str]:
     """Checks a client's metadata."""
     if isinstance(metadata, str):
-        raise TypeError("metadata is a collection of strings, not one string")
+        raise TypeError("metadata must be a collection of strings, not a single string")
     found = frozenset(metadata or ())
     if not all(isinstance(tag, str) for tag in found):
-        raise TypeError("metadata is a collection of strings")
+        raise TypeError("metadata must be a collection of strings")
     return found
 
 
 def escape(name: str) -> str:
     """A name as one part of a path, or as an object id."""
     if not isinstance(name, str):
-        raise TypeError(f"a name is a string, not {type(name).__name__}")
+        raise TypeError(f"the name must be a string, not {type(name).__name__}")
     if len(_utf8(name)) > MAX_NAME_BYTES:
-        raise NamingError(f"the name is above {MAX_NAME_BYTES} bytes; nothing was changed")
+        raise NamingError(f"nothing was changed: the name exceeds {MAX_NAME_BYTES} bytes")
     return {"": "%", ".": "%2E", "..": "%2E%2E"}.get(name) or quote(name, safe=":")
 
 
@@ -107,9 +107,9 @@ class Directory:
         max_names: int = MAX_NAMES,
     ) -> None:
         if not isinstance(source, Database | str):
-            raise TypeError(f"give a Database or ZooKeeper's hosts, not {type(source).__name__}")
+            raise TypeError(f"expected a Database or ZooKeeper hosts, not {type(source).__name__}")
         if not root.startswith("/"):
-            raise ParameterError(f"root is {root!r}; give a path such as '/pyro'")
+            raise ParameterError(f"root must be an absolute path such as '/pyro', not {root!r}")
         self._max_names = max_names
         self._root = root.rstrip("/")
         self._names = f"{self._root}/names"
@@ -158,12 +158,12 @@ class Directory:
                 is_in_doubt |= isinstance(error, zk.WriteInDoubtError)
                 time.sleep(0.05)
             except zk.ZookeeperError as error:
-                raise NamingError(f"the tree refused the request: {error}") from error
+                raise NamingError(f"the znode operation failed: {error}") from error
             if self._is_closed or time.monotonic() > deadline:
                 state = "the change may have been made" if is_in_doubt else "nothing was changed"
                 raise NamingError(
-                    f"this server cannot reach its cluster; {state}, so try again or use another"
-                    f" server ({problem})"
+                    f"{state}: this server cannot reach its cluster ({problem}). Try again, or "
+                    "use another server"
                 ) from problem
 
     def sync(self) -> None:
@@ -276,8 +276,8 @@ class Directory:
             parent = session.exists(self._names)
             if parent and parent.numChildren >= self._max_names:
                 raise NamingError(
-                    f"the limit of {self._max_names} names is reached; nothing was changed, so"
-                    " remove names or raise max_names"
+                    f"nothing was changed: the limit of {self._max_names} names has been reached. "
+                    "Remove names or raise max_names"
                 )
             session.create(path, data, self._acl, makepath=True)
 
@@ -285,7 +285,9 @@ class Directory:
 
     def _own_path(self, name: str) -> str:
         if name == NAME_SERVER:
-            raise NamingError(f"name already registered: {name} (each server answers it itself)")
+            raise NamingError(
+                f"name already registered: {name} (reserved for the name server itself)"
+            )
         return self._path(name)
 
     def remove(self, name: str, only: Entry | None = None) -> bool:

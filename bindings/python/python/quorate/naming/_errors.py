@@ -16,7 +16,7 @@ class Refusal(Error):
 
 
 class NamingError(Refusal):
-    """A name is unknown, taken or not allowed, or the cluster is out of reach. Pyro's clients
+    """A name is unknown, taken or not allowed, or the cluster is unreachable. Pyro's clients
     receive their own ``NamingError``."""
 
     kind = "NamingError"

@@ -93,12 +93,14 @@ def receive(
         kind, serializer, flags, sequence, size, noted = fields
         correlation = given if flags & _HAS_CORRELATION else b""
     else:
-        raise FrameError(f"it began with {prefix!r}, which is not the protocol of Pyro4 or Pyro5")
+        raise FrameError(
+            f"the message began with {prefix!r}, which is not the Pyro4 or Pyro5 protocol"
+        )
     if not is_sound:
-        raise FrameError("the header of its message is damaged")
+        raise FrameError("the message header is damaged")
     frame = Frame(version, kind, flags, sequence, serializer, b"", correlation)
     if (total := size + noted) > max_bytes:
-        raise TooLarge(f"its message has {total} bytes, and the limit is {max_bytes}", frame, total)
+        raise TooLarge(f"the message has {total} bytes, and the limit is {max_bytes}", frame, total)
     notes, body = _read(sock, noted, deadline), _read(sock, size, deadline)
     distrust = _distrust(version, key, notes, body)
     if flags & COMPRESSED and not distrust:
@@ -115,7 +117,7 @@ def _distrust(version: int, key: bytes | None, notes: bytes, body: bytes) -> str
         at += _CHUNK_4.size + size
         chunks[name] = notes[at - size : at]
     if at != len(notes):
-        raise FrameError("the annotations of its message are damaged")
+        raise FrameError("the message annotations are damaged")
     given = chunks.pop(b"HMAC", None)
     if key is None:
         return None if given is None else "the client has an HMAC key, and this server has none"
@@ -129,11 +131,11 @@ def _inflate(frame: Frame, body: bytes, max_bytes: int) -> bytes:
     try:
         plain = inflater.decompress(body, max_bytes)
     except zlib.error as error:
-        raise FrameError("its compressed message is damaged") from error
+        raise FrameError("the compressed message is damaged") from error
     if not inflater.eof and len(plain) == max_bytes:
-        raise TooLarge(f"its compressed message is above {max_bytes} bytes", frame, 0)
+        raise TooLarge(f"the compressed message expands to more than {max_bytes} bytes", frame, 0)
     if not inflater.eof:
-        raise FrameError("its compressed message is cut short")
+        raise FrameError("the compressed message is truncated")
     return plain
 
 

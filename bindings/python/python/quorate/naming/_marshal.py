@@ -93,7 +93,7 @@ class _Reader:
         place = self._count(4)
         found = self._referred[place] if place < len(self._referred) else None
         if found is None:
-            raise ValueError("a value contains itself, or refers to none")
+            raise ValueError("a value contains itself, or has an invalid reference")
         self._weigh(found[1])
         return found[0]
 
@@ -102,7 +102,7 @@ class _Reader:
 
     def _take(self, count: int) -> bytes:
         if self._at + count > len(self._data):
-            raise ValueError("the data is cut short")
+            raise ValueError("the data is truncated")
         self._weigh(count)
         self._at += count
         return self._data[self._at - count : self._at]
@@ -110,4 +110,4 @@ class _Reader:
     def _weigh(self, weight: int) -> None:
         self._weight += weight
         if self._weight > MAX_WEIGHT:
-            raise ValueError("its references stand for too much data")
+            raise ValueError("its references expand to too much data")

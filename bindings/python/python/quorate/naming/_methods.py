@@ -67,7 +67,7 @@ class Methods:
 
     def register(self, name: str, uri: Any, safe: bool = False, metadata: Any = None) -> None:
         if not isinstance(uri, str | self._libraries.module(4).core.URI):  # the latter by pickle
-            raise TypeError(f"a uri is a string or a URI, not {type(uri).__name__}")
+            raise TypeError(f"uri must be a string or a URI, not {type(uri).__name__}")
         self._libraries.uri(str(uri))
         self._directory.register(name, str(uri), tags(metadata), bool(safe))
 
@@ -85,12 +85,12 @@ class Methods:
             for one in names:
                 removed += one != NAME_SERVER and self._directory.remove(one)
         except NamingError as error:
-            raise NamingError(f"{removed} names were removed, and then: {error}") from error
+            raise NamingError(f"{removed} names were removed before this error: {error}") from error
         return removed
 
     def _names(self, prefix: str | None, regex: str | None) -> list[str]:
         if not isinstance(prefix or regex or "", str):
-            raise TypeError("a prefix or regex is a string")
+            raise TypeError("prefix and regex must be strings")
         names = [NAME_SERVER, *self._directory.names()]
         if regex:
             return _patterns.matching(regex, names)
@@ -110,7 +110,7 @@ class Methods:
         return_metadata: bool,
     ) -> dict[str, Any]:
         if sum(map(bool, (prefix, regex, all_of, any_of))) > 1:
-            raise ValueError("give only one filter at a time")
+            raise ValueError("pass only one filter at a time")
         needed, wanted = tags(all_of or None), tags(any_of or None)
         listing = {}
         for name, found in self._find(prefix, regex).items():
@@ -138,7 +138,7 @@ class Pyro4Methods(Methods):
         return_metadata: bool = False,
     ) -> dict[str, Any]:
         if [prefix, regex, metadata_all, metadata_any].count(None) < 3:  # empty ones count here
-            raise ValueError("give only one filter at a time")
+            raise ValueError("pass only one filter at a time")
         return self._listing(prefix, regex, metadata_all, metadata_any, return_metadata)
 
 

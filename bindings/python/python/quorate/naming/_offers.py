@@ -80,7 +80,7 @@ def _public(names: Iterable[str]) -> set[str]:
 
 
 class Offer(Running):
-    """This node's offer of a shared object, from ``offer``. Closing it withdraws it at once."""
+    """This node's offer of a shared object, from ``offer``. Closing it withdraws the offer."""
 
     def __init__(self, parts: ExitStack, directory: Directory, name: str, entry: Entry) -> None:
         #: The name after ``PYRONAME:``.
@@ -120,7 +120,8 @@ def offer(
     session: Mapping[str, Any] | None = None,
     max_connections: int = MAX_CONNECTIONS,
 ) -> Offer:
-    """Lets Pyro4 and Pyro5 clients use a shared object as ``PYRONAME:name``, and returns at once.
+    """Lets Pyro4 and Pyro5 clients use a shared object as ``PYRONAME:name``, and returns
+    immediately.
 
     Call it on every node that should serve the object. The name is the object's own by default,
     and replaces a registration. Clients can call the public methods, and read and assign the public
@@ -135,12 +136,12 @@ def offer(
     """
     libraries, hmac_key = Libraries(), key_bytes(key)
     if not isinstance(db, Database):
-        raise TypeError(f"give the shared object's Database, not {type(db).__name__}")
+        raise TypeError(f"db must be the shared object's Database, not {type(db).__name__}")
     host = libraries.setting("HOST", "localhost") if host is None else host
     if host in ("", "0.0.0.0", "::") and not (nathost or libraries.setting("NATHOST", None)):
         raise ParameterError(
-            f"clients cannot connect to the host {host!r}; give this machine's address as host or"
-            " nathost"
+            f"clients cannot connect to the host {host!r}. Pass this machine's address as host or "
+            "nathost"
         )
     own_name = interface(shared).name
     name = own_name if name is None else name

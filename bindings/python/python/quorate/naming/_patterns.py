@@ -39,7 +39,7 @@ def matching(pattern: str, names: list[str]) -> list[str]:
     if len(pattern) > MAX_PATTERN_LENGTH:
         raise NamingError(f"invalid regex: it has more than {MAX_PATTERN_LENGTH} characters")
     if not _turns.acquire(timeout=_WAIT_SECONDS):
-        raise NamingError("too many regexes are waiting; nothing was changed, so try again")
+        raise NamingError("nothing was changed: too many regex requests are queued. Try again")
     try:
         done = subprocess.run(
             [sys.executable, "-I", "-S", "-c", _PROGRAM],
@@ -50,10 +50,12 @@ def matching(pattern: str, names: list[str]) -> list[str]:
         )
     except subprocess.SubprocessError as error:
         raise NamingError(
-            "the regex needs too much time or memory; nothing was changed, so use a simpler one"
+            "nothing was changed: the regex needs too much time or memory. Use a simpler one"
         ) from error
     except OSError as error:
-        raise NamingError(f"no process for the regex can be started: {error.strerror}") from error
+        raise NamingError(
+            f"cannot start a process to evaluate the regex: {error.strerror}"
+        ) from error
     finally:
         _turns.release()
     answer: str | list[str] = json.loads(done.stdout)

@@ -46,7 +46,7 @@ _forks.on_fork(_close_in_child)
 def bind(host: str, port: int, kind: socket.SocketKind) -> socket.socket:
     """A bound socket. A name with addresses of both families gets IPv4, as Pyro's clients do."""
     if not 0 <= port <= 0xFFFF:
-        raise ParameterError(f"the port {port} is not from 0 to 65535; nothing was started")
+        raise ParameterError(f"the port must be from 0 to 65535, not {port}")
     try:
         found = socket.getaddrinfo(host or "0.0.0.0", port, type=kind)
         family, _, _, _, address = min(found, key=lambda one: one[0] != socket.AF_INET)
@@ -136,9 +136,11 @@ class Port:
         host = str(setting("HOST", "localhost")) if host is None else host
         nathost = nathost or setting("NATHOST", None)
         if (nathost and unixsocket) or (natport and not nathost):
-            raise ParameterError("natport needs nathost, and a Unix socket can have neither")
+            raise ParameterError(
+                "natport requires nathost, and neither can be used with a Unix socket"
+            )
         if max_connections < 1:
-            raise ParameterError(f"max_connections is {max_connections}; give at least 1")
+            raise ParameterError(f"max_connections must be at least 1, not {max_connections}")
         self._protocol, self._tls, self._path = protocol, protocol.libraries.tls(), unixsocket
         self._max_connections, self._complained = max_connections, -_COMPLAINT_SECONDS
         self._lock = threading.Lock()
@@ -161,8 +163,8 @@ class Port:
         needs_certificate = self._tls and self._tls.verify_mode == ssl.CERT_REQUIRED
         if not (self.is_local or protocol.key or needs_certificate):
             log.warning(
-                "every host that reaches %s can use %r; to prevent that, set PYRO_SSL and"
-                " PYRO_SSL_REQUIRECLIENTCERT, or an HMAC key",
+                "any host that can reach %s can use %r without authentication. Set PYRO_SSL and "
+                "PYRO_SSL_REQUIRECLIENTCERT, or an HMAC key",
                 self.location,
                 protocol.target.id,
             )
@@ -186,7 +188,9 @@ class Port:
                     sock = self._tls.wrap_socket(sock, True, do_handshake_on_connect=False)
                 self._clients[sock] = peer
         if is_full:
-            self._complain(peer, "there are too many connections; see max_connections")
+            self._complain(
+                peer, "there are too many connections. Raise max_connections to allow more"
+            )
             sock.close()
             return
         _sockets.add(sock)

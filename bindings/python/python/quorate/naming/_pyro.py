@@ -29,7 +29,7 @@ class Libraries:
             except ValueError as error:  # Pyro5 refuses the variables that only Pyro4 has
                 refused = error
         if refused and not self._modules:
-            raise ParameterError(f"Pyro refuses its environment variables: {refused}") from refused
+            raise ParameterError(f"Pyro rejected its environment variables: {refused}") from refused
         if not self._modules:
             raise PyroMissingError(
                 "quorate.naming needs Pyro4 or Pyro5: run pip install Pyro4 Pyro5"
@@ -87,8 +87,8 @@ class Libraries:
                 context.load_verify_locations(cafile=authorities)
         except OSError as error:
             raise ParameterError(
-                f"PYRO_SSL is on, but its files cannot be used ({error}); check"
-                " PYRO_SSL_SERVERCERT, PYRO_SSL_SERVERKEY and PYRO_SSL_CACERTS"
+                f"PYRO_SSL is on, but its files cannot be used ({error}). Check "
+                "PYRO_SSL_SERVERCERT, PYRO_SSL_SERVERKEY and PYRO_SSL_CACERTS"
             ) from error
         return context
 

@@ -25,7 +25,7 @@ def _close_all() -> None:
 
 
 class Running:
-    """Runs until ``close()``, or until its ``with`` block, its database or the program ends."""
+    """Runs until ``close()``, or until its ``with`` block, its database or the application ends."""
 
     def __init__(self, parts: ExitStack, upkeep: Callable[[], object]) -> None:
         self._parts, self._process = parts, os.getpid()
@@ -46,7 +46,7 @@ class Running:
                     break
                 except (Error, OSError) as error:
                     if not is_failing:
-                        log.warning("%r is interrupted and keeps trying: %s", self, error)
+                        log.warning("%r was interrupted and will keep retrying: %s", self, error)
                     is_failing = True
         finally:
             self._parts.close()
@@ -69,5 +69,5 @@ class Running:
 def key_bytes(key: str | bytes | None) -> bytes | None:
     """Checks an HMAC key. An empty one is likely an unset variable, and would protect nothing."""
     if key is not None and not key:
-        raise ParameterError("the HMAC key is empty; give a key or none at all")
+        raise ParameterError("the HMAC key is empty. Set a key, or leave it unset")
     return key.encode() if isinstance(key, str) else key

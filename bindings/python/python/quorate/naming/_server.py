@@ -19,7 +19,7 @@ from ._running import Running, key_bytes
 
 
 class NameServer(Running):
-    """A name server from ``serve``. It also ends soon after its database is closed."""
+    """A name server from ``serve``. It also stops soon after its database is closed."""
 
     def __init__(
         self, parts: ExitStack, directory: Directory, port: Port, responder: Responder | None
@@ -54,19 +54,20 @@ def serve(
     max_names: int = MAX_NAMES,
     max_connections: int = MAX_CONNECTIONS,
 ) -> NameServer:
-    """Starts a name server for Pyro4 and Pyro5 in threads of this program, and returns at once.
+    """Starts a name server for Pyro4 and Pyro5 in threads of this process, and returns immediately.
 
-    ``db`` was opened with ``coordination=True``, or is the address of servers of ZooKeeper's
-    protocol, such as ``"a:2181,b:2181"``. All name servers of one tree and ``root`` share their
+    ``db`` was opened with ``coordination=True``, or is the address of ZooKeeper-compatible servers,
+    such as ``"a:2181,b:2181"``. All name servers with the same znode tree and ``root`` share their
     names. ``session`` holds options of ``Database.session`` or ``zookeeper.connect``.
 
     The addresses are as in Pyro, whose ``config`` gives the defaults. A server on loopback answers
-    broadcasts only if it has a ``bchost``. ``key`` is Pyro4's HMAC key, which shuts Pyro5 out.
+    broadcasts only if it has a ``bchost``. ``key`` is Pyro4's HMAC key, which Pyro5 clients cannot
+    send, so they cannot connect.
     """
     libraries, hmac_key = Libraries(), key_bytes(key)
     setting = libraries.setting
     if max_names < 1:
-        raise ParameterError(f"max_names is {max_names}; give at least 1")
+        raise ParameterError(f"max_names must be at least 1, not {max_names}")
     with ExitStack() as parts:
         directory = parts.enter_context(closing(Directory(db, root, session or {}, max_names)))
         served = Port(

@@ -27,7 +27,7 @@ _READY = "ready"
 
 
 class Barrier:
-    """Holds its waiters back while the znode ``path`` exists.
+    """Blocks its waiters while the znode ``path`` exists.
 
     The znode is persistent: the barrier stays when the session of its creator expires. When a
     waiter's session expires, its ``wait`` raises ``SessionExpiredError``.
@@ -38,11 +38,11 @@ class Barrier:
         self.path = normal(path)
 
     def create(self) -> None:
-        """Sets the barrier up, unless it stands already."""
+        """Creates the barrier, unless it already exists."""
         repeat_in_doubt(lambda: self.client.ensure_path(self.path))
 
     def remove(self) -> bool:
-        """Lets the waiters pass. False if the barrier did not stand."""
+        """Releases the waiters. False if the barrier did not exist."""
         session = self.client._present()
         session.sync()
         standing = self._czxid()
@@ -91,7 +91,7 @@ class DoubleBarrier(Claimant[Claim]):
         self, session: SessionBase, path: str, num_clients: int, identifier: object = None
     ) -> None:
         if not isinstance(num_clients, int) or num_clients < 1:
-            raise ParameterError(f"num_clients is {num_clients!r}; give a whole number from 1 on")
+            raise ParameterError(f"num_clients must be a positive integer, not {num_clients!r}")
         self.client = session
         self.path = normal(path)
         self.num_clients = num_clients
@@ -100,7 +100,7 @@ class DoubleBarrier(Claimant[Claim]):
 
     @property
     def participating(self) -> bool:
-        """True from a successful ``enter`` until ``leave``, while the others cannot have gone on
+        """True from a successful ``enter`` until ``leave``, while the others cannot have continued
         without this member. Once it is False, the member has withdrawn."""
         member = self._held
         if member is not None and member.lease.left() <= 0:
@@ -114,7 +114,7 @@ class DoubleBarrier(Claimant[Claim]):
 
     async def _join(self, timeout: float | None) -> bool:
         if self._held is not None and not self._held.is_given_up:
-            raise UsageError(f"this member has entered {self.path!r} already; leave it first")
+            raise UsageError(f"this member has already entered {self.path!r}. Call leave() first")
         lost, self._held = self._held, None
         wait = Wait(self.client, self.path, timeout)
         try:
@@ -171,8 +171,8 @@ class DoubleBarrier(Claimant[Claim]):
         return ready is not None and any(stat and stat.czxid < ready.czxid for stat in stats)
 
     def leave(self, timeout: float | None = None) -> bool:
-        """Waits until all members have left. After ``timeout`` seconds it leaves alone and returns
-        False."""
+        """Waits until all members have left. After ``timeout`` seconds it leaves without the others
+        and returns False."""
         return finish(self._leave(timeout))
 
     async def _leave(self, timeout: float | None) -> bool:

@@ -118,8 +118,8 @@ class TreeCache:
     into one event. After a suspension the cache catches up, and reports the differences.
 
     When the session expires, listeners get ``CONNECTION_LOST``, and the cache keeps its last state.
-    In the next session of a ``Client`` it catches up, after ``CONNECTION_RECONNECTED``. So does
-    a ``Client``'s cache in a forked child, from its first read on.
+    In the next session of a ``Client`` it catches up, after ``CONNECTION_RECONNECTED``. In a forked
+    child, a ``Client``'s cache catches up from its first read.
     """
 
     _callbacks = ProcessLocal(Callbacks)
@@ -147,7 +147,7 @@ class TreeCache:
         Listeners then get ``NODE_ADDED`` for each znode, and ``INITIALIZED``.
         """
         if self._is_started or self._is_closed:
-            raise UsageError("a TreeCache can be started only once; make another one")
+            raise UsageError("a TreeCache can be started only once. Create a new one")
         self._notice_fork()
         session = self._session._present()
         repeat_in_doubt(lambda: session.ensure_path(self._path))
@@ -178,7 +178,8 @@ class TreeCache:
         return listener
 
     def listen_fault(self, listener: F) -> F:
-        """Calls ``listener`` with the exceptions of listeners and reads, which are else logged."""
+        """Calls ``listener`` with the exceptions of listeners and reads, which are otherwise
+        logged."""
         self._fault_listeners.append(plain(listener, "the listener"))
         return listener
 
@@ -340,9 +341,11 @@ class TreeCache:
 
     def _report(self, error: Exception) -> None:
         if not self._fault_listeners:
-            _log.error("a fault in the cache of %r", self._path, exc_info=error)
+            _log.error("error in the cache of %r", self._path, exc_info=error)
         for listener in list(self._fault_listeners):
             try:
                 listener(error)
             except Exception:
-                _log.exception("a fault listener of the cache of %r raised", self._path)
+                _log.exception(
+                    "a fault listener of the cache of %r raised an exception", self._path
+                )

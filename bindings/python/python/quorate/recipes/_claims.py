@@ -183,7 +183,11 @@ class Claim:
         except SessionExpiredError:
             pass
         except Exception as error:
-            _log.error("a znode under %r stays until its session ends: %r", self.folder, error)
+            _log.error(
+                "could not delete a znode under %r, so it remains until its session ends: %r",
+                self.folder,
+                error,
+            )
 
     def delete_if_found(self) -> bool:
         self.session.sync()

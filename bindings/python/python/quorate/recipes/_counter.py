@@ -39,7 +39,7 @@ class Counter:
         self, session: SessionBase, path: str, default: Any = 0, support_curator: bool = False
     ) -> None:
         if support_curator and not isinstance(default, int):
-            raise TypeError("Curator's counters are whole numbers, so default must be an int")
+            raise TypeError("default must be an int with support_curator")
         self.client = session
         self.path = normal(path)
         self.default = default
@@ -61,7 +61,7 @@ class Counter:
         """Adds ``amount`` and returns the new value. Threads may share the object."""
         if not isinstance(amount, self.default_type):
             raise TypeError(
-                f"this counter takes {self.default_type.__name__}, not {type(amount).__name__}"
+                f"the amount must be {self.default_type.__name__}, not {type(amount).__name__}"
             )
         pause = 0.0
         while True:
@@ -114,8 +114,8 @@ class Counter:
         elif len(data) == _CURATOR_BYTES:
             return int.from_bytes(data, signed=True)
         raise ParameterError(
-            f"{self.path!r} holds {data[:40]!r}, which is no value of this counter; nothing was "
-            "changed; give the same default and support_curator everywhere"
+            f"nothing was changed: {self.path!r} holds {data[:40]!r}, which is not a valid value "
+            "for this counter. Use the same default and support_curator in all clients"
         )
 
     def _encode(self, value: Any) -> bytes:
@@ -125,5 +125,5 @@ class Counter:
             return int(value).to_bytes(_CURATOR_BYTES, signed=True)
         except OverflowError:
             raise ParameterError(
-                f"{value} does not fit the 32 bits of Curator's counter; nothing was changed"
+                f"nothing was changed: {value} does not fit in Curator's 32-bit counter"
             ) from None

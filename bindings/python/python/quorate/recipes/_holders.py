@@ -46,7 +46,7 @@ class Holder(Claimant[Claim], ABC):
     def release(self) -> bool: ...
 
     def cancel(self) -> None:
-        """Lets a waiting ``acquire`` raise ``CancelledError``. Any thread or signal handler may
+        """Makes a waiting ``acquire`` raise ``CancelledError``. Any thread or signal handler may
         call this."""
         self.cancelled = True
 
@@ -94,13 +94,13 @@ class Holder(Claimant[Claim], ABC):
         """
         fence = self.fence
         if fence is None:
-            error = FencedError(f"{self.path!r} is not held; acquire it before the transaction")
+            error = FencedError(f"{self.path!r} is not held. Acquire it before the transaction")
             error.path, error.token = self.path, -1
             raise error
         tx.tree.check_fence(*fence)
 
     def is_held(self) -> bool:
-        """Asks the cluster whether the holder's znode exists. False if it cannot be asked."""
+        """Checks with the cluster whether the holder's znode exists. False if the check fails."""
         held = self._held
         if held is None:
             return False
@@ -160,7 +160,7 @@ class Holder(Claimant[Claim], ABC):
     def _expect_wanted(self) -> None:
         if self.cancelled:
             self.cancelled = False
-            error = CancelledError(f"the wait for {self.path!r} was cancelled; it is not held")
+            error = CancelledError(f"{self.path!r} was not acquired: the wait was cancelled")
             error.path = self.path
             raise error
 
@@ -170,8 +170,8 @@ class Holder(Claimant[Claim], ABC):
 
     def _timed_out(self, timeout: float | None) -> LockTimeout:
         error = LockTimeout(
-            f"{self.path!r} was not acquired within {timeout} seconds; "
-            "this contender has left the line and may try again"
+            f"{self.path!r} was not acquired within {timeout} seconds. The request was withdrawn, "
+            "and you can try again"
         )
         error.path = self.path
         return error
@@ -196,7 +196,7 @@ class Holder(Claimant[Claim], ABC):
 def warn_of_loss(path: str) -> None:
     """It only warns, since released programs expect no exception at a block's end."""
     message = (
-        f"the lock {path!r} was lost inside its block, so another holder may have run too; "
-        "guard the block's writes with the lock's fence"
+        f"the lock {path!r} was lost inside its `with` block, so another holder may have run at "
+        "the same time. Protect the block's writes with the lock's fence"
     )
     warnings.warn(message, RuntimeWarning, stacklevel=3)

@@ -22,7 +22,7 @@ def refuse_leases(session: SessionBase, path: str, names: Iterable[str]) -> None
     for name in filter(_LEASE.fullmatch, names):
         if (stat := session.exists(child(path, name))) is not None:
             if stat.ephemeralOwner:
-                raise _mixed(path, "a semaphore or a lock of the registry")
+                raise _mixed(path, "a semaphore or a registry lock")
             return
 
 
@@ -33,6 +33,6 @@ def refuse_contenders(path: str, names: Iterable[str]) -> None:
 
 def _mixed(path: str, other: str) -> ParameterError:
     return ParameterError(
-        f"{other} uses {path!r}, and the two kinds do not exclude each other; nothing was "
-        "acquired; use one kind everywhere, or another path"
+        f"nothing was acquired: {other} uses {path!r}, and the two kinds of lock do not exclude "
+        "each other. Use the same kind in all clients, or another path"
     )

@@ -53,7 +53,7 @@ class Lock(Holder):
     ``identifier`` is the name that ``contenders`` shows. ``extra_lock_patterns`` are regular
     expressions for the znodes of other libraries, such as ``"-lock-"`` for Curator's.
 
-    When the session expires, the lock passes to the next contender at once, even if the holder
+    When the session expires, the lock passes to the next contender immediately, even if the holder
     still runs; ``check`` then refuses its transactions. A waiting ``acquire`` raises
     ``SessionExpiredError``, or with a ``Client`` queues again.
     """
@@ -72,7 +72,7 @@ class Lock(Holder):
     ) -> None:
         super().__init__(session, path, identifier)
         if isinstance(extra_lock_patterns, str):
-            raise TypeError("extra_lock_patterns is a list of patterns, not one str")
+            raise TypeError("extra_lock_patterns must be a list of patterns, not a str")
         excluding = [*self._EXCLUDE_NAMES, *extra_lock_patterns]
         self._excluding = contender_pattern(excluding)
         self._contending = contender_pattern([self._NODE_NAME, *excluding])
@@ -95,8 +95,8 @@ class Lock(Holder):
         Returns False if ``blocking`` is false and the lock is taken or the session suspended, and
         if this same object stays taken for the whole ``timeout``. A ``cancel`` that found no
         waiting call cancels the next one. The znode of a lock that is not ``ephemeral`` outlives
-        the session, and must then be deleted by hand. Raises ``ParameterError`` if a semaphore or a
-        lock of the registry uses the path.
+        the session, and must then be deleted manually. Raises ``ParameterError`` if a semaphore or
+        a registry lock uses the path.
         """
         return finish(self._acquire(blocking, timeout, ephemeral))
 
@@ -169,9 +169,9 @@ class Lock(Holder):
                 ahead = await ahead_of(claim, self._contending, wait)
 
     def release(self) -> bool:
-        """Gives the lock up. False if it was not held, or was lost before.
+        """Releases the lock. False if it was not held, or was lost before.
 
-        While the cluster is out of reach it returns at once, and the znode is deleted later.
+        While the cluster is unreachable it returns immediately, and the znode is deleted later.
         """
         with self._releasing:
             held, thread = self._held, caller()
@@ -215,7 +215,8 @@ class WriteLock(Lock):
 
 
 class ReadLock(Lock):
-    """A lock that readers share. It waits for the earlier writers, so readers starve no writer.
+    """A lock that readers share. It waits for the earlier writers, so readers cannot starve a
+    writer.
 
     When the session expires, this reader no longer keeps writers out, and ``check`` refuses its
     transactions.
@@ -227,9 +228,10 @@ class ReadLock(Lock):
 class Election:
     """Runs a function in one contender at a time, in the order of their calls.
 
-    When the leader's session expires, the next contender leads at once, and the old leader's
-    function is not interrupted. It should end when ``election.lock.wait_lost`` says so, and guard
-    its transactions with ``election.lock.check``. A waiting ``run`` raises ``SessionExpiredError``.
+    When the leader's session expires, the next contender becomes the leader immediately, and the
+    old leader's function is not interrupted. It should end when ``election.lock.wait_lost`` returns
+    True, and guard its transactions with ``election.lock.check``. A waiting ``run`` raises
+    ``SessionExpiredError``.
     """
 
     def __init__(self, session: SessionBase, path: str, identifier: object = None) -> None:
@@ -253,7 +255,7 @@ class Election:
             warn_of_loss(self.lock.path)
 
     def cancel(self) -> None:
-        """Ends the waiting ``run``, or else the next one. A leader's function goes on."""
+        """Cancels the waiting ``run``, or else the next one. A leader's function continues."""
         self.lock.cancel()
 
     def contenders(self) -> list[str]:

@@ -15,7 +15,7 @@ SEQUENCE = r"(?P<sequence>-?[0-9]{10}|-[0-9]{9})\Z"
 def normal(path: str) -> str:
     """Accepts the spellings that kazoo accepts, such as ``"locks/a/"``."""
     if not isinstance(path, str):
-        raise TypeError(f"a path is a str, not {type(path).__name__}")
+        raise TypeError(f"path must be a str, not {type(path).__name__}")
     return "/" + "/".join(filter(None, path.split("/")))
 
 

@@ -122,7 +122,10 @@ class ShallowParty(_Membership):
     def __init__(self, session: SessionBase, path: str, identifier: object = None) -> None:
         name = encoded(identifier).decode()
         if "/" in name:
-            raise ParameterError(f"the identifier {name!r} has a slash; use Party for it")
+            raise ParameterError(
+                f"the identifier {name!r} contains a slash, which ShallowParty does not allow. "
+                "Use Party instead"
+            )
         super().__init__(session, path, identifier, f"-{name}")
 
     def __iter__(self) -> Iterator[str]:

@@ -38,7 +38,7 @@ class _Entries:
         self.client = session
         self.path = normal(path)
         if self.path == "/":
-            raise ParameterError("the root cannot be a queue; give a path below it")
+            raise ParameterError("the root cannot be a queue. Use a path below it")
         self._entries_path = self.path + below
         self._is_kept = False
 
@@ -60,11 +60,11 @@ class _Entries:
     def _prefix(self, values: list[bytes], priority: int) -> str:
         for value in values:
             if not isinstance(value, bytes):
-                raise TypeError(f"the value of an entry is bytes, not {type(value).__name__}")
+                raise TypeError(f"the value of an entry must be bytes, not {type(value).__name__}")
         if not isinstance(priority, int):
-            raise TypeError(f"a priority is an int, not {type(priority).__name__}")
+            raise TypeError(f"priority must be an int, not {type(priority).__name__}")
         if not 0 <= priority <= PRIORITY_MAX:
-            raise ParameterError(f"priority is {priority}; give 0 to {PRIORITY_MAX}")
+            raise ParameterError(f"priority must be from 0 to {PRIORITY_MAX}, not {priority}")
         return child(self._entries_path, f"entry-{priority:03d}-")
 
     def _ensure_paths(self) -> None:
@@ -127,8 +127,8 @@ class Queue(_Entries):
                 if look_after(doubt, session, lambda: session.exists(path)):
                     return False
             error = EntryInDoubtError(
-                f"the answer to the removal of {path!r} is lost, and another consumer may get or "
-                "have the entry; this error's `value` holds it"
+                f"the removal of {path!r} is in doubt: the reply was lost, so another consumer "
+                "may also receive the entry. The entry is in this exception's `value`"
             )
             error.path, error.value = path, value
             raise error from doubt
@@ -189,7 +189,7 @@ class LockingQueue(_Entries, Claimant[_EntryLock]):
     def put_all(self, values: list[bytes], priority: int = 100) -> None:
         """As ``put`` for several entries, of which all or none are added."""
         if not isinstance(values, list):
-            raise TypeError(f"values is a list of bytes, not {type(values).__name__}")
+            raise TypeError(f"values must be a list of bytes, not {type(values).__name__}")
         prefix = self._prefix(values, priority)
         try:
             self._create_all(prefix, values)
@@ -269,7 +269,8 @@ class LockingQueue(_Entries, Claimant[_EntryLock]):
         return self._held
 
     def holds_lock(self) -> bool:
-        """Asks the cluster whether this object still has its entry. False if it cannot be asked."""
+        """Checks with the cluster whether this object still holds its entry. False if the check
+        fails."""
         held = self._held
         if held is None or not held.session.connected:
             return False
@@ -308,7 +309,7 @@ class LockingQueue(_Entries, Claimant[_EntryLock]):
                     return True
 
     def release(self) -> bool:
-        """Gives the locked entry back. False if there is none, or its lock was lost."""
+        """Returns the locked entry to the queue. False if there is none, or its lock was lost."""
         held, self._held = self._held, None
         if held is None:
             return False

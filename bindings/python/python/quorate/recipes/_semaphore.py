@@ -44,7 +44,7 @@ class Semaphore(Holder):
     One object holds at most one lease, so each thread needs its own. The path's value stores
     ``max_leases``; delete the path to change it.
 
-    When the session expires, the lease passes to the next contender at once, even if the holder
+    When the session expires, the lease passes to the next contender immediately, even if the holder
     still runs; ``check`` then refuses its transactions. A waiting ``acquire`` raises
     ``SessionExpiredError``, or with a ``Client`` queues again.
     """
@@ -56,18 +56,18 @@ class Semaphore(Holder):
     ) -> None:
         super().__init__(session, path, identifier)
         if not isinstance(max_leases, int) or max_leases < 1:
-            raise ParameterError(f"max_leases is {max_leases!r}; give a whole number from 1 on")
+            raise ParameterError(f"max_leases must be a positive integer, not {max_leases!r}")
         if self.path == "/":
-            raise ParameterError("the root cannot be a semaphore; give a path below it")
+            raise ParameterError("the root cannot be a semaphore. Use a path below it")
         self.max_leases = int(max_leases)
         self.lock_path = f"{self.path}-{EXCLUSIVE}"
 
     def acquire(self, blocking: bool = True, timeout: float | None = None) -> bool:
         """Waits for a lease, or raises ``LockTimeout`` after ``timeout`` seconds.
 
-        Returns True at once if this object holds its lease. Returns False if ``blocking`` is false
-        and no lease is free or the session is suspended. Raises ``ParameterError``, which is a
-        ``ValueError``, if the path stores another ``max_leases``, or if a ``Lock`` uses it.
+        Returns True immediately if this object holds its lease. Returns False if ``blocking`` is
+        false and no lease is free or the session is suspended. Raises ``ParameterError``, which is
+        a ``ValueError``, if the path stores a different ``max_leases``, or if a ``Lock`` uses it.
         """
         self.cancelled = False
         return finish(self._acquire(blocking, timeout))
@@ -124,8 +124,9 @@ class Semaphore(Holder):
             stored = self._stored_leases()
         if stored != self.max_leases:
             raise ParameterError(
-                f"the semaphore {self.path!r} has {stored} leases, not {self.max_leases}; "
-                "nothing was acquired; give the same max_leases everywhere, or delete the path"
+                f"nothing was acquired: the semaphore {self.path!r} has {stored} leases, not "
+                f"{self.max_leases}. Use the same max_leases in all clients, or delete the path "
+                "while it is unused"
             )
 
     def _stored_leases(self) -> int:
@@ -163,9 +164,9 @@ class Semaphore(Holder):
                 await wait.event(watch)
 
     def release(self) -> bool:
-        """Gives the lease up. False if none was held, or it was lost before.
+        """Releases the lease. False if none was held, or it was lost before.
 
-        While the cluster is out of reach it returns at once, and the znode is deleted later.
+        While the cluster is unreachable it returns immediately, and the znode is deleted later.
         """
         with self._releasing:
             held, self._held = self._held, None

@@ -43,7 +43,7 @@ class TimedOut(Exception):
 
 def expired(path: str) -> SessionExpiredError:
     error = SessionExpiredError(
-        f"the session has ended, and its znodes under {path!r} with it; open a new session"
+        f"the session has ended, and its znodes under {path!r} are lost. Open a new session"
     )
     error.path = path
     return error
@@ -88,7 +88,7 @@ class Wait:
         check: Callable[[], float | None] = lambda: None,
     ) -> None:
         if timeout is not None and math.isnan(timeout):
-            raise ParameterError("timeout is not a number; give seconds or None")
+            raise ParameterError("timeout must be a number of seconds or None, not NaN")
         self._client = self._session = session
         self._path = path
         self._deadline = math.inf if timeout is None else time.monotonic() + timeout

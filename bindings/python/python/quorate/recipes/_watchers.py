@@ -50,11 +50,11 @@ class _Watcher(ABC):
     def __call__(self, func: F) -> F:
         """Begins to watch, as a decorator. If the first call fails, the watch ends."""
         if not callable(func):
-            raise TypeError(f"func is a function, not {type(func).__name__}")
+            raise TypeError(f"func must be callable, not {type(func).__name__}")
         plain(func, "func")
         with self._running:
             if self._is_used:
-                raise UsageError("this watch has a function already; make another watch")
+                raise UsageError("this watch already has a function. Create another watch")
             self._is_used, self._func = True, self._adapt(func)
             try:
                 self._session.add_listener(self._on_state)
@@ -70,7 +70,7 @@ class _Watcher(ABC):
         return self._func is not None
 
     def stop(self) -> None:
-        """Ends the watch. A call that has begun goes on."""
+        """Stops the watch. A call that has already begun continues."""
         self._func = None
         self._session.remove_listener(self._on_state)
         for is_of_children in (False, True):
@@ -114,7 +114,7 @@ class _Watcher(ABC):
                 except (ConnectionLoss, SessionExpiredError):
                     continue
                 except ZookeeperError as error:
-                    _log.error("the watch of %r has ended: %r", self._path, error)
+                    _log.error("stopped watching %r: %r", self._path, error)
                     return self.stop()
                 self._is_behind = False
                 self._call(arguments, event)
@@ -126,8 +126,8 @@ class DataWatch(_Watcher):
     Both are None while the znode does not exist. A function with a third parameter also gets the
     event, or None. Quick changes may be merged into one call, which has the newest value.
 
-    The watch survives a suspension. It ends without a call when a ``Session`` expires, and goes on
-    in the next session of a ``Client``.
+    The watch survives a suspension. It ends without a call when a ``Session`` expires, and
+    continues in the next session of a ``Client``.
     """
 
     def __init__(
@@ -165,7 +165,7 @@ class ChildrenWatch(_Watcher):
     lock or a semaphore had created the znode, the watch waits for it to return instead.
 
     The watch survives a suspension. It ends without a call when a ``Session`` expires. With
-    ``allow_session_lost`` it goes on in the next session of a ``Client``.
+    ``allow_session_lost`` it continues in the next session of a ``Client``.
     """
 
     def __init__(
@@ -194,7 +194,7 @@ class ChildrenWatch(_Watcher):
             with suppress(NoNodeError):
                 return self._list()
             if not self._is_folder:
-                _log.warning("the watch of the children of %r has ended: no such znode", self._path)
+                _log.warning("stopped watching the children of %r: no such znode", self._path)
                 self.stop()
                 return None
             if self._session.exists(self._path, self._on_event) is None:

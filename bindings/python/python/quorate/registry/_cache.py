@@ -60,7 +60,7 @@ def save_dict(data: Mapping[str, Any], path: FilePath) -> bool:
     place = _place_of(path)
     try:
         if os.path.exists(place) and not os.path.isfile(place):
-            raise OSError("it is no regular file")
+            raise OSError("it is not a regular file")
         with _locked(place):
             try:
                 known = load_dict(place)
@@ -69,7 +69,7 @@ def save_dict(data: Mapping[str, Any], path: FilePath) -> bool:
             if any(key not in known or known[key] != entry for key, entry in data.items()):
                 _replace(place, json.dumps({**known, **data}, separators=(",", ":")).encode())
     except (OSError, TypeError, ValueError, RecursionError) as error:
-        log.warning("the cache file %r was not written and stays as it is: %s", place, error)
+        log.warning("could not update the cache file %r: %s", place, error)
         return False
     return True
 
@@ -151,7 +151,7 @@ def _read(place: str, limit_bytes: int) -> bytes:
     with open(place, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NONBLOCK)) as file:
         found = os.fstat(file.fileno())
         if not stat.S_ISREG(found.st_mode) or found.st_uid not in (os.geteuid(), 0):
-            raise OSError(f"{place!r} is no regular file of this user or of root")
+            raise OSError(f"{place!r} is not a regular file owned by this user or root")
         return file.read(min(limit_bytes, found.st_size))
 
 
@@ -175,7 +175,9 @@ def _locked(place: str) -> Iterator[None]:
 
 def _replace(place: str, content: bytes) -> None:
     if len(content) > FILE_BYTES_MAX:
-        raise OSError(f"it would exceed {FILE_BYTES_MAX} bytes; delete it to drop old paths")
+        raise OSError(
+            f"it would exceed {FILE_BYTES_MAX} bytes. Delete the file to discard all cached paths"
+        )
     folder, name = os.path.split(os.path.abspath(place))
     descriptor, temporary = tempfile.mkstemp(prefix=f"{name}.", suffix=".new", dir=folder)
     try:

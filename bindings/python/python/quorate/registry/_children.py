@@ -13,10 +13,10 @@ Values = Mapping[str, bytes | None]
 
 
 class Children(list[str]):
-    """The sorted names of a znode's children. A name as the index gives that child's data.
+    """The sorted names of a znode's children. ``children[name]`` is that child's data.
 
-    The data is a dict of its own for each reader. It is None if the child has none, if its ACL
-    hides it, or if it is not known while the cluster is away.
+    Each reader gets its own copy of the data, as a dict. It is None if the child has none, if its
+    ACL hides it, or if it is not known while the cluster is unreachable.
     """
 
     def __init__(

@@ -76,7 +76,7 @@ class Connection:
 
     def __init__(self, hosts: Server, timeout: float, tls: SessionTls | None) -> None:
         if not isinstance(timeout, int | float) or not 0.1 <= timeout <= 86_400:
-            raise ParameterError(f"timeout is {timeout!r}; give from 0.1 to 86400 seconds")
+            raise ParameterError(f"timeout must be from 0.1 to 86400 seconds, not {timeout!r}")
         self._target: Database | str
         self._target, self.chroot = (
             (hosts, "") if isinstance(hosts, Database) else split_hosts(hosts)
@@ -144,7 +144,9 @@ class Connection:
         if session is not None and session.connected:
             return session
         if isinstance(run.failure, ForkedError):
-            raise NoConnection("a forked child cannot use its parent's database; give an address")
+            raise NoConnection(
+                "a forked child cannot use its parent's database. Pass a server address instead"
+            )
         place = repr(self._target) if isinstance(self._target, str) else "the database's cluster"
         raise NoConnection(f"no connection to {place}: {run.failure or 'it does not answer'}")
 
@@ -222,7 +224,9 @@ class Connection:
             for follower in self.followers():
                 follower.outdate()
             if run.session is not None:
-                log.warning("the registry has a new session; the locks of the last one are lost")
+                log.warning(
+                    "the registry opened a new session. Locks held in the previous session are lost"
+                )
 
     def _tell(self, run: _Run, state: State) -> None:
         with self._lock.here():
@@ -234,7 +238,7 @@ class Connection:
                 for follower in self.followers():
                     follower.wake()
             elif state == State.SUSPENDED:
-                log.warning("the registry has lost its connection and shows its last state")
+                log.warning("the registry lost its connection and is serving the last known state")
             elif not run._renews:
                 self.has_ended = not isinstance(run.failure, ForkedError)
                 run.has_opened.set()
@@ -276,7 +280,11 @@ class Follower(ABC):
             return error  # the next connection wakes all followers
         except Error as error:
             if self._pause == _FIRST_PAUSE_SECONDS and not isinstance(error, INTERRUPTIONS):
-                log.error("the registry was refused at %r and keeps trying: %s", self._path, error)
+                log.error(
+                    "the registry's request for %r was rejected and will be retried: %s",
+                    self._path,
+                    error,
+                )
             self._pause = min(2 * self._pause, _LONGEST_RETRY_PAUSE_SECONDS)
             self._connection.repairs.here().submit(self.catch_up, self._pause)
             return error

@@ -39,7 +39,7 @@ class nd_service_registry(ABC):
     def stop(self) -> None: ...
 
     def set_node(self, node: str, data: Data = None, state: bool = True) -> bool:
-        """Registers an ephemeral znode, which returns after every interruption."""
+        """Registers an ephemeral znode, which is recreated after every interruption."""
         return self.set(node=node, data=data, state=state, type=EphemeralNode)
 
     def set_data(self, node: str, data: Data = None, state: bool = True) -> bool:
@@ -61,5 +61,5 @@ class nd_service_registry(ABC):
         simultaneous: int = 1,
         wait: float | None = LOCK_WAIT,
     ) -> bool:
-        """Takes a lock until ``release_lock``. False if it is not free within ``wait`` seconds."""
+        """Holds a lock until ``release_lock``. False if it is not free within ``wait`` seconds."""
         return self.get_lock(path, name, simultaneous, wait).acquire()

@@ -24,7 +24,7 @@ from .shims import ZookeeperClient
 from .watcher import Callback, Watcher
 
 SERVER = "localhost:2181"
-#: The seconds of silence that end a session, and the wait for a connection or an answer.
+#: The session timeout in seconds, which also limits the wait for a connection or an answer.
 TIMEOUT = 5
 
 _registries: list[KazooServiceRegistry] = []
@@ -48,10 +48,10 @@ class KazooServiceRegistry(nd_service_registry):
     A process has one registry for each server. A later call returns that one and ignores its own
     options, and a call without ``server`` returns the first registry. Threads may share it.
 
-    ``lazy`` lets it start while the cluster is away; ``get`` then reads the ``cachefile``.
-    ``username`` and ``password`` protect its znodes from other writers, unless ``acl`` says
-    otherwise. Each registration makes ``rate_limit_calls`` repairs at once, then one in
-    ``rate_limit_time`` seconds. ``tls`` is as for ``quorate.zookeeper.connect``.
+    ``lazy`` lets it start while the cluster is unreachable, and ``get`` then reads the
+    ``cachefile``. ``username`` and ``password`` protect its znodes from other writers, unless
+    ``acl`` says otherwise. Each registration may make ``rate_limit_calls`` repairs without delay,
+    then one every ``rate_limit_time`` seconds. ``tls`` is as for ``quorate.zookeeper.connect``.
     """
 
     _initialized = False
@@ -90,7 +90,9 @@ class KazooServiceRegistry(nd_service_registry):
         with self._opening.here():
             if self._initialized:
                 if (readonly and not self._readonly) or username not in (None, self._username):
-                    log.warning("this server has a registry already, whose options stay in force")
+                    log.warning(
+                        "a registry for this server already exists, so the new options are ignored"
+                    )
                 return
             if hasattr(self, "_zk"):  # tests of programs reset `_initialized` to begin anew
                 self.stop()
@@ -118,7 +120,7 @@ class KazooServiceRegistry(nd_service_registry):
                     _registries.append(self)
 
     def start(self) -> None:
-        """Connects, and brings back all registrations and watchers before it returns.
+        """Connects, and restores all registrations and watchers before it returns.
 
         After ``timeout`` it raises ``NoConnection``, unless it is ``lazy``. It keeps trying in both
         cases.
@@ -128,15 +130,17 @@ class KazooServiceRegistry(nd_service_registry):
         except NoConnection as error:
             if not self._lazy:
                 raise
-            log.warning("the registry starts without the cluster and keeps trying: %s", error)
+            log.warning(
+                "the registry started without a connection and will keep retrying: %s", error
+            )
         for follower in self._zk.followers():
             follower.catch_up()
 
     def rebuild(self) -> None:
-        """Gives a forked child its own session and watchers at once.
+        """Gives a forked child its own session and watchers immediately.
 
-        Elsewhere it checks all registrations and watchers. A session that works is kept, and with
-        it the locks.
+        In any other process it checks all registrations and watchers. A session that works is kept,
+        and with it the locks.
         """
         self.start()
 
@@ -147,7 +151,7 @@ class KazooServiceRegistry(nd_service_registry):
             self._cache.flush()
 
     def close(self) -> None:
-        """Stops the registry and forgets it, so that the next call makes a new one."""
+        """Stops the registry and forgets it, so that the next call creates a new one."""
         with _registries_lock.here():
             if self in _registries:
                 _registries.remove(self)
@@ -164,11 +168,14 @@ class KazooServiceRegistry(nd_service_registry):
         """Creates, changes or deletes a znode. Empty ``data`` keeps the data of an earlier call.
 
         False, and an error in the log, if the cluster refuses it. Raises ``ReadOnly`` or
-        ``NoConnection``. In spite of ``NoConnection``, an ephemeral registration takes the change
-        and writes it when the cluster is back.
+        ``NoConnection``. Even after ``NoConnection``, an ephemeral registration keeps the change
+        and writes it when the cluster is reachable again.
         """
         if self._readonly:
-            raise ReadOnly(f"{node!r} was not written; open the registry without readonly=True")
+            raise ReadOnly(
+                f"{node!r} was not written: the registry is read-only. Open it without "
+                "readonly=True"
+            )
         location = self._zk.locate(node)
         with self._setting.here():
             known = self._registrations.get(location)
@@ -186,7 +193,7 @@ class KazooServiceRegistry(nd_service_registry):
             failure = known.failure
         if isinstance(failure, INTERRUPTIONS):
             if isinstance(known, EphemeralNode):
-                outcome = "will be written when the cluster is back"
+                outcome = "will be written when the cluster is reachable again"
             elif isinstance(failure, NoConnection):
                 outcome = "was not written; try again later"
             else:
@@ -209,8 +216,8 @@ class KazooServiceRegistry(nd_service_registry):
 
         ``children`` is a list of names, and ``children[name]`` is that child's data. ``callback``
         gets such a dict now and after each change, also of a child's data. While the cluster is
-        away, the result is the last known one. The first call for a path that is not in the cache
-        file then returns False.
+        unreachable, the result is the last known one. The first call for a path that is not in the
+        cache file then returns False.
         """
         watcher, is_new = self._watchers.get(path), False
         if watcher is None:
@@ -220,7 +227,8 @@ class KazooServiceRegistry(nd_service_registry):
         return False if is_new and not watcher._is_known() else watcher.get()
 
     def get_state(self, callback: Callable[[bool], object] | None = None) -> bool:
-        """Whether the registry is connected. ``callback`` hears that now and after each change."""
+        """Whether the registry is connected. ``callback`` is called with that value now and after
+        each change."""
         is_connected = self._zk.connected
         if callback:
             self._zk.states.subscribe(callback)
@@ -240,7 +248,7 @@ class KazooServiceRegistry(nd_service_registry):
         return Lock(self._zk, path, name, simultaneous, wait, claim=claim)
 
     def release_lock(self, path: str) -> bool:
-        """Gives a lock up. True, since this process does not hold it afterwards."""
+        """Releases a lock. Always returns True, since this process does not hold it afterwards."""
         if claim := self._claims.get(self._zk.locate(path)):
             Lock(self._zk, path, claim=claim).release()
         return True
@@ -254,12 +262,12 @@ class KazooServiceRegistry(nd_service_registry):
         return self._password
 
     def set_username(self, username: str | None) -> None:
-        """Sets the user for later znodes. Earlier identities stay proved."""
+        """Sets the user for later znodes. Earlier identities stay authenticated."""
         self._username = username
         self._log_in()
 
     def set_password(self, password: str | None) -> None:
-        """Sets the password for later znodes. Earlier identities stay proved."""
+        """Sets the password for later znodes. Earlier identities stay authenticated."""
         self._password = password
         self._log_in()
 
@@ -319,7 +327,7 @@ class KazooServiceRegistry(nd_service_registry):
             if cached is not None:
                 made._assume(cached)
             else:
-                log.warning("%r is unknown until the cluster is back", path)
+                log.warning("cannot read %r until the cluster is reachable again", path)
         watcher = self._watchers.setdefault(path, made)
         if watcher is not made:
             made.retire()

@@ -70,7 +70,7 @@ class Worker:
             try:
                 task()
             except BaseException:  # the other tasks must go on
-                log.exception("a task of the registry raised")
+                log.exception("a registry task raised an exception")
 
     def _next(self) -> Task | None:
         with self._changed:
@@ -116,7 +116,7 @@ class Broadcast(Generic[T]):
     def subscribe(self, callback: Callable[[Any], object]) -> None:
         """Calls a new callback at once, in this thread. Its exception reaches the caller."""
         if not callable(callback):
-            raise TypeError(f"a callback is a function, not {type(callback).__name__}")
+            raise TypeError(f"callback must be callable, not {type(callback).__name__}")
         plain(callback, "the callback")
         with self._lock.here():
             if any(known.callback == callback for known in self._subscribers):
@@ -161,7 +161,7 @@ class Broadcast(Generic[T]):
             try:
                 subscriber.callback(self._show(value))
             except (Exception, SystemExit):
-                log.exception("a callback of the registry raised; it stays registered")
+                log.exception("a registry callback raised an exception and remains registered")
 
     def _leave(self, subscriber: _Subscriber[T]) -> None:
         with self._lock.here():

@@ -14,7 +14,7 @@ class ServiceRegistryException(Error):
 
 
 class NoConnection(ServiceRegistryException):
-    """The call needs the cluster, which is out of reach."""
+    """The call needs the cluster, which is unreachable."""
 
 
 class ReadOnly(ServiceRegistryException):

@@ -22,7 +22,8 @@ def default_data() -> dict[str, Any]:
 
 
 def encode(data: Data = None) -> bytes:
-    """A JSON object of ``default_data()`` and ``data``. A text goes under ``string_value``."""
+    """A JSON object of ``default_data()`` and ``data``. A string is stored under
+    ``string_value``."""
     whole = default_data()
     whole.update({"string_value": data} if isinstance(data, str) else data or {})
     # Programs that replace `default_data` by an empty one store plain texts.

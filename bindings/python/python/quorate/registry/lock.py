@@ -57,7 +57,7 @@ class Lock:
         claim: PerProcess[Claim] | None = None,
     ) -> None:
         if wait is not None and math.isnan(wait):
-            raise ParameterError("wait is not a number; give seconds, or None for no limit")
+            raise ParameterError("wait must be a number of seconds, or None for no limit, not NaN")
         self._zk = zk
         self._path = path
         self._location = zk.locate(path)
@@ -71,7 +71,7 @@ class Lock:
         return self._acquire(time.monotonic() + self._wait)
 
     def release(self) -> bool:
-        """Gives the lock up, and ends the waits of this process. False if it was not held."""
+        """Releases the lock, and cancels this process's waits for it. False if it was not held."""
         claim = self._claim.here()
         claim.turn = object()
         # A wait that is just beginning forgets a cancellation, so it is repeated.
@@ -87,7 +87,8 @@ class Lock:
             claim.acquiring.release()
 
     def status(self) -> bool:
-        """True while the registry is connected and the lock cannot have passed on."""
+        """True while the registry is connected and the lock cannot have passed to another
+        holder."""
         semaphore = self._claim.here().semaphore
         return semaphore is not None and semaphore.is_acquired and semaphore.client.connected
 
@@ -113,7 +114,10 @@ class Lock:
             else:
                 claim.block.release()
         if not is_held and self._wait > 0:
-            log.warning("a block runs without the lock %r, which was not free in time", self._path)
+            log.warning(
+                "running a `with` block without the lock %r, which was not acquired in time",
+                self._path,
+            )
         return is_held
 
     def __exit__(self, kind: object = None, *_: object) -> None:

@@ -1,8 +1,9 @@
-"""Registrations: znodes that a program has asked for.
+"""Registrations: znodes that an application has registered.
 
-An ``EphemeralNode`` defends its znode. A ``DataNode`` writes when it is told to, and accepts the
-changes of other clients. A registry's registration that is switched off deletes its znode once, and
-then no longer follows it. A forked child follows a registration only after it has called it itself.
+An ``EphemeralNode`` restores its znode whenever it is lost or changed. A ``DataNode`` writes only
+when it is called, and accepts the changes of other clients. A registry's registration that is
+switched off deletes its znode once, and then no longer follows it. A forked child follows a
+registration only after the child has used that registration.
 """
 
 from __future__ import annotations
@@ -139,8 +140,8 @@ class RegistrationBase(Follower):
         encoded = funcs.encode(data)
         if len(encoded) > DATA_BYTES_MAX:
             raise ParameterError(
-                f"the data for {self._path!r} has {len(encoded)} bytes, and the limit is "
-                f"{DATA_BYTES_MAX}; nothing was changed"
+                f"nothing was changed: the data for {self._path!r} has {len(encoded)} bytes, and "
+                f"the limit is {DATA_BYTES_MAX}"
             )
         # The copy shows a later change that the program makes within its own dict.
         self._data = data if data is None or isinstance(data, str) else copy.deepcopy(dict(data))
@@ -221,13 +222,13 @@ class RegistrationBase(Follower):
 
 
 class EphemeralNode(RegistrationBase):
-    """An ephemeral znode that returns after each loss, deletion or change by another client.
+    """An ephemeral znode that is restored after each loss, deletion or change by another client.
 
-    While another session owns the path, this object writes only when the program changes it, and
-    takes the path when it becomes free. So two processes never fight over one path.
+    While another session owns the path, this object writes only when the application changes it,
+    and takes the path when it becomes free. So two processes never fight over one path.
 
-    An object that the program has made itself keeps its path free of persistent znodes from
-    ``stop`` until ``retire``, as nd_service_registry's does.
+    An object that the application has created directly keeps its path free of persistent znodes
+    from ``stop`` until ``retire``, as nd_service_registry's does.
     """
 
     def __init__(
@@ -315,9 +316,10 @@ class EphemeralNode(RegistrationBase):
 
 
 class DataNode(RegistrationBase):
-    """A persistent znode. Changes and deletions by other clients stand.
+    """A persistent znode. Changes and deletions by other clients are kept.
 
-    If the cluster comes back without its tree, the znode returns with its last known data.
+    If the cluster comes back without its znode tree, the znode is recreated with its last known
+    data.
     """
 
     def __init__(

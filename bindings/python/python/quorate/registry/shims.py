@@ -14,10 +14,10 @@ T = TypeVar("T")
 
 
 class ZookeeperClient(Connection):
-    """A connection with kazoo's basic methods, for programs that use a registry's ``_zk``.
+    """A connection with kazoo's basic methods, for applications that use a registry's ``_zk``.
 
     The methods apply the chroot and ``default_acl``. They raise ``NoConnection`` or the exceptions
-    of ``quorate.zookeeper``. ``session()`` gives the present session for everything else.
+    of ``quorate.zookeeper``. ``session()`` returns the current session for everything else.
     """
 
     def __init__(
@@ -28,7 +28,8 @@ class ZookeeperClient(Connection):
         self.set_rate_limiter()
 
     def set_rate_limiter(self, delay: float | None = 0, calls: int | None = 0) -> None:
-        """Lets each registration make ``calls`` repairs at once, then one in ``delay`` seconds.
+        """Lets each registration make ``calls`` repairs without delay, then one every ``delay``
+        seconds.
 
         Zero or None for either switches the limit off.
         """
@@ -84,7 +85,7 @@ class ZookeeperClient(Connection):
 
 
 class KazooFilter(logging.Filter):
-    """Drops the log records about pings, for programs that also run kazoo."""
+    """Drops the log records about pings, for applications that also run kazoo."""
 
     def filter(self, record: logging.LogRecord) -> bool:
         return "ping" not in record.getMessage().lower()

@@ -1,4 +1,4 @@
-"""Local copies of znodes that follow the tree, and their callbacks."""
+"""Local copies of znodes that follow the znode tree, and their callbacks."""
 
 from __future__ import annotations
 

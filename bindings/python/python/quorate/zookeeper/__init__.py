@@ -1,4 +1,4 @@
-"""ZooKeeper's tree in a database: sessions with kazoo's method names, and a server for its clients.
+"""A znode tree in a database: sessions with kazoo's method names, and a ZooKeeper server.
 
 >>> import quorate
 >>> schema = "declare database shop; class Order { string item; };"

@@ -56,14 +56,16 @@ class Client(SessionBase):
     """The methods and recipes of a ``Session``, on one session after another, until ``close()``.
 
     ``server`` is a database or the ``hosts`` of ``connect``, and the options are those of a
-    session. The constructor opens the first session or raises; with ``lazy`` it returns at once.
+    session. The constructor opens the first session or raises; with ``lazy`` it returns
+    immediately.
 
-    Logins, listeners, ``DataWatch``, ``ChildrenWatch``, ``TreeCache`` and waiting contenders go on
-    in the next session. Held locks and ephemeral znodes are lost, and listeners hear ``LOST``.
-    Between two sessions a call waits up to ``request_limit``, and then raises ``ConnectionLoss``.
+    Logins, listeners, ``DataWatch``, ``ChildrenWatch``, ``TreeCache`` and waiting contenders
+    continue in the next session. Held locks and ephemeral znodes are lost, and listeners receive
+    ``LOST``. Between two sessions a call waits up to ``request_limit``, and then raises
+    ``ConnectionLoss``.
 
-    In a forked child the first use opens a session of the child's own, in which the same things go
-    on. The parent keeps its session, its locks and its ephemeral znodes.
+    In a forked child the first use opens a session of the child's own, in which the same things
+    continue. The parent keeps its session, its locks and its ephemeral znodes.
     """
 
     _following = ProcessLocal(threading.RLock)
@@ -76,7 +78,9 @@ class Client(SessionBase):
         **options: Unpack[SessionOptions],
     ) -> None:
         if not isinstance(server, Sequence) and not callable(getattr(server, "session", None)):
-            raise TypeError(f"give a Database or ZooKeeper's hosts, not {type(server).__name__}")
+            raise TypeError(
+                f"server must be a Database or ZooKeeper hosts, not {type(server).__name__}"
+            )
         self._server = server
         self._logins: list[tuple[str, str]] = list(options.pop("auth_data", None) or ())
         self._options = options
@@ -144,7 +148,7 @@ class Client(SessionBase):
     def add_listener(self, listener: Listener) -> None:
         """Calls ``listener`` with each later state, in a thread for all listeners."""
         if not callable(listener):
-            raise TypeError("a listener is a function that takes a state")
+            raise TypeError("listener must be a function that takes a state")
         plain(listener, "the listener")
         self._follow_fork()
         with self._changed:
@@ -160,7 +164,7 @@ class Client(SessionBase):
             self._listeners.remove(listener)
 
     def add_auth(self, scheme: str, credential: str) -> None:
-        """Proves an identity in this session and in all later ones."""
+        """Authenticates this session and all later ones."""
         self._follow_fork()
         with self._logging_in:
             if (session := self._session) is not None:
@@ -172,7 +176,7 @@ class Client(SessionBase):
 
     def close(self) -> bool:
         """Closes the session, as ``Session.close`` does, and opens no other. In a forked child it
-        leaves the parent's session alone."""
+        does not affect the parent's session."""
         with self._following:
             if self._depth != forked():
                 self._begin_process(is_over=True)
@@ -204,8 +208,8 @@ class Client(SessionBase):
                 session = self._changed.wait_for(self._at_hand, self._request_limit)
         if session is None:
             raise ConnectionLoss(
-                f"the client has no session ({self._failure or 'the cluster does not answer'}); "
-                "nothing was changed, so try again"
+                "nothing was changed: the client has no session "
+                f"({self._failure or 'the cluster is not responding'}). Try again"
             )
         return session
 
@@ -295,7 +299,7 @@ class Client(SessionBase):
 
     def _give_up(self, error: Exception) -> None:
         level = logging.INFO if isinstance(error, ClosedError) else logging.WARNING
-        _log.log(level, "a client cannot open a session any more, and has ended: %s", error)
+        _log.log(level, "a client has stopped because it can no longer open a session: %s", error)
         with self._changed:
             self._failure = error
             self._is_over.set()
@@ -324,7 +328,7 @@ class Client(SessionBase):
         with self._changed:
             if self._renews:
                 if self._session is not None:
-                    _log.info("a client has opened its next session")
+                    _log.info("a client opened a new session")
                 self._session, self._failure = session, None
                 self._wake_waiters()
 
@@ -344,8 +348,8 @@ class Client(SessionBase):
             self._announce(state)
             limit = None if state == State.CONNECTED else session.timeout
         _log.warning(
-            "a client gives up its session, which was suspended for its whole timeout; the "
-            "session's locks and ephemeral znodes are lost"
+            "a client abandoned its session, which was suspended for the whole session timeout. "
+            "The session's locks and ephemeral znodes are lost"
         )
 
     def _announce(self, state: State) -> None:
@@ -365,4 +369,4 @@ class Client(SessionBase):
                     if listener in self._listeners:
                         finished(listener(state), "the listener")
                 except BaseException:  # the other listeners must go on, also after a `sys.exit()`
-                    _log.exception("a listener of a client raised")
+                    _log.exception("a client's listener raised an exception")

@@ -6,14 +6,15 @@ from .._errors import Error, LaggedError
 
 
 class ZookeeperError(Error):
-    """An operation on the tree failed. Except after ``WriteInDoubtError``, nothing was changed.
+    """An operation on the znode tree failed. Except after ``WriteInDoubtError``, nothing was
+    changed.
 
-    ``code`` is the number of a refusal in ZooKeeper's protocol.
+    ``code`` is the error code in ZooKeeper's protocol.
     """
 
     #: The znode that the operation named.
     path: str | None = None
-    #: The place of the refused operation in ``Session.transaction``, from 0.
+    #: The position of the refused operation in ``Session.transaction``, from 0.
     index: int | None = None
 
 
@@ -102,7 +103,7 @@ class NoWatcherError(ZookeeperError):
 
 
 class AuthRequiredError(ZookeeperError):
-    """The server demands ``auth_data`` or a certificate."""
+    """The server requires ``auth_data`` or a certificate."""
 
     code = -124
 
@@ -124,11 +125,12 @@ class FencedError(ZookeeperError):
 
 
 class LockTimeout(ZookeeperError):
-    """A lock or lease was not acquired in time. The contender has left the line."""
+    """A lock or lease was not acquired in time. The contender has withdrawn its request."""
 
 
 class CancelledError(ZookeeperError):
-    """``cancel`` has ended the wait for a lock or lease. The contender has left the line."""
+    """``cancel`` has ended the wait for a lock or lease. The contender has withdrawn its
+    request."""
 
 
 class TooOldError(ZookeeperError):

@@ -52,7 +52,7 @@ class Factories:
         return Election(cast("SessionBase", self), path, identifier)
 
     def Barrier(self, path: str) -> recipes.Barrier:
-        """A barrier that stands while its znode exists."""
+        """A barrier that blocks while its znode exists."""
         from ..recipes import Barrier
 
         return Barrier(cast("SessionBase", self), path)
@@ -66,13 +66,13 @@ class Factories:
         return DoubleBarrier(cast("SessionBase", self), path, num_clients, identifier)
 
     def Party(self, path: str, identifier: object = None) -> recipes.Party:
-        """A group of living members."""
+        """A group of live members."""
         from ..recipes import Party
 
         return Party(cast("SessionBase", self), path, identifier)
 
     def ShallowParty(self, path: str, identifier: object = None) -> recipes.ShallowParty:
-        """A group of living members that one read lists."""
+        """A group of live members that can be listed with one read."""
         from ..recipes import ShallowParty
 
         return ShallowParty(cast("SessionBase", self), path, identifier)

@@ -22,7 +22,7 @@ class Server:
         return self._native.admin_address
 
     def close(self) -> None:
-        """Closes its ports and connections. Their sessions can go on at another node."""
+        """Closes its ports and connections. Their sessions can continue on another node."""
         self._native.close()
 
     def __enter__(self) -> Server:

@@ -95,7 +95,7 @@ class SessionBase(Znodes, Factories):
         return self._watch_of(request)[1]
 
     def transaction(self) -> TransactionRequest:
-        """Gathers operations that are done all together or not at all."""
+        """Collects operations that are applied atomically."""
         return TransactionRequest(self)
 
     def __enter__(self) -> Self:
@@ -118,9 +118,10 @@ class SessionBase(Znodes, Factories):
 class Session(SessionBase):
     """A session from ``db.session()`` or ``connect``. Threads may share it.
 
-    It ends with ``close()``, with its ``with`` block, and with the program. It is collected only
-    while it has no ephemeral znode, watch or listener. A ``Client`` outlives its sessions.
-    Watch functions and listeners run one at a time in a thread of the session, and may use it.
+    It ends with ``close()``, with its ``with`` block, and with the application. It is
+    garbage-collected only while it has no ephemeral znode, watch or listener. A ``Client`` outlives
+    its sessions. Watch functions and listeners run one at a time in a thread of the session, and
+    may use it.
     """
 
     def __init__(self, native: _native.Session, database: object = None) -> None:
@@ -150,7 +151,7 @@ class Session(SessionBase):
         if watch is None:
             return self._send(request)
         if not callable(watch):
-            raise TypeError("watch is a function that takes an event")
+            raise TypeError("watch must be a function that takes an event")
         plain(watch, "the watch")
         answer, native = self._native.ask(request._replace(watch=True))
         assert native is not None
@@ -186,13 +187,13 @@ class Session(SessionBase):
 
     @property
     def state(self) -> State:
-        """Its present state."""
+        """The session's current state."""
         return State(self._native.status()[2])
 
     def add_listener(self, listener: Callable[[State], object]) -> None:
         """Calls ``listener`` with each later state."""
         if not callable(listener):
-            raise TypeError("a listener is a function that takes a state")
+            raise TypeError("listener must be a function that takes a state")
         plain(listener, "the listener")
         states = self._native.states()
         states.next(0)  # the present one
@@ -210,12 +211,13 @@ class Session(SessionBase):
         self._callbacks.remove(listener)
 
     def add_auth(self, scheme: str, credential: str) -> None:
-        """Proves an identity: the scheme is ``"digest"``, the credential ``"user:password"``."""
+        """Authenticates the session: the scheme is ``"digest"``, the credential
+        ``"user:password"``."""
         self._native.add_auth(scheme, credential)
 
     def close(self) -> bool:
-        """Ends the session and its ephemeral znodes. False says that the cluster was not reached
-        within five seconds: then they end after the timeout."""
+        """Ends the session and its ephemeral znodes. False if the cluster was not reached within
+        five seconds. They then end after the session timeout."""
         if os.getpid() != self._pid:
             return False  # a forked child leaves its parent's session alone
         let_go(self)
@@ -233,7 +235,7 @@ class TransactionRequest:
 
     def _gathered(self) -> list[Request]:
         if self._requests is None:
-            raise UsageError("the transaction was sent already; begin another one")
+            raise UsageError("the transaction was already sent. Begin a new one")
         return self._requests
 
     def create(
@@ -264,7 +266,8 @@ class TransactionRequest:
         self._gathered().append(Request("check", path, version=version))
 
     def commit(self) -> list[str | ZnodeStat | bool]:
-        """The results. A refused operation raises its error, whose ``index`` is its place."""
+        """Commits, and returns the results. A refused operation raises its error, whose ``index``
+        is the operation's position."""
         requests, self._requests = self._gathered(), None
         answers = zip(requests, self._session._present()._multi(requests), strict=True)
         return [_result(request.op, answer) for request, answer in answers]

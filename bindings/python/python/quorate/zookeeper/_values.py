@@ -9,7 +9,7 @@ from .. import _native
 
 
 class ZnodeStat(NamedTuple):
-    """ZooKeeper's figures about a znode. Times are milliseconds since the Unix epoch."""
+    """ZooKeeper's metadata for a znode. Times are milliseconds since the Unix epoch."""
 
     czxid: int
     mzxid: int
@@ -95,7 +95,7 @@ class ACL(NamedTuple):
 
 
 def digest_id(user: str, password: str) -> Id:
-    """The identity that ``add_auth("digest", "user:password")`` proves."""
+    """The identity that ``add_auth("digest", "user:password")`` authenticates."""
     return Id("digest", _native.digest(f"{user}:{password}"))
 
 
@@ -115,7 +115,8 @@ class Subtree(NamedTuple):
 
 
 class State(StrEnum):
-    """The state of a session. ``LOST`` means expired or closed; only a ``Client`` goes on."""
+    """The state of a session. ``LOST`` means expired or closed; only a ``Client`` continues after
+    it."""
 
     CONNECTED = "CONNECTED"
     SUSPENDED = "SUSPENDED"

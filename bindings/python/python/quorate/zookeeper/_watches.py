@@ -135,4 +135,4 @@ class Callbacks:
             if once or is_newest:
                 call(item)
         except BaseException:  # the other callbacks must go on, also after a `sys.exit()`
-            _log.exception("a callback of a session raised")
+            _log.exception("a session callback raised an exception")

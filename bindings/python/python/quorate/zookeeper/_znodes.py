@@ -41,7 +41,7 @@ class Request(NamedTuple):
 
 def checked(value: bytes | None) -> bytes | None:
     if value is not None and not isinstance(value, bytes):
-        raise TypeError(f"the value of a znode is bytes or None, not {type(value).__name__}")
+        raise TypeError(f"the value of a znode must be bytes or None, not {type(value).__name__}")
     return value
 
 
@@ -49,9 +49,9 @@ def mode(
     ephemeral: bool, sequence: bool, container: bool, ttl: float | None
 ) -> tuple[bool, bool, int | None, bool]:
     if ephemeral + container + (ttl is not None) > 1:
-        raise ParameterError("give only one of ephemeral, container and ttl; nothing was created")
+        raise ParameterError("nothing was created: pass only one of ephemeral, container and ttl")
     if ttl is not None and not 0 < ttl <= 1e9:
-        raise ParameterError("ttl must be above 0 and at most 1e9 seconds; nothing was created")
+        raise ParameterError("nothing was created: ttl must be above 0 and at most 1e9 seconds")
     ttl_ms = None if ttl is None else math.ceil(ttl * 1000)
     return bool(ephemeral), bool(container), ttl_ms, bool(sequence)
 
@@ -122,7 +122,7 @@ class Znodes(ABC):
 
         ``sequence`` appends a number to the name, and ``makepath`` creates missing parents. An
         ``ephemeral`` znode ends with its session, a ``container`` after its last child, and a znode
-        with a ``ttl`` once it has no children and was not set for so many seconds.
+        with a ``ttl`` once it has no children and was not set for that many seconds.
         """
         kind = mode(ephemeral, sequence, container, ttl)
         request = Request("create", path, checked(value), acl=acl, mode=kind)
@@ -141,7 +141,7 @@ class Znodes(ABC):
         return (path, ZnodeStat(*stat)) if include_data else path
 
     def ensure_path(self, path: str, acl: Sequence[ACL] | None = None) -> None:
-        """Creates the missing znodes of a path. Znodes that a lock has created now stay."""
+        """Creates the missing znodes of a path. Any that a lock had created become permanent."""
         missing = [path]
         while missing and missing[-1] != "/":
             try:
@@ -267,7 +267,9 @@ class Tree(Znodes):
 
     def _ask(self, request: Request, watch: Watcher | None = None) -> Any:
         if watch is not None or request.mode[0]:
-            raise UsageError("ephemeral znodes and watches need db.session(); nothing was done")
+            raise UsageError(
+                "nothing was done: ephemeral znodes and watches need a session. Use db.session()"
+            )
         return _native.ask_tree(self._transaction, request)
 
     def check_fence(self, path: str, token: int) -> None:
