@@ -12,21 +12,21 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "No node of {{ $labels.job }} reports a quorum, so nothing commits."
+          summary: "No node of {{ $labels.job }} reports a quorum, so nothing can be committed."
 
       - alert: QuorateNotWritable
         expr: min without (reason) (quorate_writable) == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot commit; its /health says why."
+          summary: "{{ $labels.instance }} cannot commit. Its /health has the reason."
 
       - alert: QuorateMemberDown
         expr: max by (job, peer) (quorate_peer_up) == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "No node of {{ $labels.job }} hears from node {{ $labels.peer }}."
+          summary: "No node of {{ $labels.job }} can reach node {{ $labels.peer }}."
 
       - alert: QuorateCannotLoseAnotherNode
         expr: >-
@@ -42,21 +42,21 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "One node of {{ $labels.job }} goes on alone, so no further failure is survived."
+          summary: "One node of {{ $labels.job }} runs without its peer. Another failure stops the pair."
 
       - alert: QuorateArbiterUnusable
         expr: max by (job) (quorate_problems{kind="arbiter"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "A node of {{ $labels.job }} cannot use its arbiter to go on alone."
+          summary: "A node of {{ $labels.job }} cannot use its arbiter, and stops if its peer fails."
 
       - alert: QuorateUnresponsive
         expr: quorate_responsive == 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "The process of {{ $labels.instance }} runs, and its database does not answer."
+          summary: "The process of {{ $labels.instance }} is running, but its database is not responding."
 
       - alert: QuorateScrapeFailing
         expr: up{job=~"quorate.*"} == 0
@@ -70,35 +70,35 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full, so the node stores nothing."
+          summary: "The disk of {{ $labels.instance }} is full."
 
       - alert: QuorateDiskFailing
         expr: quorate_storage_stuck == 1 and quorate_storage_full == 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.instance }} takes no writes."
+          summary: "The disk of {{ $labels.instance }} is not accepting writes."
 
       - alert: QuorateWrongAddress
         expr: max by (job) (quorate_problems{kind="wrong_address"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "A node of {{ $labels.job }} runs at another address than the list has."
+          summary: "A node of {{ $labels.job }} is not at its address in the member list."
 
       - alert: QuorateWouldNotRestart
         expr: max by (job) (quorate_problems{kind="restart"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "A node of {{ $labels.job }} would not start again as it is."
+          summary: "A node of {{ $labels.job }} would fail to restart."
 
       - alert: QuorateCommitsSetAside
         expr: max by (job) (quorate_problems{kind="set_aside"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "A node of {{ $labels.job }} has commits that the cluster gave up."
+          summary: "A node of {{ $labels.job }} has commits that the cluster discarded."
 
       - alert: QuorateWrongClock
         expr: max by (job) (quorate_problems{kind="clock"}) > 0
@@ -126,7 +126,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.peer }} of {{ $labels.job }} does not catch up."
+          summary: "Node {{ $labels.peer }} of {{ $labels.job }} is not catching up."
 
       - alert: QuorateCommitsSlow
         expr: histogram_quantile(0.99, rate(quorate_commit_latency_seconds_bucket[5m])) > 0.5
@@ -140,7 +140,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Commits on {{ $labels.instance }} keep failing, and not by conflicts."
+          summary: "Commits on {{ $labels.instance }} keep failing for reasons other than conflicts."
 
       - alert: QuorateMemoryNearLimit
         expr: quorate_memory_bytes / quorate_memory_limit_bytes > 0.9
@@ -154,7 +154,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has left its cluster, as a node does whose state differs."
+          summary: "{{ $labels.instance }} has left its cluster. Its log has the reason."
 
       - alert: QuorateCertificateDue
         expr: quorate_certificate_due == 1
@@ -170,7 +170,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "A certificate of {{ $labels.instance }} ends within 3 days, or has ended."
+          summary: "A certificate of {{ $labels.instance }} expires within 3 days, or has expired."
 
       # A checkpoint takes about as much as the records, and the log grows meanwhile.
       - alert: QuorateDiskNearlyFull
@@ -187,14 +187,14 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "One sync in 100 on {{ $labels.instance }} takes more than 250 ms."
+          summary: "One fsync in 100 on {{ $labels.instance }} takes more than 250 ms."
 
       - alert: QuorateProcessNearMemoryLimit
         expr: quorate_process_resident_bytes / quorate_process_limit_bytes > 0.9
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} takes over 90 % of its container's or machine's memory."
+          summary: "{{ $labels.instance }} uses over 90 % of its container's or machine's memory."
 
       # A rolling encryption ends sooner.
       - alert: QuorateNodeUnencrypted
@@ -202,14 +202,14 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} stores unencrypted what other nodes encrypt."
+          summary: "{{ $labels.instance }} is not encrypted, but other nodes are."
 
       - alert: QuorateBackupFailing
         expr: max by (job) (quorate_problems{kind="backup"}) > 0
         for: 6m
         labels: {severity: warning}
         annotations:
-          summary: "A node of {{ $labels.job }} does not write its timed backups."
+          summary: "A node of {{ $labels.job }} is failing to write its scheduled backups."
 
       # These two are for daily backups.
       - alert: QuorateBackupOld
