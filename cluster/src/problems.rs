@@ -134,12 +134,18 @@ impl ClusterStatus {
         problems
     }
 
+    /// The asked node's first reason, to follow "waiting for". It names the peer that it concerns.
+    fn awaited(&self) -> Option<String> {
+        let (node, why) = self.waiting_for.first()?;
+        Some(if *node == self.node_id { why.clone() } else { format!("node {node}: {why}") })
+    }
+
     /// `recover` can lose commits, so it is named only where it may be the way out.
     fn want_of_quorum(&self) -> String {
         if self.phase == Phase::Ended {
             let node = self.node_id;
-            return match self.waiting_for.first() {
-                Some((_, why)) => format!("node {node} has stopped, and is waiting for {why}"),
+            return match self.awaited() {
+                Some(why) => format!("node {node} has stopped, and is waiting for {why}"),
                 None => format!("node {node} {HAS_STOPPED}"),
             };
         }
@@ -218,8 +224,8 @@ impl ClusterStatus {
         }
         // No node stays in the phase `Forming` while there is a quorum, so such a report is stale.
         if !health.ready && !is_stuck && self.quorum && health.phase != Phase::Forming {
-            let why = match self.waiting_for.first().filter(|_| node == self.node_id) {
-                Some((_, reason)) => format!("It is waiting for {reason}"),
+            let why = match self.awaited().filter(|_| node == self.node_id) {
+                Some(reason) => format!("It is waiting for {reason}"),
                 None => format!("Run `quorate status --node {addr}` for the reason"),
             };
             let text = format!("node {node} cannot commit now ({}). {why}", health.phase);
@@ -380,6 +386,17 @@ mod tests {
         assert!(advice(1, 0).contains("quorate recover"));
         assert!(advice(3, 1).ends_with("Node 1 has a quorum, so check this node only"));
         assert!(advice(2, 1).ends_with("Repair the disks first"));
+    }
+
+    #[test]
+    fn a_reason_that_concerns_a_peer_names_it() {
+        for (node, end) in [(0, "waiting for its disk"), (2, "waiting for node 2: its disk")] {
+            let mut status = without_quorum(3, 0);
+            status.phase = Phase::Ended;
+            status.waiting_for = vec![(NodeId(node), "its disk".to_owned())];
+            let text = status.problems().remove(0).text;
+            assert!(text.ends_with(end), "{text}");
+        }
     }
 
     #[test]

@@ -17,6 +17,12 @@ use crate::phase::Phase;
 /// no field for that.
 pub(crate) const SET_ASIDE: &str = "connected, but";
 
+/// The reason to wait for a node at the cluster's first start. A detail may follow in brackets.
+pub(crate) const NOT_CONNECTED: &str = "not connected";
+
+/// That detail, before this node's address, if the other node must open the connection.
+pub(crate) const MUST_CONNECT: &str = "it must connect to ";
+
 /// The status of the cluster, as this node sees it at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -149,7 +155,93 @@ impl fmt::Display for WaitingFor {
     }
 }
 
-/// The nodes and their reasons in one line, for people.
+impl WaitingFor {
+    /// The detail, if the whole reason is that the node is not connected.
+    fn detail(&self) -> Option<&str> {
+        self.why.strip_prefix(NOT_CONNECTED)?.strip_prefix(" (")?.strip_suffix(')')
+    }
+
+    /// This node's address, if the other node must connect to it and nothing more is known.
+    fn must_connect_to(&self) -> Option<&str> {
+        self.detail()?.strip_prefix(MUST_CONNECT).filter(|rest| !rest.contains("). "))
+    }
+
+    /// Whether nothing shows that the node is running.
+    fn seems_down(&self) -> bool {
+        self.why == NOT_CONNECTED
+            || self.must_connect_to().is_some()
+            || matches!(self.detail(), Some("Connection refused" | "No such file or directory"))
+    }
+}
+
+/// The nodes and their reasons in one line, to follow "waiting for". Each reason appears once, and
+/// so does the advice for nodes that seem to be down.
 pub(crate) fn list(waiting_for: &[WaitingFor]) -> String {
-    waiting_for.iter().map(WaitingFor::to_string).collect::<Vec<_>>().join("; ")
+    if waiting_for.is_empty() {
+        return "the other nodes".to_owned();
+    }
+    let mut groups: Vec<(&WaitingFor, Vec<String>)> = Vec::new();
+    for waiting in waiting_for {
+        let name = format!("node {} ({})", waiting.node, waiting.addr);
+        match groups.iter_mut().find(|(first, _)| first.why == waiting.why) {
+            Some((_, names)) => names.push(name),
+            None => groups.push((waiting, vec![name])),
+        }
+    }
+    let describe = |(first, names): (&WaitingFor, Vec<String>)| {
+        let each = if names.len() > 1 && !first.seems_down() { "each of " } else { "" };
+        let names = names.join(" and ");
+        match first.must_connect_to() {
+            Some(own) => format!("{names} to connect to {own}"),
+            None => format!("{each}{names}: {}", first.why),
+        }
+    };
+    let parts: Vec<String> = groups.into_iter().map(describe).collect();
+    if !waiting_for.iter().all(WaitingFor::seems_down) {
+        return parts.join("; ");
+    }
+    let they_are = if waiting_for.len() == 1 { "it is" } else { "they are" };
+    format!("{}. Check that {they_are} running", parts.join(", and for "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn listed(reasons: &[(u32, &str)]) -> String {
+        let waiting = |&(node, why): &(u32, &str)| WaitingFor {
+            node: NodeId(node),
+            addr: format!("h:{node}"),
+            why: why.to_owned(),
+        };
+        list(&reasons.iter().map(waiting).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn nodes_that_seem_down_share_their_reason_and_the_advice() {
+        let (silent, refused) =
+            ("not connected (it must connect to own)", "not connected (Connection refused)");
+        assert_eq!(
+            listed(&[(1, silent)]),
+            "node 1 (h:1) to connect to own. Check that it is running"
+        );
+        assert_eq!(
+            listed(&[(1, silent), (2, silent)]),
+            "node 1 (h:1) and node 2 (h:2) to connect to own. Check that they are running"
+        );
+        assert_eq!(
+            listed(&[(0, refused), (2, silent)]),
+            "node 0 (h:0): not connected (Connection refused), and for node 2 (h:2) to connect to \
+             own. Check that they are running"
+        );
+    }
+
+    #[test]
+    fn other_reasons_are_shown_whole_and_get_no_advice() {
+        let failed = "not connected (it must connect to own). The last one failed (TLS)";
+        assert_eq!(
+            listed(&[(1, failed), (2, failed), (0, "a leader")]),
+            format!("each of node 1 (h:1) and node 2 (h:2): {failed}; node 0 (h:0): a leader")
+        );
+    }
 }

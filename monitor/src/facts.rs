@@ -140,13 +140,31 @@ fn clean_status(status: &mut ClusterStatus) {
     status.waiting_for.iter_mut().for_each(|(_, why)| clean_reason(why));
 }
 
-/// A reason to wait may end in the error of a disk or a socket, which can name a file.
+/// A reason to wait may hold a socket's address, or the error of a disk or a socket, which can name
+/// a file. Sentences that follow the brackets around it are kept.
 fn clean_reason(reason: &mut String) {
-    if let Some(slash) = reason.find('/') {
-        let end = reason[..slash].find([':', '(']).unwrap_or(0);
-        *reason = format!("{} (the node's log has the details)", reason[..end].trim_end());
+    if let (Some(first), Some(last)) = (reason.find('/'), reason.rfind('/')) {
+        let is_sentence = |at: &usize| reason[*at + ". ".len()..].starts_with(char::is_uppercase);
+        let end = reason[last..].find("). ").map(|at| last + at + 1).filter(is_sentence);
+        let (cause, advice) = reason.split_at(end.unwrap_or(reason.len()));
+        *reason = without_path(cause, first) + advice;
     }
     *reason = printable(reason.trim_start()).into_owned();
+}
+
+/// A path may have spaces and punctuation, so all text is dropped from where it may begin.
+fn without_path(cause: &str, slash: usize) -> String {
+    let before = &cause[..slash];
+    let start = before[..before.find([':', '(']).unwrap_or(0)].trim_end();
+    if cause.contains("(os error ") {
+        return format!("{start}: {}", system_words(cause));
+    }
+    let Some((start, _)) = before.split_once("unix:") else {
+        return format!("{start} (the node's log has the details)");
+    };
+    let quote = if start.matches('`').count() % 2 == 1 { "`" } else { "" };
+    let bracket = if start.matches('(').count() > start.matches(')').count() { ")" } else { "" };
+    format!("{start}unix:(hidden){quote}{bracket}")
 }
 
 fn clean_health(health: &mut NodeHealth) {
@@ -206,6 +224,16 @@ mod tests {
             assert_eq!(cleaned(reason), "not connected (the node's log has the details)");
         }
         assert_eq!(cleaned("secret/file"), "(the node's log has the details)");
+        let full = io::Error::from_raw_os_error(28);
+        assert_eq!(cleaned(&format!("its disk: my dir/log: {full}")), format!("its disk: {full}"));
+        assert_eq!(
+            cleaned("a decision: commits may be missing. Run `recover --from unix:/my dir/0`"),
+            "a decision: commits may be missing. Run `recover --from unix:(hidden)`"
+        );
+        assert_eq!(
+            cleaned("not connected (it must connect to unix:/a). b/c d). Start it"),
+            "not connected (it must connect to unix:(hidden)). Start it"
+        );
     }
 
     #[test]

@@ -188,10 +188,8 @@ pub enum OpenError {
     },
     /// The cluster was not ready within `connect_timeout_ms`.
     #[error(
-        "the cluster was not ready within {waited_ms} ms: waiting for {}. Every node must call \
-         listen() or spawn_listener() once it is open. Start missing nodes and compare the node \
-         lists, or raise connect_timeout_ms",
-        list(waiting_for)
+        "the cluster was not ready within {waited_ms} ms: waiting for {}",
+        advised(waiting_for)
     )]
     Timeout {
         /// How long open waited.
@@ -538,6 +536,18 @@ fn rejected(checked: &Checked, node: NodeId, reason: RejectReason) -> OpenError 
     let listed = checked.params().nodes.get(node.0 as usize);
     let addr = listed.map_or_else(|| "added later".to_owned(), |listed| listed.addr.clone());
     OpenError::Rejected { node, addr, reason }
+}
+
+/// The reasons of a timeout, with general advice unless they have their own.
+fn advised(waiting_for: &[WaitingFor]) -> String {
+    let reasons = list(waiting_for);
+    if reasons.contains(". ") {
+        return reasons;
+    }
+    format!(
+        "{reasons}. Check that all nodes are running and call listen() or spawn_listener(), or \
+         raise connect_timeout_ms"
+    )
 }
 
 fn not_ready(checked: &Checked, runtime: &Runtime) -> OpenError {

@@ -161,7 +161,7 @@ impl Replica {
             Founding::By(founder) => Some(founder),
         };
         let reason = |node: NodeId| match self.node.links.get(&node).map(|link| &link.standing) {
-            None => Some("not connected"),
+            None => Some(crate::status::NOT_CONNECTED),
             Some(Some(Standing::Joining { cluster_id: 0 })) => {
                 Some("it is restoring a backup, which needs all nodes to be running and empty")
             }

@@ -49,7 +49,7 @@ impl Runtime {
         patience.speaks_at = now + NEXT_WORD_MS;
         let waited = Duration::from_secs((now - patience.since) / 1_000);
         let waiting_for = list(&self.waiting_for());
-        warn!(node = self.own.0, ?waited, "the cluster is not ready; waiting for {waiting_for}");
+        warn!(node = self.own.0, ?waited, "the cluster is not ready: waiting for {waiting_for}");
     }
 
     /// The nodes that keep this node from being ready, each with its address and the reason.
@@ -72,13 +72,15 @@ impl Runtime {
             )
         });
         let explain = |(node, why): (NodeId, String)| {
-            let more = if node == self.own {
-                let arrived = |(done, total)| format!("{done} of {total} bytes have arrived");
-                self.arrived.map(arrived)
+            let explained = if node == self.own {
+                self.arrived
+                    .map(|(done, total)| format!("{why} ({done} of {total} bytes have arrived)"))
             } else {
-                self.transport.as_ref().and_then(|transport| transport.trouble(node))
+                let addr = self.node_info(node).map_or(String::new(), |info| info.addr.clone());
+                let trouble = self.transport.as_ref().and_then(|transport| transport.trouble(node));
+                trouble.map(|trouble| with_trouble(&why, &addr, &trouble))
             };
-            (node, more.map_or(why.clone(), |more| format!("{why} ({more})")))
+            (node, explained.unwrap_or(why))
         };
         of_folder.into_iter().chain(waiting_for.into_iter().map(explain)).collect()
     }
@@ -181,6 +183,20 @@ fn is_same_place(listed: &str, own: &str) -> bool {
     listed.is_same(&own) || places(&listed).any(|one| places(&own).any(|other| one == other))
 }
 
+/// Puts a connection's trouble in brackets after the first sentence of `why`. The node's listed
+/// address and the number of a system error are left out, and all advice comes last.
+fn with_trouble(why: &str, addr: &str, trouble: &str) -> String {
+    fn first_sentence(text: &str) -> (&str, &str) {
+        text.split_at(text.find(". ").unwrap_or(text.len()))
+    }
+    let trouble =
+        trouble.strip_prefix(addr).and_then(|it| it.strip_prefix(": ")).unwrap_or(trouble);
+    let ((why, advice), (cause, more)) = (first_sentence(why), first_sentence(trouble));
+    let numbered = cause.rsplit_once(" (os error ").filter(|(_, number)| !number.contains(' '));
+    let cause = numbered.map_or(cause, |(words, _)| words);
+    format!("{why} ({cause}){more}{advice}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -206,5 +222,16 @@ mod tests {
         ] {
             assert!(!is_same_place(listed, own), "{listed} {own}");
         }
+    }
+
+    #[test]
+    fn a_trouble_follows_the_cause_without_nested_brackets() {
+        let refused = "h:0: Connection refused (os error 111)";
+        assert_eq!(with_trouble("down", "h:0", refused), "down (Connection refused)");
+        assert_eq!(with_trouble("down", "name:0", refused), "down (h:0: Connection refused)");
+        assert_eq!(
+            with_trouble("down. Start", "h:0", "old. Upgrade"),
+            "down (old). Upgrade. Start"
+        );
     }
 }

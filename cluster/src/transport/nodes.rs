@@ -22,6 +22,7 @@ use crate::epoch::Epoch;
 use crate::error::RejectReason;
 use crate::limits::NODE_IDS_MAX;
 use crate::replica::Provenance;
+use crate::status::MUST_CONNECT;
 use crate::wire::{Card, FrameWriter, Kind};
 
 /// How soon after one claim of a node's id the next is reported, ms.
@@ -113,9 +114,7 @@ impl Transport {
         if link.dials {
             return link.failure.clone();
         }
-        let at = &self.listener;
-        let does_not =
-            format!("it must connect to this node at {at}. Check that node {node} is running");
+        let does_not = format!("{MUST_CONNECT}{}", self.listener);
         Some(match &self.stranger {
             None => does_not,
             Some(why) => format!("{does_not}. The last unidentified connection failed: {why}"),
