@@ -115,7 +115,7 @@ impl Database {
     /// A guest that moves asks again, so a service may get one question twice.
     ///
     /// The handle gives `UnknownProcedure` if there is no such service, and `NoQuorum` if no answer
-    /// comes within `limit`.
+    /// comes within `limit`. The service may have acted on the request even then.
     #[doc(hidden)]
     pub fn ask_service(&self, name: &str, bytes: &[u8], limit: Duration) -> CallHandle {
         let services = &self.procedures.services;

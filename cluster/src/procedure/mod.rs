@@ -241,7 +241,7 @@ pub enum CallError {
     )]
     InDoubt(TransactionId),
     /// Nothing can be logged now.
-    #[error("call not committed: {reason}")]
+    #[error("{}: {reason}", outcome_of(reason))]
     NoQuorum {
         /// Why, for people.
         reason: String,
@@ -260,7 +260,7 @@ pub enum CallError {
     #[error("call not run: the node is stopped. Call another node")]
     Stopped,
     /// No thread runs the event loop.
-    #[error("the event loop is not running. Call listen() in a thread, or spawn_listener(), first")]
+    #[error("the event loop is not running. Call spawn_listener(), or listen() in a thread, first")]
     NotListening,
     /// Too many calls of `call_async`, or too many bytes of arguments, are in progress on this
     /// node.
@@ -311,6 +311,14 @@ pub(crate) const WRITES: &str = "what was written";
 
 /// The parts of a call that can be too large, by their number in messages and in the log.
 pub(crate) const PARTS: [&str; 3] = [ARGUMENTS, ANSWER, WRITES];
+
+/// How the reason of [`CallError::NoQuorum`] begins for a guest's request to a service. Unlike a
+/// call, such a request has no id to look up, and it may have taken effect.
+pub(crate) const UNANSWERED: &str = "the request got no answer";
+
+fn outcome_of(reason: &str) -> &'static str {
+    if reason.starts_with(UNANSWERED) { "outcome unknown" } else { "call not committed" }
+}
 
 /// A part's name in a message. The constants are values of a public field, so they cannot change.
 fn part_name(what: &str) -> &str {

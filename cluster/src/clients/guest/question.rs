@@ -9,7 +9,7 @@ use super::calls::Call;
 use super::commits::{Commit, Stage};
 use crate::error::OutcomeError;
 use crate::fresh::FreshError;
-use crate::procedure::{self, CallError};
+use crate::procedure::{self, CallError, UNANSWERED};
 use crate::reason::QuorumReason;
 use crate::slot::{FreshSlot, OutcomeSlot, Slot};
 use crate::wire::guest::worker::Report;
@@ -120,7 +120,10 @@ impl Question {
                 let error = call.unanswered(reason);
                 call.reply.send(Err(error));
             }
-            (Reply::Service(reply), _) => reply.send(Err(CallError::NoQuorum { reason })),
+            (Reply::Service(reply), _) => {
+                let why = trouble.map_or(" in time".to_owned(), |trouble| format!(": {trouble}"));
+                reply.send(Err(CallError::NoQuorum { reason: format!("{UNANSWERED}{why}") }));
+            }
             (Reply::Report(slot), _) => slot.fill(Err(reason)),
         }
     }
