@@ -156,17 +156,19 @@ fn flag(key: &'static Key) -> Arg {
     let needed = |flag: Arg| flag.required(true).help_heading(None);
     match key.name {
         "listen" => needed(flag)
-            .help("Address at which the nodes reach the arbiter: HOST:PORT or unix:/path"),
+            .help("The address at which the nodes reach the arbiter: HOST:PORT or unix:/path"),
         "folder" => needed(flag).help("The arbiter's own data directory, created if it is missing"),
-        "tls" => flag.help("Directory with ca.pem, arbiter.pem and arbiter.key"),
+        "tls" => flag.help("A directory with ca.pem, arbiter.pem and arbiter.key"),
         "cert_file_pem" => {
             flag.help("The arbiter's certificate [default: arbiter.pem in the --tls directory]")
         }
-        "pkey_file_pem" => {
-            flag.help("Key of that certificate [default: arbiter.key in the --tls directory]")
-        }
-        "status" => flag
-            .help("Serve the status, /metrics and /health at this address, without authentication"),
+        "pkey_file_pem" => flag.help(
+            "The private key of the certificate [default: arbiter.key in the --tls directory]",
+        ),
+        "status" => flag.help(
+            "The address on which to serve the status, /metrics and /health, without \
+             authentication",
+        ),
         _ => flag,
     }
 }

@@ -85,8 +85,7 @@ pub enum ParamsError {
     /// Plain TCP would leave this machine.
     #[error(
         "ClusterParams.nodes[{node}].addr is {addr:?}, beyond loopback, where plain TCP is open to \
-         anyone. Either give ClusterParams.tls, or set ClusterParams.insecure if the network is \
-         trusted"
+         anyone. Set ClusterParams.tls, or ClusterParams.insecure if the network is trusted"
     )]
     InsecureAddress {
         /// The node with this address.
@@ -115,7 +114,7 @@ pub enum ParamsError {
     /// TLS without certificates, but not `insecure`.
     #[error(
         "TlsParams.verify_mode is None, so anyone who can reach the address could join the \
-         cluster. Either leave it at Mutual, or set ClusterParams.insecure if the network is \
+         cluster. Use the default verify_mode, or set ClusterParams.insecure if the network is \
          trusted"
     )]
     Unverified,
@@ -259,10 +258,7 @@ pub enum OutcomeError {
     )]
     TimedOut,
     /// The cluster already remembers the most outcomes allowed for that transaction's origin.
-    #[error(
-        "the outcome is not known yet: {reason}. Retry after that node has committed other \
-         transactions"
-    )]
+    #[error("the outcome is not known yet: {reason}")]
     Refused {
         /// The reason, as text.
         reason: String,
@@ -492,7 +488,9 @@ fn kept_after(error: &ParamsError) -> &'static str {
 #[non_exhaustive]
 pub enum ClusterError {
     /// The database was opened without `ClusterParams`.
-    #[error("the database is standalone. To make it part of a cluster, open it with ClusterParams")]
+    #[error(
+        "the database is standalone, and this call needs a cluster. Open it with ClusterParams"
+    )]
     Alone,
     /// Another thread runs the event loop.
     #[error("the event loop is already running in another thread")]

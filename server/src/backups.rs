@@ -18,7 +18,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError};
 use std::time::{Duration, SystemTime};
 
 use quorate::schema::calendar;
-use quorate::{BackupError, Database};
+use quorate::{BackupError, Database, Phase};
 use tracing::{error, info, warn};
 
 use crate::reserve;
@@ -111,10 +111,13 @@ impl Backups {
         let info = named.inspect_err(|_| drop(fs::remove_file(&draft)))?;
         File::open(&self.folder)?.sync_all()?;
         info!(file = %path.display(), index = info.index.0, "a backup was written");
-        if !database.health().ready {
+        let health = database.health();
+        if health.phase == Phase::Stopping {
+            warn!("older backups were kept, because this node is stopping");
+        } else if !health.ready {
             warn!(
-                "the backup may lack recent commits, because this node has no quorum or is \
-                 lagging. Older backups were kept"
+                "the backup may lack recent commits, because this node cannot commit now. Older \
+                 backups were kept. `quorate status` has details"
             );
         } else if let Err(error) = self.prune(time_s) {
             warn!(folder = %self.folder.display(), %error, "an old backup could not be deleted");

@@ -10,16 +10,21 @@ use quorate::{
 
 use crate::results::*;
 
-/// Advice that names Rust's interface, and what it says in C.
+/// Advice that names Rust's interface, and what it says in C. `tests/tidy/rewording.rs` checks that
+/// the library still has each text.
 const WORDS: &[(&str, &str)] = &[
-    (" Every node must call listen() or spawn_listener() once it is open.", ""),
-    ("open it with ClusterParams", "open it with quorate_options_node"),
+    (" and call listen() or spawn_listener()", ""),
+    (". Call spawn_listener(), or listen() in a thread, first", ""),
+    ("Open it with ClusterParams", "Open it with quorate_options_node"),
     ("drop them first", "call quorate_disconnect or quorate_sql_close first"),
-    ("ClusterParams::with_listen, listen= in Python", "the option listen"),
-    ("give ClusterParams.tls, or set ClusterParams.insecure", "give the option tls, or insecure"),
+    ("in use; drop one", "in use. Disconnect one"),
+    ("ClusterParams::with_listen", "the option listen"),
+    ("ClusterParams.", "the option "),
+    ("TlsParams.", "the option "),
     ("Durability::fields_by_name()", "the option fields_by_name"),
     ("CallOptions::run_limit", "limit_ms"),
-    (" as Local", " without quorate_fresh, and with QUORATE_LOCAL"),
+    (" as Local", " with QUORATE_LOCAL and without quorate_fresh"),
+    ("ask for local freshness", "pass QUORATE_LOCAL"),
 ];
 
 #[cold]

@@ -234,14 +234,7 @@ impl From<Error> for Failure {
     #[cold]
     fn from(error: Error) -> Failure {
         match code_of(&error) {
-            QUORATE_BUSY => {
-                Failure::new(QUORATE_BUSY, error.to_string().replace("drop", "disconnect"))
-            }
-            QUORATE_NOT_FRESH => {
-                let message = error.to_string();
-                let message = message.replace("ask for local freshness", "pass QUORATE_LOCAL");
-                Failure::new(QUORATE_NOT_FRESH, message)
-            }
+            code @ (QUORATE_BUSY | QUORATE_NOT_FRESH) => crate::errors::worded(code, error),
             code => Failure::new(code, error),
         }
     }

@@ -21,7 +21,18 @@ pub(crate) const NOT_LISTENING: &str = "the node is not taking part in its clust
                                         event loop is not running. With quorate.exdb, call \
                                         `listen()` in a thread first";
 
-const GIVE_LOCAL: &str = "pass freshness=\"local\"";
+/// Advice that names Rust's interface, and what it says in Python. The library's parameter types
+/// are not classes in Python, and `quorate` and `quorate.exdb` name the parameters differently.
+/// `tests/tidy/rewording.rs` checks that the library still has each text.
+const WORDS: &[(&str, &str)] = &[
+    ("ClusterParams::with_", "cluster parameter "),
+    ("ClusterParams.", "cluster parameter "),
+    ("TlsParams.", "TLS parameter "),
+    (" and call listen() or spawn_listener()", " and, with quorate.exdb, call listen()"),
+    ("Durability::fields_by_name()", "fields_by_name=True"),
+    ("Set folder, or omit", "Pass durable, or omit"),
+    ("ask for local freshness", "pass freshness=\"local\""),
+];
 
 /// An exception of `quorate`, by the name of its class.
 pub(crate) fn error(py: Python<'_>, class: &str, message: impl Display) -> PyErr {
@@ -64,7 +75,7 @@ impl<T, E: Raise> OrRaise<T> for Result<T, E> {
 impl Raise for CommitError {
     fn raise(self, py: Python<'_>) -> PyErr {
         if self == CommitError::NotListening {
-            let message = format!("nothing was written: {NOT_LISTENING}");
+            let message = format!("not committed: {NOT_LISTENING}");
             return error(py, "NotListeningError", message);
         }
         let class = match &self {
@@ -98,15 +109,14 @@ impl Raise for BeginError {
         let class = match self {
             BeginError::Closed => "ClosedError",
             BeginError::NotListening => {
-                let message = format!("transaction not started: {NOT_LISTENING}");
+                let message = format!("cannot begin a transaction: {NOT_LISTENING}");
                 return error(py, "NotListeningError", message);
             }
             BeginError::Forked => "ForkedError",
             BeginError::Stopped => "StoppedError",
             BeginError::OldSnapshots => "BusyError",
             BeginError::NotFresh { .. } => {
-                let message = self.to_string().replace("ask for local freshness", GIVE_LOCAL);
-                return error(py, "NotFreshError", message);
+                return error(py, "NotFreshError", in_python(&self.to_string()));
             }
             BeginError::TooOld { .. } => "NotFreshError",
             _ => "Error",
@@ -148,11 +158,11 @@ impl Raise for FreshError {
         let as_it_is = "Pass freshness=\"local\" to read this node's data, which may be stale";
         let message = match self {
             FreshError::NoQuorum { reason } => {
-                format!("no quorum for a fresh read: {reason}. {as_it_is}")
+                format!("cannot read fresh data: {reason}. {as_it_is}")
             }
             FreshError::TimedOut { limit_ms, visible } => format!(
-                "the requested data did not arrive within {limit_ms} ms: this node has reached \
-                 index {visible}. Retry, or pass freshness=\"local\" to read data that may be stale"
+                "cannot read fresh data: it did not arrive within {limit_ms} ms, and this node is \
+                 at index {visible}. Retry, or pass freshness=\"local\" to read possibly stale data"
             ),
             FreshError::NotListening => format!("cannot read fresh data: {NOT_LISTENING}"),
             FreshError::Stopped => {
@@ -229,7 +239,7 @@ impl Raise for CallError {
         let class = match self {
             CallError::TimedOut { limit_ms } => {
                 let message = format!(
-                    "nothing was written: the procedure ran for more than {limit_ms} ms. Do less \
+                    "call not committed: the procedure ran for more than {limit_ms} ms. Do less \
                      work in each call, or raise the limit with `call(..., run_limit=seconds)`"
                 );
                 let cause = |made: &Bound<'_, PyAny>| made.setattr("_cause", "run limit");
@@ -237,7 +247,7 @@ impl Raise for CallError {
             }
             CallError::UnknownProcedure { ref name } => {
                 let message = format!(
-                    "nothing was written: the leader has no procedure {name:?}. Open every node \
+                    "call not run: the leader has no procedure {name:?}. Open every node \
                      with the same `procedures`"
                 );
                 let cause = |made: &Bound<'_, PyAny>| made.setattr("_cause", "unknown");
@@ -259,7 +269,7 @@ impl Raise for CallError {
             CallError::Commit(error) => return error.raise(py),
             CallError::Stopped => "StoppedError",
             CallError::NotListening => {
-                let message = format!("nothing was written: {NOT_LISTENING}");
+                let message = format!("call not run: {NOT_LISTENING}");
                 return error(py, "NotListeningError", message);
             }
             _ => "CommitError",
@@ -318,15 +328,7 @@ pub(crate) fn at(path: &Path, error: &io::Error) -> PyErr {
     PyOSError::new_err((number, text, path.as_os_str().to_owned()))
 }
 
-/// Rewords the names of parameters in a message. The library's parameter types are not classes in
-/// Python, and `quorate` and `quorate.exdb` name the parameters differently.
+/// Rewords a message of the library by [`WORDS`].
 pub(crate) fn in_python(message: &str) -> String {
-    let message = message.replace("ClusterParams::with_", "cluster parameter ");
-    let message = message.replace("ClusterParams.", "cluster parameter ");
-    let message = message.replace(
-        "Every node must call listen() or spawn_listener()",
-        "With quorate.exdb every node must call listen()",
-    );
-    let message = message.replace("Durability::fields_by_name()", "fields_by_name=True");
-    message.replace("TlsParams.", "TLS parameter ")
+    WORDS.iter().fold(message.to_owned(), |text, (rust, python)| text.replace(rust, python))
 }

@@ -122,7 +122,8 @@ impl<'a> HeldUp<'a> {
             }
             (CallError::InDoubt(id), Some(hindrance)) => {
                 let message = format!(
-                    "call {id} is in doubt: {hindrance}. Check db.outcome() before you retry"
+                    "the outcome of call {id} is not known: {hindrance}. Check db.outcome() before \
+                     you retry"
                 );
                 detailed(py, "InDoubtError", message, |made| {
                     made.setattr("transaction_id", id.to_string())

@@ -15,7 +15,7 @@ use quorate::settings::table::{
 use quorate::settings::{Given, Interface, Kind, Setting, Value, Way};
 use quorate::{ClusterNodeParams, ClusterParams, DatabaseParams, Options, SettingError, UserRole};
 
-use crate::errors::{OrRaise, Raise, error};
+use crate::errors::{OrRaise, Raise, error, in_python};
 use crate::waiting::{PyCanceller, limit_of};
 use crate::{arbiters, callbacks, keys};
 
@@ -151,7 +151,7 @@ impl Place {
 
 impl Raise for SettingError {
     fn raise(self, py: Python<'_>) -> PyErr {
-        error(py, "ParameterError", self.to_string().replace("give folder", "give durable"))
+        error(py, "ParameterError", in_python(&self.to_string()))
     }
 }
 

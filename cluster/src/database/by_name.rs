@@ -321,12 +321,12 @@ impl Given {
         let Some(mut disk) = named.or(before) else {
             self.expect_no(
                 KEY,
-                "only data on disk is encrypted. Either give folder, or omit this setting",
+                "only data on disk is encrypted. Set folder, or omit this setting",
             )?;
             for setting in [DURABILITY, CHECKPOINT_BYTES, FIELDS_BY_NAME] {
                 self.expect_no(
                     setting,
-                    "applies only to data on disk. Either give folder, or omit this setting",
+                    "applies only to data on disk. Set folder, or omit this setting",
                 )?;
             }
             return Ok(None);

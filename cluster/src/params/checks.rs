@@ -124,8 +124,8 @@ impl ClusterParams {
         }
         if !self.insecure && self.tls.is_none() && !address.is_local() {
             return Err(refused(
-                "it is beyond loopback, where plain TCP is open to anyone. Either give \
-                 ClusterParams.tls, or set ClusterParams.insecure if the network is trusted",
+                "it is beyond loopback, where plain TCP is open to anyone. Set ClusterParams.tls, \
+                 or ClusterParams.insecure if the network is trusted",
             ));
         }
         Ok(Some(address))
@@ -147,8 +147,8 @@ impl ClusterParams {
         }
         if !self.insecure && self.tls.is_none() && !address.is_local() {
             return Err(refused(
-                "it is beyond loopback, where plain TCP is open to anyone. Either give \
-                 ClusterParams.tls, or set ClusterParams.insecure if the network is trusted",
+                "it is beyond loopback, where plain TCP is open to anyone. Set ClusterParams.tls, \
+                 or ClusterParams.insecure if the network is trusted",
             ));
         }
         Ok(())

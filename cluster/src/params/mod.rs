@@ -251,7 +251,7 @@ impl ClusterParams {
             link_silence_ms: 0,
             has_program: true,
             waits_endlessly: false,
-            listen_setting: "ClusterParams::with_listen, listen= in Python",
+            listen_setting: "ClusterParams::with_listen",
             budget,
         }
     }

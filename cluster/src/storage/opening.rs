@@ -220,9 +220,9 @@ impl Storage {
         if !self.is_contradicted() {
             return Ok(());
         }
-        let why = "this node stopped because the cluster contradicted its commits, and this data \
-                   directory may hold their only copy. Keep it, run `quorate backup save FOLDER \
-                   FILE`, then start the node with a new directory";
+        let why = "the cluster contradicted its commits, so this node cannot rejoin with it. It \
+                   may be their only copy: keep it, run `quorate backup save FOLDER FILE`, then \
+                   start the node with a new data directory";
         Err(DurableError::Unfit { why: why.to_owned() })
     }
 
@@ -283,7 +283,7 @@ impl Storage {
         if self.is_cut() {
             warn!(
                 last_entry = end.0,
-                "removed an incomplete write from the end of the log. Either a power failure \
+                "discarded an unreadable write at the end of the log. Either a power cut \
                  interrupted it, or it was damaged later and may have held acknowledged commits"
             );
         }

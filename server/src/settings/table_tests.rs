@@ -126,7 +126,7 @@ fn a_setting_without_an_effect_is_refused() {
     );
     assert!(refusal("backup_keep", "1").contains("does not apply to"));
     assert!(refusal("status", "localhost:1").contains("does not start that service"));
-    assert!(refusal(KEY.name, "a passphrase").contains("give folder"));
+    assert!(refusal(KEY.name, "a passphrase").contains("Set folder"));
     assert!(refusal(FORMER_KEY.name, "a passphrase").contains("requires key"));
     assert!(refusal(FORMER_KEY_FILE.name, "").contains("empty"));
     assert!(refusal("memory", "2000000").contains("with its unit"));

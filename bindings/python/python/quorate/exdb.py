@@ -1029,7 +1029,7 @@ class _AttachedConnection(Connection):
             self._check()
             # Other workers wait for the next owner then, but this connection cannot.
             if isinstance(error, NoQuorumError) and "node is stopped" in str(error):
-                raise StoppedError("nothing was written: the node is stopped") from None
+                raise StoppedError("not committed: the node is stopped") from None
             raise
 
 

@@ -102,10 +102,7 @@ impl Member {
                     Nodes(&lost)
                 )
             }
-            _ => format!(
-                "{reason}. Already running, but without their data: {} (see `quorate status`)",
-                Nodes(&lost)
-            ),
+            _ => format!("{reason}. Already running, but without their data: {}", Nodes(&lost)),
         }
     }
 

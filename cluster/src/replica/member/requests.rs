@@ -175,7 +175,9 @@ impl Member {
                 CommitError::SegmentFull { used_bytes, needed_bytes, allowed_bytes }
             }
             RefusalReason::FencesFull => CommitError::Rejected {
-                reason: "too many outcome queries are pending for that node's transactions".into(),
+                reason: "too many outcome queries are pending for that node's transactions. Retry \
+                         later, after that node has committed other transactions"
+                    .into(),
             },
             RefusalReason::Disputed => {
                 node.counters.no_quorum += 1;
@@ -188,7 +190,9 @@ impl Member {
                 return self.roster_refused(node, sequence, |_| AdminError::WouldLoseQuorum(lack));
             }
             RefusalReason::Malformed => {
-                CommitError::Rejected { reason: "the leader could not decode the request".into() }
+                let reason =
+                    "the leader could not decode the request. Run the same version on all nodes";
+                CommitError::Rejected { reason: reason.into() }
             }
         };
         self.refused_for_good(node, (sequence, error), term, reason);

@@ -191,6 +191,8 @@ def _told(file: str, label: str, key: object) -> tuple[int, BackupInfo]:
 
 def refused(file: str, why: str) -> UsageError:
     """The error for a backup that an open database cannot take."""
+    if not os.path.exists(file):
+        return UsageError(f"not restored: {why}. Check the path and label: {file} does not exist")
     return UsageError(
         f"not restored: {why}. To restore into a new database, run `quorate snapshot restore "
         f"{file} --into FOLDER`, then call open_database(..., is_disk=True, disk_path=FOLDER)"

@@ -64,7 +64,6 @@ _WORDS = {
     "cluster parameter insecure": "nwparams['insecure']",
     "cluster parameter listen": "nwparams['listen']",
     "cluster parameter secret": "nwparams['secret']",
-    "leave it at Mutual": "leave verify_mode out",
     "TLS parameter": "ssl_params:",
     "former_secret": "formerSecret",
     "secret_optional": "secretOptional",
