@@ -1,5 +1,5 @@
 //! The house rules that a machine can hold: layering, the files with unsafe code, leftovers, lock
-//! files, documented commands and paths.
+//! files, documented commands and paths, the texts that the bindings reword.
 //!
 //! These checks read the tree as text and report places. They never compile or run the product, and
 //! never repeat a lint of clippy or rustc.
@@ -17,6 +17,7 @@ mod locks;
 mod manifest;
 mod modules;
 mod pages;
+mod rewording;
 mod source;
 mod style;
 mod targets;
@@ -73,6 +74,7 @@ fn check(tree: &Tree) -> Vec<Finding> {
         }
     }
     findings.extend(modules::check(&sources));
+    findings.extend(rewording::check(&sources));
     findings.sort();
     findings
 }

@@ -72,6 +72,27 @@ impl Source {
         self.code.lines().enumerate().filter(|(_, line)| has_word(line, needle)).map(|(i, _)| i + 1)
     }
 
+    /// The plain string literals outside tests, each with its first line (from 1). Continued lines
+    /// are joined, and other escapes stay as they are written.
+    pub(crate) fn strings(&self) -> Vec<(usize, String)> {
+        let characters: Vec<char> = self.text.chars().collect();
+        let (mut strings, mut at, mut line) = (Vec::new(), 0, 1);
+        while at < characters.len() {
+            let end = token(&characters, at).1;
+            if let ['"', inner @ .., '"'] = &characters[at..end]
+                && !self.is_test(line)
+            {
+                let inner: String = inner.iter().collect();
+                let mut pieces = inner.split("\\\n");
+                let first = pieces.next().into_iter();
+                strings.push((line, first.chain(pieces.map(str::trim_start)).collect()));
+            }
+            line += characters[at..end].iter().filter(|c| **c == '\n').count();
+            at = end;
+        }
+        strings
+    }
+
     /// Names declared as `#[cfg(test)] mod name;`.
     pub(crate) fn test_modules(&self) -> Vec<String> {
         let mut names = Vec::new();
