@@ -68,11 +68,13 @@ fn the_nodes_that_can_be_lost_are_counted_by_the_greatest_ranks() {
 
 #[test]
 fn a_node_at_a_mistyped_address_is_named_by_every_node() {
-    let mut cluster = Cluster::start(&[1, 1, 1]);
+    // Node 2 cannot reach the mistyped address, so node 1 could not join if node 2 were the leader.
+    let ranks = [2, 1, 0];
+    let mut cluster = Cluster::start(&ranks);
     cluster.kill(1);
     let mut mistyped = cluster.addresses.clone();
     mistyped[1] = free_addresses(1).remove(0);
-    cluster.nodes[1] = Some(open(params(&mistyped, &[1, 1, 1], 1)).unwrap());
+    cluster.nodes[1] = Some(open(params(&mistyped, &ranks, 1)).unwrap());
     let wanted = [(ProblemKind::WrongAddress, Some(1)), (ProblemKind::Unreachable, Some(1))];
     eventually("the leader knows", || problems(cluster.db(0)) == wanted);
     let text = status(cluster.db(0)).problems().remove(0).text;
