@@ -104,7 +104,14 @@ fn cluster_explains_its_arguments() {
 #[test]
 fn callbacks() {
     let output = Running::start(env!("CARGO_BIN_EXE_04_callbacks"), &[]).finish();
-    expect(&output, &["committed: all is well", "refused", "no quorum", "committed: back again"]);
+    expect(
+        &output,
+        &[
+            "committed: all is well",
+            "refused: we are two: not committed: ",
+            "committed: back again",
+        ],
+    );
 }
 
 #[test]

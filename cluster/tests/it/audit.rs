@@ -23,15 +23,15 @@ fn leaders_peers_members_transfers_schemas_and_recover_are_logged() {
     expect("a new leader node=1 leader=0 term=");
 
     cluster.kill(1);
-    expect("a peer is gone node=0 peer=1");
+    expect("a peer disconnected node=0 peer=1");
     cluster.open_all(&[1]);
-    expect("a peer is back after a restart node=0 peer=1");
+    expect("a peer reconnected after a restart node=0 peer=1");
     cluster.kill(1);
     std::fs::remove_dir_all(folder.path().join("1")).unwrap();
     cluster.open_all(&[1]);
-    expect("a peer is back, without its earlier data node=0 peer=1");
-    expect("sends its whole state to a peer node=0");
-    expect("has received the whole state node=1");
+    expect("a peer reconnected without its earlier data node=0 peer=1");
+    expect("sending a state snapshot to a peer node=0");
+    expect("received a state snapshot node=1");
 
     let newer = Dictionary::parse(&format!("{DDL} class More {{ string text; list; }};")).unwrap();
     cluster.db(0).change_schema(cluster.db(0).dictionary(), &newer).unwrap();
@@ -39,7 +39,7 @@ fn leaders_peers_members_transfers_schemas_and_recover_are_logged() {
 
     let (operator, addr) = (cluster.db(0).cluster().unwrap(), free_addresses(1).remove(0));
     operator.add_node(&addr, 0).unwrap();
-    expect(&format!("a member is listed node=1 member=2 rank=0 addr={addr:?}"));
+    expect(&format!("a member was added or changed node=1 member=2 rank=0 addr={addr:?}"));
     operator.remove_node(NodeId(2)).unwrap();
     expect("a member is removed from the list node=1 member=2");
     operator.set_rank(NodeId(1), 1).unwrap();

@@ -228,5 +228,5 @@ fn changes_of_several_nodes_at_once_undo_nothing() {
     eventually("two nodes can add", || add_to(cluster.db(0), "City", "date day = 0;").is_ok());
     let dropped = change(cluster.db(0), |text| with_class(text, "City", "drop class City;"));
     let Err(SchemaChangeError::Unavailable { reason }) = dropped else { panic!("{dropped:?}") };
-    assert!(reason.contains("node 2 is away"), "{reason}");
+    assert!(reason.contains("node 2 is unreachable"), "{reason}");
 }

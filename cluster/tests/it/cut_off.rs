@@ -3,7 +3,7 @@
 use std::thread;
 
 use crate::support::{Node, Relay, add, amount, behind_relays, eventually, try_add};
-use quorate_engine::CommitError;
+use quorate_engine::{CommitError, Error};
 
 fn start() -> (Vec<Node>, [Relay; 2]) {
     behind_relays([1, 1, 1], |params| params.with_commit_limit(1_000))
@@ -65,12 +65,14 @@ fn connections_that_break_again_and_again_stop_no_node() {
             let mut doubtful = 0;
             for round in 0..60 {
                 while let Err(error) = add(&mut con, &format!("round {round}"), 1) {
-                    let error = error.to_string();
-                    if error.contains("outcome is not known") {
+                    if matches!(error, Error::Commit(CommitError::InDoubt(_))) {
                         doubtful += 1;
                         break;
                     }
-                    assert!(error.contains("no quorum"), "{error}");
+                    assert!(
+                        matches!(error, Error::Commit(CommitError::NoQuorum { .. })),
+                        "{error}"
+                    );
                 }
                 thread::park_timeout(std::time::Duration::from_millis(10));
             }

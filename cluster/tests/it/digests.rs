@@ -181,7 +181,7 @@ mod planted {
         assert!(committed <= 2 * DIGEST_INTERVAL as usize, "found after {committed}");
         let Some(Err(error)) = mini.nodes[wrong].finished.clone() else { panic!("it ended") };
         let ClusterError::Diverged { index } = error else { panic!("{error}") };
-        assert!(error.to_string().contains("restart it without state"), "{error}");
+        assert!(error.to_string().contains("Restart it to replace its state"), "{error}");
         // Every commit that it acknowledged is committed on the others, and none lies beyond that
         // point.
         for (id, result) in &mini.nodes[wrong].completed {
@@ -228,7 +228,9 @@ mod planted {
         let id = mini.submit(node, name);
         mini.run_until("an answer", |mini| mini.nodes[node].completed.contains_key(&id));
         match &mini.nodes[node].completed[&id] {
-            Err(CommitError::NoQuorum { reason }) => assert!(reason.contains("state"), "{reason}"),
+            Err(CommitError::NoQuorum { reason }) => {
+                assert!(reason.contains("differs from that of"), "{reason}")
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -398,7 +400,9 @@ mod planted {
             assert_eq!(read(&mut mini, node, Freshness::AtLeast(shown)), Ok(shown));
             let call = mini.call(node, "note", b"called");
             match mini.called(node, call) {
-                Err(CallError::NoQuorum { reason }) => assert!(reason.contains("find out which")),
+                Err(CallError::NoQuorum { reason }) => {
+                    assert!(reason.contains("stop the nodes that are wrong"))
+                }
                 other => panic!("{other:?}"),
             }
         }

@@ -121,7 +121,7 @@ fn a_folder_of_something_else_is_refused() {
     let durability = Durability::sync(disks.path(0));
     drop(Database::open("test", dictionary(), Options::default().durable(durability)).unwrap());
     let refused = disks.open(0).err().unwrap();
-    assert!(refused.to_string().contains("not that of a cluster's node"), "{refused}");
+    assert!(refused.to_string().contains("not to a cluster node"), "{refused}");
 }
 
 #[test]

@@ -18,7 +18,7 @@ fn the_folder_of_a_node_is_no_database_alone_and_stays_as_it_is() {
     let refused = alone.err().unwrap();
     assert!(matches!(refused, OpenError::Durable(DurableError::OfNode)), "{refused}");
     let text = refused.to_string();
-    assert!(text.contains("cluster's node") && !text.contains("damaged"), "{text}");
+    assert!(text.contains("belongs to a cluster node") && !text.contains("damaged"), "{text}");
     all_have(&[disks.open(0).unwrap()], 3);
 }
 
@@ -35,7 +35,7 @@ fn nodes_that_got_each_others_folders_say_so_and_lose_nothing() {
     };
     let errors = side_by_side([0, 1], open);
     for (id, error) in errors.iter().enumerate() {
-        let why = format!("the folder that it was opened with is that of node {}", 1 - id);
+        let why = format!("data directory: it was opened with that of node {}", 1 - id);
         assert!(error.contains(&why), "{error}");
     }
     all_have(&disks.open_all(&[0, 1]), 3);

@@ -151,7 +151,7 @@ fn a_reader_on_a_cut_off_node_is_refused_with_the_reason_and_the_remedy() {
     let reason = QuorumReason::NotConnected { missing, connected_rank: 1, total_rank: 4 };
     let text = reason.to_string();
     assert_eq!(mini.nodes[2].fresh[&token], Err(FreshError::NoQuorum { reason }));
-    for part in ["rank 1 of 4", "needs 3", "node 0, node 1"] {
+    for part in ["1 of 4 votes", "3 are needed", "Start nodes 0 and 1"] {
         assert!(text.contains(part), "{text}");
     }
     // While a leader is looked for the reader keeps waiting, until the limit.

@@ -76,7 +76,7 @@ fn an_unlisted_node_is_not_taken_in_until_it_is_listed() {
     mini.run(1_000);
     assert_eq!(mini.nodes[3].replica.phase(), Phase::Joining);
     let waiting = mini.nodes[3].replica.status().waiting_for;
-    assert!(waiting[0].1.contains("add it there first"), "{waiting:?}");
+    assert!(waiting[0].1.contains("an operator to add this node"), "{waiting:?}");
     let leader = mini.leader().unwrap();
     assert_eq!(changed(&mini.operate_now(leader, add("fourth:1", 1))), 3);
     mini.run_until("it is taken in", |mini| ready(mini, 3));

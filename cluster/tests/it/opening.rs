@@ -136,8 +136,8 @@ fn node_lists_that_differ_are_refused_by_name() {
     let errors: Vec<_> = results.into_iter().map(refused).collect();
     assert_eq!(rejected(&errors[0]), (NodeId(1), RejectReason::NodesDiffer { nodes: 3 }));
     assert_eq!(rejected(&errors[1]), (NodeId(0), RejectReason::NodesDiffer { nodes: 2 }));
-    assert!(errors[0].to_string().contains("its list has 3 nodes"), "{}", errors[0]);
-    assert!(errors[1].to_string().contains("its list has 2 nodes"), "{}", errors[1]);
+    assert!(errors[0].to_string().contains("the peer's list has 3 nodes"), "{}", errors[0]);
+    assert!(errors[1].to_string().contains("the peer's list has 2 nodes"), "{}", errors[1]);
     // In a rank: seen when the cluster is to be formed.
     let addresses = free_addresses(2);
     let results = side_by_side(
@@ -170,7 +170,7 @@ fn an_address_of_another_node_is_named_on_both_sides() {
     assert_eq!(rejected(&errors[0]), (NodeId(2), reason));
     assert_eq!(rejected(&errors[1]), (NodeId(0), reason));
     for error in errors {
-        assert!(error.to_string().contains("the address dialled leads to node 1"), "{error}");
+        assert!(error.to_string().contains("the address belongs to node 1"), "{error}");
     }
 }
 

@@ -132,7 +132,7 @@ fn either_node_may_die_and_returns_as_a_voter() {
         let survivor = cluster.db(1 - dead);
         count(survivor); // it waits for the claim, and does not fail
         assert_eq!(amount(survivor, "n"), Some(2 * round));
-        await_problem(survivor, ProblemKind::Alone, "no further failure is survived");
+        await_problem(survivor, ProblemKind::Alone, "cannot survive another failure");
         let seen = status(survivor);
         let arbiter = seen.arbiter().unwrap();
         assert_eq!((arbiter.alone, seen.can_lose()), (Some(NodeId(1 - dead)), Some(0)));
@@ -152,10 +152,10 @@ fn after_a_cut_one_node_goes_on_and_the_other_cannot_be_recovered_beside_it() {
     let (winner, loser) = winner_and_loser(&nodes);
     count(&winner.db);
     let refused = try_add(&loser.db, "lost", 1).unwrap_err().to_string();
-    assert!(refused.contains(&format!("node {} went on alone", winner.id)), "{refused}");
-    await_problem(&loser.db, ProblemKind::NoQuorum, "went on alone");
+    assert!(refused.contains(&format!("node {} continued by itself", winner.id)), "{refused}");
+    await_problem(&loser.db, ProblemKind::NoQuorum, "continued by itself");
     let refused = loser.db.cluster().unwrap().recover().unwrap_err().to_string();
-    assert!(refused.contains("the other node runs"), "{refused}");
+    assert!(refused.contains("the other node is running"), "{refused}");
     relay.heal();
     await_cover(nodes.iter());
     assert_eq!((amount(&loser.db, "n"), amount(&winner.db, "lost")), (Some(1), None));
@@ -170,7 +170,7 @@ fn without_its_arbiter_a_pair_commits_and_warns_and_a_survivor_waits_for_it() {
     assert_eq!(status(cluster.db(0)).can_lose(), Some(0));
     count(cluster.db(1));
     cluster.kill(1);
-    await_problem(cluster.db(0), ProblemKind::NoQuorum, "the arbiter cannot be asked");
+    await_problem(cluster.db(0), ProblemKind::NoQuorum, "the arbiter is unavailable");
     let refused = cluster.db(0).cluster().unwrap().recover().unwrap_err();
     assert!(matches!(refused, AdminError::Invalid { .. }), "{refused}");
     register.set_down(false);
@@ -354,7 +354,7 @@ mod slow {
             Err(error @ OpenError::Timeout { .. }) => error.to_string(),
             other => panic!("{other:?}"),
         };
-        assert!(refusal(1, 2_000).contains("node 0 went on alone"));
+        assert!(refusal(1, 2_000).contains("node 0 continued by itself"));
 
         let survivor = std::thread::scope(|scope| {
             let opening = scope.spawn(|| open(options(1, 60_000)));

@@ -81,7 +81,7 @@ fn a_node_that_was_put_back_waits_for_nodes_that_may_know_more() {
     });
     let [error, other] = opened.map(Result::unwrap_err);
     assert!(matches!(other, OpenError::Timeout { .. }), "{other}");
-    assert!(error.to_string().contains("put back to an earlier state"), "{error}");
+    assert!(error.to_string().contains("restored from an old copy"), "{error}");
     let nodes = disks.open_all(&[0, 1, 2]);
     all_have(&nodes, "late");
     add_some(&nodes[2], "afterwards");

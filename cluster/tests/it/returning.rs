@@ -160,7 +160,7 @@ fn after_all_have_detached_each_node_names_the_last_one() {
             assert!(why.contains("`detach`"), "{node}: {why}");
             let answer = mini.operate_now(node, set_rank(0, 2));
             let AdminAnswer::Refused(error) = answer else { panic!("{answer:?}") };
-            assert!(error.to_string().contains(&format!("connected: node {last};")), "{error}");
+            assert!(error.to_string().contains(&format!("Start node {last} or")), "{error}");
         }
         let answer = mini.operate_now(first, AdminRequest::Recover);
         assert!(format!("{answer:?}").contains("has a newer log"), "{answer:?}");

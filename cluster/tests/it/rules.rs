@@ -64,7 +64,8 @@ fn a_program_with_derived_keys_is_refused_beside_an_older_node() {
         mini.nodes[2].replica.note_words(NodeId(1), false);
         mini.run_until("it ends", |mini| mini.nodes[2].finished.is_some());
         let error = mini.nodes[2].finished.clone().unwrap().unwrap_err().to_string();
-        assert!(error.starts_with("node 1 runs an older") && error.contains("indexes"), "{error}");
+        let cause = "nothing was changed: node 1 runs an older";
+        assert!(error.starts_with(cause) && error.contains("indexes"), "{error}");
         assert!(!mini.nodes[0].database.dictionary().has_new_words());
     }
 }
@@ -122,7 +123,9 @@ fn only_the_first_rule_needs_all_nodes() {
     };
     kill(&mut nodes[2]);
     eventually("it is missed", || !first.db.cluster_status().unwrap().members[2].connected);
-    eventually("it is named", || keep(9).unwrap_err().to_string().contains("node 2 is away"));
+    eventually("it is named", || {
+        keep(9).unwrap_err().to_string().contains("node 2 is unreachable")
+    });
     nodes[2] = Some(program.open(2, &ddl).unwrap());
     eventually("all read it", || keep(9).is_ok());
     kill(&mut nodes[1]);

@@ -39,7 +39,7 @@ fn a_file_that_is_no_socket_stays_and_is_named() {
     symlink(at("left"), at("link to left")).unwrap();
     for (name, what) in [
         ("thesis.txt", "file"),
-        ("folder", "folder"),
+        ("folder", "is a directory"),
         ("fifo", "fifo"),
         ("link", "symbolic link"),
         ("dangling", "symbolic link"),

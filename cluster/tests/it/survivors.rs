@@ -64,15 +64,18 @@ fn too_many_that_are_started_again_without_their_data_are_told_the_way_out() {
         };
         let starting: Vec<_> = restarted.map(start).collect();
         let survivor = cluster.db(0);
+        let empty = if ranks.len() == 2 { "node 1" } else { "nodes 1 and 2" };
         eventually("the survivor names the way out", || {
             let refused = try_add(survivor, "refused", 1).unwrap_err().to_string();
-            refused.contains("`recover`") && refused.contains("without their data: node 1")
+            refused.contains("`recover`")
+                && refused.contains(&format!("without their data: {empty}"))
         });
         let waiting = survivor.cluster_status().unwrap().waiting_for;
         assert!(waiting.iter().any(|(_, why)| why.contains("`recover`")), "{waiting:?}");
         let is_told = |log: &Log| {
             let text = log.text();
-            text.contains("(node 0) hold rank 1") && text.contains("`recover`")
+            text.contains(&format!("(node 0) have only 1 of {} votes", ranks.len()))
+                && text.contains("Start or connect the other nodes")
         };
         eventually("so do all that wait", || starting.iter().all(|(log, _)| is_told(log)));
         given_up.cancel();

@@ -182,13 +182,13 @@ fn strangers_are_kept_out_with_a_reason_and_the_cluster_goes_on() {
     let many: Vec<String> = (0..600).map(|i| format!("name-{i:030}.quorate")).collect();
 
     let cases = [
-        (Some(other.node(1)), "the certificate was issued by none of the CAs"),
+        (Some(other.node(1)), "the certificate was not issued by any CA"),
         (Some(ca.issue("old", &name, &ca.root, (2020, 2021))), "the certificate expired"),
         (Some(ca.issue("new", &name, &ca.root, (2900, 3000))), "the certificate is not valid yet"),
         (Some(deep), "the chain to the CA is longer than verify_depth allows"),
-        (Some(long), "4 certificates are shown, more than verify_depth (3) allows"),
+        (Some(long), "the chain has 4 certificates, more than verify_depth (3) allows"),
         (Some(ca.issue("big", &many, &ca.root, good)), "more than max_cert_list_bytes (16384)"),
-        (None, "the other side shows no certificate"),
+        (None, "the other side presented no certificate"),
     ];
     for (tls, reason) in &cases {
         let mut stream = connect(&addr, tls.as_ref());
@@ -200,8 +200,8 @@ fn strangers_are_kept_out_with_a_reason_and_the_cluster_goes_on() {
     // TLS 1.0: the record's version, the hello's, nothing random, one cipher, no extension.
     let old = [&[22, 3, 1, 0, 45, 1, 0, 0, 41, 3, 1][..], &[7; 32], &[0, 0, 2, 0, 0x2f, 1, 0]];
     for (bytes, reason) in [
-        (old.concat(), "no version or cipher that both sides allow"),
-        (hello(1, 0), "the other side does not speak TLS"),
+        (old.concat(), "no TLS version or cipher in common"),
+        (hello(1, 0), "the other side does not use TLS"),
     ] {
         let mut stream = TcpStream::connect(&addr).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -265,7 +265,7 @@ fn a_dialer_talks_only_to_the_node_that_it_dialled() {
     let refused = crate::support::open(params).err().unwrap();
     let OpenError::Rejected { node, reason, .. } = refused else { panic!("{refused}") };
     assert_eq!((node, reason), (NodeId(0), RejectReason::NoTls));
-    until_traced("the certificate is of node-5.quorate, not of node-0.quorate");
+    until_traced("the certificate was issued to node-5.quorate, not to node-0.quorate");
 }
 
 #[test]
@@ -279,10 +279,10 @@ fn a_node_with_tls_and_one_without_say_why_they_do_not_meet() {
             params.tls = (id == secure).then(|| ca.node(id));
             crate::support::open(params).err().unwrap().to_string()
         });
-        assert!(secure == 0 || errors[1].contains("there is no TLS connection"), "{errors:?}");
+        assert!(secure == 0 || errors[1].contains("the TLS handshake failed"), "{errors:?}");
     }
-    until_traced("the other side does not speak TLS");
-    until_traced("not a frame");
+    until_traced("the other side does not use TLS");
+    until_traced("invalid frame");
 }
 
 #[test]

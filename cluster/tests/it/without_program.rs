@@ -118,7 +118,7 @@ fn without_any_program_commits_go_on_and_calls_wait_for_one() {
     mini.commit(0, "without a program");
     for node in [0, 1] {
         let error = echo(&mut mini, node).unwrap_err();
-        assert!(error.to_string().contains("leads without a program"), "{error}");
+        assert!(error.to_string().contains("runs without an application"), "{error}");
     }
     let call = mini.call(0, "echo", b"hello");
     boot(&mut mini, 2, true, DDL);
@@ -204,7 +204,7 @@ fn a_list_with_removed_nodes_founds_no_empty_cluster() {
         mini.run(2_000);
         assert_eq!(mini.leader(), None);
         let reasons = mini.nodes[0].replica.status().waiting_for;
-        assert!(reasons[0].1.contains("its list has removed nodes"), "{reasons:?}");
+        assert!(reasons[0].1.contains("lists removed nodes"), "{reasons:?}");
     }
 }
 

@@ -90,7 +90,7 @@ fn a_node_and_an_arbiter_that_are_taken_for_each_other_say_so() {
     let (ca, site) = (Ca::new(), Site::new());
     let _arbiter = site.start();
     let why = AdminClient::connect(&site.params.listen, PATIENCE).unwrap_err().to_string();
-    assert!(why.contains("an arbiter listens there"), "{why}");
+    assert!(why.contains("the address of an arbiter, not a node"), "{why}");
     for uses_tls in [false, true] {
         let addresses = quorate_kit::free_addresses(1);
         let mut theirs = quorate_kit::cluster::params(&addresses, &[1], 0).with_secret(SECRET);
@@ -102,7 +102,7 @@ fn a_node_and_an_arbiter_that_are_taken_for_each_other_say_so() {
         let running = counters::open(theirs).unwrap();
         let client = &mut ArbiterClient::new(&addresses[0], &ours.validate().unwrap());
         let why = swap(client, 1, "", "a").unwrap_err();
-        let part = if uses_tls { "not of arbiter.quorate" } else { "a node listens" };
+        let part = if uses_tls { "not to arbiter.quorate" } else { "a node listens" };
         assert!(why.contains(part), "{why}");
         assert!(running.db.cluster_status().is_some());
     }

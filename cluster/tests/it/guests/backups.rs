@@ -61,7 +61,7 @@ fn a_backup_that_is_not_read_gives_its_memory_to_commits() {
         .unwrap();
     }
     let error = backup.write_to(io::sink()).unwrap_err();
-    assert!(error.to_string().contains("commits needed the memory"), "{error}");
+    assert!(error.to_string().contains("to free memory for commits"), "{error}");
     cluster.stop();
 }
 

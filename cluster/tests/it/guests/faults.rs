@@ -57,10 +57,14 @@ fn a_guest_moves_when_its_node_dies_and_says_so_when_the_cluster_is_lost() {
     assert_eq!((amount(&late, "second"), late.guest_status().unwrap().age), (Some(2), None));
 
     cluster.kill(node);
-    eventually("it says that it has no node", || problem(&guest).contains("finds no node"));
+    eventually("it says that it has no node", || {
+        problem(&guest).contains("cannot find a usable node")
+    });
     is_refused(Duration::from_millis(10));
     cluster.open_all(&[0, 1, 2]);
-    eventually("it takes no other cluster's data", || problem(&guest).contains("another cluster"));
+    eventually("it takes no other cluster's data", || {
+        problem(&guest).contains("a different cluster")
+    });
     is_refused(Duration::from_millis(10));
     cluster.stop();
 }

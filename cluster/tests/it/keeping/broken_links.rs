@@ -38,7 +38,7 @@ fn a_stranded_member_names_the_missing_link() {
     mini.run(2_100);
     let refused = mini.nodes[stranded].completed[&id].clone().unwrap_err();
     assert!(matches!(refused, CommitError::NoQuorum { .. }), "{refused}");
-    let expected = format!("reaches no leader; not connected: node {leader}");
+    let expected = format!("cannot reach a leader, and is not connected to node {leader}");
     assert!(refused.to_string().contains(&expected), "{refused}");
 }
 

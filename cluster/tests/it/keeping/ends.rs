@@ -143,8 +143,8 @@ fn a_waiting_quorum_names_the_risk_and_the_one_command() {
     for node in [0, 2] {
         let status = mini.nodes[node].replica.status();
         let why = &status.waiting_for[0].1;
-        assert!(!status.quorum && why.contains("as node 0 may have lost"), "{why}");
-        assert!(why.contains("start node 1") && why.contains("`quorate recover --from "), "{why}");
+        assert!(!status.quorum && why.contains("missing: node 0 may have lost"), "{why}");
+        assert!(why.contains("Start node 1") && why.contains("`quorate recover --from "), "{why}");
     }
     let recovers =
         |node| matches!(mini.operate_now(node, AdminRequest::Recover), AdminAnswer::Recovered(_));
@@ -160,7 +160,7 @@ fn an_empty_directory_does_not_answer_for_the_disk_that_is_not_mounted() {
     assert!(!is_ready_within(&mut mini, &ALL, 3_000));
     assert_eq!(mini.leader(), None);
     let why = &mini.nodes[0].replica.status().waiting_for[0].1;
-    assert!(why.contains("start node 1 with its own data"), "{why}");
+    assert!(why.contains("Start node 1 with its own data"), "{why}");
     restart(&mut mini, 1, &mut disks[1]);
     assert!(is_ready_within(&mut mini, &ALL, 20_000));
     assert!(mini.nodes.iter().all(|node| node.knows("acknowledged")));
@@ -457,7 +457,7 @@ fn a_contradicted_node_says_so_and_leaves_its_folder_alone_from_then_on() {
     let nodes = disks.open_all(&[0, 2]);
     add(&mut nodes[0].db.connect().unwrap(), "later", 1).unwrap();
     let error = disks.open(1).err().unwrap().to_string();
-    assert!(error.contains("contradicts commits of this node"), "{error}");
+    assert!(error.contains("contradicts its commits"), "{error}");
     let error = disks.open(1).err().unwrap().to_string();
     assert!(error.contains("contradicted its commits"), "{error}");
     let read = StoppedNode::read(&disks.path(1), dictionary(), DatabaseParams::default()).unwrap();

@@ -17,8 +17,8 @@ fn a_waiting_node_names_the_missing_nodes_and_the_reason() {
     let log = Log::default();
     let waits = params(&addresses, &[1, 1, 1], 1).with_connect(2_300, 50);
     let error = log.of(|| refused(open(waits)));
-    let dialled = format!("node 0 ({0}): not connected ({0}: Connection refused", addresses[0]);
-    let called = format!("listens at {}", addresses[1]);
+    let dialled = format!("node 0 ({}): not connected (Connection refused)", addresses[0]);
+    let called = format!("node 2 ({}) to connect to {}", addresses[2], addresses[1]);
     for text in [error, log.text()] {
         assert!(text.contains(&dialled) && text.contains(&called), "{text}");
     }

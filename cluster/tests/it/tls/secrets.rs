@@ -75,8 +75,8 @@ fn only_a_program_with_the_secret_is_node_or_operator() {
     let log = Log::default();
     let mistaken = ours.with_secret(NEW).with_connect(1_000, 50);
     let opened = log.of(|| open(mistaken)).map(|_| ()).unwrap_err().to_string();
-    assert!(opened.contains("no secret in common"), "{opened}");
-    assert!(log.text().contains("no secret in common"), "{}", log.text());
+    assert!(opened.contains("secret is missing or does not match"), "{opened}");
+    assert!(log.text().contains("secret is missing or does not match"), "{}", log.text());
     cluster.open_all(&[2]);
     add_everywhere(&cluster, "works");
     cluster.settle();
@@ -208,7 +208,7 @@ fn a_node_believes_only_answers_that_prove_the_secret() {
     });
     let ours = with_secret(params(&addresses, &[1, 1], 1)).with_connect(1_000, 50);
     let error = open(ours).map(|_| ()).unwrap_err().to_string();
-    assert!(error.contains("no secret in common"), "{error}");
+    assert!(error.contains("secret is missing or does not match"), "{error}");
 }
 
 /// Restarts each node with these parameters, while the others work.
@@ -288,7 +288,7 @@ fn stranger() {
     assert_eq!(refusal(&addr, &Credentials::default()), RejectReason::NoSecret);
     let addresses = [addr, free_addresses(1).remove(0)];
     let error = open(params(&addresses, &[1, 0], 1)).map(|_| ()).unwrap_err().to_string();
-    assert!(error.contains("no secret in common"), "{error}");
+    assert!(error.contains("secret is missing or does not match"), "{error}");
 }
 
 mod slow {
