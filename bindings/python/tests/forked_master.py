@@ -54,7 +54,7 @@ def open_with_logs(on_line: Callable[[], object], **options: Any) -> quorate.Dat
 
     class Handler(logging.Handler):
         def handle(self, record: logging.LogRecord) -> Any:
-            if "connection has ended" in record.getMessage():
+            if "a worker disconnected" in record.getMessage():
                 on_line()
 
     log.setLevel(logging.DEBUG)

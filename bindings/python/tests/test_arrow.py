@@ -189,7 +189,7 @@ def test_only_the_values_of_valid_rows_are_judged() -> None:
         stored("colour", pyarrow.DictionaryArray.from_arrays([0, 9], words, safe=False))
     texts = pyarrow.array([b"a", b"\xff"]).view(pyarrow.string())
     assert stored("text", texts[:1]) == ["a"]
-    with pytest.raises(quorate.FieldError, match="not UTF-8"):
+    with pytest.raises(quorate.FieldError, match="not valid UTF-8"):
         stored("text", texts)
 
 

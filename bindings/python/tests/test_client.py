@@ -110,7 +110,7 @@ def test_a_session_without_an_answer_is_given_up(
         until(lambda: first and first.state == "LOST")
         relay.is_cut = False
         until(lambda: client.connected)
-        assert client.session is not first and "gives up its session" in caplog.text
+        assert client.session is not first and "abandoned its session" in caplog.text
 
 
 def test_only_a_lazy_client_starts_without_its_server(site: Site) -> None:

@@ -46,7 +46,7 @@ def test_a_nodes_folder_is_not_saved_as_a_database_alone(tmp_path: Path) -> None
     folder, cluster = tmp_path / "node", quorate.Cluster(0, free_addresses(1))
     quorate.open("node", SCHEMA, cluster=cluster, durable=folder).close()
     refused = command("snapshot", "save", folder, tmp_path / "backup")
-    assert refused.returncode == 1 and "a cluster's node" in refused.stderr
+    assert refused.returncode == 1 and "directory of a cluster node" in refused.stderr
 
 
 def test_it_starts_itself_for_the_nodes_of_the_demo(tmp_path: Path) -> None:
@@ -59,7 +59,7 @@ def test_the_demo_stays_and_its_commands_work() -> None:
     with Child.python("-m", "quorate", "demo", "--seconds", 1, "--stay") as demo:
         assert demo.stdout is not None
         said = "".join(takewhile(lambda line: "Ctrl-C" not in line, demo.stdout))
-        summary, _, invitation = said.partition("The cluster runs on")
+        summary, _, invitation = said.partition("The cluster is still running")
         assert "checks held" in summary
         *commands, status = [one for one in invitation.splitlines() if one.startswith("  ")]
         # The last command may come during the election that the kill causes.

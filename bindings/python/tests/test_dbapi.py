@@ -95,7 +95,7 @@ def test_a_change_of_the_schema_never_commits_pending_writes(con: dbapi.Connecti
     con.execute("SELECT * FROM note")
     con.execute("CREATE TABLE one (x INTEGER)")
     add(con, "pending")
-    with pytest.raises(dbapi.NotSupportedError, match="commit or roll back first"):
+    with pytest.raises(dbapi.NotSupportedError, match="Commit or roll back first"):
         con.execute("CREATE TABLE two (x INTEGER)")
     con.execute("CREATE TEMP TABLE three (x INTEGER)")
     assert texts(con) == []
@@ -210,7 +210,7 @@ def test_connections_share_a_folder_and_the_last_one_frees_it(tmp_path: Path) ->
     again = dbapi.connect(folder=tmp_path / "db")
     assert texts(again) == ["kept"]
     again.close()
-    with pytest.raises(dbapi.OperationalError, match="other files"):
+    with pytest.raises(dbapi.OperationalError, match="is not empty and contains no database"):
         dbapi.connect(folder=tmp_path)
 
 

@@ -44,7 +44,7 @@ def test_a_folder_needs_its_key(tmp_path: Path, caplog: pytest.LogCaptureFixture
             quorate.open("d", SCHEMA, durable=folder, key=wrong)
         shown += repr(caught.value)
     file.write_text(f"{OTHER}\n")
-    with pytest.raises(quorate.ParameterError, match="names a file"):
+    with pytest.raises(quorate.ParameterError, match="looks like a file name"):
         quorate.open("d", SCHEMA, durable=folder, key=str(file), former_key=KEY)
     assert count(quorate.open("d", SCHEMA, durable=folder, key=file, former_key=KEY)) == 1
     assert count(quorate.open("d", SCHEMA, durable=folder, key=OTHER.encode())) == 1

@@ -39,17 +39,17 @@ def test_advice_names_functions_that_are_there() -> None:
         events = db.subscribe()
         with db.transaction() as tx:
             tx.Line.insert_many(["text"], [["x"]] * 70_000)
-        assert "read again" in said(quorate.LaggedError, events.next, 5)
+        assert "Read the records that you need again" in said(quorate.LaggedError, events.next, 5)
         assert "run_limit" in said(quorate.ProcedureError, db.call, "slow", run_limit=0.001)
         assert "`procedures`" in said(quorate.ProcedureError, db.call, "nothing")
         said(quorate.NotFreshError, db.transaction, freshness=10**6)
         said(quorate.ClusterError, db.stop)
         said(quorate.ClusterError, db.detach)
         one = db.transaction()
-        assert "1 transaction is open" in said(quorate.BusyError, db.close)
+        assert "1 transaction is still open" in said(quorate.BusyError, db.close)
         two = db.transaction()
         assert "max_connections" in said(quorate.BusyError, db.transaction)
-        assert "2 transactions are open" in said(quorate.BusyError, db.close)
+        assert "2 transactions are still open" in said(quorate.BusyError, db.close)
         one.rollback()
         two.rollback()
 
@@ -169,13 +169,13 @@ def test_errors_of_files_are_those_of_python(db: quorate.Database, tmp_path: Pat
 def test_a_folder_that_cannot_be_used_is_refused_with_the_reason(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     for name, why, number in (
-        ("file", "no folder", errno.ENOTDIR),
+        ("file", "not a directory", errno.ENOTDIR),
         ("x" * 300, "longer than", errno.ENAMETOOLONG),
     ):
         with pytest.raises(quorate.OpenError) as raised:
             quorate.open("refused", SCHEMA, durable=tmp_path / name)
         message, cause = str(raised.value), raised.value.__cause__
-        assert why in message and "no data was changed" in message and "process" not in message
+        assert why in message and "No data was changed" in message and "process" not in message
         assert isinstance(cause, OSError)
         assert (cause.errno, cause.filename) == (number, str(tmp_path / name))
     with quorate.open("open", SCHEMA, durable=tmp_path / "open"):

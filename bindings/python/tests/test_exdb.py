@@ -174,7 +174,7 @@ def test_references_are_objects(db: exdb.Database) -> None:
         con.startTransaction()
         one, other = con.new("Item"), con.new("Item")
         one.parent, other.parent = other, one
-        with pytest.raises(exdb.Error, match="circle"):
+        with pytest.raises(exdb.Error, match="in a cycle"):
             con.flush()
         con.rollback()
         con.startTransaction()

@@ -255,7 +255,7 @@ def test_a_backup_is_made_every_night(db: exdb.Database, tmp_path: Path) -> None
         assert (newest.Label, newest.TransNo, newest.BackupNo) == ("", 3, 2)
         assert newest.DbName == "documented" and newest.Size == file.stat().st_size
         other.write_text("1,2")
-        with pytest.raises(FileExistsError, match="no backup"):
+        with pytest.raises(FileExistsError, match="not a backup"):
             con.createBackup(filename=other)
         assert other.read_text() == "1,2"
         with pytest.raises(exdb.UsageError, match="quorate snapshot restore .*first%2Fnight"):
@@ -496,9 +496,9 @@ def test_certificates_are_named_as_for_openssl(tmp_path: Path) -> None:
     for own in (file, str(file), chain, chain.encode()):
         found = tls_options({"cert_file_pem": own, "pkey_file_pem": "node.key"})
         assert found["ca_file_pem"].decode() + "\n" == signers
-    with pytest.raises(exdb.ParameterError, match="name ca_file_pem"):
+    with pytest.raises(exdb.ParameterError, match="Set ca_file_pem"):
         tls_options({"cert_file_pem": certificate("node")})
-    with pytest.raises(exdb.ParameterError, match="no 'cipher'"):
+    with pytest.raises(exdb.ParameterError, match="unknown key 'cipher'"):
         tls_options({"cipher": ""})
     assert tls_options(
         {"ca_file_pem": "ca.pem", "verify_depth": 0, "cipher_list": "HIGH:!aNULL"}

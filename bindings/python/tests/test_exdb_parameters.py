@@ -75,9 +75,9 @@ def test_attributes_count_when_the_database_is_opened() -> None:
 
 def test_errors_use_the_programs_names(files: Path) -> None:
     cases: list[tuple[dict[str, Any], str]] = [
-        ({"clusterRecvBuf": -1}, "clusterRecvBuf is -1"),
-        ({"nwparams": {"connectTimeout": "5s"}}, "connectTimeout is '5s'"),
-        ({"nwtype": "UDP"}, "nwtype is"),
+        ({"clusterRecvBuf": -1}, "clusterRecvBuf must be .* not -1"),
+        ({"nwparams": {"connectTimeout": "5s"}}, "connectTimeout must be .* not '5s'"),
+        ({"nwtype": "UDP"}, 'invalid nwtype "UDP"'),
         ({"mode_mask": 64}, "MCO_CLUSTER_MODE_DEBUG_OUTPUT"),
         ({"nwparams": {"ssl_params": ssl(files, "none")}}, "none.pem"),
     ]
@@ -151,10 +151,10 @@ def test_a_certificate_of_version_1_is_refused_by_its_own_name(tmp_path: Path) -
 
 def test_verification_is_off_only_on_request(files: Path, caplog: pytest.LogCaptureFixture) -> None:
     form(*(ssl(files, name, verify_mode=0) for name in "ab"))
-    assert "no node proves its identity" in caplog.text
+    assert "nodes are not authenticated" in caplog.text
 
 
 def test_the_arbiter_is_a_key_of_nwparams() -> None:
     addresses = free_addresses(1)
-    with pytest.raises(quorate.ParameterError, match="the arbiter's address .* a node has this"):
+    with pytest.raises(quorate.ParameterError, match="invalid arbiter address .* a node has this"):
         opened(params(addresses, nwparams={"arbiter": addresses[0]}))

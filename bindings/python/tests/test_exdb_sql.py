@@ -91,7 +91,7 @@ def test_sql_and_objects_share_a_transaction_in_any_order(con: exdb.Connection) 
         end()
         assert keys(con) == committed
     cursor.execute("SAVEPOINT before")
-    with pytest.raises(exdb.UsageError, match="has used SQL"):
+    with pytest.raises(exdb.UsageError, match="its SQL has used a savepoint"):
         con.new("Quote")
 
 
@@ -113,7 +113,7 @@ def test_a_rollback_leaves_the_schema_as_it_was(con: exdb.Connection) -> None:
     con.commit()
     for end, names in ((con.rollback, []), (con.commit, [("by_n",), ("made",)])):
         con.startTransaction()
-        with pytest.raises(exdb.UsageError, match="could not undo a DROP"):
+        with pytest.raises(exdb.UsageError, match="DROP cannot run inside a transaction"):
             cursor.execute("DROP TABLE kept")
         cursor.execute("CREATE TABLE made (n INTEGER)")
         cursor.execute("CREATE INDEX by_n ON made (n)")

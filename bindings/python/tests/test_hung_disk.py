@@ -42,7 +42,8 @@ for line in sys.stdin:
 
 def names_the_disk(status: Status) -> bool:
     texts = [problem["text"] for problem in status["problems"]]
-    is_named = any("node 2 stores nothing: a write or sync is overdue" in text for text in texts)
+    words = "node 2 cannot write to disk: a write or fsync is overdue"
+    is_named = any(words in text for text in texts)
     return is_named and status["can_lose"] == 0
 
 

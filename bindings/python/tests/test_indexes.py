@@ -141,7 +141,7 @@ def test_refusals(tx: quorate.Transaction) -> None:
         (tx.Box.at.min, usage, "no order"),
         (lambda: tx.Box.nearest((0, 0)), usage, "spatial"),
         (lambda: tx.Box.longest_prefix(1), usage, "prefix"),
-        (lambda: tx.Box.at.within((1, 1, 0, 0)), usage, "least x"),
+        (lambda: tx.Box.at.within((1, 1, 0, 0)), usage, "min x, min y"),
         (lambda: tx.Box.at.within((1, 2, 3)), TypeError, "x0"),
         (lambda: tx.Box.at.within(corners), TypeError, "x0"),
         (lambda: tx.Net.longest_prefix("10.0.0.1"), field, "ip_address"),

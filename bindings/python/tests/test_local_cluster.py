@@ -22,4 +22,4 @@ def test_the_end_of_a_local_cluster_is_silent(caplog: pytest.LogCaptureFixture) 
     with LocalCluster(2, SCHEMA) as nodes:
         nodes.kill(1)
         until(lambda: any("of 2" in text for text in warnings()))
-    assert [re.findall(r"rank \d of \d", text) for text in warnings()] == [["rank 1 of 2"]]
+    assert [re.findall(r"\d of \d votes", text) for text in warnings()] == [["1 of 2 votes"]]

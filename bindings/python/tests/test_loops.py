@@ -112,7 +112,7 @@ def test_a_slow_listener_gets_an_error_and_goes_on() -> None:
             await asyncio.sleep(0)
             async with db.transaction() as tx:
                 tx.Item.insert_many(["name"], ((str(number),) for number in range(70_000)))
-            with pytest.raises(quorate.LaggedError, match="read again"):
+            with pytest.raises(quorate.LaggedError, match="Read the records that you need again"):
                 await step
             await put(db, "next")
             assert (await anext(changes)).after.name == "next"

@@ -109,7 +109,7 @@ def test_events_can_be_chosen_by_class_kind_and_field(db: quorate.Database) -> N
 def test_a_database_closes_only_when_it_is_idle() -> None:
     db = quorate.open("closing", SCHEMA)
     tx = db.transaction()
-    with pytest.raises(quorate.BusyError, match="1 transaction is open"):
+    with pytest.raises(quorate.BusyError, match="1 transaction is still open"):
         db.close()
     tx.rollback()
     db.close()
@@ -226,11 +226,11 @@ def test_ctrl_c_interrupts_the_wait_for_a_cluster() -> None:
 def test_parameters_are_named_when_they_are_wrong() -> None:
     with pytest.raises(quorate.ParameterError, match="no parameter segment_size"):
         quorate.open("x", SCHEMA, segment_size=1)  # type: ignore[call-arg]
-    with pytest.raises(quorate.ParameterError, match="max_connections is many"):
+    with pytest.raises(quorate.ParameterError, match="invalid value many for max_connections"):
         quorate.open("x", SCHEMA, max_connections="many")  # type: ignore[arg-type]
     with pytest.raises(quorate.ParameterError, match="node_id is 7"):
         quorate.open("x", SCHEMA, cluster=quorate.Cluster(7, ["127.0.0.1:1"]))
-    with pytest.raises(quorate.ParameterError, match="canceller is 7"):
+    with pytest.raises(quorate.ParameterError, match="canceller must be .* not 7"):
         quorate.open("x", SCHEMA, cluster=quorate.Cluster(0, ["127.0.0.1:1"], canceller=7))  # type: ignore[arg-type]
 
 

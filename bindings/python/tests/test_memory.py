@@ -111,7 +111,7 @@ def test_a_schema_change_beyond_the_limit_is_refused(
 def test_a_newer_program_beyond_the_limit_is_refused_at_open(tmp_path: Path) -> None:
     with quorate.open("t", SCHEMA, durable=tmp_path) as db:
         fill(db, range(1000), 1)
-    with pytest.raises(quorate.OpenError, match=r"under the new schema.*segment_size_bytes"):
+    with pytest.raises(quorate.OpenError, match=r"the new schema: .* exceed segment_size_bytes"):
         quorate.open("t", WIDER, durable=tmp_path, segment_size_bytes=MIB).close()
     with quorate.open("t", WIDER, durable=tmp_path, segment_size_bytes=4 * MIB) as db:
         assert db.sql("SELECT count(w) FROM A").scalar() == 1000
@@ -134,7 +134,7 @@ def test_data_beyond_its_limit_opens_can_change_and_says_why_it_cannot_grow(tmp_
     with quorate.open("t", SCHEMA, durable=tmp_path) as db:
         fill(db, range(120), 100_000)
     with quorate.open("t", SCHEMA, durable=tmp_path, segment_size_bytes=MIB) as db:
-        with pytest.raises(quorate.SegmentFullError, match="the records take"):
+        with pytest.raises(quorate.SegmentFullError, match=r"records use \d+ bytes"):
             fill(db, range(120, 121), 1)
         db.sql("UPDATE A SET n = 1 WHERE k = 5")
         db.sql("CREATE TABLE more (a INTEGER)")
@@ -151,10 +151,12 @@ def test_a_guest_that_is_too_small_says_so_and_asks_no_further() -> None:
             guest.transaction(write=False, freshness=node.index).rollback()
         standing = guest.guest_status()
         assert standing is not None and standing["node_id"] is None
-        assert "guest is too small" in str(standing["problem"])
+        assert "does not fit in the guest" in str(standing["problem"])
         assert guest.sql("SELECT count(*) FROM A").scalar() == 2
-        with pytest.raises(quorate.NoQuorumError, match="guest is too small"):
+        with pytest.raises(quorate.NoQuorumError, match="does not fit in the guest"):
             guest.sql("DELETE FROM A")
-        with pytest.raises(quorate.OpenError, match=r"guest is too small.*segment_size_bytes"):
+        with pytest.raises(
+            quorate.OpenError, match=r"does not fit in the guest.*segment_size_bytes"
+        ):
             quorate.visit(addresses[0], **small).close()
         quorate.visit(addresses[0], classes=[], **small).close()

@@ -139,11 +139,11 @@ def test_a_folder_keeps_the_names_of_pyros_file_and_later_changes(
 @pytest.mark.parametrize(
     ("flags", "advice"),
     [
-        ("--nodes 127.0.0.1:1,127.0.0.1:2", "give --node-id"),
+        ("--nodes 127.0.0.1:1,127.0.0.1:2", "pass --node-id"),
         ("--nodes 127.0.0.1:1 --node-id 1", "from 0 to 0"),
-        ("--nodes 127.0.0.1:1 --tls-ca ca", "give all of"),
+        ("--nodes 127.0.0.1:1 --tls-ca ca", "--tls-cert and --tls-key together"),
         ("--node-id 0", "need --nodes"),
-        ("--zookeeper 127.0.0.1:1 --folder f", "takes no --nodes or --folder"),
+        ("--zookeeper 127.0.0.1:1 --folder f", "cannot be combined with --nodes or --folder"),
         ("-s redis", "is not memory"),
     ],
 )

@@ -103,9 +103,9 @@ def test_names_metadata_uris_and_batches_have_limits(
 ) -> None:
     with PYRO5.proxy(server.uri) as ns:
         wrongs = {
-            "name is above": ("é" * 513, URI),
-            "half of a character": ("\ud800", URI),
-            "metadata is above": ("a", URI, False, ["m" * 20000]),
+            "name exceeds": ("é" * 513, URI),
+            "lone surrogate": ("\ud800", URI),
+            "metadata exceeds": ("a", URI, False, ["m" * 20000]),
             "invalid uri": ("a", f"PYRO:{'a' * 2000}@b:1"),
         }
         for reason, wrong in wrongs.items():

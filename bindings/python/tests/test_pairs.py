@@ -71,8 +71,8 @@ def test_the_faults_of_a_tie_breaker_are_in_the_status_and_close_lets_go_of_it()
 
     faults: list[tuple[str, Any, str]] = [
         ("read", fail, "read() raised OSError: the disk is away"),
-        ("read", lambda: "", "<class 'str'>; it must return bytes"),
-        ("compare_and_swap", lambda *_: "yes", "it must return True or False"),
+        ("read", lambda: "", "<class 'str'>, but must return bytes"),
+        ("compare_and_swap", lambda *_: "yes", "but must return True or False"),
     ]
     with LocalCluster(2, SCHEMA) as pair:
         for method, faulty, words in faults:
@@ -96,7 +96,7 @@ def test_a_wrong_arbiter_is_refused_in_the_words_of_python(tmp_path: Path) -> No
     wrong: list[tuple[Any, str]] = [
         (7100, "or an object with the methods"),
         (Register, "or an object with the methods"),
-        ("", "the arbiter's address"),
+        ("", "invalid arbiter address"),
         (own, "a node has this address"),
     ]
     for value, words in wrong:

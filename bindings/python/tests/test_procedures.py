@@ -36,9 +36,9 @@ def transfer(tx: quorate.Transaction, source: str, target: str, amount: int) -> 
 
 def keep(tx: quorate.Transaction) -> str:
     kept.append(tx)
-    with pytest.raises(quorate.UsageError, match="when the procedure returns"):
+    with pytest.raises(quorate.UsageError, match="roll back inside a procedure"):
         tx.commit()
-    with pytest.raises(quorate.UsageError, match="when the procedure returns"):
+    with pytest.raises(quorate.UsageError, match="roll back inside a procedure"):
         tx.rollback()
     with ThreadPoolExecutor(1) as pool, pytest.raises(quorate.ThreadError):
         pool.submit(lambda: tx.snapshot).result()
@@ -204,7 +204,7 @@ db.call("endless")
 
 def test_a_program_ends_though_a_procedure_does_not() -> None:
     ended = run_python("-c", ENDLESS, cwd=Path(__file__).parent)
-    assert "the interrupted operation goes on" in ended.stderr
+    assert "the interrupted operation continues" in ended.stderr
     assert "Fatal" not in ended.stderr
     assert ended.returncode == -signal.SIGINT
 
@@ -212,7 +212,7 @@ def test_a_program_ends_though_a_procedure_does_not() -> None:
 def test_a_database_ends_though_its_procedures_know_it() -> None:
     def use_one() -> weakref.ref[object]:
         def own(tx: quorate.Transaction) -> str:
-            with pytest.raises(quorate.UsageError, match="cannot call another"):
+            with pytest.raises(quorate.UsageError, match="a procedure cannot use call"):
                 db.call("own")
             return db.name
 

@@ -152,7 +152,7 @@ def test_two_kinds_of_lock_on_one_path_refuse_each_other(
             with lock, pytest.raises(quorate.ParameterError, match="session's lock"):
                 nd.acquire_lock("/p", simultaneous=2)
             with nd.get_lock("/p", simultaneous=2):
-                with pytest.raises(quorate.ParameterError, match="lock of the registry"):
+                with pytest.raises(quorate.ParameterError, match="a registry lock"):
                     lock.acquire()
                 assert len(session.get_children("/p")) == 1
 

@@ -124,7 +124,7 @@ def test_autoids_are_there_on_request_or_after_the_commit(db: quorate.Database) 
     with db.transaction() as tx:
         first, second, third = (tx.Ticket.insert(text=text) for text in "abc")
         assert repr(first) == "Ticket(id=..., text='a')"
-        with pytest.raises(quorate.UsageError, match="given out at commit"):
+        with pytest.raises(quorate.UsageError, match="has no value until the commit"):
             _ = second.id
         assert (tx.autoid(second), second.id) == (2, 2)
         assert tx.autoid(tx.Item.insert(name="none")) is None
@@ -137,7 +137,7 @@ def test_autoids_are_there_on_request_or_after_the_commit(db: quorate.Database) 
         assert [tx.Ticket[it.id].text for it in (first, second, third)] == ["a", "found", "c"]
         never = tx.Ticket.insert(text="never")
         tx.rollback()
-    with pytest.raises(quorate.UsageError, match="given out at commit"):
+    with pytest.raises(quorate.UsageError, match="has no value until the commit"):
         _ = never.id
     tx = db.transaction()
     pending = tx.Ticket.insert(text="pending")
@@ -185,7 +185,7 @@ def test_an_unfit_value_is_refused_with_the_reason(db: quorate.Database) -> None
             ({"data": object()}, "object"),
             ({"weight": 1e300}, "too large"),
             ({"weight": 10**400}, "too large"),
-            ({"stamp": datetime.max.replace(tzinfo=timezone.utc)}, "beyond"),
+            ({"stamp": datetime.max.replace(tzinfo=timezone.utc)}, "out of range"),
             ({"hour": time(12, tzinfo=timezone.utc)}, "time"),
             ({"parent": tx.Ticket.insert(text="of another class")}, "ref<Item>"),
         ]
@@ -216,7 +216,7 @@ def test_a_date_beyond_those_of_python_says_which_field_has_it(db: quorate.Datab
     with db.transaction() as tx:
         row = tx.Item.insert(name="tea", day=Forever(2000, 1, 1))
         for read in (lambda: row.day, lambda: dict(row), lambda: row["day"]):
-            with pytest.raises(quorate.FieldError, match="Item.day holds a date"):
+            with pytest.raises(quorate.FieldError, match="cannot read Item.day: the date"):
                 read()
         assert row.name == "tea" and "day=..." in repr(row)
 

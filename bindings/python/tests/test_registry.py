@@ -236,7 +236,7 @@ def test_mistakes_are_refused_and_change_nothing(rig: Rig) -> None:
             write("/a", {"a set": {1}})
     rig.tree.delete("/a")
     until(lambda: stored(rig.tree, "/a", "string_value") == "first")
-    with pytest.raises(quorate.ParameterError, match="no server"):
+    with pytest.raises(quorate.ParameterError, match="invalid server address"):
         rig.registry("127.0.0.1:port", lazy=True)
     with quorate.open("plain", SCHEMA) as db, pytest.raises(quorate.UsageError):
         rig.registry(db)

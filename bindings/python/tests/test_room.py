@@ -49,7 +49,7 @@ def test_a_program_sets_the_interval_of_checkpoints(
 
 
 def test_an_interval_of_checkpoints_needs_a_folder_and_a_number(tmp_path: Path) -> None:
-    with pytest.raises(quorate.ParameterError, match="give durable"):
+    with pytest.raises(quorate.ParameterError, match="Pass durable"):
         quorate.open("small", SCHEMA, checkpoint_bytes=1 << 20)
-    with pytest.raises(quorate.ParameterError, match="checkpoint_bytes is -1"):
+    with pytest.raises(quorate.ParameterError, match="invalid value -1 for checkpoint_bytes"):
         quorate.open("small", SCHEMA, durable=tmp_path, checkpoint_bytes=-1)

@@ -95,7 +95,7 @@ def test_other_rows_of_a_deleted_record_say_so(items: quorate.Database) -> None:
         assert (one.name, one.amount) == ("b", 5), "a deleted record can be read"
         del tx.Item["a"]
         for gone in (same, by_key):
-            with pytest.raises(quorate.GoneError, match="Item of this row was deleted"):
+            with pytest.raises(quorate.GoneError, match="this Item record was deleted"):
                 _ = gone.name
             with pytest.raises(quorate.GoneError):
                 dict(gone)
@@ -250,7 +250,7 @@ def test_an_event_is_no_newer_state(items: quorate.Database) -> None:
 def test_an_unknown_field_lists_the_known_ones(db: quorate.Database) -> None:
     with db.transaction() as tx:
         row = tx.Item.insert(name="tea")
-        with pytest.raises(AttributeError, match="class Item has no field stok: name, amount"):
+        with pytest.raises(AttributeError, match="class Item has no field stok.* are name, amount"):
             _ = row.stok
         assert not hasattr(row, "stok") and not hasattr(row, "_repr_html_")
         assert getattr(row, "stok", 7) == 7

@@ -63,7 +63,7 @@ def test_unsupported_declarations_are_refused_by_name() -> None:
 
     with pytest.raises(quorate.ParameterError, match=r"Odd\.what"):
         quorate.schema("odd", Odd)
-    with pytest.raises(quorate.ParameterError, match="no dataclass"):
+    with pytest.raises(quorate.ParameterError, match="int must be a dataclass"):
         quorate.schema("odd", int)
 
 
@@ -129,7 +129,7 @@ def test_errors_in_a_file_name_the_file(tmp_path: Path) -> None:
         quorate.open("shop", text)
     with pytest.raises(quorate.SchemaError, match=r"Path\('shop\.ddl'\)"):
         quorate.open("shop", "shop.ddl")
-    with pytest.raises(TypeError, match="schema is 5"):
+    with pytest.raises(TypeError, match="schema must be .* not 5"):
         quorate.open("shop", 5)  # type: ignore[arg-type]
     file.write_bytes(text.encode("utf-16"))
     with pytest.raises(quorate.ParameterError, match="UTF-8"):

@@ -31,7 +31,9 @@ def test_only_a_node_with_the_secret_takes_part() -> None:
         with first.result():
             second.result().close()
             for secret in (None, "", "another secret of nobody"):
-                with pytest.raises(quorate.Error, match="no secret in common|0 bytes") as refused:
+                with pytest.raises(
+                    quorate.Error, match="secret is missing or does not match|0 bytes"
+                ) as refused:
                     start(1, secret=secret, connect_timeout_ms=1000)
                 assert SECRET not in str(refused.value)
             changing = {"secret": "another secret of nobody", "former_secret": SECRET}
@@ -49,7 +51,7 @@ def test_a_local_cluster_is_open_to_its_user() -> None:
         cluster[0].add_node(new, rank=0)
         with quorate.open("guest", SCHEMA, cluster=quorate.Cluster(1, [address, new])):
             pass
-        with pytest.raises(quorate.OpenError, match="no secret in common"):
+        with pytest.raises(quorate.OpenError, match="secret is missing or does not match"):
             mistaken = quorate.Cluster(1, [address, new], secret=SECRET, connect_timeout_ms=1000)
             quorate.open("stranger", SCHEMA, cluster=mistaken)
 

@@ -102,10 +102,10 @@ def test_python_takes_the_names_of_the_file(tmp_path: Path) -> None:
     [
         ({"memory": "1GiB", "segment_size_bytes": 1 << 30}, "or memory, not both"),
         ({"durable": "a", "folder": "b"}, "not both"),
-        ({"folder": "a", "durability": 100}, "is no time"),
-        ({"durability": "100ms"}, "give durable"),
-        ({"max_guests": 1}, "belongs to quorate.Cluster"),
-        ({"backup_folder": "a"}, "belongs to the settings file"),
+        ({"folder": "a", "durability": 100}, "is neither sync nor a time"),
+        ({"durability": "100ms"}, "Pass durable"),
+        ({"max_guests": 1}, "Pass it to quorate.Cluster"),
+        ({"backup_folder": "a"}, "Set it in the settings file"),
         ({"status": "127.0.0.1:1"}, "serve_status"),
     ],
 )

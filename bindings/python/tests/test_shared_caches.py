@@ -137,7 +137,7 @@ def test_a_full_memo_takes_no_more_and_full_data_is_refused(
     for key in range(5):
         code = f"if {key} not in self._pages: self._pages[{key}] = 'x' * 1000"
         assert one.do(f"{code}\nresult = len(self._pages[{key}])") == 1000
-    assert "_pages takes no more entries" in caplog.text
+    assert "_pages accepts no more entries" in caplog.text
     with pytest.raises(quorate.EncodingError, match=r"limit is 2500.*local=\['_pages'\]"):
         one.do("self._pages[9] = 'x' * 1000; result = True")
     assert one.do("result = list(self._pages)") == [0, 1]
@@ -210,6 +210,6 @@ def test_a_dataclass_keeps_attributes_that_are_no_fields(
         one.do("self.task._tries += 1; self.task.title; self.task.name += 'b'")
     assert (one.task._tries, one.task.title, len(one.task.steps)) == (2, "Abb", 30)
     [warning] = caplog.messages
-    assert "Task._parent is no field" in warning
+    assert "Task._parent is not a field" in warning
     # The first release writes back a field that it does not know.
     assert record(db)["task"]["v"][1]["\tattributes"] == {"_tries": 2}

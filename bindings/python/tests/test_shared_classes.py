@@ -206,7 +206,7 @@ def test_local_attributes_stay_in_the_process(
     assert one.read("self._hits.append(2) or self._hits") == [1, 2]
     [warning] = caplog.messages
     assert "Derived._host is not stored" in warning and "local=['_host']" in warning
-    with pytest.raises(quorate.ParameterError, match="names of attributes"):
+    with pytest.raises(quorate.ParameterError, match="list of attribute names"):
         quorate.shared(local=["_a, _b"])
 
 
@@ -274,7 +274,7 @@ def test_private_data_without_a_stored_form_is_refused(db: quorate.Database, cha
             self._role = "new"
 
     hosts = db.share("hosts", Hosts)
-    with pytest.raises(quorate.EncodingError, match=r"Hosts\._.*nothing was changed.*local="):
+    with pytest.raises(quorate.EncodingError, match=r"nothing was changed: Hosts\._.*local="):
         hosts.ask(change)
     assert hosts.read("self.count, self._hosts, self._items") == (0, {}, [1])
 
@@ -293,9 +293,9 @@ def test_a_change_of_class_data_is_stored_or_refused(db: quorate.Database) -> No
 
     plugins = db.share("plugins", Plugins)
     for change in ["self.PORTS['web'].append(1)", "type(self).made += 1", "type(self).new = 1"]:
-        with pytest.raises(quorate.UsageError, match="belongs to the class"):
+        with pytest.raises(quorate.UsageError, match="is a class attribute"):
             plugins.do(f"self._names.append('lost'); {change}")
-    with pytest.raises(quorate.UsageError, match="Plugins.made belongs to the class"):
+    with pytest.raises(quorate.UsageError, match="Plugins.made is a class attribute"):
         plugins.count()
     assert (plugins.PORTS, plugins.made, hasattr(Plugins, "new")) == ({"web": [80]}, 0, False)
     plugins.do("self._names.append('kept'); type(self).calls += 1")

@@ -395,7 +395,7 @@ def test_private_attributes_lose_no_change_and_follow_the_stored_arguments() -> 
         db.share("stepper", Stepper, 1)
         stepper = db.share("stepper", Stepper, 100)
         stepper.step()
-        with pytest.raises(quorate.UsageError, match="kept the self"):
+        with pytest.raises(quorate.UsageError, match="still refers to the `self` from __init__"):
             stepper.step_indirectly()
         assert stepper.total == 1
         with pytest.raises(quorate.UsageError, match="_seen is an alias"):
@@ -476,7 +476,7 @@ def test_mistakes_are_named() -> None:
         with pytest.raises(TypeError, match="@quorate.shared"):
             db.share("site", Unmarked, "prod")
         for name in ["", "x" * 256]:
-            with pytest.raises(quorate.ParameterError, match="cannot name"):
+            with pytest.raises(quorate.ParameterError, match="name of a shared object must have"):
                 db.share(name, Site, "prod")
         site = db.share("site", Site, "prod")
         with pytest.raises(quorate.UsageError, match="of class 'Site', not 'Other'"):
@@ -490,7 +490,7 @@ def test_mistakes_are_named() -> None:
 
     odd: list[Any] = [((), {"later": later}), ((dict,), {})]
     for bases, body in odd:
-        with pytest.raises(TypeError, match="^Odd"):
+        with pytest.raises(TypeError, match="^(the shared class )?Odd"):
             quorate.shared(type("Odd", bases, body))
 
 

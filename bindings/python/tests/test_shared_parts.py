@@ -235,7 +235,7 @@ def test_values_that_were_read_stay_as_they_are(
     heapq.heappop(fleet.hosts["h3"])
     fleet.do("self.hosts['h4'].append(self.hosts['h3'][0])")
     until(lambda: fleet.hosts["h3"] == [3])
-    assert fleet.hosts["h4"] == [4, 3] and fleet.log[0] == 0 and "was dropped" in caplog.text
+    assert fleet.hosts["h4"] == [4, 3] and fleet.log[0] == 0 and "was discarded" in caplog.text
     assert fleet.read("eval('h5', self.hosts)") == [5]
     until(lambda: "__builtins__" not in fleet.hosts)
 
@@ -256,7 +256,7 @@ def test_a_reading_method_changes_a_private_part_for_one_state_only(
         assert fleet.read("len(self._jobs.values())") == 1200 and not caplog.text
         fleet.n += 1
     fleet.read(code)
-    until(lambda: fleet.n and "changed by a reading method" in caplog.text)
+    until(lambda: fleet.n and "changed by a @quorate.reads method" in caplog.text)
     fleet.n += 1
     assert fleet.read("self._jobs['h1'], len(self._seen)") == ([1], 1200)
 
@@ -281,7 +281,7 @@ def test_a_change_around_the_methods_of_a_dict_is_refused(
     one = db.share("fleet", Plain)
     one.do(f"{name} = {{i: {item} for i in range(1200)}}")
     before, entry = records(db), one.read(f"repr({name}[7])")
-    with pytest.raises(quorate.UsageError, match="around the dict's methods"):
+    with pytest.raises(quorate.UsageError, match="bypassing the dict's own methods"):
         one.do("self.n = 1; " + change.replace("IT", f"dict.get({name}, 7)"))
     assert records(db) == before and one.read(f"repr({name}[7])") == entry
     one.do(change.replace("IT", f"{name}[7]"))
@@ -308,7 +308,7 @@ def test_slots_pickles_and_class_data(db: quorate.Database) -> None:
     one.do("self._rings[1].other = self._rings[1]; self.things[1].n = 7")
     assert one.read("self._rings[1].other is self._rings[1]")
     assert (one.things[1].n, one.things[90].n) == (7, 90)
-    with pytest.raises(quorate.UsageError, match="belongs to the class"):
+    with pytest.raises(quorate.UsageError, match="is a class attribute"):
         one.do("type(self).count = 1")
 
 

@@ -156,13 +156,13 @@ def test_a_function_in_c_changes_no_nodes_view(
     settings: Settings, caplog: pytest.LogCaptureFixture, change: str, padding: int
 ) -> None:
     settings.open = {"db": [3, 1, 2], "padding": [0] * padding}
-    with pytest.raises(quorate.UsageError, match="a reading method changed its object"):
+    with pytest.raises(quorate.UsageError, match="reads method modified its object"):
         settings[change.replace("X", "self.open['db']")]
     assert settings.open["db"] == [3, 1, 2] and not caplog.messages
     for read in (lambda: settings.open["db"], lambda: settings["self.open['db']"]):
         caplog.clear()
         eval(change, {**NAMES, "X": read()})
-        assert read() == [3, 1, 2] and "not stored, and was dropped" in caplog.text
+        assert read() == [3, 1, 2] and "The change was discarded" in caplog.text
 
 
 def test_an_augmented_assignment_is_stored_or_refused(settings: Settings) -> None:

@@ -242,7 +242,7 @@ def test_a_guest_notices_that_its_owner_is_gone() -> None:
     with pytest.raises(ClosedError, match="ended the connection"):
         con.commit()
     con.close()
-    with pytest.raises(ClosedError, match="no other one shares it"):
+    with pytest.raises(ClosedError, match="no other process shares it"):
         exdb.connect(NAME)
 
 
@@ -276,7 +276,7 @@ def test_a_malformed_message_ends_only_its_connection(place: Path, db: exdb.Data
         con.startTransaction()
         con.new("Item").name = "the others go on"
         con.commit()
-        with pytest.raises(UsageError, match="listens for it"):
+        with pytest.raises(UsageError, match="only the process that opened the database"):
             con.listen()
 
 
@@ -334,9 +334,9 @@ def test_a_key_that_cannot_go_over_spoils_nothing(db: exdb.Database) -> None:
         con.flush()
         cursor = con.cursor("Item", "by_name")
         for _ in range(2):
-            with pytest.raises(exdb.Error, match="can hold"):
+            with pytest.raises(exdb.Error, match="cannot hold a value of type object"):
                 cursor.find("Item", "by_name", object())
-            with pytest.raises(exdb.Error, match="can hold"):
+            with pytest.raises(exdb.Error, match="cannot hold a value of type object"):
                 cursor.find("Item", "by_colour", object())
             found = cursor.find("Item", "by_name", "tea")
             assert found and found.name == "tea"
@@ -416,7 +416,7 @@ def test_guests_after_a_restore_find_its_records(db: exdb.Database, tmp_path: Pa
         with guests.connect(), pytest.raises(BusyError, match="other connections are open"):
             con.restoreBackup(file)
         until(lambda: len(db._connections) <= 1)
-        with pytest.raises(UsageError, match="another schema"):
+        with pytest.raises(UsageError, match="a different schema"):
             con.restoreBackup(other)
         con.restoreBackup(file)
         with guests.connect() as guest:
@@ -461,7 +461,7 @@ def test_any_name_can_be_shared(name: str) -> None:
     finally:
         until(lambda: not database._connections)
         database.close()
-    with pytest.raises(ClosedError, match="no other one shares it"):
+    with pytest.raises(ClosedError, match="no other process shares it"):
         exdb.connect(name)
 
 
@@ -490,7 +490,7 @@ def test_the_place_is_one_that_nobody_else_can_enter(
     assert not list(folder.iterdir())
     folder.rmdir()
     folder.symlink_to(tmp_path)
-    with pytest.raises(OpenError, match="no folder for this user alone"):
+    with pytest.raises(OpenError, match="no directory is private to this user"):
         exdb.open_database(NAME, exdb.load_dictionary(SCHEMA))
     if os.getuid() == 0:
         folder.unlink()
@@ -576,7 +576,7 @@ def test_another_release_is_refused(place: Path) -> None:
 def test_a_limit_on_files_is_named() -> None:
     limit = "import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, 1 << 20))"
     refusal = refusal_elsewhere(NAME, limit)
-    assert "OpenError: is_shm" in refusal and "`ulimit -f` from 1048576" in refusal
+    assert "OpenError: is_shm" in refusal and "`ulimit -f` allows only 1048576" in refusal
 
 
 def test_objects_and_sql_are_read_while_the_owner_is_frozen() -> None:
@@ -622,7 +622,7 @@ def test_all_processes_share_the_limit_and_a_killed_one_frees_its_turn() -> None
                 connect()
         holder.kill()
         one.startTransaction()
-        with pytest.raises(UsageError, match="wait for ever"):
+        with pytest.raises(UsageError, match="would deadlock"):
             other.startTransaction()
         database.connect().close()
     close(database)
@@ -674,5 +674,5 @@ def test_the_owner_need_not_use_exdb() -> None:
     exdb.init_runtime(is_shm=True)
     with quorate.open("other", SCHEMA, shared=NAME):
         test_exdb.test_events_of_the_schema_are_waited_for(cast(Any, Guests(NAME)))
-    with pytest.raises(ClosedError, match="no other one shares it"):
+    with pytest.raises(ClosedError, match="no other process shares it"):
         exdb.connect(NAME)

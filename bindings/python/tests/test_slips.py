@@ -61,12 +61,12 @@ def test_a_function_that_would_never_run_is_refused(tree_db, function):
             session.Election("/leader").run,
             recipes.TreeCache(session, "/").listen,
         ):
-            with pytest.raises(TypeError, match="would never run"):
+            with pytest.raises(TypeError, match="would never await or iterate"):
                 take(function)
 
 
 def test_a_body_that_returns_a_coroutine_is_rolled_back(db):
-    with pytest.raises(TypeError, match="would never run"):
+    with pytest.raises(TypeError, match="would never await or iterate"):
         db.run(lambda tx: coroutine(tx.Line.insert(text="half")))
     assert db.sql("SELECT count(*) FROM Line").scalar() == 0
     assert list(db.run(lambda _: (n for n in range(2)))) == [0, 1]
@@ -217,7 +217,7 @@ def test_a_standalone_database_reports_a_replaced_key_by_itself(tmp_path, caplog
     with quorate.open("d", "declare database d;", durable=tmp_path / "d", key=key) as db:
         key.write_text("2" * 64)
         db.sql("CREATE TABLE t AS SELECT 1 n")
-        until(lambda: "holds another key" in caplog.text)
+        until(lambda: "contains a different key" in caplog.text)
 
 
 def test_the_callers_version_of_a_decorated_method_runs():

@@ -274,7 +274,7 @@ def test_ctrl_c_is_heard_while_a_commit_waits() -> None:
     with guest:  # its only node is gone, so its commits wait
         with interrupted(is_in_a_statement(guest)) as raised:
             guest.sql("UPDATE Count SET value = 2")
-        assert "commit goes on" in raised.value.__notes__[0]
+        assert "commit is still in progress" in raised.value.__notes__[0]
         assert guest.sql("SELECT value FROM Count").scalar() == 1
 
 
@@ -350,5 +350,5 @@ def test_the_command_warns_and_leaves_nothing_of_an_open_transaction(tmp_path: P
     made = query("PRAGMA foreign_keys = OFF", "CREATE TABLE kept (n INT REFERENCES other)")
     assert made.returncode == 0 and "warning: the foreign keys of kept" in made.stderr
     tried = query("BEGIN", "CREATE TABLE made (n INT)", "DROP TABLE kept")
-    assert tried.returncode == 1 and "could not undo a DROP" in tried.stderr
+    assert tried.returncode == 1 and "DROP cannot run inside a transaction" in tried.stderr
     assert query("SELECT name FROM sqlite_master").stdout.split() == ["name", "kept"]

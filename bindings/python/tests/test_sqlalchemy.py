@@ -45,7 +45,7 @@ class Mood(enum.Enum):
 @pytest.fixture
 def engine() -> Iterator[sa.Engine]:
     made = sa.create_engine("quorate://", pool_pre_ping=True)
-    with pytest.warns(RuntimeWarning, match="foreign keys of book are left out"):
+    with pytest.warns(RuntimeWarning, match="foreign keys of book are ignored"):
         Base.metadata.create_all(made)
     yield made
     made.dispose()

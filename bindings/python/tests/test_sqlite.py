@@ -68,14 +68,14 @@ def test_files_of_any_name_are_listed_and_removed(db: quorate.Database) -> None:
 
 def test_a_failed_open_gives_the_reason(db: quorate.Database) -> None:
     for name in ["", ":memory:", "a/b", "a\0b", "x" * 256, "file:", "file::memory:"]:
-        with pytest.raises(sqlite3.OperationalError, match="cannot name a SQLite file"):
+        with pytest.raises(sqlite3.OperationalError, match="not a valid name for a SQLite file"):
             sqlite.connect(db, name, uri=True)
-    with pytest.raises(sqlite3.OperationalError, match="leave out vfs="):
+    with pytest.raises(sqlite3.OperationalError, match="Remove vfs="):
         sqlite.connect(db, "file:app?vfs=unix", uri=True)
     with pytest.raises(sqlite3.OperationalError, match='has no SQLite file "app"') as refused:
         sqlite.connect(db, "app", read_only=True)
     assert refused.value.sqlite_errorcode == sqlite3.SQLITE_CANTOPEN
-    with pytest.raises(TypeError, match="is no database"):
+    with pytest.raises(TypeError, match="db must be a database"):
         read("app")
     db.close()
     with pytest.raises(sqlite3.OperationalError, match="is closed"):
@@ -226,5 +226,7 @@ def test_hidden_symbols_need_extensions(
         write(db, TABLE)
         assert list(sqlite.files(db)) == ["app"]
     else:
-        with pytest.raises(sqlite3.NotSupportedError, match=r"has no sqlite3_.*loads none"):
+        with pytest.raises(
+            sqlite3.NotSupportedError, match=r"has no sqlite3_.*extensions is not supported"
+        ):
             write(db, TABLE)

@@ -76,7 +76,8 @@ os.wait()
 subprocess.run([sys.executable, "-c", "import sqlite3; sqlite3.connect('g').execute('VACUUM')"])
 """
     output(ended := python(program))
-    assert "created the folder data" in ended.stderr and "out are not replicated" in ended.stderr
+    assert "created the directory data" in ended.stderr
+    assert "out are not replicated" in ended.stderr
     names = ["a.db", "b.db", "copy.db", "eu%2Fc d.db", "forked.db", "g"]
     assert list(sqlite.files(owner)) == names
     for path in "database/e.db", "f.db", "backup.db":
@@ -117,9 +118,9 @@ def test_a_plain_database_is_refused_until_it_is_imported(owner: quorate.Databas
 def test_a_sqlite_that_is_not_reached_says_so(owner: quorate.Database) -> None:
     odd = "try: make('data/\\x1b[2J')\nfinally: make('file:data/\\x1b[2J?vfs=unix')"
     said = python(odd).stderr
-    assert "cannot be replicated" in said and "cannot be reached" in said and "\x1b" not in said
+    assert "cannot replicate" in said and "uses its own VFS" in said and "\x1b" not in said
     ended = python("make('file:data/a.db?vfs=unix')")
-    assert ended.returncode == 1 and "cannot be reached" in ended.stderr
+    assert ended.returncode == 1 and "uses its own VFS" in ended.stderr
     assert Path("data/a.db").read_bytes() == b""
     unguarded = ["env", "-u", "LD_PRELOAD", sys.executable, "-c", HEAD + "make('data/b.db')"]
     assert "b.db is a plain SQLite database" in run(*under(*unguarded)).stderr

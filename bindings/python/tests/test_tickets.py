@@ -130,7 +130,7 @@ def test_a_stalled_owner_holds_up_only_the_tasks_that_need_it(owner: Child) -> N
                 others = asyncio.gather(db.call("note", "a"), count_notes(db, "linearizable"))
                 await asyncio.sleep(0.05)
                 assert await count_notes(db) == 0
-                with pytest.raises(quorate.BusyError, match="under way"):
+                with pytest.raises(quorate.BusyError, match="are still in progress"):
                     await db.close()
             await asyncio.gather(writers, others)
             assert await count_notes(db) == TASKS + 1
@@ -218,7 +218,7 @@ def test_a_late_listener_hears_of_the_changes_that_it_missed(owner: Child) -> No
                 await asyncio.sleep(0.01)
             await note(db)
             assert (await steps[0]).after.text == "a"
-            with pytest.raises(quorate.LaggedError, match="slow to take the subscription"):
+            with pytest.raises(quorate.LaggedError, match="slow to accept the subscription"):
                 await anext(missing)
             await note(db)
             assert (await anext(missing)).index == db.index

@@ -138,13 +138,13 @@ def test_no_change_is_lost_in_silence(shop: quorate.Database) -> None:
             (lambda: row.box.labels.append("a"), quorate.UsageError, "whole field"),
             (lambda: setattr(row.box, "size", Size.LARGE), quorate.UsageError, "whole field"),
             (lambda: setattr(row, "cuont", 1), AttributeError, "cuont"),
-            (lambda: setattr(row, "price", 0.1), quorate.FieldError, "give a Decimal"),
+            (lambda: setattr(row, "price", 0.1), quorate.FieldError, "expected a Decimal"),
             (lambda: setattr(row, "id", "7"), quorate.FieldError, "Order.id"),
             (lambda: setattr(row, "state", "lost"), quorate.FieldError, "Order.state"),
             (lambda: setattr(row, "channel", "fax"), quorate.FieldError, "'web', 'shop'"),
             (lambda: setattr(row, "notes", {1: 2}), quorate.FieldError, "str keys"),
             (lambda: tx.table(Order).delete(order), quorate.UsageError, "ordinary object"),
-            (lambda: tx.table(Customer).insert(row), quorate.FieldError, "give a Customer"),
+            (lambda: tx.table(Customer).insert(row), quorate.FieldError, "instance of Customer"),
             (lambda: tx.table(Customer).insert(Special("a")), quorate.FieldError, "discount"),
             (lambda: tx.table(Special), quorate.UnknownNameError, "Special"),
             (lambda: "a" in table, TypeError, "needs an index"),
@@ -154,7 +154,7 @@ def test_no_change_is_lost_in_silence(shop: quorate.Database) -> None:
                 slip()
         assert row == order
         tx.sql("UPDATE \"Order\" SET id = 'odd'")
-        with pytest.raises(quorate.FieldError, match="Order.id cannot be read"):
+        with pytest.raises(quorate.FieldError, match="cannot read Order.id"):
             next(iter(tx.table(Order))).id  # noqa: B018
 
 
@@ -274,15 +274,15 @@ def test_fastapi_returns_rows_and_results(shop: quorate.Database) -> None:
 @pytest.mark.parametrize(
     "hint, index, text",
     [
-        (set[int], None, "no type for set"),
-        (tuple[str, int], None, "differ in type"),
+        (set[int], None, "no field type for set"),
+        (tuple[str, int], None, "have different types"),
         (dict[int, str], None, "str keys"),
-        (Literal[1, "a"], None, "one type"),
+        (Literal[1, "a"], None, "the same type"),
         (Enum("Ratio", {"HALF": 0.5}), None, "all int or all str"),
         (Decimal, Index[Decimal]("what"), "stored as text"),
-        (int, Index[str]("what"), r"say Index\[int\]"),
-        (int, Index[int]("what", "what desc"), r"say Index\[tuple\[int, int\]\]"),
-        (int, Index[int]("waht"), "waht, which is no field"),
+        (int, Index[str]("what"), r"Declare it as Index\[int\]"),
+        (int, Index[int]("what", "what desc"), r"Declare it as Index\[tuple\[int, int\]\]"),
+        (int, Index[int]("waht"), "waht, which is not a field"),
     ],
 )
 def test_a_declaration_is_refused_in_its_own_words(hint: Any, index: Any, text: str) -> None:
@@ -313,13 +313,13 @@ def test_workers_and_guests_check_their_classes() -> None:
     with quorate.open(name, SCHEMA, shared=True) as owner:
         with quorate.attach(name, quorate.schema("shop", Item)) as db:
             db.run(lambda tx: tx.table(Item).insert(Item(name="tea")))
-        with pytest.raises(quorate.OpenError, match="Item.colour as string, but the database lack"):
+        with pytest.raises(quorate.OpenError, match="Item.colour as string, but .* not have it"):
             quorate.attach(name, quorate.schema("shop", newer))
-        with pytest.raises(quorate.OpenError, match="Item.name as signed<8>, but it is string"):
+        with pytest.raises(quorate.OpenError, match="Item.name as signed<8>, but .* it as string"):
             asyncio.run(aio.attach(name, quorate.schema("shop", other)))
         box = dataclasses.make_dataclass("Box", [("size", int)])
         order = dataclasses.make_dataclass("Order", [("box", box)])
-        with pytest.raises(quorate.OpenError, match="Box.size as signed<8>, but it is Size"):
+        with pytest.raises(quorate.OpenError, match="Box.size as signed<8>, but .* it as Size"):
             quorate.attach(name, quorate.schema("shop", order))
         when(owner.workers, lambda workers: not workers)
     with LocalCluster(1, SCHEMA) as cluster:

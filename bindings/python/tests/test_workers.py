@@ -123,11 +123,11 @@ def test_a_worker_that_has_waited_finds_the_procedures() -> None:
 
 
 def test_refusals_say_why() -> None:
-    with pytest.raises(quorate.OpenError, match="start its owner"):
+    with pytest.raises(quorate.OpenError, match="Start its owner"):
         quorate.attach("shop", wait=0.01)
-    with pytest.raises(quorate.ParameterError, match="wait is nan"):
+    with pytest.raises(quorate.ParameterError, match="wait must be .* not nan"):
         quorate.attach("shop", wait=float("nan"))
-    with pytest.raises(quorate.ParameterError, match="shared is ''"):
+    with pytest.raises(quorate.ParameterError, match="shared must be .* not ''"):
         quorate.open("shop", SCHEMA, shared="")
     with own(), quorate.attach("shop", read_only=True, max_connections=1) as db:
         with pytest.raises(quorate.OpenError, match="already"):

@@ -81,7 +81,7 @@ def test_utc_takes_values_and_keys_and_warns_the_caller(
 ) -> None:
     guest = tx.Guest.insert(stamp=datetime(2000, 1, 1, tzinfo=UTC))
     for way in ways(tx, guest, naive):
-        with local_zone("UTC0"), pytest.warns(RuntimeWarning, match="in another zone") as told:
+        with local_zone("UTC0"), pytest.warns(RuntimeWarning, match="in another time zone") as told:
             way()
         assert {(one.filename, one.lineno) for one in told} == {
             (__file__, way.__code__.co_firstlineno)
@@ -117,7 +117,7 @@ def test_the_ends_of_the_range(tx: quorate.Transaction) -> None:
     step = timedelta(microseconds=1)
     for beyond in (datetime.min, FIRST - step, LAST + step, datetime.max):
         for zone in ("UTC0", NEW_YORK, TOKYO):
-            with local_zone(zone), pytest.raises(quorate.FieldError, match="beyond"):
+            with local_zone(zone), pytest.raises(quorate.FieldError, match="out of range"):
                 tx.Guest.insert(stamp=beyond)
 
 
