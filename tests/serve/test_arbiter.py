@@ -66,7 +66,7 @@ def test_no_kill_takes_a_record_back(site: Site) -> None:
             arbiter.kill()
         arbiter.start()
         arbiter.wait_until_ready()
-    assert record == "7" and "forgotten" not in arbiter.logged()
+    assert record == "7" and "discarded all records" not in arbiter.logged()
 
 
 def test_sighup_replaces_the_secret_and_ends_older_connections(site: Site) -> None:
@@ -74,7 +74,7 @@ def test_sighup_replaces_the_secret_and_ends_older_connections(site: Site) -> No
     with closing(Caller(arbiter.address, SECRET)) as node:
         (site.folder / "secret").write_text("short")
         arbiter.signal(signal.SIGHUP)
-        until(lambda: "former settings" in arbiter.logged(), "the refusal")
+        until(lambda: "keeps its previous settings" in arbiter.logged(), "the refusal")
         assert node.read(1) == ""
         (site.folder / "secret").write_bytes(SECRET.upper())
         arbiter.signal(signal.SIGHUP)
@@ -103,18 +103,18 @@ def test_slips_are_refused_with_their_remedy(site: Site) -> None:
     (site.folder / "data/log").mkdir(parents=True)
     for status, part, listen, folder, *more in [
         ("2", "beyond loopback", arbiter.address.replace("127.0.0.1", "0.0.0.0"), "new"),
-        ("2", "no address", "7100", "new"),
+        ("2", "is not an address", "7100", "new"),
         ("2", "quorate cert arbiter", free, "new", "--tls", "certs"),
         ("2", "no effect without tls", free, "new", "--cipher-list", "x"),
         ("2", "--secret-file", free, "new", "--secret-file", "missing"),
-        ("1", "give a free address", arbiter.address, "new", "--insecure"),
+        ("1", "Use a free address", arbiter.address, "new", "--insecure"),
         ("1", "another arbiter uses it", free, str(arbiter.folder), "--insecure"),
-        ("1", "it holds log", free, "data", "--insecure"),
+        ("1", "it contains log", free, "data", "--insecure"),
     ]:
         ended = site.attempt("arbiter", "--listen", listen, "--folder", folder, *more)
         assert str(ended.returncode) == status and part in " ".join(ended.stderr.split()), ended
     assert not (site.folder / "new").exists() and not (site.folder / "data/lock").exists()
-    assert "an arbiter listens there" in site.refusal("status", "--node", arbiter.address)
+    assert "address of an arbiter" in site.refusal("status", "--node", arbiter.address)
     node = site.node()
     node.start("--nodes", f"{arbiter.address},{node.address}", "--node-id", "1")
-    until(lambda: "an arbiter listens there" in node.get("/health")[1], "why", despite=OSError)
+    until(lambda: "address of an arbiter" in node.get("/health")[1], "why", despite=OSError)

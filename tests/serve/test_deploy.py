@@ -92,14 +92,14 @@ def test_the_unit_starts_reloads_and_stops(site: Site) -> None:
 
     def replay() -> None:
         first.start()
-        assert b"waits" in hear(b"READY=1")
+        assert b"waiting for" in hear(b"READY=1")
         for machine in others:
             machine.start()
         hear(b"node 0 serves")
         until(lambda: list(first.mounts["/var/backups/quorate"][0].glob("*.backup")), "a backup")
         assert first.process
         first.execute(*service["ExecReload"].replace("$MAINPID", str(first.process.pid)).split())
-        until(lambda: "read again" in first.logged(), "the reload")
+        until(lambda: "reloaded certificates" in first.logged(), "the reload")
         first.stop()
         hear(b"STOPPING=1")
         (first.mounts["/etc/quorate"][0] / "node.toml").write_text("foldr = 1")
@@ -135,7 +135,7 @@ def test_the_unit_of_the_arbiter_starts_reloads_and_stops(site: Site) -> None:
             assert node.swap(1, "", "a record") == "a record"
         reload = service["ExecReload"].replace("$MAINPID", str(machine.process.pid))
         machine.execute(*reload.split())
-        until(lambda: "read again" in machine.logged(), "the reload")
+        until(lambda: "reloaded certificates" in machine.logged(), "the reload")
         machine.stop()
         assert b"STOPPING=1" in systemd.recv(4096)
         (etc / "certs/arbiter.key").unlink()

@@ -98,7 +98,7 @@ def test_a_reload_gains_changes_and_drops_the_arbiter(site):
     reload(old.address)
     wait_for(old)
     wildcard = old.address.replace("127.0.0.1", "0.0.0.0")
-    for wrong, words in [(nodes[1].address, "a node has"), (wildcard, "only suits listen")]:
+    for wrong, words in [(nodes[1].address, "a node has"), (wildcard, "only valid for listen")]:
         reload(wrong)
         until(lambda words=words: re.search(f"line 3: arbiter: .*{words}", nodes[0].logged()))
     wait_for(old)

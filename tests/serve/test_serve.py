@@ -32,12 +32,12 @@ def test_one_node_grows_to_three_and_a_leader_hands_over_when_it_is_stopped(site
     site.quorate("query", "CREATE TABLE t (x INTEGER)", "INSERT INTO t VALUES (1)")
     nodes = [first, *(single(site, "--join", first.address) for _ in range(2))]
     leader = nodes[when(site.status, lambda status: status["can_lose"] == 1)["leader"]]
-    until(lambda: "would begin a second cluster" in first.logged())
+    until(lambda: "would start a second cluster" in first.logged())
     for _ in range(2):  # a script may run twice
         site.quorate("member", "rank", 2, 1)
     assert "nothing was changed" in site.refusal("member", "add", "a" * 70_000)
     leader.stop()
-    assert "has taken over the lead" in leader.logged()
+    assert "leadership was transferred to node" in leader.logged()
     site.quorate("query", "--node", nodes[leader.myid - 1].address, "INSERT INTO t VALUES (2)")
     leader.start()
     leader.wait_until_ready()
@@ -79,7 +79,7 @@ def test_sighup_takes_new_secrets_and_keeps_the_old_ones_after_a_mistake(site):
     assert "role reader" in site.refusal("query", "CREATE TABLE t (x TEXT)", "--secret-file", "old")
     settings.write_text(settings.read_text().replace('"old"', '"missing"'))
     node.signal(signal.SIGHUP)
-    until(lambda: "goes on with its former settings" in node.logged())
+    until(lambda: "keeps its previous settings" in node.logged())
     site.quorate("query", "SELECT 1", "--secret-file", "old")
     settings.write_text(settings.read_text().replace('"missing"', '"new"'))
     node.signal(signal.SIGHUP)
@@ -143,7 +143,7 @@ def test_a_needed_node_is_removed_only_by_force_and_says_that_its_stop_takes_the
     nodes = site.cluster()
     when(site.status, lambda status: status["can_lose"] == 1)
     nodes[2].stop()
-    assert "takes the quorum" not in nodes[2].logged()
+    assert "breaks the quorum" not in nodes[2].logged()
     when(site.status, lambda status: status["can_lose"] == 0)
     for slip in ("remove", 1), ("rank", 1, 0):
         assert "--force" in site.refusal("member", *slip)
@@ -151,7 +151,7 @@ def test_a_needed_node_is_removed_only_by_force_and_says_that_its_stop_takes_the
     when(site.status, lambda status: status["members"][1]["wanted_rank"] == 0)
     until(lambda: [node.get("/health")[0] for node in nodes[:2]] == [200, 200])
     nodes[1].stop()
-    assert "takes the quorum" in nodes[1].logged()
+    assert "breaks the quorum" in nodes[1].logged()
 
 
 def test_a_log_that_nobody_reads_holds_nothing_up(site):
@@ -195,7 +195,7 @@ def test_backups_come_on_a_timer_and_through_a_pipe_and_restore_another_list(sit
 def test_a_renewed_certificate_keeps_its_rights(site):
     site.quorate("cert", "ca", "certs")
     user = ["cert", "user", "certs", "ann", "--classes", "t,Größe 1", "--role"]
-    assert "only a reader" in site.refusal(*user, "writer")
+    assert "only to the role reader" in site.refusal(*user, "writer")
     site.refusal("cert", "user", "certs", "../ann", "--role", "reader")
     site.quorate(*user, "reader")
     assert "nothing was renewed" in site.refusal("cert", "renew", "certs", "ann", "ca")

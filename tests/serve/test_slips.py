@@ -58,7 +58,7 @@ def test_a_moved_folder_and_a_replaced_key_are_problems_until_they_are_back(site
     until((node.folder / "node.json").read_text)
     kept = (site.folder / "key").rename(site.folder / "kept")
     site.quorate("key", "new", "key")
-    await_problem(site, "restart", "holds another key")
+    await_problem(site, "restart", "contains a different key")
     kept.replace(site.folder / "key")
     until(lambda: not problems(site, "restart"))
     node.stop()
@@ -118,7 +118,7 @@ def test_an_interrupted_restore_begins_no_empty_cluster(site):
     for node in first, second:
         node.arguments += ["--nodes", f"{first.address},{second.address}", "--node-id", node.myid]
     first.start("--restore", "saved")
-    until(lambda: "a backup is loaded" in first.logged())
+    until(lambda: "the backup is loaded" in first.logged())
     first.kill()
     second.start()
     first.start()
@@ -156,7 +156,7 @@ def test_an_import_keeps_addresses_and_quotes_and_refuses_rows_that_would_expire
     query = "SELECT note FROM Route WHERE net = '1.128.128.128'"
     assert '"old" one' in site.quorate("query", "--db", "d", query)
     (site.folder / "Lease.csv").write_text("note\nsoon\n")
-    assert "lacks the column until" in site.refusal("import", "--db", "d", "Lease.csv")
+    assert "has no column until" in site.refusal("import", "--db", "d", "Lease.csv")
     site.quorate("query", "--db", "copy", input=site.quorate("query", "--db", "d", ".dump"))
     assert "of the database d\n" in site.quorate("query", "--db", "copy", ".dump")
 
@@ -180,6 +180,6 @@ def test_a_node_whose_clock_is_late_waits_for_its_certificate_to_begin(site):
         "FAKETIME_DONT_FAKE_MONOTONIC": "1",
     }
     node.start("--listen", node.address, "--tls", "certs")
-    when(node.logged, lambda log: "set this machine's clock" in log)
+    when(node.logged, lambda log: "Check this machine's clock" in log)
     clock.write_text("+0")
     node.wait_until_ready()

@@ -59,7 +59,7 @@ def test_the_survivors_wait_if_only_the_dead_node_has_it(site: Site, way_out: st
             until(lambda node=node: "problems" in site.status("--node", node.address))
             text = when(
                 lambda node=node: problems(site, "no_quorum", "--node", node.address),
-                lambda text: "start node 0 with its own data" in text,
+                lambda text: "Start node 0 with its own data" in text,
             )
     if way_out == "node":
         dead.start()

@@ -17,7 +17,7 @@ def private_names(site):
 
 
 def test_the_commands_attach_to_a_served_node(site):
-    assert "start its owner" in site.refusal("query", *SHOP, "SELECT 1")
+    assert "Start its owner" in site.refusal("query", *SHOP, "SELECT 1")
     node, second = site.node(), site.node()
     site.environment["QUORATE_SHARE_DIR"] = str(node.folder / "share")  # as in systemd's unit
     site.environment["QUORATE_NODE"] = second.address  # nothing listens there
@@ -36,7 +36,7 @@ def test_the_commands_attach_to_a_served_node(site):
     for other in "--db=a", f"--node={node.address}", "--schema=a", "--classes=a", "a":
         assert site.attempt("shell", *SHOP, other).returncode == 2
     second.start("--listen", second.address, "--share", "shop")
-    assert second.ended() == 1 and 'shares "shop" already' in second.logged()
+    assert second.ended() == 1 and 'already shares "shop"' in second.logged()
     node.stop()
 
 
@@ -44,7 +44,7 @@ def test_a_try_has_a_name_for_each_node_and_zookeeper_needs_the_tree(site):
     found = site.quorate("serve", "--check", "--nodes=2", "--share=shop")
     assert "attach to shop\n" in found and "attach to shop-1\n" in found
     both = "--coordination=false", "--zookeeper", site.node().address
-    assert "needs the tree" in site.refusal("serve", "--check", *both)
+    assert "needs the znode tree" in site.refusal("serve", "--check", *both)
 
 
 def test_another_node_names_a_worker_and_its_old_snapshot(site):

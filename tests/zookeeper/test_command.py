@@ -238,7 +238,7 @@ def test_data_of_another_kind_is_refused(ensemble: Make) -> None:
     (one.data / "myid").write_text("2")
     one.properties["clientPort"] = two.port
     status, reason = refusal(one)
-    assert status == 1 and "the data of server.1" in reason
+    assert status == 1 and "belongs to server.1" in reason
     two.configure({})
     status, reason = refusal(two)
     assert status == 1 and "server.N" in reason
@@ -255,7 +255,7 @@ def test_a_single_server_keeps_its_data_and_needs_no_admin_port(ensemble: Make) 
         admin = {"admin.enableServer": "true", "admin.serverPort": taken.getsockname()[1]}
         (server,) = ensemble("quorate", settings=admin).start().servers
     assert (server.mode(), add(server, "a")) == ("standalone", "a")
-    assert "the AdminServer stays off" in server.log_tail()
+    assert "the AdminServer is disabled" in server.log_tail()
     server.restart()
     assert add(server, "b") == "ab"
 
@@ -315,4 +315,4 @@ def test_an_observer_refuses_an_import_at_once(ensemble: Make) -> None:
     one, two, observer = ensemble("quorate", 3).servers
     observer.configure({}, [one.line(), two.line(), observer.line("observer")])
     (observer.data / "import.backup").touch()
-    assert "no founder" in refusal(observer)[1]
+    assert "is not a founder" in refusal(observer)[1]

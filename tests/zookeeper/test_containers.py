@@ -113,7 +113,7 @@ def test_all_ports_answer_while_the_server_waits(ensemble: Make) -> None:
         systemd.settimeout(60)
         two.environment["NOTIFY_SOCKET"] = f"@quorate-test-{admin}"
         two.start()
-        assert systemd.recv(4096).startswith(b"READY=1\nSTATUS=it waits for server.1")
+        assert systemd.recv(4096).startswith(b"READY=1\nSTATUS=waiting for server.1")
     assert "not currently serving" in json.loads(get(admin, "/commands/ruok"))["error"]
     assert "quorate_has_quorum 0" in get(status, "/metrics")
     assert "\nquorate_serving 0\n" in get(metrics, "/metrics")
@@ -145,7 +145,7 @@ def test_reconfig_writes_the_files_and_an_edit_counts_at_the_next_start(ensemble
     assert file.read_text() == f"{one.line()}\n{two.line('observer')}\n"
     assert (one.folder / "zoo.cfg.bak").read_text() == before
     assert one.config.stat().st_mode & 0o777 == 0o640
-    await_log(two, "is not written")
+    await_log(two, "cannot write the new server list")
 
     one.stop()
     one.port = free_port()
@@ -166,7 +166,7 @@ def test_a_standalone_server_grows_to_three_through_kills(ensemble: Make) -> Non
     assert add(first, "a") == "a"
     first.kill()
     first.configure({"quorate.founders": "1,3"}, lines)
-    assert "standalone server; nothing was changed" in refusal(first)[1]
+    assert "cannot start: the data directory belongs to a standalone server" in refusal(first)[1]
 
     # A kill after the first step, and a change of mind.
     (first.data / "quorate").rename(first.data / "quorate.growing")
@@ -276,7 +276,7 @@ def test_changes_of_members_are_logged_and_sigterm_hands_over(ensemble: Make) ->
     await_log(leader, "caller")
     leader = three.leader()
     leader.stop()
-    assert "has taken over the lead" in leader.log_tail()
+    assert "transferred leadership to node" in leader.log_tail()
 
 
 def test_all_servers_move_by_their_files_after_a_reconfig(ensemble: Make) -> None:

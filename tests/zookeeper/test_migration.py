@@ -260,7 +260,7 @@ def test_an_outdated_import_is_refused(stopped: Any, ensemble: Make, tmp_path: P
     assert backup.stat().st_mode & 0o777 == 0o600
     assert size in quorate("export", backup, "--into", tmp_path / "back")
     os.utime(newest(server.data, "log"), (0, backup.stat().st_mtime + 5))
-    assert "was written after the import" in quorate(server.config, status=1)
+    assert "the import is out of date" in quorate(server.config, status=1)
 
 
 def test_equal_imports_on_every_server_begin_one_ensemble(stopped: Any, ensemble: Make) -> None:
@@ -286,7 +286,7 @@ def test_different_imports_begin_nothing(stopped: Any, ensemble: Make, tmp_path:
     for server in servers.servers:
         server.start()
     ended = until(lambda: [it for it in servers.servers if not it.is_running], "a refusal")
-    assert "another server has an import too" in ended[0].log_tail()
+    assert "another server also has an import" in ended[0].log_tail()
     assert not any(server.mode() for server in servers.servers)
     servers.kill()
     for server in servers.servers[1:]:

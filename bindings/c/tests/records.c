@@ -142,7 +142,8 @@ static void refusals(void) {
     FAILS(quorate_set(&line, "\033[2J", quorate_null()), QUORATE_UNKNOWN_NAME, "\xbd[2J");
     FAILS(quorate_insert(con, "Lime", NULL, 0, NULL), QUORATE_UNKNOWN_NAME, "Line");
     FAILS(quorate_begin(con, QUORATE_READ), QUORATE_MISUSE, "is open");
-    FAILS(quorate_begin((quorate_con *)db, QUORATE_READ), QUORATE_MISUSE, "no quorate_con");
+    FAILS(quorate_begin((quorate_con *)db, QUORATE_READ), QUORATE_MISUSE,
+          "quorate_con is closed or invalid");
     EQUAL(quorate_close(db), QUORATE_BUSY);
     OK(quorate_commit(con));
     OK(quorate_last_commit(con, &after));

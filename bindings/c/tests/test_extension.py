@@ -97,7 +97,7 @@ def test_a_reader_cannot_write(node):
 
 def test_the_first_file_needs_an_operator():
     with served() as node:
-        assert "let an operator create" in perl(uri(node, "writer"))
+        assert "Ask an operator to create" in perl(uri(node, "writer"))
 
 
 def test_the_shell_ends_after_a_failed_open(node):
@@ -108,7 +108,7 @@ def test_the_shell_ends_after_a_failed_open(node):
 def test_a_failed_open_has_a_reason(node):
     down = free_address()
     for wrong, reason in {
-        "file:app?vfs=quorate": "not named",
+        "file:app?vfs=quorate": "does not specify a Quorate database",
         "file:app?vfs=quorate&attach=nobody": "nobody",
         uri(down): down,
         uri("127.0.0.1:port"): "127.0.0.1:port",
@@ -116,7 +116,7 @@ def test_a_failed_open_has_a_reason(node):
         uri(node, name="a/b"): "without a slash",
         uri(node, name="absent") + "&mode=rw": "no SQLite file",
         uri(node) + "&attach=shop": "not both",
-        uri(node) + "&secret=x": "ends up in logs",
+        uri(node) + "&secret=x": "URIs appear in logs",
         uri(node) + "&ca=ca.pem": "all three",
         uri(node) + "&fresh=maybe": "1 or 0",
     }.items():
@@ -146,10 +146,10 @@ def test_the_command_runs_the_shell_and_perl_on_paths(node):
 def test_a_sqlite_that_is_compiled_in_is_refused_until_it_loads_the_extension(node):
     link = ["cc", HERE / "services/unreached.c", "-l:libsqlite3.a", "-lm", "-o"]
     subprocess.run([*link, "static", "-static"], check=True)  # the linker warns of dlopen
-    with pytest.raises(AssertionError, match="(?s)ended with 125.*linked statically"):
+    with pytest.raises(AssertionError, match="(?s)ended with 125.*is statically linked"):
         under("./static")
     run(*link, "own")
-    with pytest.raises(AssertionError, match="was not read or written.*cannot be reached"):
+    with pytest.raises(AssertionError, match="was not read or written.*statically linked"):
         under("./own")
     assert Path("folder/own.db").read_bytes() == b""
     under("sh", "-c", './own "$QUORATE_SQLITE_EXTENSION"')

@@ -75,7 +75,7 @@ def test_images_and_extensions(small, name):
 
 def test_a_refused_option_is_printed_once(small):
     mask, unknown = warnings_of(small["images"], "options")
-    assert "UNIX_SHM_MASK is not set" in mask and "no runtime option" in unknown
+    assert "cannot set MCO_RT_OPTION_UNIX_SHM_MASK" in mask and "no runtime option" in unknown
 
 
 @pytest.mark.parametrize("devices", ["memory", "disk", "named"])

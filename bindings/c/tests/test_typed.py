@@ -104,11 +104,11 @@ def test_random_calls_give_the_answers_of_rust(tmp_path, seed, source):
     [
         ("c", "class A { /* new; */ int4 ^new; };", "keyword"),
         ("c", "class A { int4 ^errno; };", "macro"),
-        ("c", "class A { int4 ^`unit price`; };", "no identifier"),
-        ("c", "class a_b { int4 c; }; class a { tree<b_c> i; int4 ^b_c; };", "`a_b.c` needs too"),
-        ("c", "class ^open { int4 a; };", "the database needs too"),
-        ("c++", "class A { int4 x; int4 ^set_x; };", "`A.x` needs too"),
-        ("c++", "class A { int4 ^A; };", "`A` needs too"),
+        ("c", "class A { int4 ^`unit price`; };", "not a valid identifier"),
+        ("c", "class a_b { int4 c; }; class a { tree<b_c> i; int4 ^b_c; };", "`a_b.c` also needs"),
+        ("c", "class ^open { int4 a; };", "the database also needs"),
+        ("c++", "class A { int4 x; int4 ^set_x; };", "`A.x` also needs"),
+        ("c++", "class A { int4 ^A; };", "`A` also needs"),
         ("c++", "enum E { a, ^EOF }; class A { E e; };", "macro"),
     ],
 )

@@ -44,7 +44,8 @@ fn certificates_serve_a_node_and_its_operator() {
     // Nothing is made if any of the files exists, even with several nodes.
     for arguments in [&["ca", shown][..], &["node", shown, "2", "1"], &["operator", shown]] {
         let (status, text) = run(&[&["cert"], arguments].concat());
-        assert!(status == Some(1) && text.contains("is left as it is"), "{text}");
+        let is_refused = text.contains("nothing was created") && text.contains("already exists");
+        assert!(status == Some(1) && is_refused, "{text}");
     }
     assert_eq!(texts(&certs), made);
 
@@ -58,7 +59,7 @@ fn certificates_serve_a_node_and_its_operator() {
     assert!(status == Some(0) && text.contains("ready to commit"), "{text}");
     assert_eq!(run(&ask[..3]).0, Some(1), "without a certificate");
     let (status, text) = run(&ask[..5]);
-    assert!(status == Some(2) && text.contains("all three"), "{text}");
+    assert!(status == Some(2) && text.contains("all of --ca, --cert and --key"), "{text}");
     // The variable may hold the key itself, which is used but never printed.
     let key = fs::read_to_string(&key).expect("a key");
     for (arguments, status) in [(&ask[..7], 0), (&["status", "--help"], 0), (&ask[..1], 2)] {

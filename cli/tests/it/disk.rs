@@ -70,13 +70,13 @@ fn save_verify_and_restore(backup: &str) {
     assert!(code == Some(0) && said.contains("at transaction 25"), "{said}{error}");
     assert_eq!(open(copy.as_ref()).statistics().classes[0].records, 25);
     let (code, _, error) = run(&restore);
-    assert!(code == Some(1) && error.contains("a database in the folder already"), "{error}");
+    assert!(code == Some(1) && error.contains("already contains a database"), "{error}");
 
     let mut bytes = fs::read(&full).expect("it is there");
     bytes.pop();
     fs::write(&full, bytes).expect("it is written");
     let (code, _, error) = run(&[backup, "verify", &full]);
-    assert!(code == Some(1) && error.contains("before its end mark"), "{error}");
+    assert!(code == Some(1) && error.contains("the backup is incomplete"), "{error}");
 }
 
 /// Runs with umask 0, where a new file is open to all unless the program restricts it.
@@ -201,7 +201,7 @@ fn the_folder_of_a_node_is_saved_only_if_the_node_was_contradicted() {
     running.kill();
     let save = ["backup", "save", &node, &file];
     let (code, _, error) = run(&save);
-    assert!(code == Some(1) && error.contains("a cluster's node"), "{error}");
+    assert!(code == Some(1) && error.contains("a cluster node"), "{error}");
 
     overwrite_state(node.as_ref(), ENDING_AT, &[CONTRADICTED]);
     let (code, said, error) = run(&save);

@@ -54,10 +54,10 @@ fn several_nodes_are_tried_in_order() {
         let (code, _, errors) = run(&[command, &["--node", &down.join(",")]].concat());
         assert!(code == Some(1) && down.iter().all(|it| errors.contains(it)), "{errors}");
         let (code, _, errors) = run(&[command, &["--node", &format!("{list},db3")]].concat());
-        assert!(code == Some(1) && errors.contains("\"db3\" is no address"), "{errors}");
+        assert!(code == Some(1) && errors.contains("invalid address \"db3\""), "{errors}");
     }
     let (code, _, errors) = run(&["recover", "--yes", "--node", &list]);
-    assert!(code == Some(1) && errors.contains("name one node"), "{errors}");
+    assert!(code == Some(1) && errors.contains("accepts only one node"), "{errors}");
 }
 
 #[test]
@@ -172,11 +172,12 @@ fn a_secret_comes_from_a_file_or_a_variable_and_is_never_shown() {
     let answer: Value = serde_json::from_str(&answer).expect("JSON");
     assert_eq!((code, &answer["insecure"]), (Some(0), &true.into()));
     assert_eq!(ask(&["--help"], &[("QUORATE_SECRET", SECRET)]).0, Some(0));
+    let mismatch = "the secret is missing or does not match";
     let wrong = [
-        (&[][..], &[][..], "no secret in common"),
-        (&[], &[("QUORATE_SECRET", "another secret of somebody")], "no secret in common"),
+        (&[][..], &[][..], mismatch),
+        (&[], &[("QUORATE_SECRET", "another secret of somebody")], mismatch),
         (&[], &[("QUORATE_SECRET", "")], "has 0 bytes"),
-        (&["--secret-file", "/nowhere"], &[], "cannot be read"),
+        (&["--secret-file", "/nowhere"], &[], "cannot read the secret file /nowhere"),
     ];
     for (arguments, variables, why) in wrong {
         let (code, _, error) = ask(arguments, variables);
@@ -187,7 +188,7 @@ fn a_secret_comes_from_a_file_or_a_variable_and_is_never_shown() {
     let node = open(params()).expect("it opens");
     assert_eq!(ask(&[], &[]).0, Some(0));
     let (code, _, error) = ask(&["--secret-file", file], &[]);
-    assert!(code == Some(1) && error.contains("no secret in common"), "{error}");
+    assert!(code == Some(1) && error.contains(mismatch), "{error}");
     node.kill();
 }
 
@@ -243,7 +244,8 @@ fn a_recovery_wants_to_be_confirmed() {
         child.stdin.take().expect("piped").write_all(typed.as_bytes()).expect("it reads");
         let (code, _, stderr) = ended(child.wait_with_output().expect("it ends"));
         assert_eq!(code, Some(1), "{stderr}");
-        for part in ["index 0", "lost", "Type recover", "not confirmed; nothing was changed"] {
+        let outcome = "nothing was changed: the recovery was not confirmed";
+        for part in ["index 0", "lost", "Type recover", outcome] {
             assert!(stderr.contains(part), "{part:?} is not in:\n{stderr}");
         }
     }
@@ -357,7 +359,8 @@ fn a_node_that_was_removed_while_it_was_away_is_not_recovered_into_a_second_clus
         let (said, (code, _, stderr)) =
             (ask(0), run(&["recover", "--from", &addresses[0], "--yes"]));
         canceller.cancel();
-        assert!(said.contains("ask it whether the cluster has removed this node"), "{said}");
+        let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(said.contains("`quorate status` there whether this node was removed"), "{said}");
         assert!(code == Some(1) && stderr.contains("node 0 was removed"), "{stderr}");
     });
 }

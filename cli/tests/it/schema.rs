@@ -75,7 +75,7 @@ fn a_schema_error_names_its_file_and_line() {
     let mut command = quorate(&["schema", "diff", "old.ddl", "new.ddl"]);
     let (ended, shown, errors) = finish(command.current_dir(folder.path()));
     assert_eq!((ended, shown.as_str()), (Some(2), ""));
-    assert!(errors.contains("old.ddl") && errors.contains("nothing was compared"), "{errors}");
+    assert!(errors.contains("cannot read old.ddl"), "{errors}");
 }
 
 #[test]

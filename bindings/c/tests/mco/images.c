@@ -123,10 +123,10 @@ static void refusals(void) {
     close_shop();
     for (uint2 count = 1; count <= 2; count++) {
         devices[0].size = params.disk_max_database_size = 1 << 20;
-        FAILS(load(count), MCO_E_NOMEM, "larger device");
+        FAILS(load(count), MCO_E_NOMEM, "larger memory device");
         devices[0].size = 2 << 20;
         image.size--;
-        FAILS(load(count), MCO_E_READ_STREAM, "cut");
+        FAILS(load(count), MCO_E_READ_STREAM, "truncated");
         image.bytes[++image.size / 2] ^= 1;
         FAILS(load(count), MCO_E_LOAD_DATA, "damaged");
         image.bytes[image.size / 2] ^= 1;
@@ -166,7 +166,7 @@ static void schemas(void) {
     OK(load_as(SCHEMA("int4 b was a; drop field z; TTL_count 5;")));
     FAILS(load_as(SCHEMA("int8 b was a; drop field z; int4 c = 1; TTL_count 5;")), MCO_E_LOAD_DICT,
           "signed<8>");
-    FAILS(load_as(shop_get_dictionary()), MCO_E_LOAD_DICT, "another schema");
+    FAILS(load_as(shop_get_dictionary()), MCO_E_LOAD_DICT, "different schema");
     open_small();
 }
 
@@ -220,7 +220,7 @@ static void endless(void) {
             OK(Item_picture_put(&o, picture, size));
             CHECK(++count * (size + 64) < 2 << 20);
         }
-        FAILS(Item_new(t, &o), MCO_E_NOMEM, "full");
+        FAILS(Item_new(t, &o), MCO_E_NOMEM, "memory limit");
         CHECK(count * (size + 1024) > 1 << 20);
         OK(Item_delete_all(t));
         add(size);

@@ -37,8 +37,8 @@ static void opening(void) {
     MISUSE(quorate_options_set(options, "folder", NULL));
     MISUSE(quorate_options_node(NULL, here, 1));
     MISUSE(quorate_open("test", SCHEMA, options, NULL));
-    FAILS(quorate_visit(here, options, &db), QUORATE_BAD_OPTION, "not for a guest");
-    FAILS(quorate_attach("none", options, &db), QUORATE_BAD_OPTION, "not for a worker");
+    FAILS(quorate_visit(here, options, &db), QUORATE_BAD_OPTION, "not apply to a guest");
+    FAILS(quorate_attach("none", options, &db), QUORATE_BAD_OPTION, "not apply to a worker");
     EQUAL(quorate_attach("none", NULL, &db), QUORATE_NOT_OPENED);
     FAILS(quorate_open("a", "declare database a;\nclass {", NULL, &db), QUORATE_BAD_SCHEMA,
           "line 2");

@@ -21,7 +21,7 @@ int main(int argc, char **argv) {
     }
     MISUSE(quorate_sqlite_register(NULL, "own"));
     MISUSE(quorate_sqlite_register(db, NULL));
-    FAILS(quorate_sqlite_register(db, "unix"), QUORATE_BAD_VALUE, "another VFS");
+    FAILS(quorate_sqlite_register(db, "unix"), QUORATE_BAD_VALUE, "invalid or in use");
     OK(quorate_sqlite_register(db, "own"));
     OK(run_sql(db, "SELECT * FROM Item")); // in the library's SQLite
 

@@ -54,9 +54,8 @@ impl Served {
         let log = File::create(self.place.0.path().join("log")).unwrap();
         self.node = Some(Process::start_logged(&mut command, log).unwrap());
         // A guest's copy would take the limit, where the node refuses it.
-        until(|| {
-            self.run("operator", &["BEGIN", "PRAGMA memory_limit = 0"]).2.contains("at the node;")
-        });
+        let words = ["BEGIN", "PRAGMA memory_limit = 0"];
+        until(|| self.run("operator", &words).2.contains("runs at the node"));
     }
 
     fn spawn(&self, address: &str, user: &str, words: &[&str]) -> Child {
@@ -157,7 +156,10 @@ fn a_script_gives_the_same_at_the_node_as_on_a_database_of_its_own() {
     for moving in ["PRAGMA memory_limit = 0", "INSERT INTO Own VALUES (1)"] {
         let words = ["--csv", "UPDATE Item SET sold = 0", moving, "SELECT total_changes() > 1 m"];
         let (code, said, error) = served.run("operator", &words);
-        assert!(code == Some(0) && said == "m\n1\n" && error.contains("a copy"), "{said}{error}");
+        assert!(
+            code == Some(0) && said == "m\n1\n" && error.contains("a local copy"),
+            "{said}{error}"
+        );
     }
     assert!(served.csv(".tables").contains("Own,0,"));
 }
@@ -202,7 +204,7 @@ fn a_statement_has_only_the_rights_of_its_caller() {
     until(|| !served.has_table("marker"));
     let (code, _, error) = finish(endless);
     assert!(code == Some(1) && error.contains("revoked"), "{error}");
-    refused("will", "DELETE FROM quorate_revoked", "only reads");
+    refused("will", "DELETE FROM quorate_revoked", "read-only in SQL");
     let is_logged = |parts: &[&str]| {
         served.log().lines().any(|line| parts.iter().all(|part| line.contains(part)))
     };

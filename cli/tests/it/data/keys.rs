@@ -33,7 +33,7 @@ impl Place {
 #[test]
 fn a_folder_is_encrypted_saved_restored_and_decrypted() {
     let place = Place::new();
-    place.says("key new a", 1, "never replaced");
+    place.says("key new a", 1, "no key was written: a already exists");
     assert_eq!(fs::metadata(place.0.path().join("a")).expect("a key").mode() & 0o777, 0o600);
     place.says("import --db db T.csv", 0, "");
     place.says("export --db db T --key-file a", 1, "quorate key change");
@@ -62,8 +62,8 @@ fn a_folder_is_encrypted_saved_restored_and_decrypted() {
     place.says("key change copy --from b --decrypt", 0, "decrypted");
     place.says("backup save copy plain", 0, "");
     place.says("export --db plain T", 0, "marker");
-    place.says("backup verify plain --key-file a", 1, "anyone could have written it");
-    place.says("query VALUES(1) --db new --key a", 1, "give --key-file");
+    place.says("backup verify plain --key-file a", 1, "the key cannot authenticate it");
+    place.says("query VALUES(1) --db new --key a", 1, "Pass --key-file");
     place.says("backup --attach none a --key-file a --force", 1, "its own key");
     place.says("query VALUES(1) --key-file a", 1, "no effect");
 }

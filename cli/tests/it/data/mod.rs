@@ -15,7 +15,7 @@ use std::process::{Command, Stdio};
 use quorate::{Database, Dictionary, Options};
 use quorate_kit::cluster::{Node, params};
 use quorate_kit::command::ended;
-use quorate_kit::free_addresses;
+use quorate_kit::{eventually, free_addresses};
 
 use crate::operator::start;
 use crate::support::quorate;
@@ -92,7 +92,9 @@ fn a_script_ends_at_its_first_error_and_an_open_transaction_is_rolled_back() {
     let (code, _, error) = place.run(&["query", "--db", "db", "--schema", "d.ddl"], script);
     assert!(code == Some(1) && error.contains("standard input, line 5"), "{error}");
     assert!(error.contains("\n    '東京', nope FROM t;\n            ^\n"), "{error}");
-    assert!(place.bad(&["query", "--db", "db", "BEGIN; DELETE FROM t"]).contains("no COMMIT"));
+    assert!(
+        place.bad(&["query", "--db", "db", "BEGIN; DELETE FROM t"]).contains("no matching COMMIT")
+    );
     assert_eq!(place.good(&["query", "--db", "db", "--csv", "SELECT a FROM t"]), "a\n1\n");
     place.write("loop.sql", ".read loop.sql");
     assert!(place.bad(&["query", ".read loop.sql"]).contains("16 deep"));
@@ -147,8 +149,8 @@ fn a_cluster_is_asked_changed_and_backed_up_from_outside() {
 
     assert!(place.good(&["backup", "--node", node, "full"]).contains("full backup"));
     assert_eq!(place.mode("full"), 0o600);
-    assert!(place.bad(&["snapshot", "save", "--node", node, "full"]).contains("it exists"));
-    assert!(place.bad(&["backup", "save", "--node", node, "full"]).contains("it exists"));
+    assert!(place.bad(&["snapshot", "save", "--node", node, "full"]).contains("it already exists"));
+    assert!(place.bad(&["backup", "save", "--node", node, "full"]).contains("it already exists"));
     place.good(&["backup", "restore", "full", "--into", "copy"]);
     for source in ["full", "copy"] {
         assert_eq!(place.good(&["query", "--db", source, "--csv", sum]), "s\n9\n");
@@ -157,6 +159,17 @@ fn a_cluster_is_asked_changed_and_backed_up_from_outside() {
     let nobody = format!("unix:{}/nobody", place.0.path().display());
     place.bad(&["backup", "--node", &nobody, "none"]);
     assert_eq!(fs::read_dir(place.0.path()).expect("it exists").count(), 3, "no file is left");
+}
+
+#[test]
+fn a_node_without_a_quorum_says_that_it_may_not_have_a_table_yet() {
+    let (place, mut nodes) = (Place::new(), start(2));
+    nodes.kill(1);
+    eventually("it notices", || nodes.db(0).cluster_status().is_some_and(|status| !status.quorum));
+    for sql in ["SELECT * FROM late", ".schema late"] {
+        let error = place.bad(&["query", "--node", &nodes.addresses[0], sql]);
+        assert!(error.contains("no such table: late. The node may be behind"), "{error}");
+    }
 }
 
 #[test]

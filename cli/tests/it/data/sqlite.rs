@@ -99,7 +99,7 @@ fn a_source_that_is_no_sound_file_is_refused_with_the_cause() {
     drop(place.sqlite("good", &format!("PRAGMA journal_mode = WAL; {ROWS}")));
     let mut good = place.bytes("good");
     for length in [9, 50, 8192, good.len() - 1] {
-        place.expect_refusal(&good[..length], "cut short");
+        place.expect_refusal(&good[..length], "truncated");
     }
     *good.last_mut().expect("it has bytes") ^= 1;
     place.expect_refusal(&good, "damaged");
@@ -169,11 +169,11 @@ fn the_shell_runs_all_of_sqlite_on_a_file_and_reads_classes_beside_it() {
     let (_, said, error) = place.run(&words("query --db db --csv"), script);
     assert_eq!(said, "ok\n1\nname,s,r\ntea,TEA,2.0\nok\ntrue\n", "{error}");
     for (statements, cause) in [
-        (&["DELETE FROM Other"][..], "it is a class"),
-        (&["DROP TABLE classes.Item"], "it is a class"),
+        (&["DELETE FROM Other"][..], "It is a class"),
+        (&["DROP TABLE classes.Item"], "It is a class"),
         (&["UPDATE item SET ok = 5"], "CHECK"),
         (&["--read-only", "DELETE FROM item"], "--read-only"),
-        (&["BEGIN; DELETE FROM item"], "no COMMIT"),
+        (&["BEGIN; DELETE FROM item"], "no matching COMMIT"),
         (&["BEGIN", ".open"], "in a transaction"),
         (&["ATTACH 'file:slip?mode=rw' AS s"], "no SQLite file"),
         (&[".dump"], "quorate sqlite export"),
@@ -190,7 +190,7 @@ fn the_shell_runs_all_of_sqlite_on_a_file_and_reads_classes_beside_it() {
         assert!(said.contains(part) && !said.contains("log_data"), "{said}");
     }
     let (_, said, error) = place.run(&words("query --db db .dump .tables"), "");
-    assert!(error.contains("app is left out"), "{error}");
+    assert!(error.contains("app is not in the dump"), "{error}");
     assert!(!quorate_sqlite::CLASSES.iter().any(|class| said.contains(class)), "{said}");
 }
 
@@ -201,7 +201,7 @@ fn a_table_that_a_file_has_is_not_missed_or_made_again_in_silence() {
     place.good(&["query", "--db", "db", "--file", "my %app?", "CREATE TABLE Orders (n)"]);
     for sql in ["SELECT * FROM orders", "DELETE FROM main.orders", "DROP TABLE orders"] {
         let error = place.bad(&["query", "--db", "db", sql]);
-        assert!(error.contains("orders; it is in the SQLite file \"my %app?\""), "{error}");
+        assert!(error.contains("orders. The table is in the SQLite file \"my %app?\""), "{error}");
     }
     let error = place.bad(&["query", "--db", "db", "SELECT * FROM other"]);
     assert!(error.contains("no such table: other") && !error.contains("SQLite file"), "{error}");
@@ -210,6 +210,6 @@ fn a_table_that_a_file_has_is_not_missed_or_made_again_in_silence() {
     for warns in [true, false] {
         let (_, said, error) = place.run(&words("import --db db orders.csv"), "");
         assert!(said.contains("imported 1 row"), "{said}{error}");
-        assert_eq!(error.contains("makes a second table orders"), warns, "{error}");
+        assert_eq!(error.contains("creates a second table orders"), warns, "{error}");
     }
 }
