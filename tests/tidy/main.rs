@@ -1,5 +1,5 @@
 //! The house rules that a machine can hold: layering, the files with unsafe code, leftovers, lock
-//! files, documented commands and paths, the texts that the bindings reword.
+//! files, documented commands, paths and errors, the texts that the bindings reword.
 //!
 //! These checks read the tree as text and report places. They never compile or run the product, and
 //! never repeat a lint of clippy or rustc.
@@ -11,6 +11,7 @@
 
 mod banned;
 mod commands;
+mod errors;
 mod files;
 mod layering;
 mod locks;
@@ -73,6 +74,7 @@ fn check(tree: &Tree) -> Vec<Finding> {
             layering::check_manifest(&file.path, text, &mut findings);
         }
     }
+    findings.extend(errors::check(tree, &sources));
     findings.extend(modules::check(&sources));
     findings.extend(rewording::check(&sources));
     findings.sort();
