@@ -3,20 +3,29 @@
 from __future__ import annotations
 
 import re
+import signal
 from pathlib import Path
+from textwrap import dedent
 from typing import Any
 
 import pytest
 import quorate
 from conftest import HAS_LOCK
-from kit import outputs_of_nodes
-from quorate.testing import free_addresses
+from kit import outputs_of_nodes, run_python
+from quorate import sqlite
+from quorate.testing import LocalCluster, free_addresses
 
 PAGES = Path(__file__).parents[3] / "docs"
 
 
 def programs_of(page: str) -> list[str]:
-    return re.findall(r"```python\n(.*?)```", (PAGES / page).read_text(), re.DOTALL)
+    blocks = re.findall(r"```python\n(.*?)```", (PAGES / page).read_text(), re.DOTALL)
+    return [dedent(block) for block in blocks]  # those of numbered steps are indented
+
+
+def statements_of(page: str) -> list[str]:
+    """The SQL of the page's terminal session that prepares the data for its programs."""
+    return re.findall(r'\$ quorate query .*"((?:CREATE|INSERT) .*)"', (PAGES / page).read_text())
 
 
 def run(page: str, leave_out: str) -> int:
@@ -86,15 +95,9 @@ def test_each_type_of_a_schema_is_the_python_type_of_the_table() -> None:
 
 @pytest.mark.usefixtures("share_dir")
 @pytest.mark.parametrize(
-    ("page", "count"),
-    [
-        ("guides/python-sql.md", 4),
-        ("guides/guests.md", 2),
-        ("guides/workers.md", 1),
-        ("guides/current-reads.md", 1),
-    ],
+    ("page", "count"), [("guides/python-sql.md", 4), ("guides/current-reads.md", 1)]
 )
-def test_the_programs_about_sql_guests_and_workers_print_what_their_comments_say(
+def test_the_programs_about_sql_and_reads_print_what_their_comments_say(
     page: str,
     count: int,
     capsys: pytest.CaptureFixture[str],
@@ -105,3 +108,53 @@ def test_the_programs_about_sql_guests_and_workers_print_what_their_comments_say
     assert run(page, "cluster=") == count
     said = re.findall(r"^ *# (.*)$", "".join(programs_of(page)), re.MULTILINE)
     assert capsys.readouterr().out.splitlines() == said
+
+
+def test_the_programs_about_guests_use_a_running_cluster(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    program = "\n".join(programs_of("guides/guests.md"))
+    with LocalCluster(1, "declare database shop;", coordination=True) as cluster:
+        for statement in statements_of("guides/guests.md"):
+            cluster[0].sql(statement)
+        status = cluster[0].status()
+        assert status
+        exec(program.replace("127.0.0.1:7000", status["members"][0]["addr"]), {})
+        assert cluster[0].sql("SELECT count(*) FROM Item").scalar() == 2
+    assert capsys.readouterr().out.splitlines() == re.findall(r"(?m)^ *# (.*)$", program)
+
+
+@pytest.mark.usefixtures("share_dir")
+def test_the_web_application_about_workers_attaches_to_the_owner_of_its_page(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    worker, owner = programs_of("guides/workers.md")
+    _, insert = statements_of("guides/workers.md")
+    answers: list[bytes] = []
+
+    def request_twice() -> None:
+        web: dict[str, Any] = {}
+        exec(worker, web)
+        with web["db"] as db:
+            db.sql(insert)
+            for _ in range(2):
+                answers.extend(web["app"]({}, lambda *_: None))
+
+    monkeypatch.setattr(signal, "pause", request_twice)
+    exec(owner, {})
+    assert answers == [b"2 left\n", b"1 left\n"]
+
+
+@pytest.mark.usefixtures("share_dir")
+def test_the_django_settings_of_the_concepts_name_a_file_of_the_owner(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    (settings,) = programs_of("start/concepts.md")
+    django = 'sqlite3.connect(DATABASES["default"]["NAME"], uri=True).execute("CREATE TABLE t (n)")'
+    with quorate.open("shop", "declare database shop;", shared=True) as owner:
+        ended = run_python("-c", f"{settings}import sqlite3\n{django}")
+        assert ended.returncode == 0, ended.stderr
+        assert list(sqlite.files(owner)) == ["app"]
