@@ -74,6 +74,7 @@ nav:
   - Start:
       - Installing: start/install.md
       - Tutorial: start/tutorial.md
+      - Concepts: start/concepts.md
       - Tour: start/tour.md
       - Comparison: start/comparison.md
   - Guides:
@@ -119,7 +120,9 @@ nav:
       - Deploying: operating/deploying.md
       - Two nodes and an arbiter: operating/pairs.md
       - Upgrading: operating/upgrading.md
-      - Backups and failures: operating/failures.md
+      - Upgrading from 0.1: operating/upgrading-from-0.1.md
+      - Backups: operating/backups.md
+      - Failures and repairs: operating/failures.md
       - Monitoring: operating/monitoring.md
       - TLS: operating/tls.md
       - Encryption at rest: operating/encryption.md
@@ -128,6 +131,7 @@ nav:
       - Disks: operating/disks.md
   - Reference:
       - The command: reference/command.md
+      - Errors: reference/errors.md
       - Parameters: reference/parameters.md
       - Schema language: reference/schema.md
       - Guarantees: reference/guarantees.md

@@ -96,7 +96,7 @@ spec:
             httpGet: {path: /health, port: status}
             periodSeconds: 2
             timeoutSeconds: 3
-          # Records and indexes get half of the memory. A throttled leader would cause elections,
+          # Records and indexes get a third of the memory. A throttled leader would cause elections,
           # so the processor has no limit.
           resources:
             requests: {cpu: 500m, memory: 2Gi}

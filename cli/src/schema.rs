@@ -128,7 +128,7 @@ fn told(diff: &SchemaDiff) -> String {
     let verdict = match diff.is_applicable() {
         true if is_conditional => "can be opened on data of the old one, if what `?` says holds",
         true => "can be opened on data of the old one",
-        false => "cannot be opened on data of the old one: mend what `!` points at",
+        false => "cannot be opened on data of the old one: fix the lines marked `!`",
     };
     let is_lossy = diff.changes().iter().any(|change| change.lost.is_some());
     let lost = if is_lossy { " What `x` marks is lost when it is." } else { "" };

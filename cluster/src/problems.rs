@@ -145,7 +145,10 @@ impl ClusterStatus {
         if self.phase == Phase::Ended {
             let node = self.node_id;
             return match self.awaited() {
-                Some(why) => format!("node {node} has stopped, and is waiting for {why}"),
+                Some(why) => match why.strip_prefix("an operator: this node ") {
+                    Some(rest) => format!("node {node} {rest}"),
+                    None => format!("node {node} has stopped, and is waiting for {why}"),
+                },
                 None => format!("node {node} {HAS_STOPPED}"),
             };
         }
@@ -284,8 +287,8 @@ impl ClusterStatus {
             }
             None => {
                 let text = format!(
-                    "node {node} at {addr} is not connected{why}. Start it, or if it is \
-                     permanently lost, run `quorate member remove {node}`"
+                    "node {node} at {addr} is not connected{why}. Start it. If it is \
+                     permanently lost, replace it or run `quorate member remove {node}`"
                 );
                 (ProblemKind::Down, text)
             }

@@ -167,7 +167,7 @@ impl WaitingFor {
     }
 
     /// Whether nothing shows that the node is running.
-    fn seems_down(&self) -> bool {
+    pub(crate) fn seems_down(&self) -> bool {
         self.why == NOT_CONNECTED
             || self.must_connect_to().is_some()
             || matches!(self.detail(), Some("Connection refused" | "No such file or directory"))

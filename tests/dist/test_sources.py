@@ -53,7 +53,7 @@ def test_the_source_distribution_is_whole_and_keeps_profiles_and_versions(tmp_pa
 
 
 def test_the_pages_name_the_versions_that_are_built():
-    newest = re.search(r"^## (\S+)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
+    newest = re.search(r"^## (\d\S*)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
     assert newest[1] == VERSION
     page = (ROOT / "docs/start/install.md").read_text()
     assert f"Rust {OLDEST_RUST}" in page and f"glibc {OLDEST_GLIBC}" in page

@@ -95,9 +95,16 @@ def test_each_type_of_a_schema_is_the_python_type_of_the_table() -> None:
 
 @pytest.mark.usefixtures("share_dir")
 @pytest.mark.parametrize(
-    ("page", "count"), [("guides/python-sql.md", 4), ("guides/current-reads.md", 1)]
+    ("page", "count"),
+    [
+        ("guides/python-sql.md", 4),
+        ("guides/current-reads.md", 1),
+        ("guides/expiry.md", 1),
+        ("operating/memory.md", 1),
+        ("reference/errors.md", 3),
+    ],
 )
-def test_the_programs_about_sql_and_reads_print_what_their_comments_say(
+def test_the_programs_of_a_page_print_what_their_comments_say(
     page: str,
     count: int,
     capsys: pytest.CaptureFixture[str],

@@ -136,7 +136,7 @@ fn confirm() -> Result<(), Failure> {
 
 fn told(recovery: &Recovery) -> String {
     format!(
-        "the cluster was formed again: epoch {}, from index {}; its transactions go on behind \
+        "the cluster was formed again: epoch {}, from index {}; new transactions follow \
          index {}\nmay be lost: {}\nnodes of the old epoch: start them again as they are",
         recovery.epoch, recovery.survivor_index.0, recovery.index.0, recovery.may_be_lost
     )

@@ -52,7 +52,7 @@ impl Advice {
             text += "They need the cluster's secret or a certificate; see their --help.\n";
         }
         if let Some(last) = processes.get(2..).and_then(<[u32]>::last) {
-            text += &format!("\nKill a node, and the others go on:\n  kill -9 {last}\n");
+            text += &format!("\nKill a node, and the others continue:\n  kill -9 {last}\n");
         }
         output::line(&format!("{text}\nCtrl-C ends {they}; the same command starts {they} again."));
     }

@@ -541,6 +541,9 @@ fn rejected(checked: &Checked, node: NodeId, reason: RejectReason) -> OpenError 
 /// The reasons of a timeout, with general advice unless they have their own.
 fn advised(waiting_for: &[WaitingFor]) -> String {
     let reasons = list(waiting_for);
+    if waiting_for.iter().all(WaitingFor::seems_down) && !waiting_for.is_empty() {
+        return format!("{reasons} with the same list of nodes, or raise connect_timeout_ms");
+    }
     if reasons.contains(". ") {
         return reasons;
     }

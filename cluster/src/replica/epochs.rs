@@ -175,9 +175,9 @@ impl Replica {
         }
         let doubtful = survivor_index.0 - known.0;
         let may_be_lost = format!(
-            "transactions behind index {known} that other nodes acknowledged and this one did not \
-             hold; the {doubtful} that it held behind that index were not known to be committed, \
-             and are now"
+            "transactions after index {known} that other nodes acknowledged and this node did not \
+             have. The {doubtful} that it had after that index were not known to be committed, \
+             and are committed now"
         );
         Ok(Recovery::new(epoch, index, survivor_index, may_be_lost))
     }

@@ -220,9 +220,9 @@ impl Storage {
         if !self.is_contradicted() {
             return Ok(());
         }
-        let why = "the cluster contradicted its commits, so this node cannot rejoin with it. It \
-                   may be their only copy: keep it, run `quorate backup save FOLDER FILE`, then \
-                   start the node with a new data directory";
+        let why = "the cluster has lost commits that this data directory holds, perhaps as their \
+                   only copy. Save them with `quorate backup save FOLDER FILE`, then start the \
+                   node with a new data directory";
         Err(DurableError::Unfit { why: why.to_owned() })
     }
 

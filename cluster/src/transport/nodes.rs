@@ -114,7 +114,12 @@ impl Transport {
         if link.dials {
             return link.failure.clone();
         }
-        let does_not = format!("{MUST_CONNECT}{}", self.listener);
+        let listener = self.listener.to_string();
+        let any_host = listener.strip_prefix("0.0.0.0:").or(listener.strip_prefix("[::]:"));
+        let does_not = match any_host {
+            Some(port) => format!("{MUST_CONNECT}this node's port {port}"),
+            None => format!("{MUST_CONNECT}{listener}"),
+        };
         Some(match &self.stranger {
             None => does_not,
             Some(why) => format!("{does_not}. The last unidentified connection failed: {why}"),

@@ -309,7 +309,7 @@ fn a_recovery_names_everything_that_may_be_lost() {
     assert!(mini.nodes[leader].knows("in one log") && !mini.nodes[leader].knows("acknowledged"));
     // It is lost although the survivor held as many transactions.
     assert_eq!((known.0 + 1, recovery.survivor_index), (acknowledged.0, acknowledged));
-    let named = format!("transactions behind index {known} that other nodes acknowledged");
+    let named = format!("transactions after index {known} that other nodes acknowledged");
     assert!(recovery.may_be_lost.contains(&named), "{}", recovery.may_be_lost);
 }
 

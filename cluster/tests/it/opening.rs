@@ -78,7 +78,7 @@ fn open_names_the_nodes_that_it_waited_for_and_frees_its_address() {
         assert_eq!(nodes, [NodeId(1), NodeId(2)]);
         let text = error.to_string();
         assert!(text.contains(&addresses[2]), "{text}");
-        let hints = ["call listen() or spawn_listener()", "check the addresses", "node_id"];
+        let hints = ["Check that they are running", "same list of nodes", "connect_timeout_ms"];
         assert!(hints.iter().all(|hint| text.contains(hint)), "{text}");
     }
 }

@@ -124,5 +124,5 @@ fn not_loaded(error: RestoreError) -> Failure {
         RestoreError::Durable(why) => return Failure::new(E_DISK, format!("not loaded: {why}")),
         other => (E_LOAD_DATA, other.to_string()),
     };
-    refused(code, format_args!("not loaded: {why}"))
+    Failure::new(code, format!("not loaded: {}", why.trim_start_matches("not restored: ")))
 }

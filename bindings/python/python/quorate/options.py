@@ -202,7 +202,7 @@ class AttachOptions(TypedDict, total=False):
     """The options of ``quorate.attach``."""
 
     wait: float
-    """Seconds to wait for an owner that has not started yet, also after a fork; 0 by default."""
+    """Seconds to wait for an owner that has not started yet; 0 by default."""
     timeout: float
     """Seconds to wait for an unresponsive owner, and for the outcome of a commit after the owner is
     lost; 10 by default."""

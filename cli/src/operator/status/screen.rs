@@ -68,8 +68,8 @@ fn arbiter(arbiter: &ArbiterStatus) -> String {
             let time = time.map(|time| format!(" {time}")).unwrap_or_default();
             format!("node {node} is ALONE{time}; no further failure is survived")
         }
-        None if arbiter.is_ready => "ready; this node goes on if the other one fails".to_owned(),
-        None => "NOT READY; this node cannot go on alone".to_owned(),
+        None if arbiter.is_ready => "ready; this node continues if the other one fails".to_owned(),
+        None => "NOT READY; this node cannot continue by itself".to_owned(),
     };
     match &arbiter.address {
         Some(address) => format!("arbiter {address}: {state}"),

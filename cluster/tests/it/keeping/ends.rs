@@ -459,7 +459,7 @@ fn a_contradicted_node_says_so_and_leaves_its_folder_alone_from_then_on() {
     let error = disks.open(1).err().unwrap().to_string();
     assert!(error.contains("contradicts its commits"), "{error}");
     let error = disks.open(1).err().unwrap().to_string();
-    assert!(error.contains("contradicted its commits"), "{error}");
+    assert!(error.contains("has lost commits that this data directory holds"), "{error}");
     let read = StoppedNode::read(&disks.path(1), dictionary(), DatabaseParams::default()).unwrap();
     assert_eq!(amount(&read.database, "lost"), Some(2));
     assert!(error.contains("quorate backup save"), "{error}");
