@@ -1,5 +1,5 @@
 // Each process delivers ten fuses, and waits until it sees the deliveries of all.
-// Alone: stock. As a node: stock NODE_ID ADDRESS ADDRESS ADDRESS
+// Standalone: stock. As a node: stock NODE_ID ADDRESS ADDRESS ADDRESS
 
 #include <chrono>
 #include <iostream>
