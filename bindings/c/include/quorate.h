@@ -28,10 +28,10 @@
 // There are no more records, rows or changes.
 #define QUORATE_END 2
 
-// Nothing has come within the time limit. Ask again.
+// Nothing arrived within the time limit. Call again.
 #define QUORATE_PENDING 3
 
-// A feed has dropped changes that were not read in time. Read the data anew.
+// A feed has dropped changes that were not read in time. Read the data again.
 #define QUORATE_LAGGED 4
 
 // A null pointer, a closed object, an unknown flag, or a call at the wrong time.
@@ -52,7 +52,7 @@
 // The record was deleted.
 #define QUORATE_GONE -6
 
-// The transaction or the database only reads.
+// The transaction or the database is read-only.
 #define QUORATE_READ_ONLY -7
 
 // Not committed, because of a concurrent transaction. Run it again.
@@ -79,13 +79,13 @@
 // Not committed, because the disk has failed or is full.
 #define QUORATE_NOT_STORED -15
 
-// It may have committed, or commit yet. Ask `quorate_outcome` before you run it again.
+// It may have committed, or may still commit. Call `quorate_outcome` before you run it again.
 #define QUORATE_IN_DOUBT -16
 
 // It has committed, but not all nodes show it yet. Do not run it again.
 #define QUORATE_NOT_EVERYWHERE -17
 
-// Not committed, because a question for its outcome came first.
+// Not committed, because its outcome was queried before it could commit.
 #define QUORATE_FENCED -18
 
 // Not done: the cluster has refused it.
@@ -205,10 +205,10 @@
 // The last part of a prefix is only the beginning of a text.
 #define QUORATE_TEXT_PREFIX 32
 
-// The event of a new link to the node.
+// The node has connected.
 #define QUORATE_EVENT_CONNECTED 1
 
-// The link to the node is lost.
+// The connection to the node is lost.
 #define QUORATE_EVENT_DISCONNECTED 2
 
 // The cluster has formed.
@@ -220,16 +220,16 @@
 // The node has joined.
 #define QUORATE_EVENT_JOINED 5
 
-// The node has left in order.
+// The node has left cleanly.
 #define QUORATE_EVENT_LEFT 6
 
-// The node was added to the list, removed from it, or changed in it.
+// The node was added to the member list, removed from it, or changed in it.
 #define QUORATE_EVENT_ROSTER 7
 
 // The node's rank is now `number`.
 #define QUORATE_EVENT_RANK 8
 
-// The node leads; -1 if none does.
+// The node is the leader; -1 if there is none.
 #define QUORATE_EVENT_LEADER 9
 
 // This node and those connected to it are a quorum.
@@ -241,7 +241,7 @@
 // A state transfer has done `number` of `total` bytes.
 #define QUORATE_EVENT_TRANSFER 12
 
-// A stop goes on without the node, which is silent.
+// A cluster stop continues without the node, which does not respond.
 #define QUORATE_EVENT_DEPARTED 13
 
 // Two processes claim to be the node.
@@ -295,7 +295,7 @@ typedef struct quorate_options quorate_options;
 // A connection for SQL. It runs one statement at a time.
 typedef struct quorate_sql quorate_sql;
 
-// A commit that is under way.
+// A commit that is in progress.
 typedef struct quorate_ticket quorate_ticket;
 
 // The work of `quorate_transact`. It returns 0 to commit, and any other number to roll back.
@@ -351,7 +351,7 @@ typedef struct quorate_value {
 } quorate_value;
 
 // A record in a transaction. It shows that transaction's later writes too, may be copied, and
-// needs no freeing. Programs use `handle`, and leave the rest to generated code.
+// needs no freeing. Applications use `handle`, and leave the rest to generated code.
 typedef struct quorate_record {
     struct quorate_handle handle;
     // Null if no record was found.
@@ -392,7 +392,7 @@ typedef struct quorate_rect {
 typedef int (*quorate_read_callback)(void *buffer, size_t room, void *context);
 
 // Replaces the content by `wanted` if it equals `expected`, in one atomic step for both machines.
-// Returns 1 once `wanted` is durable, 0 if the content was another, or a negative errno.
+// Returns 1 once `wanted` is durable, 0 if the content was different, or a negative errno.
 typedef int (*quorate_swap_callback)(const void *expected,
                                      size_t expected_size,
                                      const void *wanted,
@@ -410,7 +410,7 @@ typedef struct quorate_event {
     uint64_t total;
 } quorate_event;
 
-// Hears of the events of a cluster, one after the other.
+// Receives the events of a cluster, one after the other.
 typedef void (*quorate_event_callback)(const struct quorate_event *event, void *context);
 
 // Gets the ids of the other connected nodes. It returns 0 if this node must not lead or commit.
@@ -440,7 +440,7 @@ typedef void (*quorate_log_callback)(uint32_t level, const char *line, void *con
 typedef void (*quorate_thread_callback)(const char *name, void *context);
 
 // Works in the open transaction of `con`, and returns 0 to commit. It may run again after a
-// conflict, and in several threads at once. `arguments` is not aligned. To give the caller a
+// conflict, and in several threads concurrently. `arguments` is not aligned. To give the caller a
 // reason, return `quorate_fail(con, QUORATE_PROCEDURE_FAILED, "reason")`.
 typedef int (*quorate_procedure)(struct quorate_con *con,
                                  const void *arguments,
@@ -473,7 +473,7 @@ int quorate_last_error(void);
 // The library's version, such as "0.2.0".
 const char *quorate_version(void);
 
-// Makes the options of a database alone in memory.
+// Makes the options of a standalone database in memory.
 int quorate_options_new(struct quorate_options **options);
 
 // Sets an option, such as "folder", "node_id" or "heartbeat_ms": see reference/c.md. Opening
@@ -481,14 +481,14 @@ int quorate_options_new(struct quorate_options **options);
 int quorate_options_set(struct quorate_options *options, const char *name, const char *value);
 
 // Adds a node, as "host:port", to the cluster's list. All nodes have the same list, and "node_id"
-// is the own place in it, from 0. `rank` is the node's voting weight, usually 1.
+// is this node's position in it, from 0. `rank` is the node's voting weight, usually 1.
 int quorate_options_node(struct quorate_options *options, const char *address, uint32_t rank);
 
 // Each node or guest that waits to open with these options, now or later, gives up with
 // `QUORATE_NOT_OPENED`.
 int quorate_options_cancel(struct quorate_options *options);
 
-// Frees options. The databases that were opened with them go on.
+// Frees options. The databases that were opened with them stay open.
 int quorate_options_free(struct quorate_options *options);
 
 // Opens a database with the text of its schema: in memory if `options` is null. A node waits for
@@ -524,9 +524,9 @@ int quorate_close(struct quorate_db *db);
 // until `quorate_close`.
 int quorate_stop(struct quorate_db *db);
 
-// Takes this node and its vote out of the cluster, which goes on. The data stays readable until
-// `quorate_close`. Fails with `QUORATE_NO_QUORUM`, and stays a member, if the other working nodes
-// would be no quorum.
+// Takes this node and its vote out of the cluster, which keeps running. The data stays readable
+// until `quorate_close`. Fails with `QUORATE_NO_QUORUM`, and stays a member, if the other working
+// nodes would be no quorum.
 int quorate_detach(struct quorate_db *db);
 
 // Makes a connection. Each thread needs its own, and should keep it.
@@ -640,7 +640,8 @@ int quorate_set_at(const struct quorate_record *record,
                    struct quorate_value value);
 
 // Replaces `removed` items of a vector, from `position` on, with `added` `items`. `SIZE_MAX` is
-// the vector's end. The other items stay whole, also with members that the program does not know.
+// the vector's end. The other items stay whole, also with members that the application does not
+// know.
 int quorate_splice(const struct quorate_record *record,
                    const char *path,
                    const size_t *at,
@@ -753,9 +754,10 @@ int quorate_nearest(struct quorate_con *con,
 // The distance in the plane of the last record that a cursor of `quorate_nearest` gave.
 int quorate_cursor_distance(const struct quorate_cursor *cursor, double *distance);
 
-// Gives a pair the program's own tie-breaker in place of the option "arbiter": one register that
-// both machines reach, and that never goes back to an earlier content. A thread of the library
-// reads it once a second, and writes at most 256 bytes once a minute. See operating/pairs.md.
+// Gives a pair the application's own tie-breaker in place of the option "arbiter": one register
+// that both machines reach, and that never goes back to an earlier content. A thread of the
+// library reads it once a second, and writes at most 256 bytes once a minute. See
+// operating/pairs.md.
 int quorate_options_tie_breaker(struct quorate_options *options,
                                 quorate_read_callback read,
                                 quorate_swap_callback swap,
@@ -774,7 +776,7 @@ int quorate_set_tie_breaker(struct quorate_db *db,
 
 // Writes a backup to a new file, whole or not at all, while the database is in use. `index` may be
 // null, and gets the backup's log index. `since` is 0, or on disk the index of an earlier backup,
-// for only the commits after it. If the folder has a key, the backup is encrypted with it.
+// for only the commits after it. If the data directory has a key, the backup is encrypted with it.
 int quorate_backup(struct quorate_db *db, const char *path, uint64_t since, uint64_t *index);
 
 // As `quorate_backup`, encrypted with `key`: 64 hexadecimal digits, or a passphrase.
@@ -786,7 +788,7 @@ int quorate_backup_with_key(struct quorate_db *db,
 
 // As `quorate_open`, with the schema and data of `count` files: a full backup, and its increments
 // in order. A "folder" must hold no database yet. The options "key" and "former_key" read
-// encrypted backups, and "key" encrypts the folder.
+// encrypted backups, and "key" encrypts the data directory.
 int quorate_restore(const char *name,
                     const char *const *paths,
                     size_t count,
@@ -818,11 +820,11 @@ int quorate_ticket_wait(struct quorate_ticket *ticket,
                         struct quorate_receipt *receipt);
 
 // Gives a descriptor for `poll` or `epoll`. When it is readable, call `quorate_ticket_wait` with
-// a timeout of 0 and no receipt; after `QUORATE_PENDING` go on watching. Do not read or close it,
+// a timeout of 0 and no receipt; after `QUORATE_PENDING` keep watching. Do not read or close it,
 // and stop watching it before `quorate_ticket_free`.
 int quorate_ticket_fd(struct quorate_ticket *ticket, int *fd);
 
-// Frees a ticket. Its commit goes on.
+// Frees a ticket. Its commit continues.
 int quorate_ticket_free(struct quorate_ticket *ticket);
 
 // The node calls `callback` in a thread of the library, even before the opening has returned.
@@ -847,7 +849,7 @@ int quorate_subscribe(struct quorate_db *db,
 
 // Gives the next change, or `QUORATE_PENDING` after `timeout_ms`; -1 waits without a limit.
 // `QUORATE_LAGGED` follows an overflow, a state transfer or a change of the schema: read the data
-// anew through `state`. `QUORATE_END` follows the last change of a closed database.
+// again through `state`. `QUORATE_END` follows the last change of a closed database.
 int quorate_feed_next(struct quorate_feed *feed, int timeout_ms, struct quorate_change *change);
 
 // Gives 1 if the last `quorate_feed_next` gave the delete of a record that had expired, else 0.
@@ -915,13 +917,13 @@ int quorate_sql_column(struct quorate_sql *sql, size_t column, struct quorate_va
 // Closes a connection for SQL, and rolls its open transaction back.
 int quorate_sql_close(struct quorate_sql *sql);
 
-// Gives the program's own SQLite a VFS with the files of this database, so that it opens
+// Gives the application's own SQLite a VFS with the files of this database, so that it opens
 // "file:app?vfs=quorate" if `vfs` is "quorate". A second call with that name replaces the database
 // for new connections. `quorate_close` undoes this call, even if it gives `QUORATE_BUSY`: the
 // connections of SQLite then fail, and must still be closed.
 //
-// It takes the SQLite that last ran `sqlite3_quorate_init`, or else the shared library that the
-// program is linked with. That SQLite must stay loaded.
+// It uses the SQLite that last ran `sqlite3_quorate_init`, or else the shared library that the
+// application is linked with. That SQLite must stay loaded.
 int quorate_sqlite_register(struct quorate_db *db, const char *vfs);
 
 // The entry point of this library as an extension of SQLite: see guides/sqlite.md. Only SQLite

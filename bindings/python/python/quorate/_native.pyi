@@ -79,12 +79,12 @@ class Dictionary:
     def text(self) -> str:
         """The schema text it was made from."""
     def describe(self) -> list[dict[str, Any]]:
-        """Every class: its name, fields and indexes. If parts of keys ignore case or lead
-        through a vector, `nocase` and `elements` list them for each such index."""
+        """Every class: its name, fields and indexes. If parts of keys ignore case or index a
+        vector's elements, `nocase` and `elements` list them for each such index."""
 
 @final
 class Canceller:
-    """Ends an ``open`` that waits for the cluster, from another thread:
+    """Lets another thread cancel an ``open`` that is waiting for the cluster:
     ``Cluster(canceller=...)``."""
     def __new__(cls) -> Canceller: ...
     def cancel(self) -> None:
@@ -122,7 +122,7 @@ class StatusServer:
     def url(self) -> str:
         """The address of the status page."""
     def close(self) -> None:
-        """Closes the port. A forked child leaves its parent's server alone."""
+        """Closes the port. In a forked child this does not affect the parent's server."""
     def __enter__(self) -> StatusServer: ...
     def __exit__(self, *_exception: object) -> None: ...
 
@@ -304,16 +304,15 @@ class CommitHandle:
         """The id to pass to `Database.outcome`; None if the transaction wrote nothing
         replicated."""
     def wait(self, timeout: float | None = None) -> Committed | None:
-        """Waits until the commit is certain and visible on this node; None if that takes longer
+        """Waits until the commit is final and visible on this node; None if that takes longer
         than `timeout` seconds. Raises the same errors as `commit()`."""
 
 @final
 class Transaction:
-    """A view of the database at one moment, and changes that are made all together or not at
-    all.
+    """A view of the database at one moment, and changes that are committed atomically.
 
     `Database.transaction` begins one. Each class of the schema is an attribute, a `Table`. As a
-    context manager it commits at the end of the block, and rolls back if that ends with an
+    context manager it commits at the end of the block, and rolls back if the block raises an
     exception. A commit that raises `ConflictError` wrote nothing; `Database.run` tries again.
 
     >>> import quorate
@@ -348,15 +347,18 @@ class Transaction:
     @overload
     def table(self, name: str) -> Table:
         """The records of a class. For a dataclass, a pydantic model or an `Index` of one, type
-        checkers know the rows and keys. Give a name if the class has the name of a method."""
+        checkers know the rows and keys. Pass a string if the class has the same name as a
+        method."""
     @overload
     def table(self, name: type[_Record]) -> TypedTable[_Record]:
         """The records of a class. For a dataclass, a pydantic model or an `Index` of one, type
-        checkers know the rows and keys. Give a name if the class has the name of a method."""
+        checkers know the rows and keys. Pass a string if the class has the same name as a
+        method."""
     @overload
     def table(self, name: IndexOf[_Record, _Key]) -> TypedIndex[_Record, _Key]:
         """The records of a class. For a dataclass, a pydantic model or an `Index` of one, type
-        checkers know the rows and keys. Give a name if the class has the name of a method."""
+        checkers know the rows and keys. Pass a string if the class has the same name as a
+        method."""
     def __getattr__(self, name: str) -> Table: ...
     def get(self, handle: Handle | Row | None) -> Any:
         """The record with this handle, or of a row from any transaction, as this transaction
@@ -364,16 +366,17 @@ class Transaction:
         reference is."""
     @staticmethod
     def handle(row: Row) -> Handle:
-        """A record's lasting handle. A new record's handle is lasting once it is committed."""
+        """A record's permanent handle. A new record's handle becomes permanent once it is
+        committed."""
     def autoid(self, row: Row) -> int | None:
         """The autoid of a record; None if its class has none. A record that this transaction
         inserted gets its number now, and keeps it at the commit. That may wait for one commit."""
     def update(self, row: Row, /, **fields: Any) -> None:
-        """Changes some fields of a record at once."""
+        """Changes several fields of a record in one step."""
     def update_together(self, changes: Iterable[tuple[Row, dict[str, Any]]]) -> None:
-        """Changes several records at once, given as pairs of a row and a dict of its new values.
-        Unique keys are checked after the last change, so records can exchange them. All changes
-        are made, or none."""
+        """Changes several records in one step, given as pairs of a row and a dict of its new
+        values. Unique keys are checked after the last change, so records can exchange them. All
+        changes are made, or none."""
     def add(self, row: Row, field: str, delta: int) -> None:
         """Adds a number to an integer field that is in no index. Concurrent additions do not
         conflict."""
@@ -388,7 +391,7 @@ class Transaction:
         SQL and objects see each other's writes. A statement that fails leaves the transaction
         open."""
     def commit(self, *, everywhere: bool = False, limit: float | None = None) -> Committed:
-        """Commits, and waits until the commit is certain and visible on this node.
+        """Commits, and waits until the commit is final and visible on this node.
 
         With `everywhere` it waits until all live nodes show it; `limit` is in seconds.
         """
@@ -415,8 +418,8 @@ class Transaction:
 @final
 class Table:
     """The records of a class in a transaction, as `Row`s: `tx.Airport`. Keys are those of its
-    first unique index; another index is an attribute, `tx.Airport.by_city`. An index through a
-    vector must always be named.
+    first unique index; another index is an attribute, `tx.Airport.by_city`. An index on a
+    vector's elements must always be named.
 
     `table[key]`, `key in table`, `del table[key]`; a slice of keys is a range, in the order of
     the index; a key of several parts is a tuple. Iterating gives all records.
@@ -432,7 +435,8 @@ class Table:
     ['Linz', 'Vienna']
     """
     def index(self, name: str) -> Table:
-        """The same class with another index. Use this if the index has the name of a method."""
+        """The same class with another index. Use this if the index has the same name as a
+        method."""
     def __getattr__(self, name: str) -> Table: ...
     def __getitem__(self, key: Any, /) -> Any: ...
     def __contains__(self, key: Any, /) -> bool: ...
@@ -446,7 +450,7 @@ class Table:
     def get(self, key: Any, default: Any = None) -> Any:
         """The record with this key, or `default`."""
     def get_many(self, keys: Iterable[Any]) -> list[Any]:
-        """The records with these keys, in order, with None for a missing key. With some hundred
+        """The records with these keys, in order, with None for a missing key. With a few hundred
         keys this is somewhat faster than single lookups."""
     def all(self, key: Any) -> Rows:
         """Every record with a key that equals `key` or starts with it, in the order of the
@@ -512,7 +516,7 @@ class Table:
         faster than single inserts. If a row has an error, the rows before it are inserted and
         none after it.
 
-        `insert_many(frame)` takes the columns of a data frame, or of any other source of Arrow
+        `insert_many(frame)` uses the columns of a data frame, or of any other source of Arrow
         streams, for the fields of the same names. After an error some of its first rows may be
         inserted.
 
@@ -528,7 +532,7 @@ class Table:
         faster than single inserts. If a row has an error, the rows before it are inserted and
         none after it.
 
-        `insert_many(frame)` takes the columns of a data frame, or of any other source of Arrow
+        `insert_many(frame)` uses the columns of a data frame, or of any other source of Arrow
         streams, for the fields of the same names. After an error some of its first rows may be
         inserted.
 
@@ -540,7 +544,7 @@ class Table:
         """
     def min(self, key: Any = None, *, default: Any = None) -> Any:
         """The record with the least key, or `default` if there is none. With `key` only the
-        records of `all(key)` count."""
+        records of `all(key)` are considered."""
     def max(self, key: Any = None, *, default: Any = None) -> Any:
         """As `min`, for the greatest key."""
     def cursor(self, key: Any = None) -> Cursor:
@@ -560,8 +564,8 @@ class Tuples:
 @final
 class Rows:
     """An iterator that yields each record once, with its current values. The loop may write
-    freely: records that it inserts, or deletes before reaching them, are left out. An index
-    through a vector yields a record once for each matching element."""
+    freely: records that it inserts, or deletes before reaching them, are left out. An index on a
+    vector's elements yields a record once for each matching element."""
 
     def tuples(self, *fields: str) -> Tuples:
         """The values of these fields, or of all, as a tuple for each remaining record."""
