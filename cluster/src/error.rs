@@ -292,7 +292,8 @@ impl From<CommitError> for OutcomeError {
             CommitError::NotListening => Self::NotListening,
             CommitError::InDoubt(_) => Self::TimedOut,
             CommitError::Rejected { reason } => Self::Refused { reason },
-            other => Self::Refused { reason: other.to_string() },
+            // The fence's own "not committed" must not read as the answer.
+            other => Self::Refused { reason: format!("{}. Repeat the lookup", other.cause()) },
         }
     }
 }
@@ -597,9 +598,9 @@ pub enum ClusterError {
     /// The cluster has committed other transactions in the place of some that this node committed.
     /// That requires a lost or rolled-back disk beyond the cases that the cluster can detect.
     #[error(
-        "this node has stopped: the log of node {leader} contradicts its commits up to index \
-         {index}, which may exist only here. Keep its data directory. Back up the open database, \
-         or run `quorate backup save FOLDER FILE`"
+        "this node has stopped: the log of node {leader} contradicts this node's commits up to \
+         index {index}, which may exist only here. Keep this node's data directory, and save them \
+         with a backup before you close the database, or with `quorate backup save FOLDER FILE`"
     )]
     Contradicted {
         /// The leader of the other history.

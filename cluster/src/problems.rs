@@ -170,9 +170,11 @@ impl ClusterStatus {
                 format!(". Node {} has a quorum, so check this node only", other.info.node_id)
             }
             _ if self.members.iter().any(is_stuck) => ". Repair the disks first".to_owned(),
-            _ => ". Start the other nodes or repair the network. Use `quorate recover` only if \
-                  their data is lost: it discards commits that this node lacks, and can create a \
-                  second cluster"
+            // Such a node has no state to recover from.
+            _ if self.phase == Phase::Forming => ". Start the other nodes".to_owned(),
+            _ => ". Check the other nodes and the network. Use `quorate recover` only if their \
+                  data is lost: it discards commits that this node lacks, and can create a second \
+                  cluster"
                 .to_owned(),
         };
         format!("node {} has no quorum and cannot commit{step}", self.node_id)
@@ -276,6 +278,10 @@ impl ClusterStatus {
                     other.info.node_id
                 );
                 (ProblemKind::Unreachable, text)
+            }
+            // It runs, and the refusal has its own advice.
+            None if member.refusal.is_some() => {
+                (ProblemKind::Down, format!("node {node} at {addr} is not connected{why}"))
             }
             // Removing a node needs a quorum.
             None if !self.quorum => {

@@ -315,9 +315,9 @@ pub enum Error {
     Connect(#[from] ConnectError),
     /// `transact` gave up.
     #[error(
-        "not committed after {attempts} attempts: {}. Reduce contention between transactions, or \
-         increase transact_attempts",
-        cause_of(last)
+        "not committed after {attempts} attempts: {}. {}",
+        last.cause(),
+        advice_after_attempts(last)
     )]
     Exhausted {
         /// How often the function ran.
@@ -507,9 +507,21 @@ fn without_outcome(message: &str) -> &str {
     message.strip_prefix("not committed: ").unwrap_or(message)
 }
 
-/// The cause in an error's message, without the outcome and the next step.
-fn cause_of(error: &CommitError) -> String {
-    without_outcome(&error.to_string()).split(". ").next().unwrap_or_default().to_owned()
+impl CommitError {
+    /// The message without its outcome and its advice.
+    #[doc(hidden)]
+    pub fn cause(&self) -> String {
+        without_outcome(&self.to_string()).split(". ").next().unwrap_or_default().to_owned()
+    }
+}
+
+fn advice_after_attempts(last: &CommitError) -> &'static str {
+    match last {
+        CommitError::SnapshotTooOld { .. } => {
+            "Shorten the transaction, or reopen with a greater history_bytes"
+        }
+        _ => "Reduce contention between transactions, or increase transact_attempts",
+    }
 }
 
 /// The message for a transaction without memory. If the segment has room, the system refused.
@@ -535,9 +547,10 @@ fn no_memory(used: u64, needed: u64, allowed: u64) -> String {
              process's limits (ulimit, vm.overcommit_memory), or delete records"
         );
     }
+    let step = if needed > allowed { "Store less" } else { "Delete records" };
     format!(
         "not committed: memory limit reached ({used} of {allowed} bytes are used, {needed} more \
-         are needed). Delete records, or reopen with a greater segment_size_bytes"
+         are needed). {step}, or reopen with a greater segment_size_bytes"
     )
 }
 

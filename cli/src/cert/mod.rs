@@ -259,8 +259,8 @@ fn renew(folder: &Path, names: &[String], days: u64) -> Done {
         text += &format!("  {shown}/{file}.pem and {file}.key, in place of serial {serial}\n");
     }
     Ok(text
-        + "\nNext: copy each pair over the old one. A node takes it within a second, without a \
-               restart.\nAn old certificate counts until it expires; quorate cert revoke SERIAL \
+        + "\nNext: copy each pair to its machine. A running node loads it within a second, without \
+               a restart.\nAn old certificate counts until it expires; quorate cert revoke SERIAL \
                ends it sooner.")
 }
 

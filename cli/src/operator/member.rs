@@ -163,7 +163,7 @@ fn told(action: &MemberAction, node: u32) -> String {
         }
         MemberAction::Address { addr, .. } => format!(
             "node {node} is looked for at {addr} from now on; if it does not listen there yet, \
-             start it again with that address"
+             start it with that address in its list of nodes"
         ),
         MemberAction::Transfer { .. } => format!("node {node} leads"),
         MemberAction::ResetClock => {

@@ -96,7 +96,7 @@ impl Failure {
     fn refused(error: &AdminError) -> Self {
         let may_still_happen = matches!(error, AdminError::TimedOut { .. } | AdminError::Stopped);
         let hint = match error {
-            AdminError::WouldLoseQuorum(_) => ". Pass --force to override this check",
+            AdminError::WouldLoseQuorum(_) => ". With --force, commits can stop",
             _ => "",
         };
         Self { error: format!("{error}{hint}"), may_still_happen }

@@ -145,8 +145,10 @@ impl Runtime {
     pub(super) fn standing(&self) -> Standing {
         let status = self.replica.status();
         let trouble = (!status.ready || !status.quorum).then(|| {
-            let reasons =
-                status.waiting_for.iter().map(|(node, why)| format!("node {node}: {why}"));
+            // The advice after the first sentence is for the node's operator, not for its guests.
+            let reasons = status.waiting_for.iter().map(|(node, why)| {
+                format!("node {node}: {}", why.split(". ").next().unwrap_or_default())
+            });
             let state = if status.quorum { "is not up to date" } else { "has no quorum" };
             let reasons = reasons.collect::<Vec<_>>().join("; ");
             let waits = if reasons.is_empty() { "" } else { " and is waiting for " };

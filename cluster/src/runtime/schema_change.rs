@@ -102,7 +102,7 @@ pub(crate) fn unavailable(reason: String) -> SchemaChangeError {
 
 /// So a node in a minority is refused rather than left in doubt. It has the newest schema then.
 fn expect_quorum(shared: &Shared) -> Result<Index, SchemaChangeError> {
-    shared.fresh(Freshness::Linearizable, None).map_err(|error| unavailable(error.to_string()))
+    shared.fresh(Freshness::Linearizable, None).map_err(|error| unavailable(error.cause()))
 }
 
 fn in_cluster(shared: &Shared, request: &Arc<ChangeRequest>) -> Result<Index, SchemaChangeError> {
@@ -118,7 +118,7 @@ fn in_cluster(shared: &Shared, request: &Arc<ChangeRequest>) -> Result<Index, Sc
         match shared.change(request, asks) {
             Some(Progress::Done(index)) => {
                 let visible = shared.fresh(Freshness::AtLeast(index), None);
-                visible.map_err(|error| in_doubt(&error.to_string()))?;
+                visible.map_err(|error| in_doubt(&error.cause()))?;
                 shared.await_leases(index);
                 return Ok(index);
             }

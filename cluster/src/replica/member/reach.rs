@@ -97,8 +97,8 @@ impl Member {
             {
                 format!(
                     "the nodes needed for a quorum are running without their data: {}. Restart \
-                     them with it. Only if it is gone, use `recover` here, losing any commits that \
-                     this node lacks",
+                     them with their data directories. If they have none, use `recover` on this \
+                     node, which loses any commits that it lacks",
                     Nodes(&lost)
                 )
             }

@@ -126,7 +126,8 @@ impl Replica {
 fn without_arbiter(why: &str) -> AdminError {
     let what = format!(
         "cannot recover: the arbiter is unavailable ({why}), and the other node may still be \
-         committing. Start the arbiter or repair the network, then retry"
+         committing. Start the arbiter, then retry. If it is permanently lost, see \
+         docs/operating/pairs.md"
     );
     AdminError::Invalid { what }
 }

@@ -457,7 +457,7 @@ fn a_contradicted_node_says_so_and_leaves_its_folder_alone_from_then_on() {
     let nodes = disks.open_all(&[0, 2]);
     add(&mut nodes[0].db.connect().unwrap(), "later", 1).unwrap();
     let error = disks.open(1).err().unwrap().to_string();
-    assert!(error.contains("contradicts its commits"), "{error}");
+    assert!(error.contains("contradicts this node's commits"), "{error}");
     let error = disks.open(1).err().unwrap().to_string();
     assert!(error.contains("has lost commits that this data directory holds"), "{error}");
     let read = StoppedNode::read(&disks.path(1), dictionary(), DatabaseParams::default()).unwrap();

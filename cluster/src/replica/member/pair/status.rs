@@ -216,7 +216,8 @@ fn describe(node: &Node, trouble: Trouble, is_alone: bool) -> String {
              nodes"
         ),
         Trouble::NoPair => "does not use its arbiter, because an arbiter works only with exactly \
-                            two voters of equal rank. Remove the `arbiter` setting"
+                            two voters of equal rank. Give two voters equal ranks; with more, \
+                            remove the `arbiter` setting"
             .to_owned(),
         Trouble::Older(older) => format!(
             "does not use its arbiter yet, because node {older} runs an older release or has not \
