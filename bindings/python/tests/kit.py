@@ -176,8 +176,15 @@ def free_port() -> int:
             reservation.close()
             continue
         _reservations.append(reservation)
+        if len(_reservations) > 100:  # more than a test uses, and few of a process's descriptors
+            _reservations.pop(0).close()
         return port
     raise RuntimeError("no port is free from 10000 to 19999")
+
+
+def free_addresses(count: int) -> list[str]:
+    """Unlike an ephemeral port, none goes to a later call or to an outgoing connection."""
+    return [f"127.0.0.1:{free_port()}" for _ in range(count)]
 
 
 class Relay(ExitStack[None]):

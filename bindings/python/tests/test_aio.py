@@ -10,8 +10,8 @@ import pytest
 import quorate
 import quorate.aio
 from conftest import SCHEMA
-from kit import run_python
-from quorate.testing import LocalCluster, free_addresses
+from kit import free_addresses, run_python
+from quorate.testing import LocalCluster
 
 
 def test_commits_are_awaited_and_changes_come() -> None:

@@ -8,10 +8,9 @@ from typing import Any
 
 import pytest
 import quorate
-from kit import LIMIT, Relay, started, until
+from kit import LIMIT, Relay, free_addresses, started, until
 from quorate import zookeeper as zk
 from quorate.recipes import TreeEvent
-from quorate.testing import free_addresses
 from recipes_kit import Site
 
 

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 import quorate
 from conftest import SCHEMA
-from kit import in_parallel, outputs_of_nodes, until, when
-from quorate.testing import LocalCluster, free_addresses
+from kit import free_addresses, in_parallel, outputs_of_nodes, until, when
+from quorate.testing import LocalCluster
 
 SAMPLES = Path(__file__).parents[1] / "samples"
 

@@ -13,9 +13,8 @@ from pathlib import Path
 
 import quorate
 from conftest import SCHEMA
-from kit import Child, run, run_python
+from kit import Child, free_addresses, run, run_python
 from quorate.__main__ import main
-from quorate.testing import free_addresses
 
 
 def command(*arguments: str | Path) -> subprocess.CompletedProcess[str]:

@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 import quorate
 from conftest import HAS_LOCK
-from kit import outputs_of_nodes, run_python
+from kit import free_addresses, outputs_of_nodes, run_python
 from quorate import sqlite
-from quorate.testing import LocalCluster, free_addresses
+from quorate.testing import LocalCluster
 
 PAGES = Path(__file__).parents[3] / "docs"
 

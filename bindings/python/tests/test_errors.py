@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 import quorate
 from conftest import SCHEMA
+from kit import free_addresses
 from quorate import _native, exdb
-from quorate.testing import free_addresses
 
 #: Names and features that only the Rust library has.
 FOREIGN = re.compile(

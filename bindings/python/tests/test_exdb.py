@@ -10,9 +10,8 @@ from typing import Any
 
 import pytest
 from conftest import SCHEMA
-from kit import outputs_of_nodes
+from kit import free_addresses, outputs_of_nodes
 from quorate import BusyError, UniqueViolation, exdb
-from quorate.testing import free_addresses
 
 SAMPLES = Path(__file__).parents[1] / "samples"
 
@@ -154,7 +153,7 @@ def test_unsupported_arguments_are_refused_by_name(db: exdb.Database) -> None:
     with db.connect() as con:
         with pytest.raises(exdb.Error, match="startTransaction"):
             con.new("Item")
-        with pytest.raises(exdb.Error, match="quorate snapshot"):
+        with pytest.raises(exdb.Error, match="x does not exist"):
             con.restoreBackup("x")
 
 

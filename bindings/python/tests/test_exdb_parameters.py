@@ -11,10 +11,9 @@ from typing import Any
 import pytest
 import quorate
 from conftest import SCHEMA
-from kit import in_parallel, run, self_signed
+from kit import free_addresses, in_parallel, run, self_signed
 from quorate import exdb
 from quorate._exdb import runtime
-from quorate.testing import free_addresses
 
 
 @pytest.fixture(autouse=True)

@@ -13,8 +13,7 @@ from pathlib import Path
 import pytest
 import quorate
 from forked_master import Nothing
-from kit import LIMIT, Child, run_python, started, until
-from quorate.testing import free_addresses
+from kit import LIMIT, Child, free_addresses, run_python, started, until
 
 PROGRAM = Path(__file__).with_name("killed.py")
 

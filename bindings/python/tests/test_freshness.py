@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 import quorate
-from kit import LIMIT, in_parallel, until
+from kit import LIMIT, free_addresses, in_parallel, until
 from quorate import aio, dbapi, exdb
 from quorate._exdb import runtime
-from quorate.testing import LocalCluster, free_addresses
+from quorate.testing import LocalCluster
 
 pytestmark = pytest.mark.usefixtures("share_dir")
 

@@ -9,9 +9,8 @@ from pathlib import Path
 
 import pytest
 import quorate
-from kit import Child, in_parallel, run, when
+from kit import Child, free_addresses, in_parallel, run, when
 from quorate.status import Status
-from quorate.testing import free_addresses
 
 SCHEMA = "declare database notes; class Note { int4 number; list; };"
 SECRET = "a secret of three test nodes"

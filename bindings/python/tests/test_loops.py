@@ -14,9 +14,8 @@ import pytest
 import quorate
 import quorate.aio
 from conftest import SCHEMA
-from kit import run_python
+from kit import free_addresses, run_python
 from quorate import _loops
-from quorate.testing import free_addresses
 
 LISTENERS = 100
 

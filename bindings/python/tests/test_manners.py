@@ -14,8 +14,7 @@ from pathlib import Path
 import pytest
 import quorate
 from conftest import SCHEMA
-from kit import Child, run_python, together
-from quorate.testing import free_addresses
+from kit import Child, free_addresses, run_python, together
 
 
 def test_transactions_that_meet_are_run_again(db: quorate.Database) -> None:

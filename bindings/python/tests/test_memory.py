@@ -9,9 +9,8 @@ from typing import Any
 
 import pytest
 import quorate
-from kit import in_parallel
+from kit import free_addresses, in_parallel
 from quorate import dbapi
-from quorate.testing import free_addresses
 
 SCHEMA = "declare database t; class A { int8 k; int8 n; string v; unique tree<k> by_k; };"
 LONG_FIELD = f'string w = "{"z" * 2000}";'

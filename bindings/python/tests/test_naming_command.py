@@ -11,10 +11,9 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from kit import Child, held_port, run_python, until
+from kit import Child, free_addresses, held_port, run_python, until
 from pyros import PYRO4, PYRO5, SCHEMA, URI
 from quorate.naming.__main__ import main
-from quorate.testing import free_addresses
 
 PACKAGE = Path(__file__).parents[1]
 COMMAND = ["-m", "quorate.naming"]

@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 import quorate
-from kit import Child, run_python, until, when
+from kit import Child, free_addresses, run_python, until, when
 from quorate import aio
 from quorate.status import Arbiter
-from quorate.testing import LocalCluster, free_addresses
+from quorate.testing import LocalCluster
 
 SCHEMA = "declare database notes; class Note { string text; list; };"
 SAMPLE = Path(__file__).parents[1] / "samples/shared_disk.py"

@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 import quorate
 from conftest import SCHEMA
-from kit import Child, in_parallel, leader_of, run_python
-from quorate.testing import LocalCluster, free_addresses
+from kit import Child, free_addresses, in_parallel, leader_of, run_python
+from quorate.testing import LocalCluster
 
 kept: list[Any] = []
 

@@ -7,8 +7,7 @@ import signal
 import threading
 from pathlib import Path
 
-from kit import Child, until
-from quorate.testing import free_addresses
+from kit import Child, free_addresses, until
 
 
 class Node:

@@ -9,10 +9,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from kit import until
+from kit import free_addresses, until
 from quorate import zookeeper as zk
 from quorate.registry import watcher
-from quorate.testing import free_addresses
 from registry_rig import Rig
 
 

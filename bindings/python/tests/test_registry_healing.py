@@ -7,10 +7,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from kit import LIMIT, until
+from kit import LIMIT, free_addresses, until
 from quorate import zookeeper as zk
 from quorate.registry import KazooServiceRegistry, NoConnection, funcs
-from quorate.testing import LocalCluster, free_addresses
+from quorate.testing import LocalCluster
 from registry_rig import SCHEMA, Rig, owner, stored
 
 

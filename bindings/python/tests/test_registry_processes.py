@@ -7,10 +7,9 @@ import signal
 from contextlib import suppress
 from pathlib import Path
 
-from kit import LIMIT, Child, Word, until
+from kit import LIMIT, Child, Word, free_addresses, until
 from quorate import zookeeper as zk
 from quorate.registry import NoConnection
-from quorate.testing import free_addresses
 from registry_rig import SCHEMA, Rig, owner, stored
 
 #: Registers its name, and publishes the names that its watcher shows.

@@ -8,8 +8,9 @@ from typing import Any
 
 import pytest
 import quorate
+from kit import free_addresses
 from quorate import exdb
-from quorate.testing import LocalCluster, free_addresses
+from quorate.testing import LocalCluster
 
 SCHEMA = "declare database secrets; class Item { string name; list; };"
 SECRET = "2c5e8f0b91d3a746"

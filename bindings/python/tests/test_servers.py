@@ -23,8 +23,7 @@ from typing import Any
 
 import pytest
 from app_servers import COMMANDS, Server, ask, environment, needs_servers
-from kit import Child, in_parallel, run, started, until, when
-from quorate.testing import free_addresses
+from kit import Child, free_addresses, in_parallel, run, started, until, when
 
 APP = Path(__file__).with_name("served.py")
 TARGET = Path(__file__).parents[3] / os.environ.get("CARGO_TARGET_DIR", "target")

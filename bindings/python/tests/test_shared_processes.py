@@ -13,8 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from conftest import HAS_LOCK
-from kit import Child, until
-from quorate.testing import free_addresses
+from kit import Child, free_addresses, until
 
 
 class Node:

@@ -26,7 +26,7 @@ import quorate
 import test_exdb
 import test_objects
 from conftest import SCHEMA
-from kit import Child, run_python, until
+from kit import Child, free_addresses, run_python, until
 from quorate import (
     BusyError,
     ClosedError,
@@ -37,7 +37,6 @@ from quorate import (
     exdb,
 )
 from quorate.exdb import _Attached
-from quorate.testing import free_addresses
 
 NAME = f"shared{os.getpid()}"
 

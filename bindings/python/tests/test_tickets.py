@@ -13,9 +13,9 @@ from typing import Any
 
 import pytest
 import quorate
-from kit import LIMIT, Child, threads_named, until
+from kit import LIMIT, Child, free_addresses, threads_named, until
 from quorate import _loops, aio, dbapi
-from quorate.testing import LocalCluster, free_addresses
+from quorate.testing import LocalCluster
 
 SCHEMA = """
 declare database tickets;

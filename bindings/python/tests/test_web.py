@@ -11,8 +11,7 @@ from urllib.error import HTTPError
 import pytest
 import quorate
 from app_servers import Server, ask, needs_servers
-from kit import LIMIT, Child, until
-from quorate.testing import free_addresses
+from kit import LIMIT, Child, free_addresses, until
 
 SAMPLES = Path(__file__).parents[1] / "samples"
 

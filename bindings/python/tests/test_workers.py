@@ -14,9 +14,8 @@ import pytest
 import quorate
 import sqlalchemy
 from conftest import SCHEMA
-from kit import LIMIT, Child, in_parallel, started, until
+from kit import LIMIT, Child, free_addresses, in_parallel, started, until
 from quorate import aio, dbapi
-from quorate.testing import free_addresses
 
 pytestmark = pytest.mark.usefixtures("share_dir")
 
