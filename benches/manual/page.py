@@ -1,7 +1,8 @@
-"""Fills the performance page and draws its plots, from the results in `benches/results`.
+"""Fills the performance page, its plots and the README's figures from `benches/results`.
 
 The text between `<!-- VIEW STEP... -->` and `<!-- end -->` becomes the steps' commands and the
-tables that this function of `views.py` makes of them. Only the standard library is needed.
+tables that this function of `views.py` or `summary.py` makes of them. Only the standard library is
+needed.
 """
 
 import argparse
@@ -9,10 +10,12 @@ import re
 import sys
 from pathlib import Path
 
+import summary
 import views
 from results import ROOT, Result, Table, number
 
 PAGE = ROOT / "docs/internals/performance.md"
+README = ROOT / "README.md"
 BLOCK = re.compile(r"(?ms)^<!-- (\w+)([\w -]*) -->\n.*?^<!-- end -->$")
 FIGURE = re.compile(r"\d+(\.\d+)?")
 
@@ -28,7 +31,8 @@ def markdown(table: Table) -> str:
 def block(found: re.Match[str]) -> str:
     view, steps = found[1], found[2].split()
     results = [Result.of(step) for step in steps]
-    tables = [markdown(table) for table in getattr(views, view)(*results)]
+    make = getattr(views, view, None) or getattr(summary, view)
+    tables = [markdown(table) for table in make(*results)]
     notes = [f"Step `{step}`: `{it.command}`" for step, it in zip(steps, results, strict=True)]
     lost = [turn for it in results for turn in re.findall(r"(?m)^(.* clients): ", it.text)]
     notes += [f"One turn ended with an error and does not count: `{turn}`." for turn in lost]
@@ -37,7 +41,7 @@ def block(found: re.Match[str]) -> str:
 
 def files() -> dict[Path, str]:
     plots = {PAGE.with_name(f"performance-{name}.svg"): it for name, it in views.plots().items()}
-    return {PAGE: BLOCK.sub(block, PAGE.read_text("utf-8")), **plots}
+    return {page: BLOCK.sub(block, page.read_text("utf-8")) for page in (PAGE, README)} | plots
 
 
 def write() -> None:

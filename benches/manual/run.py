@@ -53,6 +53,7 @@ STEPS = {
     "python": "python bench",
     "python-sql": "python bench sql",
     "python-commits": "python bench commits",
+    "everyday": "python bench everyday",
     "oltp": "python bench oltp",
     "tpch": "python bench tpch",
     "frames": "python bench frames",
@@ -75,12 +76,14 @@ STEPS = {
     "drop-index,drop-field,drop-class,large-at-leader,hung-follower-disk,hung-leader-disk",
     "serve": "bench serve --megabytes 500",
     "scrape": "bench scrape 4",
+    "clients": "python bench clients",
 }
 
 BENCH = "target/shipped/bench"
 ENGINE = ROOT / "benches/engine"
 HELPERS = ["tests/serve", "tests/zookeeper", "bindings/python/tests"]
 PEERS = ["redis-tools", "zookeeper", "mariadb-server-core", "librocksdb-dev"]
+WITHOUT_SERVERS = {"python", "python-sql", "everyday", "oltp", "tpch", "frames", "sqlite"}
 STEP_LIMIT_S = 1200
 
 
@@ -147,6 +150,8 @@ def measure(step: str) -> str:
             return printed(python, benches / "compare.py")
         case ["python", "bench", "commits"]:
             return printed(python, benches / "commits.py", BENCH)
+        case ["python", "bench", "clients"]:
+            return printed(python, benches / "clients.py", "--command", "target/shipped/quorate")
         case ["python", "bench", name]:
             return printed(python, benches / f"{name}.py")
         case words:
@@ -180,7 +185,7 @@ def versions(steps: list[str]) -> dict[str, str]:
         return found
     if served == {"expiry"}:
         found["peers"] = output("dpkg-query", "-Wf", "redis ${source:Upstream-Version}", PEERS[0])
-    elif not steps or served - {"python", "python-sql", "oltp", "tpch", "frames", "sqlite"}:
+    elif not steps or served - WITHOUT_SERVERS:
         form = "${source:Package} ${source:Upstream-Version}, "
         peers = output("dpkg-query", "-Wf", form, *PEERS)
         found["peers"] = f"{peers} etcd {output('etcd', '--version').split()[2]}"

@@ -44,7 +44,7 @@ ENGINE = {
 }
 
 
-def _named(rows: list[Row]) -> dict[str, Row]:
+def named(rows: list[Row]) -> dict[str, Row]:
     return {NAMES.get(row["contender"], row["contender"]): row for row in rows}
 
 
@@ -61,13 +61,13 @@ def _ratio(one: Row, other: Row) -> str:
     return f"{float(one['median']) / float(other['median']):.2f}"
 
 
-def _engines(result: Result, title: str) -> dict[str, Row]:
+def engines(result: Result, title: str) -> dict[str, Row]:
     workload, threads, unit = ENGINE[title]
-    return _named(result.rows(workload=workload, threads=threads, unit=unit))
+    return named(result.rows(workload=workload, threads=threads, unit=unit))
 
 
-def _clusters(result: Result, clients: str) -> dict[str, Row]:
-    return _named(result.rows(threads=clients, at="leader" if clients == "1" else "spread"))
+def clusters(result: Result, clients: str) -> dict[str, Row]:
+    return named(result.rows(threads=clients, at="leader" if clients == "1" else "spread"))
 
 
 def _clients(count: str) -> str:
@@ -98,13 +98,13 @@ def printed(result: Result) -> Tables:
 
 
 def engine(result: Result) -> Tables:
-    sizes = _named(result.rows(unit="bytes/record"))
+    sizes = named(result.rows(unit="bytes/record"))
     main = ["Quorate", "LMDB", "SQLite"]
     others = [name for name in sizes if name not in main]
     first = [["thousands a second", *main, "÷ LMDB", "÷ SQLite"]]
     second = [["thousands a second", *others]]
     for title in ENGINE:
-        rows = _engines(result, title)
+        rows = engines(result, title)
         rates = [_spread(rows[it], 1000) if it in rows else "" for it in main]
         ratios = [_ratio(rows["Quorate"], rows[it]) if it in rows else "" for it in main[1:]]
         first.append([title, *rates, *ratios])
@@ -116,15 +116,15 @@ def engine(result: Result) -> Tables:
 
 def durable(result: Result) -> Tables:
     lines = [[it, *map(_spread, result.rows(threads=it))] for it in _values(result, "threads")]
-    yield [["threads", *_named(result.rows())], *lines]
+    yield [["threads", *named(result.rows())], *lines]
 
 
 def writes(result: Result) -> Tables:
     table = [["clients", "system", "writes a second", "Quorate ÷ it", "p50 ms", "p99", "p99.9"]]
     for clients in _values(result, "threads"):
-        rows = _clusters(result, clients)
+        rows = clusters(result, clients)
         for row in result.rows(threads=clients):
-            [name] = _named([row])
+            [name] = named([row])
             if row != rows[name]:
                 name += ", at the leader" if row["at"] == "leader" else ", at a follower"
             ratio = "" if name.startswith("Quorate") else _ratio(rows["Quorate"], row)
@@ -134,10 +134,10 @@ def writes(result: Result) -> Tables:
 
 
 def workloads(result: Result) -> Tables:
-    names = list(_named(result.rows()))
+    names = list(named(result.rows()))
     table = [["thousands a second", *names]]
     for workload in _values(result, "workload"):
-        rows = _named(result.rows(workload=workload, at="spread"))
+        rows = named(result.rows(workload=workload, at="spread"))
         table.append([f"`{workload}`", *(_spread(rows[name], 1000) for name in names)])
     yield table
 
@@ -169,7 +169,7 @@ def fresh(result: Result) -> Tables:
 
 
 def mixed(result: Result) -> Tables:
-    rows = _named(result.rows(at="spread"))
+    rows = named(result.rows(at="spread"))
     ours = rows["Quorate, with leases"]
     lines = [[name, _spread(row), _ratio(ours, row)] for name, row in rows.items()]
     yield [["system", "operations a second", "with leases ÷ it"], *lines]
@@ -308,10 +308,10 @@ def plots() -> dict[str, str]:
 
     titles = ["point reads", "scans of 100 records", "updates", "95 % reads, two threads"]
     titles += ["records loaded, random order", "records loaded, key order"]
-    panels = {title: systems(_engines(Result.of("engine"), title)) for title in titles}
+    panels = {title: systems(engines(Result.of("engine"), title)) for title in titles}
     drawn = {"engine": svg("One node in memory: operations a second", panels)}
     for step, place in ("memory", "in memory"), ("disk", "on disk"):
         result = Result.of(step)
-        panels = {_clients(it): systems(_clusters(result, it)) for it in _values(result, "threads")}
+        panels = {_clients(it): systems(clusters(result, it)) for it in _values(result, "threads")}
         drawn[step] = svg(f"Three nodes {place}, on one machine: writes a second", panels)
     return drawn
