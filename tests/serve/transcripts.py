@@ -39,6 +39,8 @@ PARTS = re.compile(
 )
 PROMPT = re.compile(r"^(db\d)?\$ ((?:.*\\\n)*.*)\n", re.MULTILINE)
 NUMBER = re.compile(r"\b[0-9a-f]{8,}\b|\d+(?:[.,]\d+)*(?: ?(?:[KMG]iB|[kMG]?B|bytes|[µum]?s)\b)?")
+#: Which lines a node logs depends on timing, so a page need not show them.
+LOGGED = re.compile(r"^\d{4}-\d\d-\d\dT\S+Z .*\n", re.MULTILINE)
 
 #: The test types faster than a node starts or notices a failure, so it may repeat these.
 READS = re.compile(r"^(quorate (status|member list|query .*SELECT)|curl)(?!.*INSERT)", re.DOTALL)
@@ -100,7 +102,7 @@ def fits(output: str, shown: str, *, with_numbers: bool) -> bool:
         return "".join((text if with_numbers else NUMBER.sub("0", text)).split())
 
     pattern = ".*".join(re.escape(plain(piece)) for piece in shown.split("..."))
-    return re.fullmatch(pattern, plain(output)) is not None
+    return any(re.fullmatch(pattern, plain(it)) for it in (output, LOGGED.sub("", output)))
 
 
 class Machine:
@@ -115,13 +117,16 @@ class Machine:
         self.count = 0
 
     def start(self, environment: dict[str, str]) -> None:
+        shares = self.site / f"s{self.myid}"  # short, as it holds sockets
+        shares.mkdir(mode=0o700)
+        own = {"HOME": self.home, "SITE": self.site, "QUORATE_SHARE_DIR": shares}
         self.shell = subprocess.Popen(
             [*self.wrapper, "bash"],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
             cwd=self.home,
-            env=environment | {"HOME": str(self.home), "SITE": str(self.site)},
+            env=environment | {name: str(path) for name, path in own.items()},
             start_new_session=True,
         )
         self.run(SCP)
