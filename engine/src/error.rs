@@ -61,7 +61,7 @@ pub enum ConnectError {
 #[non_exhaustive]
 pub enum CloseError {
     /// Connections are open. The database continues to work.
-    #[error("cannot close the database: connections are still open ({open}), so drop them first")]
+    #[error("{open} connections are still open, so the database stays open: drop them first")]
     ConnectionsOpen {
         /// The number of open connections.
         open: u32,

@@ -79,7 +79,7 @@ pub(super) struct Export {
     #[arg(value_name = "SOURCE", required = true)]
     sources: Vec<PathBuf>,
 
-    /// ZooKeeper's dataDir, in which a new directory version-2 is created
+    /// ZooKeeper's dataDir, where version-2 is created
     #[arg(long, value_name = "DIR", env = "QUORATE_INTO")]
     into: PathBuf,
 
