@@ -96,7 +96,8 @@ def build() -> None:
     cargo = ["cargo", "build", "--locked"]
     output(*cargo, "--release", folder=ENGINE)
     output(*cargo, "--profile", "shipped", "-p", "quorate-benches", "--bin", "bench")
-    output(*cargo, "--profile", "shipped", "-p", "quorate-cli", "--bin", "quorate")
+    # The packages of the step `c`, which would otherwise link the command again during the run.
+    output(*cargo, "--profile", "shipped", "-pquorate-c", "-pquorate-cli", "-pquorate-c-bench")
     output(*cargo, "--release", "-p", "quorate-faults", "-p", "quorate-soak")
     with tempfile.TemporaryDirectory() as wheels:
         maturin = [sys.executable, "-m", "maturin", "build", "--profile", "shipped", "--locked"]
