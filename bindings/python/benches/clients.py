@@ -112,9 +112,9 @@ async def commit_in_tasks(nodes: ServedNodes) -> list[Line]:
                 insert(tx)
 
         ways: dict[str, Callable[[], Awaitable[object]]] = {
-            "async with": block,
-            "db.run": lambda: db.run(insert),
-            "db.sql": lambda: db.sql("INSERT INTO Note VALUES (?, ?)", (next(ids), TEXT)),
+            "`async with`": block,
+            "`db.run`": lambda: db.run(insert),
+            "`db.sql`": lambda: db.sql("INSERT INTO Note VALUES (?, ?)", (next(ids), TEXT)),
         }
         title, pid = "threads and descriptors", nodes.processes[leader].pid
         lines = [(f"{title}, one task", await peaks(block, 1, pid), "")]
@@ -122,7 +122,7 @@ async def commit_in_tasks(nodes: ServedNodes) -> list[Line]:
             figure = await peaks(write, TASKS, pid)
             lines.append((f"{title}, {TASKS} tasks, {name}", figure, "as with one task"))
         of_redis = await stack.enter_async_context(redis_writes())
-        contenders = ways | ({"redis.asyncio": of_redis} if of_redis else {})
+        contenders = ways | ({"Redis": of_redis} if of_redis else {})
         rates: dict[str, list[float]] = {name: [] for name in contenders}
         costs_us: dict[str, list[float]] = {name: [] for name in contenders}
         for _, (name, write) in itertools.product(range(ROUNDS), contenders.items()):
@@ -134,11 +134,11 @@ async def commit_in_tasks(nodes: ServedNodes) -> list[Line]:
     for name, median in medians.items():
         figure, target = f"{median:.0f} a second", ""
         if name in ways and of_redis:
-            figure, target = f"{figure}, {median / medians['redis.asyncio']:.2f} times", "2 times"
+            figure, target = f"{figure}, {median / medians['Redis']:.2f} times Redis's", "2 times"
         lines.append((f"commits of {TASKS} tasks, {name}", figure, target))
     for name, costs in costs_us.items():
-        figure = f"{statistics.median(costs):.0f} us"
-        lines.append((f"the client's processor time for one, {name}", figure, ""))
+        figure = f"{statistics.median(costs):.0f} µs"
+        lines.append((f"the client's processor time for a commit, {name}", figure, ""))
     return lines
 
 
@@ -166,7 +166,7 @@ def reads() -> Iterator[Line]:
         count = 2000 if IS_QUICK else 50_000
         rounds = [asyncio.run(time_reads(aio.Database(db), count)) for _ in range(ROUNDS)]
     awaited, blocking = map(statistics.median, zip(*rounds, strict=True))
-    figure = f"{awaited:.2f} us beside {blocking:.2f} us, {awaited / blocking:.2f} times"
+    figure = f"{awaited:.2f} µs beside {blocking:.2f} µs, {awaited / blocking:.2f} times"
     yield "a read in asyncio, beside the blocking form", figure, "2 times"
 
 
@@ -258,7 +258,7 @@ def processes() -> Iterator[Line]:
             more_threads = count_in(pid, "task") - threads
         yield "workers at one node", f"{admitted} of {workers}", "1000"
         yield "the node's memory for an idle worker", f"{each_kb:.0f} KB", "100 KB"
-        yield "the node's further threads for them all", str(more_threads), ""
+        yield "the node's extra threads for all those workers", str(more_threads), ""
     with ServedNodes(SCHEMA) as nodes, contextlib.ExitStack() as visits:
         # Guests of one process have a connection and a copy each, as those of many would.
         options: Any = dict(secret=nodes.secret, addresses=[], segment_size_bytes=16 << 20)
@@ -339,7 +339,7 @@ def sqlite() -> Iterator[Line]:
         for _ in range(count):
             request("INSERT INTO note VALUES ('x')")
         figure = (db.index - before) / count
-    yield "commits of the engine for a request's SQLite write", f"{figure:.2f}", "1.1"
+    yield "commits for a web request's SQLite write", f"{figure:.2f}", "1.1"
 
 
 #: Prints a command's output, seconds and peak KB. The peak of a forked process begins with its
