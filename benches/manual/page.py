@@ -8,6 +8,7 @@ needed.
 import argparse
 import re
 import sys
+from collections import Counter
 from pathlib import Path
 
 import summary
@@ -35,7 +36,8 @@ def block(found: re.Match[str]) -> str:
     tables = [markdown(table) for table in make(*results)]
     notes = [f"Step `{step}`: `{it.command}`" for step, it in zip(steps, results, strict=True)]
     lost = [turn for it in results for turn in re.findall(r"(?m)^(.* clients): ", it.text)]
-    notes += [f"One turn ended with an error and does not count: `{turn}`." for turn in lost]
+    for turn, count in Counter(lost).items():
+        notes.append(f"Turns that ended with an error and do not count: {count} of `{turn}`.")
     return "\n\n".join([f"<!-- {view}{found[2]} -->", *tables, *notes, "<!-- end -->"])
 
 

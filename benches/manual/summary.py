@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from results import Result, Row
-from views import Tables, clusters, engines, named
+from views import Tables, clusters, engines, everyday_medians, named
 
 #: On a noisy machine, a smaller lead than this says nothing.
 LEVEL = 1.15
@@ -18,18 +18,25 @@ class Comparison:
     #: Quorate's rate divided by the peer's.
     ratio: float
     in_readme: bool = False
+    #: Both sides' lowest and highest rounds are known, and those ranges overlap.
+    overlaps: bool = False
 
     def figure(self) -> str:
         return f"{float(f'{self.ratio:.2g}'):g}"
 
     def verdict(self) -> str:
-        if self.ratio >= LEVEL:
-            return "faster"
-        return "level" if self.ratio > 1 / LEVEL else "**slower**"
+        if 1 / LEVEL < self.ratio < LEVEL:
+            return "level"
+        word = "faster" if self.ratio > 1 else "**slower**"
+        return f"{word}, within the noise" if self.overlaps else word
 
 
-def _rate(rows: dict[str, Row], peer: str, ours: str = "Quorate") -> float:
-    return float(rows[ours]["median"]) / float(rows[peer]["median"])
+def _of_rates(
+    section: str, workload: str, peer: str, ours: Row, theirs: Row, in_readme: bool = False
+) -> Comparison:
+    ratio = float(ours["median"]) / float(theirs["median"])
+    lowest, highest = ([float(row[it]) for row in (ours, theirs)] for it in ("min", "max"))
+    return Comparison(section, workload, peer, ratio, in_readme, max(lowest) <= min(highest))
 
 
 def _cell(step: str, row: str, column: str, table: int = 0) -> float:
@@ -51,7 +58,13 @@ def _standalone() -> Iterator[Comparison]:
     rows = engines(Result.of("engine"), "records loaded, key order")
     for ours, indexes in ("Quorate, tree only", "a tree"), ("Quorate", "a tree and a hash index"):
         workload = f"one node: loading in key order, with {indexes}"
-        yield Comparison("one-node", workload, "LMDB", _rate(rows, "LMDB", ours))
+        yield _of_rates("one-node", workload, "LMDB", rows[ours], rows["LMDB"])
+    for owner, row in [
+        ("a standalone owner", "a worker's commits, beside SET to Redis over a Unix socket"),
+        ("a cluster of one node", "the same, if the owner is a cluster of one node"),
+    ]:
+        workload = f"a worker's commits through {owner}"
+        yield Comparison("workers", workload, "Redis", _cell("workers", row, "ratio"))
 
 
 def _replicated() -> Iterator[Comparison]:
@@ -60,20 +73,28 @@ def _replicated() -> Iterator[Comparison]:
         ("memory", "three-nodes-in-memory", "in memory", ["Redis"]),
         ("apart-10", "distance", "10 ms apart", ["Redis"]),
     ]:
-        for clients, writers in ("1", "one writer"), ("64", "64 writers"):
+        for clients in ["1", "8", "64"] if step == "memory" else ["1", "64"]:
             rows = clusters(Result.of(step), clients)
+            writers = "one writer" if clients == "1" else f"{clients} writers"
             in_readme = step == "memory" or (step, clients) == ("disk", "64")
             for peer in peers:
                 workload = f"three nodes {place}: {writers}"
-                yield Comparison(section, workload, peer, _rate(rows, peer), in_readme)
+                yield _of_rates(section, workload, peer, rows["Quorate"], rows[peer], in_readme)
     rows = named(Result.of("mixed").rows(at="spread"))
-    ratio = _rate(rows, "etcd", "Quorate, with leases")
+    ours = rows["Quorate, with leases"]
     workload = "three nodes 1 ms apart: 64 clients, 95 % current reads"
-    yield Comparison("current-reads", workload, "etcd", ratio, in_readme=True)
+    yield _of_rates("current-reads", workload, "etcd", ours, rows["etcd"], in_readme=True)
     ratio = _cell("zookeeper", "mix /s", "ratio", table=1)
-    yield Comparison("zookeeper", "ZooKeeper's protocol, with fsync", "ZooKeeper", ratio)
+    yield Comparison("zookeeper", "a mix of znode requests, with fsync", "ZooKeeper", ratio)
     ratio = _cell("sqlite", "updates at the leader", "on disk ÷ dqlite", table=3)
     yield Comparison("sqlite-files", "three nodes: updates of a SQLite file", "dqlite", ratio)
+
+
+def _expiry() -> Iterator[Comparison]:
+    for nodes, place in ("1", "one node"), ("3", "three nodes"):
+        times = named(Result.of("expiry").rows(workload="burst", nodes=nodes))
+        ratio = float(times["Redis"]["median"]) / float(times["Quorate"]["median"])
+        yield Comparison("expiry", f"{place}: a million records expire at once", "Redis", ratio)
 
 
 def _python() -> Iterator[Comparison]:
@@ -84,11 +105,16 @@ def _python() -> Iterator[Comparison]:
     yield Comparison("python", "Python: inserts", peer, ratio, in_readme=True)
     ratio = _cell("python-sql", "update of all rows", "ratio, db.sql")
     yield Comparison("sql", "SQL: updating a whole table", "SQLite", ratio)
+    # Not the geometric mean, which a few queries with a better plan lift.
+    medians = everyday_medians(Result.of("everyday"))
+    for ratio, orders in zip(medians, ["10 000", "a million"], strict=True):
+        workload = f"SQL: the median everyday query, {orders} orders"
+        yield Comparison("everyday-queries", workload, "SQLite", ratio, in_readme=True)
     ratio = _cell("oltp", "TPC-C, the mix", "ratio, native")
     workload = "Python: transactions like TPC-C"
     yield Comparison("transactions", workload, "SQLite", ratio, in_readme=True)
     ratio = _cell("tpch", "geometric mean", "ratio, Quorate", table=1)
-    workload = "SQL: queries like TPC-H"
+    workload = "SQL: queries like TPC-H, geometric mean"
     yield Comparison("analytical-queries", workload, "SQLite", ratio, in_readme=True)
     for library in "pandas", "Polars":
         ratio = _cell("frames", f"`SELECT *` to {library}", "ratio, Quorate")
@@ -96,7 +122,7 @@ def _python() -> Iterator[Comparison]:
 
 
 def _comparisons() -> list[Comparison]:
-    return [*_standalone(), *_replicated(), *_python()]
+    return [*_standalone(), *_replicated(), *_expiry(), *_python()]
 
 
 HEAD = ["workload", "compared with", "Quorate's rate ÷ theirs", "Quorate is"]

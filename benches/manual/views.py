@@ -2,6 +2,7 @@
 
 import json
 import re
+import statistics
 from collections.abc import Iterator
 
 from plot import svg
@@ -224,6 +225,25 @@ def sql(*results: Result) -> Tables:
     yield table
 
 
+def everyday_medians(result: Result) -> list[float]:
+    """The median ratio of the queries, for each size of the data."""
+    return [statistics.median(float(line[-1]) for line in lines) for _, *lines in result.tables()]
+
+
+def everyday(result: Result) -> Tables:
+    tables = result.tables()
+    merged = [["microseconds"], *([line[0]] for line in tables[0][1:])]
+    for head, *lines in tables:
+        merged[0] += [f"Quorate, {number(head[0].split()[1])} orders", "SQLite", "ratio"]
+        for whole, line in zip(merged[1:], lines, strict=True):
+            whole += line[1:]
+    medians = [f"{it:.2f}" for it in everyday_medians(result)]
+    means = re.findall(r"geometric mean ([\d.]+)", result.text)
+    for title, figures in ("**median**", medians), ("**geometric mean**", means):
+        merged.append([title, *(cell for it in figures for cell in ("", "", it))])
+    yield merged
+
+
 def reading(*results: Result) -> Tables:
     table = [["nanoseconds", *(f"{number(it.command.split()[-1])} records" for it in results)]]
     for rows in zip(*(result.rows() for result in results), strict=True):
@@ -300,6 +320,10 @@ def scrape(result: Result) -> Tables:
     yield _columns(result.rows(), workload="", median="p50 µs", p99_us="p99 µs")
     head = ["scrapes a second", "the monitor, of a core", "three idle listeners"]
     yield [head, *_found(r"^ +(\d+)  (\S+ %)  (\S+ %)", result.text)]
+
+
+def clients(result: Result) -> Tables:
+    yield [line[1:3] for line in result.tables()[0]]
 
 
 def plots() -> dict[str, str]:

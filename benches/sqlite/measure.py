@@ -204,7 +204,7 @@ def memory(stack: ExitStack, options: argparse.Namespace) -> None:
     head("memory of a whole process", "file, MB", "resident, MB", "ratio")
     alone = Process(stack, "./sqlite", URI).ready()
     alone.load(rows)
-    report("a database alone", [alone])
+    report("a standalone database", [alone])
     alone.child.kill()
     nodes, (uri, *_) = cluster(stack, "large")
     nodes[0].load(rows)
