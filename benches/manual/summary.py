@@ -1,5 +1,6 @@
 """The summary of the performance page, and the README's part of it, computed from the results."""
 
+import statistics
 from collections.abc import Iterator
 from dataclasses import dataclass
 
@@ -81,40 +82,51 @@ def _replicated() -> Iterator[Comparison]:
                 workload = f"three nodes {place}: {writers}"
                 yield _of_rates(section, workload, peer, rows["Quorate"], rows[peer], in_readme)
     rows = named(Result.of("mixed").rows(at="spread"))
-    ours = rows["Quorate, with leases"]
-    workload = "three nodes 1 ms apart: 64 clients, 95 % current reads"
-    yield _of_rates("current-reads", workload, "etcd", ours, rows["etcd"], in_readme=True)
-    ratio = _cell("zookeeper", "mix /s", "ratio", table=1)
-    yield Comparison("zookeeper", "a mix of znode requests, with fsync", "ZooKeeper", ratio)
-    ratio = _cell("sqlite", "updates at the leader", "on disk ÷ dqlite", table=3)
-    yield Comparison("sqlite-files", "three nodes: updates of a SQLite file", "dqlite", ratio)
+    for ours, reads in ("Quorate, with leases", "current"), ("Quorate", "linearizable"):
+        workload = f"three nodes 1 ms apart: 64 clients, 95 % {reads} reads"
+        peer = "etcd, linearizable"
+        yield _of_rates("current-reads", workload, peer, rows[ours], rows["etcd"], in_readme=True)
+    for row, requests in ("mix /s", "a mix of znode requests"), ("set /s", "writes of znodes"):
+        ratio = _cell("zookeeper", row, "ratio", table=1)
+        yield Comparison("zookeeper", f"{requests}, with fsync", "ZooKeeper", ratio)
+    for place in "the leader", "all three":
+        ratio = _cell("sqlite", f"updates at {place}", "on disk ÷ dqlite", table=3)
+        workload = f"three nodes: updates of a SQLite file at {place}"
+        yield Comparison("sqlite-files", workload, "dqlite", ratio)
 
 
 def _expiry() -> Iterator[Comparison]:
     for nodes, place in ("1", "one node"), ("3", "three nodes"):
         times = named(Result.of("expiry").rows(workload="burst", nodes=nodes))
         ratio = float(times["Redis"]["median"]) / float(times["Quorate"]["median"])
-        yield Comparison("expiry", f"{place}: a million records expire at once", "Redis", ratio)
+        workload = f"{place}: a million records expire at once, a single round"
+        yield Comparison("expiry", workload, "Redis", ratio)
 
 
 def _python() -> Iterator[Comparison]:
-    peer = "sqlite3 or py-lmdb"
-    ratio = _cell("python", "read one field by key", "ratio, native")
-    yield Comparison("python", "Python: reading a field by key", peer, ratio)
-    ratio = _cell("python", "insert, with its transaction", "ratio, native")
-    yield Comparison("python", "Python: inserts", peer, ratio, in_readme=True)
+    peer = "the faster of py-lmdb and sqlite3"
+    for row, workload, in_readme in [
+        ("read one field by key", "reads of a field, many in one transaction", False),
+        ("read one field, with its transaction", "a transaction that reads a field", True),
+        ("insert, with its transaction", "a transaction that inserts a record", True),
+    ]:
+        ratio = _cell("python", row, "ratio, native")
+        yield Comparison("python", f"Python without SQL: {workload}", peer, ratio, in_readme)
+    ratio = _cell("python-sql", "one column by key", "ratio, db.sql")
+    yield Comparison("sql", "SQL: a column by key, through `db.sql`", "SQLite", ratio)
     ratio = _cell("python-sql", "update of all rows", "ratio, db.sql")
     yield Comparison("sql", "SQL: updating a whole table", "SQLite", ratio)
-    # Not the geometric mean, which a few queries with a better plan lift.
+    # Medians, because a few queries with a better plan lift a geometric mean.
     medians = everyday_medians(Result.of("everyday"))
     for ratio, orders in zip(medians, ["10 000", "a million"], strict=True):
         workload = f"SQL: the median everyday query, {orders} orders"
         yield Comparison("everyday-queries", workload, "SQLite", ratio, in_readme=True)
-    ratio = _cell("oltp", "TPC-C, the mix", "ratio, native")
-    workload = "Python: transactions like TPC-C"
+    ratio = _cell("oltp", "TPC-C, the mix", "ratio, dbapi")
+    workload = "SQL: transactions like TPC-C"
     yield Comparison("transactions", workload, "SQLite", ratio, in_readme=True)
-    ratio = _cell("tpch", "geometric mean", "ratio, Quorate", table=1)
-    workload = "SQL: queries like TPC-H, geometric mean"
+    _, *queries, _mean = Result.of("tpch").tables()[1]
+    ratio = statistics.median(float(query[-1]) for query in queries)
+    workload = "SQL: the median query like TPC-H, scale 0.02, foreign keys indexed"
     yield Comparison("analytical-queries", workload, "SQLite", ratio, in_readme=True)
     for library in "pandas", "Polars":
         ratio = _cell("frames", f"`SELECT *` to {library}", "ratio, Quorate")

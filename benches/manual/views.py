@@ -234,9 +234,10 @@ def everyday(result: Result) -> Tables:
     tables = result.tables()
     merged = [["microseconds"], *([line[0]] for line in tables[0][1:])]
     for head, *lines in tables:
-        merged[0] += [f"Quorate, {number(head[0].split()[1])} orders", "SQLite", "ratio"]
-        for whole, line in zip(merged[1:], lines, strict=True):
-            whole += line[1:]
+        merged[0] += [f"{number(head[0].split()[1])} orders: Quorate", "SQLite", "ratio"]
+        by_name = {name: figures for name, *figures in lines}
+        for line in merged[1:]:
+            line += by_name[line[0]]
     medians = [f"{it:.2f}" for it in everyday_medians(result)]
     means = re.findall(r"geometric mean ([\d.]+)", result.text)
     for title, figures in ("**median**", medians), ("**geometric mean**", means):

@@ -214,7 +214,6 @@ def far() -> Iterator[Line]:
 
     with Child.python("-c", DELAYS, "0.05") as relay, ServedNodes(SCHEMA, route=delayed) as nodes:
         leader = nodes.leader()
-        # A follower's commit travels to the leader first, so it takes two round trips.
         for role, node, target in ("leader", leader, "500"), ("follower", (leader + 1) % 3, ""):
             with quorate.attach(f"node{node}") as db:
                 start = time.monotonic()
