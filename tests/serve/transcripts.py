@@ -15,7 +15,8 @@ copies between them. A command continues after a line that ends with a backslash
 ends with ``&``, the session waits for the output that the page shows.
 
 In the output, ``...`` stands for any text, and spacing does not count. Numbers count only in the
-answers of ``quorate query``, as times and sizes vary. A command shown without output must succeed.
+answers of ``quorate query``, as times and sizes vary. A version is a number, also with ``-dev``.
+A command shown without output must succeed.
 """
 
 import os
@@ -38,7 +39,9 @@ PARTS = re.compile(
     re.DOTALL | re.MULTILINE,
 )
 PROMPT = re.compile(r"^(db\d)?\$ ((?:.*\\\n)*.*)\n", re.MULTILINE)
-NUMBER = re.compile(r"\b[0-9a-f]{8,}\b|\d+(?:[.,]\d+)*(?: ?(?:[KMG]iB|[kMG]?B|bytes|[µum]?s)\b)?")
+NUMBER = re.compile(
+    r"\b[0-9a-f]{8,}\b|\d+(?:[.,]\d+)*(?:-dev\b| ?(?:[KMG]iB|[kMG]?B|bytes|[µum]?s)\b)?"
+)
 #: Which lines a node logs depends on timing, so a page need not show them.
 LOGGED = re.compile(r"^\d{4}-\d\d-\d\dT\S+Z .*\n", re.MULTILINE)
 
