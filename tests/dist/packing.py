@@ -13,6 +13,7 @@ import notices
 from tools import (
     CACHE,
     OLDEST_GLIBC,
+    PYTHON_STEM,
     ROOT,
     VERSION,
     call,
@@ -45,7 +46,7 @@ def sdist(out: Path) -> Path:
         call("maturin", "sdist", "--out", out, cwd=package)
     finally:
         (package / notices.FILE).unlink(missing_ok=True)
-    return out / f"quorate-{VERSION}.tar.gz"
+    return out / f"{PYTHON_STEM}.tar.gz"
 
 
 def wheel(out: Path) -> Path:
@@ -60,7 +61,7 @@ def wheel(out: Path) -> Path:
             CARGO_TARGET_DIR=CACHE / "wheel",
             **oldest_glibc(),
         )
-    return out / f"quorate-{VERSION}-cp311-abi3-{platform}_x86_64.whl"
+    return out / f"{PYTHON_STEM}-cp311-abi3-{platform}_x86_64.whl"
 
 
 def crates(out: Path) -> list[Path]:

@@ -53,9 +53,14 @@ def test_the_source_distribution_is_whole_and_keeps_profiles_and_versions(tmp_pa
 
 
 def test_the_pages_name_the_versions_that_are_built():
-    newest = re.search(r"^## (\d\S*)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
-    assert newest[1] == VERSION
+    def numbers(version):
+        return [int(number) for number in version.partition("-")[0].split(".")]
+
+    newest, *older = re.findall(r"^## (\S+)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
+    assert newest == ("Unreleased" if VERSION.endswith("-dev") else VERSION)
+    assert numbers(VERSION) > numbers(older[0])
     page = (ROOT / "docs/start/install.md").read_text()
+    assert set(re.findall(r"quorate-(\S+)-x86_64", page)) == {VERSION}
     assert f"Rust {OLDEST_RUST}" in page and f"glibc {OLDEST_GLIBC}" in page
 
 

@@ -16,6 +16,8 @@ from kit import Word
 ROOT = Path(__file__).resolve().parents[2]
 WORKSPACE = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]
 VERSION: str = WORKSPACE["package"]["version"]
+# The start of the names of the wheel and the source distribution, with the version as in PEP 440.
+PYTHON_STEM = "quorate_db-" + VERSION.replace("-dev", ".dev0")
 OLDEST_RUST: str = WORKSPACE["package"]["rust-version"]
 OLDEST_GLIBC = "2.28"
 

@@ -234,7 +234,8 @@ def test_parameters_are_named_when_they_are_wrong() -> None:
 
 
 def test_the_version_is_that_of_the_installed_package() -> None:
-    assert quorate.__version__ == importlib.metadata.version("quorate")
+    # `__version__` is spelled as the command and the status spell it, and the wheel's by PEP 440.
+    assert quorate.__version__.replace("-dev", ".dev0") == importlib.metadata.version("quorate-db")
 
 
 def test_warnings_are_shown_though_a_program_sets_up_no_logging() -> None:
