@@ -11,7 +11,7 @@
 //!
 //! The checked writers, the ledger of their commits and its judge are those of the kill tests. This
 //! crate is also compiled against released libraries. So it calls only functions that ba5ed12 has,
-//! except in `recent`, which is left out for such a release.
+//! except behind a feature `since-COMMIT`, which is off for the releases before that commit.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
 mod cluster;
@@ -56,6 +56,9 @@ enum Command {
     /// Prints whether the library has workers, SQLite files, expiry and encryption.
     #[command(hide = true)]
     IsRecent,
+    /// Prints whether the library has current reads and their leases.
+    #[command(hide = true)]
+    HasLeases,
 }
 
 fn main() -> ExitCode {
@@ -65,6 +68,10 @@ fn main() -> ExitCode {
         Command::Upgrade(plan) => plan.run(),
         Command::IsRecent => {
             print!("{}", cfg!(feature = "since-7988771f"));
+            Ok(())
+        }
+        Command::HasLeases => {
+            print!("{}", cfg!(feature = "since-05df981c"));
             Ok(())
         }
         Command::Member => {

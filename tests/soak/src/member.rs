@@ -111,12 +111,12 @@ impl Member {
             Order::Sql(statement) => {
                 return Ok(json!(self.sql(&statement, Freshness::Linearizable)?));
             }
-            #[cfg(feature = "unreleased")]
+            #[cfg(feature = "since-05df981c")]
             Order::CurrentSql(query) => {
                 let has_lease = self.database.connect().map_err(Trouble::new)?.has_lease();
                 return Ok(json!((self.sql(&query, Freshness::Current)?, has_lease)));
             }
-            #[cfg(not(feature = "unreleased"))]
+            #[cfg(not(feature = "since-05df981c"))]
             Order::CurrentSql(_) => return Err(Trouble::new("this release has no current reads")),
             Order::Update(items) => self.update(items)?,
             Order::ResetMeter => self.gauges.reset(),

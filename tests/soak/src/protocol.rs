@@ -65,7 +65,7 @@ pub(crate) enum Order {
     /// Run a statement on fresh data. Answered by its first value, if that is a number.
     Sql(String),
     /// Run a query as a current read. Answered by its first value, and by whether the process had a
-    /// lease. It needs the feature `unreleased`.
+    /// lease. It needs the feature `since-05df981c`.
     CurrentSql(String),
     /// Hand the lead to this node.
     Lead(usize),

@@ -29,7 +29,7 @@ use serde_json::{Value, json};
 use crate::process;
 use crate::release::{self, Packages, list, word};
 
-pub(crate) const LAST_RELEASE: &str = "7988771f";
+pub(crate) const LAST_RELEASE: &str = "05df981c";
 
 const PUBLIC: [&str; 6] = [
     "quorate",

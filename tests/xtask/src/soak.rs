@@ -3,6 +3,7 @@
 
 use std::process::Command;
 
+use crate::semver::LAST_RELEASE;
 use crate::{forward, process, release};
 
 const PACKAGE: &str = "quorate-soak";
@@ -13,7 +14,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
             start(&["upgrade", "--released", &build_at(commit)?], rest)
         }
         [first, ..] if first == "upgrade" => {
-            Err("name the release first, as in `cargo xtask soak upgrade 7988771f`".to_string())
+            Err(format!("name the release first, as in `cargo xtask soak upgrade {LAST_RELEASE}`"))
         }
         _ => start(&["run"], args),
     }
@@ -58,10 +59,16 @@ mod tests {
     use super::*;
 
     /// The releases, oldest first, each with the public crates that it added.
-    const RELEASES: [(&str, &[&str]); 2] = [
+    const RELEASES: [(&str, &[&str]); 3] = [
         ("ba5ed12", &["quorate", "quorate-coordination", "quorate-monitor", "quorate-sql"]),
         ("7988771f", &["quorate-server", "quorate-sqlite"]),
+        ("05df981c", &[]),
     ];
+
+    #[test]
+    fn the_public_names_are_held_to_the_newest_release() {
+        assert_eq!(RELEASES.last().unwrap().0, LAST_RELEASE);
+    }
 
     #[test]
     fn the_soak_needs_only_the_public_crates_of_each_release() {

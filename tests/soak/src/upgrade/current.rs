@@ -1,5 +1,8 @@
-//! Current reads in an upgrade. The processes of this version must see the commits of both
-//! versions at once. None may have a lease beside a released node, which would halt at the grant.
+//! Current reads in an upgrade. Each process that has them must see the commits of both versions
+//! at once.
+//!
+//! A node from before 05df981c would halt at the grant of a lease, so no process may have one while
+//! such a node is left. Otherwise every node and worker must get one, from a leader of any version.
 
 use quorate_kit::{Result, Trouble};
 
@@ -10,10 +13,16 @@ use crate::protocol::{GUESTS, Order};
 const ROUNDS: usize = 3;
 
 /// `rows` counts the acknowledged rows of the table `sale`.
-pub(super) fn check(cluster: &mut Cluster, rows: &mut i64, all_upgraded: bool) -> Result<()> {
+pub(super) fn check(
+    cluster: &mut Cluster,
+    rows: &mut i64,
+    release_has_leases: bool,
+    all_upgraded: bool,
+) -> Result<()> {
     let (this, mut readers) = (this_program()?, cluster.everyone());
-    readers.retain(|number| cluster.seats[*number].program == this);
-    if all_upgraded {
+    readers.retain(|number| release_has_leases || cluster.seats[*number].program == this);
+    let all_know_leases = release_has_leases || all_upgraded;
+    if all_know_leases {
         for &reader in readers.iter().filter(|reader| !GUESTS.contains(reader)) {
             cluster.until(&format!("process {reader} gets no lease"), |cluster| {
                 Ok(read(cluster, reader, *rows)?.then_some(()))
@@ -24,7 +33,7 @@ pub(super) fn check(cluster: &mut Cluster, rows: &mut i64, all_upgraded: bool) -
         cluster.sql(writer, format!("INSERT INTO sale (what) VALUES ('sale {rows}')"))?;
         *rows += 1;
         for &reader in &readers {
-            if read(cluster, reader, *rows)? && !all_upgraded {
+            if read(cluster, reader, *rows)? && !all_know_leases {
                 let why = format!("process {reader} has a lease beside a released node");
                 return Err(Trouble::new(why));
             }

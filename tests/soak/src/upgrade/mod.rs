@@ -53,13 +53,16 @@ struct Upgrade<'c> {
     rows: i64,
     /// Whether the release has workers, SQLite files, expiry and encryption.
     is_recent: bool,
+    /// Whether the release has current reads and their leases.
+    has_leases: bool,
     /// The stages that have been judged.
     stages: u64,
 }
 
 impl Plan {
     pub(crate) fn run(&self) -> Result<()> {
-        let (room, is_recent) = (self.records + 10 * items::most_in(self.large_mib), self.ask()?);
+        let room = self.records + 10 * items::most_in(self.large_mib);
+        let (is_recent, has_leases) = (self.ask("is-recent")?, self.ask("has-leases")?);
         // Not in the nodes' folder, whose path may be too long for a socket.
         let shares = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir();
         let shares = shares.map_err(Trouble::doing("making a folder"))?;
@@ -83,13 +86,14 @@ impl Plan {
             }
             cluster.work()?;
             let large_mib = self.large_mib;
-            Upgrade { cluster, upgraded: 0, large_mib, rows: 0, is_recent, stages: 0 }.run()
+            Upgrade { cluster, upgraded: 0, large_mib, rows: 0, is_recent, has_leases, stages: 0 }
+                .run()
         })
     }
 
-    /// Asks the released program whether it is recent.
-    fn ask(&self) -> Result<bool> {
-        let ran = Command::new(&self.released).arg("is-recent").output();
+    /// Asks the released program what its library has.
+    fn ask(&self, question: &str) -> Result<bool> {
+        let ran = Command::new(&self.released).arg(question).output();
         let answer = ran.map_err(Trouble::doing("starting the released program"))?.stdout;
         serde_json::from_slice(&answer).map_err(Trouble::doing("the released program's answer"))
     }
@@ -187,7 +191,7 @@ impl Upgrade<'_> {
                 return Err(Trouble::new(format!("process {number} has {found:?} of {rows} rows")));
             }
         }
-        current::check(self.cluster, &mut self.rows, self.upgraded == NODES)?;
+        current::check(self.cluster, &mut self.rows, self.has_leases, self.upgraded == NODES)?;
         self.cluster.check_schema()?;
         if self.is_recent {
             file::check(self.cluster, self.stages)?;
