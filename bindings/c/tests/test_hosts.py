@@ -17,6 +17,7 @@ PROGRAMS = [
     ("typed/tiny.c", "typed/tiny.ddl", [None]),
     ("typed/refusals.c", "../samples/depot.ddl", [None]),
     ("typed/searches.c", "mco/maps.mco", [None]),
+    ("typed/modes.c", "typed/modes.ddl", [None]),
     ("mco/alone.c", "mco/shop.mco", ALONE_CASES),
     ("mco/maps.c", "mco/maps.mco", [None]),
 ]

@@ -266,8 +266,8 @@ fn put_short(
         }
         Method::Masked(network) => network.put_short(record.image(), key),
         Method::Spatial(plot) => {
-            key.set(Cell::of(&plot.area(record.image())?).to_bytes());
-            Some(())
+            let cell = plot.cell(record.image());
+            (cell != Cell::NOWHERE).then(|| key.set(cell.to_bytes()))
         }
         Method::Elements => None,
     }

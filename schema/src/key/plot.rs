@@ -65,7 +65,10 @@ impl Plot {
             true => {
                 Rect::new(x0.double(bytes), y0.double(bytes), x1.double(bytes), y1.double(bytes))
             }
-            false => Rect::new(x0.read(bytes), y0.read(bytes), x1.read(bytes), y1.read(bytes)),
+            // Converting a number depends on the thread's mode, and copying one does not.
+            false => with_standard_floats(|| {
+                Rect::new(x0.read(bytes), y0.read(bytes), x1.read(bytes), y1.read(bytes))
+            }),
         })
     }
 

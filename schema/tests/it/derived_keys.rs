@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use proptest::test_runner::{Config, RngSeed, TestRunner};
+use quorate_forks::floats::in_other_modes;
 use quorate_kit::Random;
 use quorate_schema::{
     Cell, Dictionary, Key, RecordRef, Rect, Reference, Value, ValueError, fold_case, fold_char,
@@ -23,8 +24,17 @@ fn read<T>(of: &Dictionary, values: &[Value], look: impl FnOnce(RecordRef<'_>) -
     look(RecordRef::new(of, class, &of.layout(class.id).encode(of, values).unwrap().image))
 }
 
-/// The keys of a record in the first index, on which all ways to make them agree.
+/// The keys of a record in the first index, on which all floating-point modes of a thread agree.
 fn keys(of: &Dictionary, values: &[Value]) -> Vec<Key> {
+    let standard = keys_in_this_mode(of, values);
+    for other in in_other_modes(|| keys_in_this_mode(of, values)) {
+        assert_eq!(other, standard);
+    }
+    standard
+}
+
+/// All ways to make them must agree.
+fn keys_in_this_mode(of: &Dictionary, values: &[Value]) -> Vec<Key> {
     read(of, values, |record| {
         let (index, mut keys, mut bytes) = (&record.class().indexes[0], Vec::new(), vec![7]);
         of.push_keys(index, record, &mut keys);
@@ -209,6 +219,20 @@ fn any_numbers_have_the_cell_of_their_area() {
     let index = &of.classes()[0].indexes[0];
     assert!(matches!(of.key_from_values(index, &values![1]), Err(ValueError::WrongSearch { .. })));
     assert!(matches!(of.text_prefix(index, &[], ""), Err(ValueError::WrongSearch { .. })));
+}
+
+#[test]
+fn a_place_has_the_same_key_and_area_in_every_floating_point_mode() {
+    let doubles = class_of("double x; double y; spatial<x, y> i;");
+    let floats = class_of("float x; float y; spatial<x, y> i;");
+    // The first two lie between floats, and the others are subnormal as floats.
+    for (x, y) in [(0.7, -48.85), (1e-40, -1e-42)] {
+        for (of, values) in [(&doubles, values![x, y]), (&floats, values![x as f32, y as f32])] {
+            let area = || read(of, &values, |record| of.area(&record.class().indexes[0], record));
+            assert!(in_other_modes(area).iter().all(|other| *other == area()));
+            assert_eq!(keys(of, &values)[0].bytes[..], Cell::of(&area().unwrap()).to_bytes());
+        }
+    }
 }
 
 #[test]
