@@ -66,7 +66,16 @@ fn main() -> ExitCode {
 }
 
 fn many(seeds: std::ops::Range<u64>, options: &Options) -> bool {
-    let outcome = search(seeds, options);
+    let (first, asked) = (seeds.start, seeds.end - seeds.start);
+    let mut outcome = search(seeds, options);
+    // Any hundred seeds can lack a rare event by chance. That is no fault if the next ones have it.
+    while outcome.failures.is_empty()
+        && !outcome.report.shortfalls(asked, options).is_empty()
+        && outcome.report.seeds < asked + MORE_SEEDS_MAX
+    {
+        let next = first.wrapping_add(outcome.report.seeds) % (u64::MAX - MORE_SEEDS_STEP);
+        outcome.add(search(next..next + MORE_SEEDS_STEP, options));
+    }
     println!("{}", outcome.report);
     let disks = if options.disks { " --disks" } else { "" };
     let expiry = if options.expiry { " --expiry" } else { "" };
@@ -79,21 +88,36 @@ fn many(seeds: std::ops::Range<u64>, options: &Options) -> bool {
         let again = format!("--replay {seed} --trace{disks}{expiry}{indexes}{leases}{pair}{bug}");
         println!("FAILED {failure}\n       again with its trace: {again}");
     }
-    let shortfalls = outcome.report.shortfalls();
+    if !outcome.failures.is_empty() && options.bug.is_none() {
+        println!("A change of the code gets other seeds, so write a scripted test before the fix");
+    }
+    let shortfalls = outcome.report.shortfalls(asked, options);
     for shortfall in &shortfalls {
         println!("TOO FEW {shortfall}");
     }
     let good = outcome.failures.is_empty() && shortfalls.is_empty();
-    println!("{} seeds, {} failed", outcome.report.seeds, outcome.failures.len());
+    println!("{} seeds from {first}, {} failed", outcome.report.seeds, outcome.failures.len());
     good
 }
 
 /// How many failures are told one by one.
 const SHOWN_MAX: usize = 20;
 
+/// The seeds that a run may add to reach its minimums, and how many it adds at a time.
+const MORE_SEEDS_MAX: u64 = 600;
+const MORE_SEEDS_STEP: u64 = 20;
+
+#[derive(Default)]
 struct Outcome {
     report: Report,
     failures: Vec<Failure>,
+}
+
+impl Outcome {
+    fn add(&mut self, other: Outcome) {
+        self.report.add(&other.report);
+        self.failures.extend(other.failures);
+    }
 }
 
 /// Runs the seeds on all cores: each is a world of its own.
@@ -101,7 +125,7 @@ fn search(seeds: std::ops::Range<u64>, options: &Options) -> Outcome {
     let threads = std::thread::available_parallelism().map_or(1, |count| count.get()) as u64;
     let next = std::sync::atomic::AtomicU64::new(seeds.start);
     let work = || {
-        let mut outcome = Outcome { report: Report::default(), failures: Vec::new() };
+        let mut outcome = Outcome::default();
         loop {
             let seed = next.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
             if seed >= seeds.end {
@@ -114,11 +138,9 @@ fn search(seeds: std::ops::Range<u64>, options: &Options) -> Outcome {
     };
     std::thread::scope(|scope| {
         let workers: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
-        let mut sum = Outcome { report: Report::default(), failures: Vec::new() };
+        let mut sum = Outcome::default();
         for worker in workers {
-            let part = worker.join().expect("a world's panics are caught");
-            sum.report.add(&part.report);
-            sum.failures.extend(part.failures);
+            sum.add(worker.join().expect("a world's panics are caught"));
         }
         sum.failures.sort_by_key(|failure| failure.seed);
         sum

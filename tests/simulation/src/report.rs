@@ -4,6 +4,8 @@ use std::fmt;
 
 use quorate_cluster::replica::Counters;
 
+use crate::Options;
+
 /// Counts of runs with disks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Disks {
@@ -345,15 +347,15 @@ impl Report {
         self.batches_lost += counters.batches_lost;
     }
 
-    /// The counts that are below their minimum for this many seeds: a schedule without these events
-    /// proves nothing.
-    pub fn shortfalls(&self) -> Vec<String> {
-        if self.seeds < 100 {
+    /// The counts that are below their minimum for a run of so many seeds with these options: a
+    /// schedule without these events proves nothing.
+    pub fn shortfalls(&self, seeds: u64, options: &Options) -> Vec<String> {
+        if seeds < 100 {
             return Vec::new(); // too few to demand anything of the rare ones
         }
-        let has_disks = self.disks.with_disks == self.seeds;
+        let has_disks = options.disks;
         let minimum = |name: &str| match name {
-            name if self.pairs.with_pair > 0 => Pairs::minimum(name),
+            name if options.pair => Pairs::minimum(name),
             "stored" if has_disks => 10_000,
             "checkpoints" | "power_cuts" | "blackouts" | "came_back_same" if has_disks => 50,
             "damaged" | "came_back_new" | "failed_disks" | "full" if has_disks => 5,
@@ -364,6 +366,8 @@ impl Report {
             "waited_for_commits" if has_disks => 1,
             // Runs with disks switch these faults off: see `Mix::give_disks`.
             name if has_disks && NOT_WITH_DISKS.contains(&name) => 0,
+            // Read leases assume that no clock jumps: see `Mix::fit_clocks_to_leases`.
+            "jumps" if options.leases => 0,
             "segments" => 100_000,
             "acknowledged" | "cut_bytes" | "dependencies" | "jobs" => 5_000,
             "replays" | "links_ended" | "half_open" | "cuts" => 100,
@@ -386,7 +390,7 @@ impl Report {
             "nodes_removed" | "joint_leader_losses" => 5,
             "majorities_lost" | "recoveries" | "lost_with_majority" => 4,
             // With expiry it happens in about one seed of a hundred, too rarely for a minimum.
-            "reborn" if self.expired > 0 => 0,
+            "reborn" if options.expiry => 0,
             "recovered_apart" | "reborn" | "kept_by_survivor" => 1,
             "in_doubt_committed" | "batches_lost" => 1,
             "reads_with_lease" | "reads_without_lease" | "leases_judged" => 2_000,
@@ -397,7 +401,7 @@ impl Report {
             _ => 0,
         };
         let lacks = |(name, count): (&'static str, u64)| {
-            let wanted = minimum(name) * self.seeds / 100;
+            let wanted = minimum(name) * seeds / 100;
             (count < wanted).then(|| format!("{name}: {count}, at least {wanted} wanted"))
         };
         self.fields().into_iter().filter_map(lacks).collect()
