@@ -12,7 +12,7 @@ import pytest
 import quorate
 from conftest import HAS_LOCK
 from kit import free_addresses, outputs_of_nodes, run_python
-from quorate import sqlite
+from quorate import registry, sqlite
 from quorate.testing import LocalCluster
 
 PAGES = Path(__file__).parents[3] / "docs"
@@ -165,3 +165,30 @@ def test_the_django_settings_of_the_concepts_name_a_file_of_the_owner(
         ended = run_python("-c", f"{settings}import sqlite3\n{django}")
         assert ended.returncode == 0, ended.stderr
         assert list(sqlite.files(owner)) == ["app"]
+
+
+def test_the_program_for_extremedb_runs(capsys: pytest.CaptureFixture[str]) -> None:
+    exec("\n".join(programs_of("compatibility/extremedb.md")), {})
+    assert capsys.readouterr().out == "hello\n[('two',)] text 1\n"
+
+
+def test_the_sample_of_pyro_goes_on_after_its_first_machine_is_killed() -> None:
+    said = run_python(Path(__file__).parents[1] / "samples/pyro_metadata.py", check=True).stdout
+    assert said.count("is disabled") == 6
+    assert f"```text\n{said}```" in (PAGES / "compatibility/pyro.md").read_text()
+
+
+def test_the_programs_for_pyro_run() -> None:
+    program = "\n".join(programs_of("compatibility/pyro.md"))
+    said = run_python("-Werror", "-c", program, check=True).stdout
+    assert said == "PYRO:clock@127.0.0.1:4444\nTrue ['backup']\n"
+
+
+def test_the_programs_of_the_registry_run(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    program = "\n".join(programs_of("compatibility/registry.md"))
+    exec(program, {})
+    assert capsys.readouterr().out.splitlines() == re.findall(r"print\(.*# (.*)", program)
+    assert registry.version.__version__ in (PAGES / "compatibility/registry.md").read_text()

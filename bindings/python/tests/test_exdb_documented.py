@@ -6,7 +6,6 @@ from __future__ import annotations
 import inspect
 import os
 import pickle
-import re
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -77,12 +76,6 @@ def test_the_quick_start() -> None:
     con.close()
     assert db.GetRunTimeInfo()["version"] == quorate.__version__
     db.close()
-
-
-def test_the_program_of_the_documentation_runs(capsys: pytest.CaptureFixture[str]) -> None:
-    page = (Path(__file__).parents[3] / "docs/compatibility/extremedb.md").read_text()
-    exec("\n".join(re.findall(r"```python\n(.*?)```", page, re.DOTALL)), {})
-    assert capsys.readouterr().out == "hello\n[('two',)] text 1\n"
 
 
 def test_records_are_found_updated_and_removed(db: exdb.Database) -> None:

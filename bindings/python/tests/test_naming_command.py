@@ -176,16 +176,3 @@ def test_pyro_is_optional() -> None:
     done = run_python(*without("Pyro4", "Pyro5"), "-n", "127.0.0.1", "-p", "0")
     assert done.returncode == 1
     assert re.fullmatch(r"error: .* pip install Pyro4 Pyro5\n", done.stderr)
-
-
-def test_the_sample_goes_on_after_its_first_machine_is_killed() -> None:
-    said = run_python(PACKAGE / "samples/pyro_metadata.py", check=True).stdout
-    assert said.count("is disabled") == 6
-    assert f"```text\n{said}```" in (PACKAGE.parents[1] / "docs/compatibility/pyro.md").read_text()
-
-
-def test_the_programs_of_the_documentation_run() -> None:
-    text = (PACKAGE.parents[1] / "docs/compatibility/pyro.md").read_text()
-    program = "\n".join(re.findall(r"```python\n(.*?)```", text, re.DOTALL))
-    said = run_python("-Werror", "-c", program, check=True).stdout
-    assert said == "PYRO:clock@127.0.0.1:4444\nTrue ['backup']\n"

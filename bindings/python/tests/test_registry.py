@@ -7,7 +7,6 @@ import os
 import re
 import sys
 import threading
-from pathlib import Path
 from queue import Queue
 from typing import Any
 
@@ -18,7 +17,6 @@ from hypothesis import strategies as st
 from kazoo.client import KazooClient
 from kazoo.security import make_digest_acl
 from kit import LIMIT, together, until
-from quorate import registry
 from quorate import zookeeper as zk
 from quorate.registry import KazooServiceRegistry, exceptions, funcs
 from quorate.registry.__main__ import main
@@ -301,14 +299,3 @@ def test_the_command_shows_a_subtree(rig: Rig, capsys: pytest.CaptureFixture[str
         "  data: null",
     ]
     assert main(["get", "/none", "-s", rig.address]) == 1
-
-
-def test_the_programs_of_the_documentation_run(
-    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
-    monkeypatch.chdir(tmp_path)
-    page = (Path(__file__).parents[3] / "docs/compatibility/registry.md").read_text()
-    program = "\n".join(re.findall(r"```python\n(.*?)```", page, re.DOTALL))
-    exec(program, {})
-    assert capsys.readouterr().out.splitlines() == re.findall(r"print\(.*# (.*)", program)
-    assert registry.version.__version__ in page
