@@ -9,10 +9,6 @@ jobs:
   tests:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
-    strategy:
-      fail-fast: false
-      matrix:
-        command: [.ci/run, cargo xtask test --extra --install]
     container:
       image: rust:1.95-bookworm
       options: --privileged --init --shm-size=4g # the fault tests make networks and mount disks
@@ -20,7 +16,7 @@ jobs:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory '*'
       - uses: mamba-org/setup-micromamba@v2
-      - run: ${{ matrix.command }}
+      - run: .ci/run
         timeout-minutes: 85
-      - if: failure() # a part that hangs in idle time has printed nothing
-        run: tail --lines=100 target/*.log
+      - if: failure() # a job that hangs beside others has printed nothing
+        run: tail --lines=100 ~/.cache/quorate/tree/target/*.log

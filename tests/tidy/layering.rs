@@ -273,7 +273,12 @@ const LAYERS: &[Layer] = &[
         foreign: None,
         words: &[],
     },
-    Layer { folder: "tests/xtask/", ours: &[], foreign: Some(&["clap", "serde_json"]), words: &[] },
+    Layer {
+        folder: "tests/xtask/",
+        ours: &[],
+        foreign: Some(&["clap", "serde_json", "xxhash-rust"]),
+        words: &[],
+    },
     Layer {
         folder: "src/",
         ours: &[],

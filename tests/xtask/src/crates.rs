@@ -16,8 +16,10 @@ pub(crate) struct Crate {
     pub(crate) folder: PathBuf,
     /// Whether it is among the workspace's `default-members`.
     pub(crate) is_product: bool,
+    /// Whether it has any target with tests.
+    pub(crate) has_tests: bool,
     has_planted_bugs: bool,
-    uses: Vec<String>,
+    pub(crate) uses: Vec<String>,
     uses_in_tests: Vec<String>,
 }
 
@@ -56,6 +58,7 @@ pub(crate) fn all() -> Result<Vec<Crate>, String> {
             name,
             folder,
             is_product: listed["workspace_default_members"].as_array()?.contains(&package["id"]),
+            has_tests: package["targets"].as_array()?.iter().any(|it| it["test"] == true),
             has_planted_bugs: package["features"].get("planted-bugs").is_some(),
             uses: uses(false),
             uses_in_tests: uses(true),
@@ -81,20 +84,35 @@ pub(crate) fn changed_files(since: Option<&str>) -> Result<Vec<String>, String> 
 
 /// The crates that these files belong to. The workspace's own manifest belongs to all.
 pub(crate) fn owners<'c>(crates: &'c [Crate], files: &[String]) -> BTreeSet<&'c str> {
-    let owns = |one: &Crate, file: &String| {
-        // The root's crate would own every page otherwise.
-        let is_root = one.folder.as_os_str().is_empty();
-        Path::new(file).starts_with(if is_root { Path::new("src") } else { &one.folder })
-    };
     let mut owners = BTreeSet::new();
     for file in files {
         if ["Cargo.toml", "Cargo.lock"].contains(&file.as_str()) {
             owners.extend(crates.iter().map(|one| one.name.as_str()));
         }
-        let around = crates.iter().filter(|one| owns(one, file));
-        owners.extend(around.max_by_key(|one| &one.folder).map(|one| one.name.as_str()));
+        owners.extend(owner(crates, file).map(|one| one.name.as_str()));
     }
     owners
+}
+
+/// The innermost crate around a file.
+pub(crate) fn owner<'c>(crates: &'c [Crate], file: &str) -> Option<&'c Crate> {
+    let is_around = |one: &&Crate| {
+        // The root's crate would own every page otherwise.
+        let is_root = one.folder.as_os_str().is_empty();
+        Path::new(file).starts_with(if is_root { Path::new("src") } else { &one.folder })
+    };
+    crates.iter().filter(is_around).max_by_key(|one| &one.folder)
+}
+
+/// These crates, and all that they use through these kinds of dependencies with any features.
+pub(crate) fn used_by(names: &[&str], kinds: &str) -> Result<BTreeSet<String>, String> {
+    if names.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let mut tree = process::cargo(&["tree", "--locked", "--quiet", "--all-features"]);
+    tree.args(["--prefix=none", "--color=never", "--edges", kinds]);
+    let listed = process::output(tree.args(names.iter().map(|it| format!("--package={it}"))))?;
+    Ok(listed.lines().filter_map(|line| Some(line.split_once(' ')?.0.to_owned())).collect())
 }
 
 /// The other crates that contain the code of `changed`, or whose tests call it directly.

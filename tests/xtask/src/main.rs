@@ -1,27 +1,32 @@
 //! `cargo xtask`: the commands that developers and CI run, so that both run the same ones.
 //!
-//! This program has the list of checks ([`parts`]), their order ([`schedule`]), the tools they need
-//! ([`tools`]), and the running of child processes ([`process`]). A rule about sources belongs
-//! to the tidy test, behaviour to a test of its crate; this program only calls them, so that each
-//! can also be run without it. Only [`semver`] is a check, as it needs the build of another commit.
+//! This program has the list of checks ([`parts`]), the files they depend on ([`inputs`]), the
+//! tools they need ([`tools`]), and their order ([`queue`]). A rule about sources belongs to the
+//! tidy test, behaviour to a test of its crate; this program only calls them, so that each can also
+//! be run without it. Only [`semver`] is a check, as it needs the build of another commit.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
 mod bench;
-mod building;
 mod c;
 mod crates;
 mod dist;
 mod engine;
+mod inputs;
 mod parts;
+mod passes;
 mod process;
+mod programs;
 mod python;
+mod queue;
 mod quick;
 mod release;
+mod report;
 mod runner;
 mod rust;
 mod schedule;
 mod semver;
 mod serve;
+mod simulator;
 mod site;
 mod skipped;
 mod soak;
@@ -47,13 +52,20 @@ enum Task {
     /// The steps of `test` that share one build
     #[command(subcommand, hide = true)]
     Rust(rust::Set),
+    /// The optimised build that the parts with real processes share
+    #[command(hide = true)]
+    Programs,
+    /// The README's demo on that build
+    #[command(hide = true)]
+    Demo,
     /// Formatting, lints and the house rules
     Check,
     /// The house rules: layering, banned calls, lock files, documented paths and commands
     Tidy,
-    /// The cluster simulator, optimised
+    /// The cluster simulator; without --first, its seeds follow from the code that it runs
     Sim(Forwarded),
-    /// Every order of events of small clusters; with --full larger ones, for hours
+    /// Every order of events of small clusters; with --full larger ones, for hours. --planted
+    /// checks that planted bugs are found
     Model(Forwarded),
     /// [CASES] [FILTER]: property tests with CASES cases each (default 20000), optimised
     Fuzz(Forwarded),
@@ -134,7 +146,9 @@ fn main() -> ExitCode {
         Task::Rust(set) => rust::run(&set),
         Task::Check => schedule::test(&schedule::Options::of(&["fmt", "tidy", "clippy"])),
         Task::Tidy => schedule::test(&schedule::Options::of(&["tidy"])),
-        Task::Sim(_) => sim(&rest),
+        Task::Programs => programs::build_all(),
+        Task::Demo => demo(),
+        Task::Sim(_) => simulator::run(&rest),
         Task::Faults(_) => faults(&rest),
         Task::Kills(_) => kills(&rest),
         Task::Soak(_) => soak::run(&rest),
@@ -147,7 +161,7 @@ fn main() -> ExitCode {
         Task::Bench(_) => bench::run(&rest),
         Task::Site => site::run(),
         Task::Dist(_) => dist::run(&rest),
-        Task::Model(_) => optimised("quorate-model").and_then(|mut it| process::run(it.args(rest))),
+        Task::Model(_) => model(&rest),
         Task::Fuzz(_) => fuzz(&rest),
         Task::Sql { seed, minutes } => sql(seed, minutes),
         Task::Sqlite(_) => python::sqlite(&rest),
@@ -163,30 +177,29 @@ fn main() -> ExitCode {
     }
 }
 
-/// The simulator. Its planted bugs do nothing unless the arguments ask for one, so one build serves
-/// all runs.
-fn sim(args: &[String]) -> Result<(), String> {
-    let build = ["--profile=checked", "--package=quorate-simulation", "--features=planted-bugs"];
+fn demo() -> Result<(), String> {
+    process::run(Command::new(programs::program("quorate")?).args(["demo", "--seconds", "6"]))
+}
+
+/// Its planted bugs do nothing unless a test asks for one, so one build serves both commands.
+fn model(args: &[String]) -> Result<(), String> {
+    let build = ["--release", "--locked", "--package=quorate-model", "--features=planted-bugs"];
+    if args == ["--planted"] {
+        return forward(&[&["test", "--test=planted"], &build[..]].concat(), &[]);
+    }
     forward(&[&["run"], &build[..], &["--"]].concat(), args)
 }
 
 /// The scenarios, or another command of the fault tests if one is named.
 fn faults(args: &[String]) -> Result<(), String> {
     tools::IPROUTE2.want();
-    let mut command = optimised("quorate-faults")?;
+    let mut command = Command::new(programs::program("quorate-faults")?);
+    command.current_dir(process::root());
     let own = ["run", "current", "pair", "prove", "gaps", "list", "help", "--help"];
     if args.first().is_none_or(|first| !own.contains(&first.as_str())) {
         command.arg("run");
     }
     process::run(command.args(args))
-}
-
-/// Builds the program of a package for tests, and returns its command. The package of the `quorate`
-/// command is named for its features, so that both share the build of their dependencies.
-fn optimised(package: &str) -> Result<Command, String> {
-    let mut build = process::cargo(&["build", "--release", "--locked", "--package=quorate-cli"]);
-    process::run(build.args(["--package", package, "--bin", package]))?;
-    Ok(process::like(&build, process::target().join("release").join(package).as_ref()))
 }
 
 /// Lints the code that is compiled only with MPI, and has mpirun start three copies of its test.

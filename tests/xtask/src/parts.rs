@@ -1,62 +1,115 @@
-//! The parts of `cargo xtask test`: three tables, in the order in which they run.
+//! The parts of `cargo xtask test`: two tables, in the order in which they start.
 //!
-//! A part is a name, a time budget and commands. To add a part, add a row. The budgets are for two
-//! cores and no build cache.
+//! A part is a name, inputs and jobs. To add a part, add a row.
 
+use crate::inputs::Inputs;
 use crate::tools::{self, Tool};
-
-/// The time for the README's command, in minutes, from a fresh clone on two cores.
-pub(crate) const SHORT_BUDGET_MINUTES: u64 = 15;
-
-/// The time for `.ci/run`, in minutes. It must end within 70 on a slow machine too.
-pub(crate) const TOTAL_BUDGET_MINUTES: u64 = 55;
 
 pub(crate) struct Part {
     pub(crate) name: &'static str,
     pub(crate) what: &'static str,
-    pub(crate) budget_minutes: u64,
-    /// It depends on no clock, so it can do with idle time. Its budget is for a run by itself.
-    pub(crate) only_computes: bool,
+    pub(crate) inputs: Inputs,
+    /// It starts after [`PROGRAMS`].
+    pub(crate) needs_programs: bool,
     /// Without these the part leaves tests out.
     pub(crate) system: &'static [Tool],
+    /// Shell commands that print the versions of its other tools, if the machine can have its own.
+    pub(crate) versions: &'static [&'static str],
     pub(crate) install: fn() -> Result<(), String>,
-    /// Arguments of cargo, one list per command; all are run.
-    pub(crate) commands: &'static [&'static [&'static str]],
+    /// All are run, in any order and maybe at the same time.
+    pub(crate) jobs: &'static [Job],
 }
+
+/// Arguments of cargo, with the use that they make of the machine.
+pub(crate) struct Job(pub(crate) Load, pub(crate) &'static str);
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Load {
+    /// It runs many tests at once, or judges times. Only jobs that compute run beside it.
+    Alone,
+    /// It mostly waits for the product's timers, so several such jobs run at once.
+    Waits,
+    /// It depends on no clock, and takes the time that the others leave idle.
+    Computes,
+}
+
+use Load::{Alone, Computes, Waits};
 
 pub(crate) const USUAL: Part = Part {
     name: "",
     what: "",
-    budget_minutes: 1,
-    only_computes: false,
+    inputs: Inputs::ALL,
+    needs_programs: false,
     system: &[],
+    versions: &[],
     install: || Ok(()),
-    commands: &[],
+    jobs: &[],
 };
+
+/// Not a check, but the build that several parts share. It runs whenever one of them does.
+pub(crate) const PROGRAMS: Part = Part {
+    name: "programs",
+    what: "the command, the libraries for C and Python, and the fault tests, optimised",
+    system: &[tools::PYTHON_VENV, tools::PYTHON_DEV],
+    jobs: &[Job(Computes, "xtask programs")],
+    ..USUAL
+};
+
+pub(crate) const SIMULATOR: Inputs = Inputs { built: &["quorate-simulation"], ..Inputs::NONE };
+
+const RUST_SOURCES: Inputs = Inputs { tested: Inputs::EVERY_CRATE, ..Inputs::NONE };
+
+const PYTHON: Inputs = Inputs {
+    built: &["quorate-python", "quorate-histories"],
+    files: &[
+        "bindings/python",
+        "coordination/examples",
+        "sql/tests/it/everyday.sql",
+        "tests/histories/examples",
+    ],
+    ..Inputs::NONE
+};
+
+const FAULTS: Inputs = Inputs { built: &["quorate-faults"], ..Inputs::NONE };
+
+const PYTHON_KIT: &str = "bindings/python/tests/kit.py";
+
+/// The other suites in Python extend its settings and requirements.
+const ZOOKEEPER_SUITE: &str = "tests/zookeeper";
 
 /// The README's command. These parts need no root, no tool and no download but crates.
 pub(crate) const SHORT: &[Part] = &[
     Part {
         name: "tidy",
         what: "house rules, layering, licences",
-        budget_minutes: 1,
-        commands: &[&["test", "--package", "quorate-tidy", "--locked", "--quiet"]],
+        jobs: &[Job(Alone, "test --package quorate-tidy --profile dev --locked --quiet")],
         ..USUAL
     },
     Part {
         name: "tests",
         what: "the fast tests of the product's crates",
-        budget_minutes: 10,
-        commands: &[&["xtask", "rust", "fast"]],
+        inputs: Inputs {
+            tested: Inputs::FAST_CRATES,
+            files: &["samples/monitoring"],
+            pages: &[
+                "docs/guides/sql.md",
+                "docs/operating/failures.md",
+                "docs/operating/monitoring.md",
+                "docs/reference/parameters.md",
+                "docs/reference/schema.md",
+            ],
+            ..Inputs::NONE
+        },
+        jobs: &[Job(Alone, "xtask rust fast")],
         ..USUAL
     },
     Part {
         name: "seeds",
         what: "some clusters on a simulated network, without disks and with them",
-        budget_minutes: 1,
-        commands: &[
-            &["xtask", "rust", "sim", "--seeds", "10"],
-            &["xtask", "rust", "sim", "--seeds", "10", "--disks"],
+        inputs: SIMULATOR,
+        jobs: &[
+            Job(Alone, "xtask rust sim --seeds 10"),
+            Job(Alone, "xtask rust sim --seeds 10 --disks"),
         ],
         ..USUAL
     },
@@ -67,167 +120,91 @@ pub(crate) const LONG: &[Part] = &[
     Part {
         name: "fmt",
         what: "formatting",
-        budget_minutes: 1,
+        inputs: Inputs { files: &["rustfmt.toml"], ..RUST_SOURCES },
+        versions: &["cargo fmt --version"],
         install: tools::components,
-        commands: &[&["fmt", "--all", "--check"]],
+        jobs: &[Job(Alone, "fmt --all --check")],
+        ..USUAL
+    },
+    Part {
+        name: "xtask",
+        what: "this program, and that the parts name their inputs",
+        jobs: &[Job(Alone, "test --package xtask --profile dev --locked --quiet")],
         ..USUAL
     },
     Part {
         name: "slow",
         what: "the product's slow tests, and those of samples, benchmarks and test programs",
-        budget_minutes: 8,
+        inputs: Inputs {
+            tested: Inputs::SLOW_CRATES,
+            pages: &["docs/internals/testing.md"],
+            ..Inputs::NONE
+        },
         system: &[tools::MKFS, tools::CHROMIUM, tools::REDIS, tools::IPROUTE2],
-        commands: &[&["xtask", "rust", "slow"]],
+        jobs: &[Job(Alone, "xtask rust slow")],
         ..USUAL
     },
     Part {
         name: "doctests",
         what: "examples in the documentation and the README",
-        budget_minutes: 1,
-        commands: &[&["xtask", "rust", "docs"]],
+        inputs: Inputs { pages: &["README.md", "docs"], ..RUST_SOURCES },
+        jobs: &[Job(Alone, "xtask rust docs")],
         ..USUAL
     },
     Part {
-        name: "simulator",
-        what: "clusters on a simulated network, from seeds, without disks and with them",
-        budget_minutes: 5,
-        only_computes: true,
-        commands: &[
-            &["xtask", "sim", "--seeds", "250"],
-            &["xtask", "sim", "--seeds", "250", "--disks"],
-            &["xtask", "sim", "--seeds", "50", "--pair"],
-            &["xtask", "sim", "--seeds", "50", "--pair", "--disks"],
-            &["xtask", "sim", "--seeds", "120", "--expiry"],
-            &["xtask", "sim", "--seeds", "30", "--indexes"],
-        ],
+        name: "failover",
+        what: "real processes: current reads under faults, and the outages of a pair",
+        inputs: FAULTS,
+        needs_programs: true,
+        system: &[tools::IPROUTE2],
+        jobs: &[Job(Alone, "xtask faults current"), Job(Alone, "xtask faults pair")],
         ..USUAL
     },
-    // It locks `target/debug`, so it comes when the other parts hardly need it any more.
     Part {
-        name: "clippy",
-        what: "lints, warnings denied",
-        budget_minutes: 3,
-        only_computes: true,
-        install: tools::components,
-        commands: &[&[
-            "clippy",
-            "--workspace",
-            "--all-targets",
-            "--locked",
-            "--keep-going",
-            "--",
-            "--deny",
-            "warnings",
-        ]],
+        name: "demo",
+        what: "the README's demo",
+        inputs: Inputs { built: &["quorate-cli"], ..Inputs::NONE },
+        needs_programs: true,
+        jobs: &[Job(Alone, "xtask demo")],
         ..USUAL
     },
     Part {
         name: "faults",
         what: "real processes under real faults, and nodes that lie, which must be found",
-        budget_minutes: 7,
+        inputs: FAULTS,
+        needs_programs: true,
         system: &[tools::IPROUTE2],
-        commands: &[
-            &["xtask", "faults", "run", "--nodes=3"],
-            &["xtask", "faults", "run", "--nodes=5", "partition", "recovery", "mix"],
-            &["xtask", "faults", "current"],
-            &["xtask", "faults", "pair"],
-            &["xtask", "faults", "prove"],
-            &["xtask", "faults", "--sqlite", "--nodes=3", "kill-leader", "stop", "partition"],
+        jobs: &[
+            Job(Alone, "xtask faults run --nodes=3"),
+            Job(Alone, "xtask faults run --nodes=5 partition recovery mix"),
+            Job(Alone, "xtask faults prove"),
+            Job(Alone, "xtask faults --sqlite --nodes=3 kill-leader stop partition"),
         ],
         ..USUAL
     },
     Part {
         name: "python",
         what: "the Python package: tests, types, style",
-        budget_minutes: 11,
+        inputs: PYTHON,
+        needs_programs: true,
         system: &[tools::PYTHON_VENV, tools::PYTHON_DEV],
-        commands: &[&["xtask", "python"]],
-        ..USUAL
-    },
-    Part {
-        name: "c",
-        what: "programs in C and C++ on an installed library, under sanitizers",
-        budget_minutes: 2,
-        system: &[tools::PYTHON_VENV, tools::COMPILERS, tools::SQLITE_HOSTS],
-        commands: &[&["xtask", "c", "test"]],
-        ..USUAL
-    },
-    Part {
-        name: "demo",
-        what: "the main job, as the README says it",
-        budget_minutes: 1,
-        commands: &[&["run", "--release", "--locked", "--", "demo", "--seconds", "6"]],
-        ..USUAL
-    },
-    Part {
-        name: "serve",
-        what: "the manual's procedures on quorate serve, Prometheus's rules, the files of deploy/",
-        budget_minutes: 2,
-        system: &[tools::PYTHON_VENV, tools::IPROUTE2, tools::SYSTEMD, tools::FAKETIME],
-        commands: &[&["xtask", "serve"]],
-        ..USUAL
-    },
-    Part {
-        name: "deny",
-        what: "licences, sources and banned crates of the dependency tree",
-        budget_minutes: 1,
-        commands: &[&["xtask", "deny"]],
-        ..USUAL
-    },
-];
-
-/// Parts that need builds or programs of their own. `.ci/run` has no time for them on a slow
-/// machine, so they are a second job in the workflow.
-pub(crate) const EXTRA: &[Part] = &[
-    Part {
-        name: "store",
-        what: "unsafe code under loom, AddressSanitizer and valgrind",
-        budget_minutes: 4,
-        only_computes: true,
-        system: &[tools::VALGRIND],
-        commands: &[&["xtask", "store"]],
-        ..USUAL
-    },
-    Part {
-        name: "planted",
-        what: "planted bugs, each found by the simulator within its budget of seeds",
-        budget_minutes: 2,
-        only_computes: true,
-        commands: &[&["xtask", "sim", "--planted"]],
-        ..USUAL
-    },
-    Part {
-        name: "model",
-        what: "every order of events of small clusters, and that planted bugs show there",
-        budget_minutes: 3,
-        only_computes: true,
-        commands: &[
-            &["xtask", "model"],
-            &[
-                "test",
-                "--release",
-                "--package=quorate-model",
-                "--package=quorate-cli", // for its features, as in the first command
-                "--features=quorate-model/planted-bugs",
-                "--locked",
-                "--test=planted",
-            ],
+        jobs: &[
+            Job(Waits, "xtask python share 1/3"),
+            Job(Waits, "xtask python share 2/3"),
+            Job(Waits, "xtask python share 3/3"),
+            Job(Computes, "xtask python style"),
         ],
-        ..USUAL
-    },
-    Part {
-        name: "doc",
-        what: "rustdoc and the manual's site, warnings denied",
-        budget_minutes: 2,
-        only_computes: true,
-        system: &[tools::PYTHON_VENV],
-        commands: &[&["xtask", "site"]],
         ..USUAL
     },
     Part {
         name: "zookeeper",
         what: "kazoo's own suite, and ensembles beside ZooKeeper and under faults",
-        budget_minutes: 3,
+        inputs: Inputs {
+            built: &["quorate-cli"],
+            files: &[ZOOKEEPER_SUITE, "benches/zookeeper", PYTHON_KIT],
+            ..Inputs::NONE
+        },
+        needs_programs: true,
         system: &[
             tools::PYTHON_VENV,
             tools::PYTHON_DEV,
@@ -235,51 +212,156 @@ pub(crate) const EXTRA: &[Part] = &[
             tools::IPROUTE2,
             tools::FAKETIME,
         ],
-        commands: &[&["xtask", "zookeeper"]],
+        versions: &["java -version"],
+        jobs: &[Job(Waits, "xtask zookeeper")],
         ..USUAL
     },
     Part {
-        name: "packages",
-        what: "the contents of the crates and of the source distribution; the workflows",
-        budget_minutes: 1,
+        name: "serve",
+        what: "the manual's procedures on quorate serve, Prometheus's rules, the files of deploy/",
+        inputs: Inputs {
+            built: &["quorate-cli"],
+            files: &[
+                "tests/serve",
+                ZOOKEEPER_SUITE,
+                PYTHON_KIT,
+                "deploy",
+                ".dockerignore",
+                "samples/monitoring",
+                "benches/arbiter.py",
+                "benches/serve.py",
+            ],
+            pages: &["docs"],
+            ..Inputs::NONE
+        },
+        needs_programs: true,
+        system: &[tools::PYTHON_VENV, tools::IPROUTE2, tools::SYSTEMD, tools::FAKETIME],
+        versions: &["promtool --version", "docker-compose --version"],
+        jobs: &[Job(Waits, "xtask serve")],
+        ..USUAL
+    },
+    Part {
+        name: "c",
+        what: "programs in C and C++ on an installed library, under sanitizers",
+        inputs: Inputs {
+            built: &["quorate-c", "quorate-cli", "quorate-python"],
+            tested: &["quorate-c"],
+            files: &[".clang-format", "benches/c", "benches/sqlite", ZOOKEEPER_SUITE, PYTHON_KIT],
+            pages: &["README.md", "docs/guides/c.md", "docs/guides/cpp.md"],
+        },
+        needs_programs: true,
+        system: &[tools::PYTHON_VENV, tools::COMPILERS, tools::SQLITE_HOSTS],
+        versions: &["cbindgen --version"],
+        jobs: &[Job(Waits, "xtask c test")],
+        ..USUAL
+    },
+    Part {
+        name: "examples",
+        what: "the programs in Python of the README, the tutorial and the manual",
+        inputs: Inputs { pages: &["README.md", "docs"], ..PYTHON },
+        needs_programs: true,
+        system: &[tools::PYTHON_VENV, tools::PYTHON_DEV],
+        jobs: &[Job(Waits, "xtask python examples")],
+        ..USUAL
+    },
+    Part {
+        name: "pythons",
+        what: "some of Python's tests by the newest Python, with its global lock and without",
+        inputs: PYTHON,
+        needs_programs: true,
         system: &[tools::PYTHON_VENV],
-        commands: &[&["xtask", "dist", "--quick"]],
+        versions: &["python3.14 --version", "python3.14t --version"],
+        jobs: &[Job(Waits, "xtask python newest --quick")],
         ..USUAL
     },
     Part {
         name: "mpi",
         what: "three processes under mpirun, each a node",
-        budget_minutes: 2,
+        inputs: Inputs { tested: &["quorate-cluster"], files: &["clippy.toml"], ..Inputs::NONE },
         install: tools::components,
         system: &[tools::OPENMPI],
-        commands: &[&["xtask", "mpi"]],
+        jobs: &[Job(Waits, "xtask mpi")],
         ..USUAL
     },
-    // Last, since the package would be compiled again after it.
     Part {
-        name: "pythons",
-        what: "some of these tests by the newest Python, with its global lock and without",
-        budget_minutes: 3,
+        name: "simulator",
+        what: "clusters on a simulated network, from seeds that change with the code",
+        inputs: SIMULATOR,
+        jobs: &[
+            Job(Computes, "xtask sim --seeds 250"),
+            Job(Computes, "xtask sim --seeds 250 --disks"),
+            Job(Computes, "xtask sim --seeds 50 --pair"),
+            Job(Computes, "xtask sim --seeds 50 --pair --disks"),
+            Job(Computes, "xtask sim --seeds 120 --expiry"),
+            Job(Computes, "xtask sim --seeds 30 --indexes"),
+        ],
+        ..USUAL
+    },
+    Part {
+        name: "planted",
+        what: "planted bugs, each found by the simulator within its budget of seeds",
+        inputs: SIMULATOR,
+        jobs: &[Job(Computes, "xtask sim --planted")],
+        ..USUAL
+    },
+    Part {
+        name: "clippy",
+        what: "lints, warnings denied",
+        inputs: Inputs { files: &["clippy.toml"], ..RUST_SOURCES },
+        versions: &["cargo clippy --version"],
+        install: tools::components,
+        jobs: &[Job(
+            Computes,
+            "clippy --workspace --all-targets --locked --keep-going -- --deny warnings",
+        )],
+        ..USUAL
+    },
+    Part {
+        name: "store",
+        what: "unsafe code under loom, AddressSanitizer and valgrind",
+        inputs: Inputs { tested: &["quorate-store"], ..Inputs::NONE },
+        system: &[tools::VALGRIND],
+        jobs: &[
+            Job(Computes, "xtask store valgrind"),
+            Job(Computes, "xtask store asan"),
+            Job(Computes, "xtask store loom"),
+        ],
+        ..USUAL
+    },
+    Part {
+        name: "doc",
+        what: "rustdoc and the manual's site, warnings denied",
         system: &[tools::PYTHON_VENV],
-        commands: &[&["xtask", "python", "newest", "--quick"]],
+        jobs: &[Job(Computes, "xtask site")],
+        ..USUAL
+    },
+    Part {
+        name: "model",
+        what: "every order of events of small clusters, and that planted bugs show there",
+        inputs: Inputs { tested: &["quorate-model"], ..Inputs::NONE },
+        jobs: &[Job(Computes, "xtask model"), Job(Computes, "xtask model --planted")],
+        ..USUAL
+    },
+    Part {
+        name: "packages",
+        what: "the contents of the crates and of the source distribution; the workflows",
+        system: &[tools::PYTHON_VENV],
+        versions: &["actionlint --version"],
+        jobs: &[Job(Computes, "xtask dist --quick")],
+        ..USUAL
+    },
+    Part {
+        name: "deny",
+        what: "licences, sources and banned crates of the dependency tree",
+        inputs: Inputs { files: &["deny.toml"], ..Inputs::NONE },
+        versions: &["cargo deny --version"],
+        jobs: &[Job(Computes, "xtask deny")],
         ..USUAL
     },
 ];
 
-/// Parts that run in idle time add nothing to the time of a whole run.
-const fn minutes(parts: &[Part]) -> u64 {
-    match parts {
-        [] => 0,
-        [first, rest @ ..] if first.only_computes => minutes(rest),
-        [first, rest @ ..] => first.budget_minutes + minutes(rest),
-    }
-}
-
-const _: () = assert!(minutes(SHORT) <= SHORT_BUDGET_MINUTES, "the README's command is too long");
-const _: () = assert!(minutes(SHORT) + minutes(LONG) <= TOTAL_BUDGET_MINUTES, "CI is too long");
-
 pub(crate) fn all() -> impl Iterator<Item = &'static Part> {
-    SHORT.iter().chain(LONG).chain(EXTRA)
+    SHORT.iter().chain(LONG)
 }
 
 #[cfg(test)]
@@ -292,11 +374,11 @@ mod tests {
     fn names_are_unique_and_every_part_does_something() {
         let names: BTreeSet<&str> = all().map(|part| part.name).collect();
         assert_eq!(names.len(), all().count());
-        assert!(all().all(|part| !part.commands.is_empty() && part.budget_minutes > 0));
+        assert!(all().all(|part| !part.jobs.is_empty()));
     }
 
     #[test]
     fn the_short_parts_need_no_system_package() {
-        assert!(SHORT.iter().all(|part| part.system.is_empty()));
+        assert!(SHORT.iter().all(|part| part.system.is_empty() && !part.needs_programs));
     }
 }

@@ -2,7 +2,7 @@
 //! non-zero end is an error, and a process that outlives its limit is killed.
 
 use std::ffi::OsStr;
-use std::fs::{self, File};
+use std::fs;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -11,9 +11,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::building;
-
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// These save a third of the compilers' work. They are not in the profiles, because a rebuild after
+/// a small edit is sooner done without them.
+pub(crate) const LEAN_BUILDS: [(&str, &str); 3] = [
+    ("CARGO_INCREMENTAL", "0"),
+    ("CARGO_PROFILE_TEST_CODEGEN_UNITS", "1"), // with several, each crate is optimised twice
+    ("MALLOC_CONF", "thp:always,metadata_thp:always"), // huge pages for rustc
+];
 
 /// `cargo ARGS`, to be run in the root of the workspace by the cargo that runs this program.
 pub(crate) fn cargo(args: &[&str]) -> Command {
@@ -31,16 +37,15 @@ pub(crate) fn xtask(args: &[&str]) -> Command {
     command
 }
 
-/// The same with its output in `log`. It gets a processor only while nothing else wants it.
-pub(crate) fn in_idle_time(plain: &Command, log: &File) -> std::io::Result<Command> {
+/// The same command, which gets a processor only while nothing else wants it.
+pub(crate) fn in_idle_time(plain: &Command) -> Command {
     let mut command = like(plain, "chrt".as_ref());
     command.args(["--idle", "0"]).arg(plain.get_program()).args(plain.get_args());
-    command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log.try_clone()?);
-    Ok(command)
+    command
 }
 
 /// A command for `program` without arguments, with the folder and the variables of `other`.
-pub(crate) fn like(other: &Command, program: &OsStr) -> Command {
+fn like(other: &Command, program: &OsStr) -> Command {
     let mut command = Command::new(program);
     if let Some(folder) = other.get_current_dir() {
         command.current_dir(folder);
@@ -128,43 +133,46 @@ impl Drop for Scratch {
 
 /// Runs to the end. Blocks without a limit.
 pub(crate) fn run(command: &mut Command) -> Result<(), String> {
-    timed(command, |command| {
-        let shown = describe(command);
-        let status = command.status().map_err(|e| format!("cannot start `{shown}`: {e}"))?;
-        judge(&shown, status)
-    })
-}
-
-/// Runs to the end or until `limit` has passed; then kills the process and says so.
-pub(crate) fn run_within(command: &mut Command, limit: Duration) -> Result<(), String> {
     let shown = describe(command);
-    let mut child = command.spawn().map_err(|e| format!("cannot start `{shown}`: {e}"))?;
-    match wait_or_kill(&mut child, Instant::now() + limit) {
-        Ok(Some(status)) => judge(&shown, status),
-        Ok(None) => Err(format!("`{shown}` was killed after {} s", limit.as_secs())),
-        Err(e) => Err(format!("cannot wait for `{shown}`: {e}")),
-    }
+    let status = command.status().map_err(|e| format!("cannot start `{shown}`: {e}"))?;
+    judge(&shown, status)
 }
 
 /// Runs to the end, and returns the standard output.
 pub(crate) fn output(command: &mut Command) -> Result<String, String> {
-    timed(command, |command| {
-        let shown = describe(command);
-        let ended = command.stderr(Stdio::inherit()).output();
-        let ended = ended.map_err(|e| format!("cannot start `{shown}`: {e}"))?;
-        judge(&shown, ended.status).map(|()| String::from_utf8_lossy(&ended.stdout).into_owned())
+    let shown = describe(command);
+    let ended = command.stderr(Stdio::inherit()).output();
+    let ended = ended.map_err(|e| format!("cannot start `{shown}`: {e}"))?;
+    judge(&shown, ended.status).map(|()| String::from_utf8_lossy(&ended.stdout).into_owned())
+}
+
+/// The result of a child, without waiting: none while it runs. At its limit it is killed.
+pub(crate) fn result_by(
+    child: &mut Child,
+    start: Instant,
+    limit: Duration,
+    shown: &str,
+) -> Option<Result<(), String>> {
+    let ended = match child.try_wait() {
+        Ok(None) if start.elapsed() < limit => return None,
+        Ok(None) => wait_or_kill(child, start),
+        ended => ended,
+    };
+    Some(match ended {
+        Ok(Some(status)) => judge(shown, status),
+        Ok(None) => Err(format!("`{shown}` was killed after {} s", limit.as_secs())),
+        Err(error) => Err(format!("cannot wait for `{shown}`: {error}")),
     })
 }
 
-/// Counts the time of builds, if this process works for a part of `cargo xtask test`.
-fn timed<T>(
-    command: &mut Command,
-    run: impl Fn(&mut Command) -> Result<T, String>,
-) -> Result<T, String> {
-    match std::env::var_os(building::VARIABLE) {
-        Some(times) => building::timed(times.as_ref(), command, run),
-        None => run(command),
-    }
+/// The processor time of all children whose end this process has seen, and of theirs. It is zero
+/// where there is no `/proc`.
+pub(crate) fn time_of_children() -> Duration {
+    let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    let after_name = stat.rsplit(") ").next().unwrap_or_default();
+    // The fields `cutime` and `cstime`, in hundredths of a second.
+    let ticks = after_name.split(' ').skip(13).take(2).filter_map(|it| it.parse::<u64>().ok());
+    Duration::from_millis(10 * ticks.sum::<u64>())
 }
 
 /// True if the command can be run and ends with 0. Its output is dropped.
@@ -209,7 +217,7 @@ fn judge(shown: &str, status: ExitStatus) -> Result<(), String> {
     if status.success() { Ok(()) } else { Err(format!("`{shown}` failed ({status})")) }
 }
 
-pub(crate) fn describe(command: &Command) -> String {
+fn describe(command: &Command) -> String {
     let program = Path::new(command.get_program()).file_name().unwrap_or_default();
     let words = std::iter::once(program).chain(command.get_args());
     words.map(|word| word.to_string_lossy().into_owned()).collect::<Vec<_>>().join(" ")
@@ -229,9 +237,18 @@ mod tests {
 
     #[test]
     fn a_process_over_its_limit_is_killed() {
-        let mut command = Command::new("sleep");
-        let error = run_within(command.arg("600"), Duration::ZERO).expect_err("must be killed");
-        assert!(error.contains("`sleep 600` was killed"), "{error}");
+        let mut child = Command::new("sleep").arg("600").spawn().unwrap();
+        let mut result = |limit| result_by(&mut child, Instant::now(), limit, "sleep");
+        assert_eq!(result(Duration::MAX), None);
+        assert_eq!(result(Duration::ZERO), Some(Err("`sleep` was killed after 0 s".to_owned())));
+    }
+
+    #[test]
+    fn the_time_of_a_child_counts() {
+        let before = time_of_children();
+        // The kernel ends it after one second of a processor.
+        assert!(!succeeds(Command::new("sh").args(["-c", "ulimit -t 1; while :; do :; done"])));
+        assert!(time_of_children() - before > Duration::from_millis(500));
     }
 
     #[test]

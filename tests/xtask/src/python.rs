@@ -1,11 +1,12 @@
 //! The Python package, built into an environment of its own and judged by Python's tools.
 
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::suite::Suite;
-use crate::{crates, process, skipped, tools};
+use crate::{crates, process, programs, skipped, tools};
 
 /// The newest Python, and the same without a global lock: packages of conda-forge, and the programs
 /// in them.
@@ -29,19 +30,9 @@ const NEAR_THE_INTERPRETER: &[&str] = &[
     "tests/test_workers.py",
 ];
 
-/// Optimising the bindings for another Python would take longer than those tests.
-const UNOPTIMISED_BINDINGS: &[&str] =
-    &["--config=profile.release.package.quorate-python.opt-level=0"];
-
-/// Arrow's crates are large, and the tests do not need their speed.
-const UNOPTIMISED_ARROW: &[&str] = &[
-    "--config=profile.release.package.arrow-array.opt-level=0",
-    "--config=profile.release.package.arrow-buffer.opt-level=0",
-    "--config=profile.release.package.arrow-data.opt-level=0",
-    "--config=profile.release.package.arrow-schema.opt-level=0",
-    "--config=profile.release.package.chrono.opt-level=0",
-    "--config=profile.release.package.num-bigint.opt-level=0",
-];
+/// The tests that run the manual's programs. No other file may read a page, or a change of that
+/// page would rerun all tests.
+pub(crate) const EXAMPLES: &[&str] = &["tests/test_docs.py", "tests/test_tutorial.py"];
 
 /// pip would also compile the modules that no test imports.
 pub(crate) const PIP_INSTALL: &[&str] = &["install", "--quiet", "--no-compile"];
@@ -53,38 +44,65 @@ const BENCHES: &[&str] = &[
 ];
 
 /// Runs the tests: with `shipped` on the package as users have it, with `newest` under other
-/// Pythons. `bench` runs the comparison with the alternatives in Python. Other arguments go to
-/// pytest.
+/// Pythons. `share`, `examples` and `style` are the jobs into which CI divides them. `bench` runs
+/// the comparison with the alternatives in Python. Other arguments go to pytest.
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
-    let python = std::env::var("QUORATE_PYTHON").unwrap_or_else(|_| "python3".to_owned());
-    let tools = Environment::make(&python)?;
+    let python = chosen_python();
     if args.first().is_some_and(|first| first == "bench") {
-        return bench(&tools, &args[1..]);
+        return bench(&Environment::make(&python)?, &args[1..]);
     }
-    let is_shipped = args == ["shipped"];
-    tools.run("maturin", &develop(if is_shipped { "shipped" } else { "release" }))?;
+    let profile = if args == ["shipped"] { "shipped" } else { programs::PROFILE };
+    let tools = Environment::with_package(&python, profile)?;
     build_helpers()?;
-    if args == ["newest"] {
-        return newest(&tools, &[]);
+    let pytest = |args: &[&str]| tools.run("pytest", &[&["--quiet"], args].concat());
+    match args.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
+        [] | ["shipped"] => pytest(&[]).and(style(&tools)),
+        ["newest"] => newest(&tools, &[]),
+        ["newest", "--quick"] => newest(&tools, NEAR_THE_INTERPRETER),
+        ["share", which] => pytest(&Vec::from_iter(share(which)?.iter().map(String::as_str))),
+        ["examples"] => pytest(EXAMPLES),
+        ["style"] => style(&tools),
+        args => tools.run("pytest", args),
     }
-    if args == ["newest", "--quick"] {
-        return newest(&tools, NEAR_THE_INTERPRETER);
+}
+
+fn chosen_python() -> String {
+    std::env::var("QUORATE_PYTHON").unwrap_or_else(|_| "python3".to_owned())
+}
+
+/// pytest's arguments for a share such as `2/3` of the tests, without the examples.
+fn share(which: &str) -> Result<Vec<String>, String> {
+    let numbers = which.split_once('/').and_then(|(a, b)| Some((a.parse().ok()?, b.parse().ok()?)));
+    let (number, count): (usize, usize) = numbers
+        .filter(|(number, count)| (1..=*count).contains(number))
+        .ok_or_else(|| format!("`{which}` is no share: write it as 2/3"))?;
+    let folder = process::root().join("bindings/python/tests");
+    let listed = std::fs::read_dir(&folder).map_err(|e| format!("{}: {e}", folder.display()))?;
+    let names = listed.flatten().map(|file| format!("tests/{}", file.file_name().display()));
+    let is_shared = |name: &String| name.starts_with("tests/test_") && !EXAMPLES.contains(&&**name);
+    let files = BTreeSet::from_iter(names.filter(is_shared)).into_iter().enumerate();
+    let (own, others): (Vec<_>, Vec<_>) = files.partition(|(at, _)| at % count == number - 1);
+    if number > 1 {
+        return Ok(own.into_iter().map(|(_, file)| file).collect());
     }
-    if !args.is_empty() && !is_shipped {
-        let args: Vec<&str> = args.iter().map(String::as_str).collect();
-        return tools.run("pytest", &args);
-    }
-    tools.run("pytest", &["--quiet"])?;
+    // The first share takes all that the others do not, wherever pytest finds it.
+    let others = others.iter().map(|(_, file)| file.as_str()).chain(EXAMPLES.iter().copied());
+    Ok(others.map(|file| format!("--ignore={file}")).collect())
+}
+
+/// The examples in the docstrings, types, lints and formatting.
+fn style(tools: &Environment) -> Result<(), String> {
     if !tools.has_lock {
-        return Ok(()); // the other checks need packages that this Python lacks
+        return Ok(()); // these checks need packages that this Python lacks
     }
-    tools.run("pytest", &["--quiet", "--doctest-modules", "python/quorate"])?;
-    tools.run("mypy", &[])?;
-    tools.run("pyright", &[])?;
     let stubs = ["-m", "mypy.stubtest", "quorate._native", "--allowlist", "stubtest-allowlist.txt"];
-    tools.run("python", &[&stubs[..], &["--mypy-config-file", "pyproject.toml"]].concat())?;
-    tools.run("ruff", &["check", "--quiet"])?;
-    tools.run("ruff", &["format", "--check", "--quiet"])
+    tools
+        .run("pytest", &["--quiet", "--doctest-modules", "python/quorate"])
+        .and(tools.run("mypy", &[]))
+        .and(tools.run("pyright", &[]))
+        .and(tools.run("python", &[&stubs[..], &["--mypy-config-file", "pyproject.toml"]].concat()))
+        .and(tools.run("ruff", &["check", "--quiet"]))
+        .and(tools.run("ruff", &["format", "--check", "--quiet"]))
 }
 
 fn bench(tools: &Environment, args: &[String]) -> Result<(), String> {
@@ -129,13 +147,15 @@ pub(crate) fn sqlite(args: &[String]) -> Result<(), String> {
 
 /// A Python that has the package, for the tests of other parts.
 pub(crate) fn with_package() -> Result<PathBuf, String> {
-    let tools = Environment::make("python3")?;
-    tools.run("maturin", &develop("release")).map(|()| tools.folder.join("bin/python"))
+    Ok(Environment::with_package(&chosen_python(), programs::PROFILE)?.folder.join("bin/python"))
 }
 
 /// Builds the Rust side of `test_recipes_rust.py` and `test_servers.py` and of C's random schemas,
 /// with the flags of the part `tests`, so that nothing is compiled twice.
 pub(crate) fn build_helpers() -> Result<(), String> {
+    if programs::are_built() {
+        return Ok(());
+    }
     let mut build = process::cargo(&["build", "--profile=test"]);
     process::run(build.args(crates::as_tested()?).args([
         "--example",
@@ -160,8 +180,7 @@ fn newest(oldest: &Environment, files: &[&str]) -> Result<(), String> {
         if tools.has_lock {
             tools.run("python", &["-c", COPY_METADATA, &oldest.folder.to_string_lossy()])?;
         } else {
-            let sooner = if files.is_empty() { &[] } else { UNOPTIMISED_BINDINGS };
-            tools.run("maturin", &[&develop("release"), sooner].concat())?;
+            tools.run("maturin", &develop(programs::PROFILE))?;
         }
         tools.run("pytest", &[&["--quiet"], files].concat())?;
     }
@@ -170,13 +189,12 @@ fn newest(oldest: &Environment, files: &[&str]) -> Result<(), String> {
 
 /// Installs the package's version and entry points from another environment, without a new build.
 const COPY_METADATA: &str = "import pathlib, shutil, sys, sysconfig
-[info] = pathlib.Path(sys.argv[1]).glob('lib/*/site-packages/quorate-*.dist-info')
+[info] = pathlib.Path(sys.argv[1]).glob('lib/*/site-packages/quorate_db-*.dist-info')
 shutil.copytree(info, pathlib.Path(sysconfig.get_path('purelib'), info.name), dirs_exist_ok=True)";
 
 /// Arguments of maturin that build the package in place.
-fn develop(profile: &str) -> Vec<&str> {
-    let sooner = if profile == "release" { UNOPTIMISED_ARROW } else { &[] };
-    [&["develop", "--profile", profile, "--locked", "--quiet"], sooner].concat()
+fn develop(profile: &str) -> [&str; 5] {
+    ["develop", "--profile", profile, "--locked", "--quiet"]
 }
 
 /// A program of a virtual environment, with that environment first in its `PATH`.
@@ -218,12 +236,26 @@ struct Environment {
 }
 
 impl Environment {
-    fn make(python: &str) -> Result<Self, String> {
+    /// Names the environment of this Python, and installs nothing.
+    fn of(python: &str) -> Result<Self, String> {
         let name = Path::new(python).file_name().ok_or("QUORATE_PYTHON names no program")?;
         let folder = process::root().join("target").join(name);
         let is_lockless = "import sys; sys.exit(sys._is_gil_enabled())";
         let has_lock = !process::succeeds(Command::new(python).args(["-c", is_lockless]));
-        let environment = Environment { folder, has_lock };
+        Ok(Environment { folder, has_lock })
+    }
+
+    fn with_package(python: &str, profile: &str) -> Result<Self, String> {
+        if programs::are_built() {
+            return Environment::of(python);
+        }
+        let environment = Environment::make(python)?;
+        environment.run("maturin", &develop(profile)).map(|()| environment)
+    }
+
+    fn make(python: &str) -> Result<Self, String> {
+        let environment = Environment::of(python)?;
+        let has_lock = environment.has_lock;
         make_environment(python, &environment.folder)?;
         let listed = process::root().join("bindings/python/requirements-dev.txt");
         let listed = std::fs::read_to_string(&listed)
@@ -241,5 +273,25 @@ impl Environment {
         command.env("VIRTUAL_ENV", &self.folder);
         command.env("PYTHONPATH", process::root().join("bindings/python/python"));
         process::run(&mut command)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::parts::{self, Job};
+
+    #[test]
+    fn the_jobs_of_ci_run_each_file_once() {
+        let jobs = parts::all().flat_map(|part| part.jobs);
+        let shares = jobs.filter_map(|Job(_, words)| words.strip_prefix("xtask python share "));
+        let mut shares = shares.map(|which| share(which).unwrap());
+        let mut ignored = shares.next().unwrap();
+        let elsewhere = shares.flatten().chain(EXAMPLES.iter().map(|file| file.to_string()));
+        let mut elsewhere = Vec::from_iter(elsewhere.map(|file| format!("--ignore={file}")));
+        ignored.sort();
+        elsewhere.sort();
+        assert_eq!(ignored, elsewhere);
+        assert!(ignored.len() > 50 && share("0/3").is_err() && share("4/3").is_err());
     }
 }

@@ -65,7 +65,6 @@ pub(crate) fn build_program(crates: &[&Crate], name: &str) -> Result<PathBuf, St
 fn compile(crates: &[&Crate], targets: &[&str]) -> Result<Vec<Value>, String> {
     let mut cargo = process::cargo(&["build", "--profile=test", "--tests", "--locked"]);
     cargo.args(targets).arg("--message-format=json-render-diagnostics");
-    cargo.env("CARGO_PROFILE_TEST_DEBUG", "0"); // so `quick` reuses the foreign crates of `test`
     for one in crates {
         cargo.arg(format!("--package={}", one.name));
         cargo.args(one.planted_bugs().map(|feature| format!("--features={feature}")));

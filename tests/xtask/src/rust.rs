@@ -3,14 +3,13 @@
 //! The fast set is the tests of the product and the simulator, without those in a module named
 //! `slow`. It needs nothing but the crates. The slow set is all other tests.
 
-use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::crates::{self, Crate};
 use crate::process::{self, Scratch};
 use crate::runner::{self, Ended, Test};
-use crate::skipped;
+use crate::{simulator, skipped};
 
 /// A test that takes longer has hung. The longest takes about a minute on an idle machine.
 const LIMIT: Duration = Duration::from_secs(300);
@@ -21,8 +20,8 @@ const FAST_MOST: Duration = Duration::from_secs(10);
 
 const SIMULATOR: &str = "quorate-simulation";
 
-/// The house rules have a part of their own.
-const TIDY: &str = "quorate-tidy";
+/// These read the whole tree, and have parts of their own.
+const APART: [&str; 2] = ["quorate-tidy", "xtask"];
 
 /// The tests of this crate are the longest. They begin first, or the others would wait for them.
 const LONGEST: &str = "quorate-kills";
@@ -45,8 +44,7 @@ pub(crate) enum Set {
 
 pub(crate) fn run(set: &Set) -> Result<(), String> {
     let all = crates::all()?;
-    let short: Vec<&Crate> =
-        all.iter().filter(|one| one.is_product || one.name == SIMULATOR).collect();
+    let short: Vec<&Crate> = all.iter().filter(|one| has_fast_tests(one)).collect();
     match set {
         Set::Fast => {
             let mut tests = runner::build(&short)?;
@@ -55,14 +53,20 @@ pub(crate) fn run(set: &Set) -> Result<(), String> {
         }
         Set::Slow => {
             let mut tests = runner::build(&Vec::from_iter(&all))?;
-            tests.retain(|test| !is_fast(test, &short) && test.package != TIDY);
+            tests.retain(|test| !is_fast(test, &short) && !APART.contains(&&*test.package));
             run_tests(tests, Duration::ZERO)
         }
         Set::Docs => process::run(process::cargo(&["test", "--doc"]).args(crates::as_tested()?)),
-        Set::Sim { args } => {
-            process::run(Command::new(runner::build_program(&short, SIMULATOR)?).args(args))
-        }
+        Set::Sim { args } => simulator::start(&runner::build_program(&short, SIMULATOR)?, args),
     }
+}
+
+pub(crate) fn has_fast_tests(one: &Crate) -> bool {
+    one.is_product || one.name == SIMULATOR
+}
+
+pub(crate) fn has_slow_tests(one: &Crate) -> bool {
+    one.has_tests && !APART.contains(&one.name.as_str())
 }
 
 fn is_fast(test: &Test, short: &[&Crate]) -> bool {

@@ -1,52 +1,33 @@
-//! `cargo xtask test`: chooses [`parts`], runs them and sums up.
-//!
-//! Parts are independent: a failure is noted and the next one runs, so that one run shows
-//! everything there is to mend. Tests of real clusters mostly wait. So the parts that only compute
-//! run beside the others, in the time that those leave idle, and their output follows at the end.
+//! `cargo xtask test`: chooses [`parts`], installs their tools, has the [`queue`] run them, and
+//! sums up.
 
-use std::collections::BTreeSet;
-use std::fmt::Write as _;
-use std::fs::{self, File};
-use std::path::Path;
-use std::process::Command;
-use std::sync::mpsc;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
 
-use crate::parts::{self, EXTRA, LONG, Part, SHORT, SHORT_BUDGET_MINUTES, TOTAL_BUDGET_MINUTES};
-use crate::process::{self, Scratch};
+use crate::inputs::Tree;
+use crate::parts::{self, LONG, PROGRAMS, Part, SHORT};
+use crate::passes::Pass;
+use crate::queue;
+use crate::report::{self, Report};
 use crate::tools::{self, Tool};
-use crate::{building, skipped};
-
-/// A command that takes this many times its part's budget is killed as hanging. A shared machine
-/// can be three times as slow as on another day.
-const KILL_FACTOR: u64 = 5;
-
-/// Nothing is looked at in a debugger here. These variables save a fifth of the compilers' work.
-const LEAN_BUILDS: [(&str, &str); 4] = [
-    ("CARGO_INCREMENTAL", "0"),
-    ("CARGO_PROFILE_DEV_DEBUG", "0"),
-    ("CARGO_PROFILE_TEST_DEBUG", "0"),
-    ("MALLOC_CONF", "thp:always,metadata_thp:always"), // huge pages for rustc
-];
 
 #[derive(clap::Args, Default)]
 pub(crate) struct Options {
     /// Run only these parts
     #[arg(group = "choice")]
     parts: Vec<String>,
-    /// Run the long and the extra parts too. Some need root and system packages
+    /// Run the long parts too. Some need root and system packages
     #[arg(long, group = "choice")]
     all: bool,
     /// Run only the long parts
     #[arg(long, group = "choice")]
     long: bool,
-    /// Run only the extra parts
-    #[arg(long, group = "choice")]
-    extra: bool,
-    /// Only name the parts, with their time budgets and system packages
+    /// Only name the parts, with their system packages
     #[arg(long, group = "choice")]
     list: bool,
+    /// Leave out the parts that have passed with this option and the same inputs
+    #[arg(long, conflicts_with = "list")]
+    changed: bool,
     /// Install missing system packages with apt-get; needs root
     #[arg(long, conflicts_with = "list")]
     install: bool,
@@ -65,213 +46,111 @@ impl Options {
         Ok(match self {
             Options { all: true, .. } => parts::all().collect(),
             Options { long: true, .. } => LONG.iter().collect(),
-            Options { extra: true, .. } => EXTRA.iter().collect(),
             Options { parts, .. } if parts.is_empty() => SHORT.iter().collect(),
             _ => parts::all().filter(|part| self.parts.iter().any(|it| it == part.name)).collect(),
         })
     }
 }
 
-/// Runs the chosen parts in table order and sums up. An error if any failed.
+/// Runs the chosen parts and sums up. An error if any failed.
 pub(crate) fn test(options: &Options) -> Result<(), String> {
     if options.list {
         print!("{}", list());
         return Ok(());
     }
-    let parts = options.select()?;
+    let chosen = options.select()?;
     let start = Instant::now();
     let may_install = options.install || tools::may_install();
-    let installed = find_packages(&parts, may_install);
-    let is_long = options.all || options.long || options.extra;
-    let uses_idle_time = is_long && process::has_idle_priority();
-    let (beside, ahead): (Vec<_>, Vec<_>) =
-        parts.iter().partition(|part| uses_idle_time && part.only_computes);
-    let reports = run_side_by_side(&ahead, &beside, may_install);
-    print!("\n{}", summary(&reports, start.elapsed()));
+    let mut result = install(&chosen, may_install);
+    let passes = if options.changed { passes(&chosen)? } else { BTreeMap::new() };
+    let is_unchanged = |part: &&Part| passes.get(part.name).is_some_and(Pass::is_kept);
+    let (unchanged, mut parts): (Vec<_>, Vec<_>) = chosen.into_iter().partition(is_unchanged);
+    if parts.iter().any(|part| part.needs_programs) {
+        parts.insert(0, &PROGRAMS);
+    }
+    let mut reports: Vec<Report> = unchanged
+        .into_iter()
+        .map(|part| Report { is_unchanged: true, ..Report::new(part) })
+        .collect();
+    queue::run(&parts, may_install, |report| {
+        println!("==== {}: {} ====", report.part.name, report.verdict());
+        let pass = passes.get(report.part.name).filter(|_| report.has_passed());
+        result = result.clone().and(pass.map_or(Ok(()), |pass| keep(pass, report.part)));
+        reports.push(report);
+    });
+    reports.sort_by_key(|report| parts::all().position(|part| part.name == report.part.name));
+    print!("\n{}", report::summary(&reports, start.elapsed()));
     let failed: Vec<&str> =
         reports.iter().filter(|r| r.result.is_err()).map(|r| r.part.name).collect();
-    if failed.is_empty() { installed } else { Err(format!("failed: {}", failed.join(", "))) }
+    if failed.is_empty() { result } else { Err(format!("failed: {}", failed.join(", "))) }
 }
 
-/// The parts with their budgets, one a line.
+fn passes(parts: &[&'static Part]) -> Result<BTreeMap<&'static str, Pass>, String> {
+    let tree = Tree::read()?;
+    parts.iter().map(|part| Ok((part.name, Pass::of(part, &tree)?))).collect()
+}
+
+/// If the inputs have changed during the run, nobody knows which state has passed.
+fn keep(before: &Pass, part: &Part) -> Result<(), String> {
+    if Pass::of(part, &Tree::read()?)? == *before {
+        return before.keep();
+    }
+    println!("the pass of {} is not kept, as its inputs changed while it ran", part.name);
+    Ok(())
+}
+
+/// The parts, one a line.
 fn list() -> String {
-    let mut lines = vec![format!("`cargo xtask test`, {SHORT_BUDGET_MINUTES} minutes at most:")];
-    let describe = |Part { name, what, budget_minutes, only_computes, system, .. }: &Part| {
-        let how = if *only_computes { " (in idle time)" } else { "" };
-        let line = format!("  {name:<10} {budget_minutes:>2} min  {what}{how}");
+    let describe = |Part { name, what, system, .. }: &Part| {
+        let line = format!("  {name:<10} {what}");
         match packages(system.iter()).join(" ") {
             needed if needed.is_empty() => line,
-            needed => format!("{line}\n{:21}needs {needed}", ""),
+            needed => format!("{line}\n{:13}needs {needed}", ""),
         }
     };
+    let mut lines = vec!["`cargo xtask test`:".to_owned()];
     lines.extend(SHORT.iter().map(describe));
-    lines.push(format!("\n`--long`, {TOTAL_BUDGET_MINUTES} minutes together with those:"));
+    lines.push("\n`cargo xtask test --long`:".to_owned());
     lines.extend(LONG.iter().map(describe));
-    lines.push("\n`--extra`:".to_owned());
-    lines.extend(EXTRA.iter().map(describe));
     lines.join("\n") + "\n"
 }
 
-/// Installs the missing system packages, or else names them. An error if an installation failed.
-fn find_packages(parts: &[&Part], may_install: bool) -> Result<(), String> {
-    let missing = parts.iter().flat_map(|part| part.system).filter(|tool| !tool.is_there());
+/// Installs the missing tools. Without `may_install`, it only names the missing system packages.
+fn install(parts: &[&Part], may_install: bool) -> Result<(), String> {
+    let installed = parts.iter().map(|part| (part.install)()).fold(Ok(()), Result::and);
+    let tools: BTreeMap<_, _> =
+        parts.iter().flat_map(|part| part.system).map(|tool| (tool.packages, tool)).collect();
+    let missing = tools.into_values().filter(|tool| !tool.is_there());
     if may_install {
         // One by one, so that a package that cannot be had costs only its own tests.
-        return missing.map(Tool::install).fold(Ok(()), Result::and);
+        return missing.map(Tool::install).fold(installed, Result::and);
     }
     let missing = packages(missing);
     if !missing.is_empty() {
         let remedy = tools::how_to_install(&missing);
         println!("Some tests will not run, because system packages are missing.\n{remedy}");
     }
-    Ok(())
+    installed
 }
 
 fn packages<'t>(tools: impl Iterator<Item = &'t Tool>) -> Vec<&'static str> {
     Vec::from_iter(BTreeSet::from_iter(tools.flat_map(|tool| tool.packages).copied()))
 }
 
-struct Report {
-    part: &'static Part,
-    building: Duration,
-    running: Duration,
-    in_idle_time: bool,
-    result: Result<(), String>,
-    /// The tests that could not run here, each with the reason.
-    skipped: Vec<String>,
-}
-
-impl Report {
-    fn print(&self) {
-        let seconds = (self.building + self.running).as_secs_f64();
-        let error = self.result.as_ref().err().map_or(String::new(), |text| format!(": {text}"));
-        println!("==== {}: {} in {seconds:.0} s{error} ====", self.part.name, self.verdict());
-    }
-
-    /// A part has passed only if all of it ran.
-    fn verdict(&self) -> &'static str {
-        match (&self.result, self.skipped.is_empty()) {
-            (Err(_), _) => "FAILED",
-            (Ok(()), false) => "skipped",
-            (Ok(()), true) => "passed",
-        }
-    }
-}
-
-fn run_side_by_side(
-    ahead: &[&'static Part],
-    beside: &[&'static Part],
-    may_install: bool,
-) -> Vec<Report> {
-    let announce = |part: &Part| println!("\n==== {}: {} ====", part.name, part.what);
-    let log = |part: &Part| process::target().join(format!("{}.log", part.name));
-    thread::scope(|scope| {
-        let (done, idle_reports) = mpsc::channel();
-        // One at a time, so that those which lock `target/debug` come late.
-        scope.spawn(move || {
-            let run = |part| run_part(part, Some(&log(part)), may_install);
-            beside.iter().copied().map(run).try_for_each(|report| done.send(report))
-        });
-        let ahead = ahead.iter().map(|part| {
-            announce(part);
-            run_part(part, None, may_install)
-        });
-        let beside = idle_reports.iter().inspect(|Report { part, .. }| {
-            announce(part);
-            print!("{}", String::from_utf8_lossy(&fs::read(log(part)).unwrap_or_default()));
-        });
-        ahead.chain(beside).inspect(Report::print).collect()
-    })
-}
-
-/// With a `log`, the part runs in idle time and its output goes there.
-fn run_part(part: &'static Part, log: Option<&Path>, may_install: bool) -> Report {
-    let start = Instant::now();
-    let skipped = Scratch::new("skipped");
-    let build_times = Scratch::new("builds");
-    let commands = part.commands.iter().map(|arguments| {
-        let mut command = match arguments {
-            ["xtask", rest @ ..] => process::xtask(rest),
-            _ => process::cargo(arguments),
-        };
-        command.envs(LEAN_BUILDS).envs(may_install.then_some((tools::MAY_INSTALL, "1")));
-        command.env(skipped::VARIABLE, &*skipped).env(building::VARIABLE, &*build_times);
-        command
-    });
-    let result = (part.install)().and_then(|()| run_commands(part, commands, log, &build_times));
-    let building = building::total(&build_times);
-    Report {
-        part,
-        building,
-        running: start.elapsed().saturating_sub(building),
-        in_idle_time: log.is_some(),
-        result,
-        skipped: skipped::lines(&skipped),
-    }
-}
-
-/// Runs all commands, also after a failure; the first failure is the result.
-fn run_commands(
-    part: &Part,
-    commands: impl Iterator<Item = Command>,
-    log: Option<&Path>,
-    build_times: &Path,
-) -> Result<(), String> {
-    let unwritten = |error| format!("cannot write the log of {}: {error}", part.name);
-    let log = log.map(File::create).transpose().map_err(unwritten)?;
-    // The time for builds that a budget leaves to earlier parts, which may not have been chosen.
-    // And in idle time, a part may get no processor until the others have ended.
-    let extra_minutes = if log.is_some() { TOTAL_BUDGET_MINUTES } else { SHORT_BUDGET_MINUTES };
-    let limit = Duration::from_secs(60 * (extra_minutes + part.budget_minutes * KILL_FACTOR));
-    let run = |command: &mut Command| match &log {
-        Some(log) => {
-            let mut idle = process::in_idle_time(command, log).map_err(unwritten)?;
-            process::run_within(&mut idle, limit)
-        }
-        None => process::run_within(command, limit),
-    };
-    commands.map(|mut it| building::timed(build_times, &mut it, run)).fold(Ok(()), Result::and)
-}
-
-fn summary(reports: &[Report], total: Duration) -> String {
-    let mut text = String::from("part        result   building  running  budget\n");
-    for report @ Report { part, building, running, .. } in reports {
-        let Part { name, budget_minutes, .. } = part;
-        let verdict = report.verdict();
-        let times = format!("{:>8} {:>8}", clock(*building), clock(*running));
-        let how = if report.in_idle_time { "  (beside the others, in idle time)" } else { "" };
-        writeln!(text, "{name:<10}  {verdict:<7}  {times}  {budget_minutes:>2} min{how}")
-            .expect("writes to a string");
-    }
-    writeln!(text, "{} in all (minutes:seconds)", clock(total)).expect("writes to a string");
-    for report in reports {
-        for line in &report.skipped {
-            writeln!(text, "skipped in {}: {line}", report.part.name).expect("writes to a string");
-        }
-    }
-    text
-}
-
-fn clock(time: Duration) -> String {
-    format!("{}:{:02}", time.as_secs() / 60, time.as_secs() % 60)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::parts::USUAL;
 
     fn names(options: Options) -> Vec<&'static str> {
         options.select().unwrap().iter().map(|part| part.name).collect()
     }
 
     #[test]
-    fn the_three_commands_of_ci_are_all_parts() {
+    fn the_two_commands_of_ci_are_all_parts() {
         let short = names(Options::default());
         let long = names(Options { long: true, ..Options::default() });
-        let extra = names(Options { extra: true, ..Options::default() });
         let all = names(Options { all: true, ..Options::default() });
-        assert_eq!([short, long, extra].concat(), all);
+        assert_eq!([short, long].concat(), all);
         assert_eq!(names(Options::of(&["deny", "tidy"])), ["tidy", "deny"]);
     }
 
@@ -279,42 +158,5 @@ mod tests {
     fn an_unknown_part_is_refused_before_anything_runs() {
         let error = Options::of(&["tidy", "nosuch"]).select().err().expect("refused");
         assert!(error.contains("`nosuch`") && error.contains("tidy"), "{error}");
-    }
-
-    #[test]
-    fn a_failure_does_not_hide_behind_a_later_success() {
-        const PART: Part =
-            Part { commands: &[&["no-such-subcommand-at-all"], &["--version"]], ..USUAL };
-        assert!(run_part(&PART, None, false).result.is_err());
-        if process::has_idle_priority() {
-            let log = Scratch::new("part");
-            assert!(run_part(&PART, Some(&log), false).result.is_err());
-            let said = fs::read_to_string(&*log).unwrap();
-            assert!(said.contains("no-such-subcommand") && said.contains("\ncargo 1."), "{said}");
-        }
-    }
-
-    #[test]
-    fn the_summary_calls_a_part_passed_only_if_all_of_it_ran() {
-        let report = |at: usize, result, skipped: &[&str]| Report {
-            part: &SHORT[at],
-            building: Duration::from_secs(65),
-            running: Duration::from_secs(2),
-            in_idle_time: false,
-            result,
-            skipped: skipped.iter().map(|line| line.to_string()).collect(),
-        };
-        let text = summary(
-            &[
-                report(0, Ok(()), &[]),
-                report(1, Err("x".into()), &["no root"]),
-                report(2, Ok(()), &["no valgrind"]),
-            ],
-            Duration::from_secs(201),
-        );
-        let verdicts = text.lines().skip(1).take(3).flat_map(|row| row.split_whitespace().nth(1));
-        assert_eq!(Vec::from_iter(verdicts), ["passed", "FAILED", "skipped"]);
-        assert!(text.contains("skipped in seeds: no valgrind"), "{text}");
-        assert!(text.contains("1:05     0:02") && text.contains("3:21 in all"), "{text}");
     }
 }

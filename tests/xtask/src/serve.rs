@@ -4,8 +4,7 @@ use std::env;
 use std::process::Command;
 
 use crate::suite::Suite;
-use crate::zookeeper::command;
-use crate::{process, tools};
+use crate::{process, programs, tools};
 
 /// The tests, types and style; with arguments only pytest, which gets them.
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
@@ -15,7 +14,8 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let suite = Suite::install("tests/serve", "serve")?;
     let compose = tools::from_conda("docker-compose", "docker-compose");
     let mut pytest = suite.tool("pytest", &["--quiet"]);
-    pytest.args(args).env("QUORATE_BIN", command("release")?).env("PATH", tools::prometheus()?);
+    pytest.args(args).env("QUORATE_BIN", programs::command_or(programs::program)?);
+    pytest.env("PATH", tools::prometheus()?);
     let tested = process::run(pytest.envs(compose.map(|path| ("QUORATE_COMPOSE", path))));
     if !args.is_empty() {
         return tested;
@@ -30,5 +30,5 @@ pub(crate) fn bench(name: &str, args: &[String]) -> Result<(), String> {
     let mut measure = Command::new("python3");
     measure.arg(process::root().join(format!("benches/{name}.py"))).args(args);
     measure.env("PYTHONPATH", path.map_err(|error| error.to_string())?);
-    process::run(measure.env("QUORATE_BIN", command("shipped")?))
+    process::run(measure.env("QUORATE_BIN", programs::command_or(programs::shipped)?))
 }

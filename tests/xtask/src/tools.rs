@@ -48,7 +48,7 @@ pub(crate) const OPENMPI: Tool = Tool {
 
 /// Debian has `venv` in a package of its own.
 pub(crate) const PYTHON_VENV: Tool =
-    Tool { packages: &["python3-venv"], probe: "python3 -c 'import ensurepip'" };
+    Tool { packages: &["python3-venv"], probe: "python3 -V && python3 -c 'import ensurepip'" };
 
 /// Python's headers, for a package that pip compiles.
 pub(crate) const PYTHON_DEV: Tool =
@@ -114,6 +114,11 @@ const CBINDGEN: Tool =
 impl Tool {
     pub(crate) fn is_there(&self) -> bool {
         process::succeeds(Command::new("sh").args(["-c", self.probe]))
+    }
+
+    /// A shell command that prints its versions. Not every probe does, or every system has dpkg.
+    pub(crate) fn versions(&self) -> String {
+        format!("dpkg-query --show {}; {}", self.packages.join(" "), self.probe)
     }
 
     /// An error unless the tool is there, or may be installed and was.

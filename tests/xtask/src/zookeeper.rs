@@ -1,10 +1,10 @@
 //! `quorate zookeeper` under kazoo's own suite, and under the tests of `tests/zookeeper`.
 
-use std::path::{self, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::{env, thread};
 
-use crate::{process, python, skipped, tools};
+use crate::{process, programs, python, skipped, tools};
 
 const KAZOO_VERSION: &str = "2.11.0";
 
@@ -44,8 +44,8 @@ pub(crate) fn bench(args: &[String]) -> Result<(), String> {
     tools::ZOOKEEPER.want();
     let mut measure = Command::new("python3");
     measure.arg(process::root().join("benches/zookeeper/measure.py"));
-    measure.arg("--bench").arg(built("shipped", "quorate-benches", "bench")?);
-    process::run(measure.args(args).env("QUORATE_BIN", command("shipped")?))
+    measure.arg("--bench").arg(programs::shipped("bench")?);
+    process::run(measure.args(args).env("QUORATE_BIN", programs::command_or(programs::shipped)?))
 }
 
 struct Suites {
@@ -59,8 +59,8 @@ impl Suites {
         tools::ZOOKEEPER.want();
         tools::IPROUTE2.want();
         tools::FAKETIME.want();
-        let suites =
-            Self { folder: process::root().join("target/zookeeper"), quorate: command("release")? };
+        let quorate = programs::command_or(programs::program)?;
+        let suites = Self { folder: process::root().join("target/zookeeper"), quorate };
         python::make_environment("python3", &suites.folder)?;
         let lists = ["-r", "requirements.txt", "-r", "kazoo_suite/requirements.txt"];
         let install = || process::run(suites.tool("pip").args(python::PIP_INSTALL).args(lists));
@@ -143,18 +143,4 @@ impl Suites {
         let result = attempt("--cache-clear").or_else(|_| attempt("--last-failed"));
         (report, result)
     }
-}
-
-/// `QUORATE_BIN`, or the command as built with this profile.
-pub(crate) fn command(profile: &str) -> Result<PathBuf, String> {
-    if let Some(given) = env::var_os("QUORATE_BIN") {
-        return path::absolute(given).map_err(|e| format!("QUORATE_BIN: {e}"));
-    }
-    built(profile, "quorate-cli", "quorate")
-}
-
-fn built(profile: &str, package: &str, program: &str) -> Result<PathBuf, String> {
-    let build = ["build", "--profile", profile, "--locked", "--package", package, "--bin", program];
-    process::run(&mut process::cargo(&build))?;
-    Ok(process::target().join(profile).join(program))
 }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs, io};
 
-use crate::process;
+use crate::{process, programs};
 
 const SONAME: &str = "libquorate.so.1";
 const EXTENSION: &str = "sqlite3_quorate_init";
@@ -94,7 +94,9 @@ fn build(options: &Options) -> Result<PathBuf, String> {
         let linker = format!("CARGO_TARGET_{}_LINKER", target.to_uppercase().replace('-', "_"));
         cargo.args(["--target", target]).env(linker, compiler().get_program());
     }
-    process::run(&mut cargo)?;
+    if !programs::are_built() {
+        process::run(&mut cargo)?;
+    }
     let folder = process::target().join(target.as_deref().unwrap_or_default());
     Ok(folder.join(if profile == "dev" { "debug" } else { profile }))
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use crate::suite::Suite;
-use crate::{process, python, skipped, tools};
+use crate::{process, programs, python, skipped, tools};
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Task {
@@ -57,7 +57,7 @@ fn test(args: &[String]) -> Result<(), String> {
     python::build_helpers()?;
     let mut pytest = suite.tool("pytest", &["--quiet"]);
     pytest
-        .env("QUORATE_PREFIX", installed("release")?)
+        .env("QUORATE_PREFIX", installed(programs::PROFILE)?)
         .env("QUORATE_PYTHON", python::with_package()?);
     pytest.env("QUORATE_RANDOM_CALLS", process::target().join("debug/examples/random_calls"));
     let tested = process::run(pytest.args(args));

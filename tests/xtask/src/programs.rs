@@ -1,0 +1,60 @@
+//! The optimised build on which real processes are tested: the command, the libraries for C and
+//! Python, and the fault tests.
+//!
+//! It is the code that users get, without debug assertions and planted bugs. Its profile differs
+//! from `release` only in that some crates above the cluster are not optimised.
+
+use std::env;
+use std::path::{self, PathBuf};
+
+use crate::{process, python};
+
+pub(crate) const PROFILE: &str = "tested";
+
+/// Set for jobs that start after [`build_all`]. They run side by side, so none may build again:
+/// it would wait for cargo's lock, or replace a library that another has loaded.
+pub(crate) const ARE_BUILT: &str = "QUORATE_PROGRAMS_ARE_BUILT";
+
+/// Every build names all of them for their features, so that no crate is compiled twice.
+const PACKAGES: [&str; 3] =
+    ["--package=quorate-c", "--package=quorate-cli", "--package=quorate-faults"];
+
+pub(crate) fn are_built() -> bool {
+    env::var_os(ARE_BUILT).is_some()
+}
+
+pub(crate) fn build_all() -> Result<(), String> {
+    build(&[])?;
+    python::with_package()?;
+    python::build_helpers()
+}
+
+/// Builds one program, and returns its path.
+pub(crate) fn program(name: &str) -> Result<PathBuf, String> {
+    build(&["--bin", name])?;
+    Ok(process::target().join(PROFILE).join(name))
+}
+
+/// `QUORATE_BIN`, or else the command that `build` returns.
+pub(crate) fn command_or(build: fn(&str) -> Result<PathBuf, String>) -> Result<PathBuf, String> {
+    match env::var_os("QUORATE_BIN") {
+        Some(given) => path::absolute(given).map_err(|error| format!("QUORATE_BIN: {error}")),
+        None => build("quorate"),
+    }
+}
+
+/// Builds the command or the program of `benches` as it is shipped, for a measurement.
+pub(crate) fn shipped(name: &str) -> Result<PathBuf, String> {
+    let package = if name == "quorate" { "quorate-cli" } else { "quorate-benches" };
+    let build = ["build", "--profile=shipped", "--locked", "--package", package, "--bin", name];
+    process::run(&mut process::cargo(&build))?;
+    Ok(process::target().join("shipped").join(name))
+}
+
+fn build(targets: &[&str]) -> Result<(), String> {
+    if are_built() {
+        return Ok(());
+    }
+    let mut cargo = process::cargo(&["build", "--locked", "--profile", PROFILE]);
+    process::run(cargo.args(PACKAGES).args(targets))
+}
