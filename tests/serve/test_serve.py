@@ -133,7 +133,13 @@ def test_a_node_that_is_only_dialled_is_not_ready_with_a_certificate_of_another_
         systemd.settimeout(LIMIT)
         node.environment["NOTIFY_SOCKET"] = f"@{node.address}"
         node.start(*nodes, "--node-id", 0, "--tls", "other")
-        until(lambda: node.logged().count("the cluster is not ready") > 1)
+
+        def warns_again_while_it_is_probed():
+            host, port = node.address.split(":")
+            socket.create_connection((host, int(port))).close()  # as a load balancer does
+            return node.logged().count("the cluster is not ready") > 1
+
+        until(warns_again_while_it_is_probed, despite=ConnectionError)
         node.signal(signal.SIGTERM)
         while b"STOPPING=1" not in (told := systemd.recv(4096)):
             assert b"READY=1" not in told

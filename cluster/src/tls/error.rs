@@ -30,6 +30,11 @@ impl TlsError {
     pub(crate) fn is(error: &io::Error) -> bool {
         error.get_ref().is_some_and(|inner| inner.is::<TlsError>())
     }
+
+    /// Whether this error of a socket is [`TlsError::CutOff`].
+    pub(crate) fn is_cut_off(error: &io::Error) -> bool {
+        matches!(error.get_ref().and_then(|inner| inner.downcast_ref()), Some(TlsError::CutOff))
+    }
 }
 
 impl From<TlsError> for io::Error {

@@ -12,6 +12,10 @@ use super::socket::Socket;
 use super::state::{Route, State};
 use super::users::why_closed;
 use super::{HANDSHAKE_MS, LinkEvent, Transport};
+use crate::tls::TlsError;
+
+/// A node that is refused dials again well within this time.
+const STRANGER_STAYS_MS: Ticks = 10_000;
 
 impl Transport {
     /// This process has stood still for `stall_ms`. Its peers may have as well, as on one virtual
@@ -60,9 +64,7 @@ impl Transport {
             }
             None => {
                 let state = &connection.state;
-                if matches!(state, State::AwaitHello) {
-                    self.stranger = Some(ended.to_string());
-                }
+                let is_stranger = matches!(state, State::AwaitHello);
                 match ended {
                     // Log a stranger's connection; a refusal was logged already.
                     _ if matches!(state, State::Refused | State::Parting) => {
@@ -78,9 +80,23 @@ impl Transport {
                         warn!(%ended, ?state, "closed a connection that had not identified itself")
                     }
                 }
+                if is_stranger {
+                    self.note_stranger(ended);
+                }
                 self.close(token);
             }
         }
+    }
+
+    /// Probes of the port hang up all the time, and must not hide a reason such as a certificate.
+    fn note_stranger(&mut self, ended: &Ended) {
+        let is_cut_off = matches!(ended, Ended::Io(error) if TlsError::is_cut_off(error));
+        if !(is_cut_off || ended.is_hang_up()) {
+            self.stranger_stays_until = self.now + STRANGER_STAYS_MS;
+        } else if self.now < self.stranger_stays_until {
+            return;
+        }
+        self.stranger = Some(ended.to_string());
     }
 
     /// Closes all connections of a link, and reports that it is down if it was up.

@@ -232,6 +232,8 @@ pub(crate) struct Transport {
     /// Why the latest accepted connection ended that sent no valid hello or belonged to another
     /// user.
     stranger: Option<String>,
+    /// Until then a connection that only hangs up does not replace that reason.
+    stranger_stays_until: Ticks,
     scratch: Vec<u8>,
     events: VecDeque<LinkEvent>,
     posts: Arc<posts::Posts>,
@@ -280,6 +282,7 @@ impl Transport {
             stranger_log: StrangerLogLimit::default(),
             foreign_call: None,
             stranger: None,
+            stranger_stays_until: 0,
             scratch: vec![0; settings.turn_bytes.min(1 << 18)],
             events: VecDeque::new(),
             posts: posts::Posts::new(&waker),
