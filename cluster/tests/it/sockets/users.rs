@@ -57,7 +57,7 @@ fn stranger() {
 
 /// Starts the stranger, with access to everything in the folder.
 fn start(role: &str, folder: &Path) -> Child {
-    Command::new(env::current_exe().unwrap())
+    Command::new(quorate_kit::process::own_program())
         .args(["--exact", "--nocapture", "sockets::users::stranger"])
         .envs([(ROLE, role), (FOLDER, folder.to_str().unwrap())])
         .uid(STRANGER)

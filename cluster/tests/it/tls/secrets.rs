@@ -304,7 +304,7 @@ mod slow {
         let first = first.join().unwrap();
         ask(&addresses[0], &Credentials::default()).unwrap();
         if geteuid().is_root() {
-            let stranger = Command::new(env::current_exe().unwrap())
+            let stranger = Command::new(quorate_kit::process::own_program())
                 .args(["--exact", "tls::secrets::stranger"])
                 .env(ADDRESS, &addresses[0])
                 .uid(1_234)
