@@ -70,8 +70,6 @@ const PYTHON: Inputs = Inputs {
     ..Inputs::NONE
 };
 
-const FAULTS: Inputs = Inputs { built: &["quorate-faults"], ..Inputs::NONE };
-
 const PYTHON_KIT: &str = "bindings/python/tests/kit.py";
 
 /// The other suites in Python extend its settings and requirements.
@@ -152,15 +150,6 @@ pub(crate) const LONG: &[Part] = &[
         ..USUAL
     },
     Part {
-        name: "failover",
-        what: "real processes: current reads under faults, and the outages of a pair",
-        inputs: FAULTS,
-        needs_programs: true,
-        system: &[tools::IPROUTE2],
-        jobs: &[Job(Alone, "xtask faults current"), Job(Alone, "xtask faults pair")],
-        ..USUAL
-    },
-    Part {
         name: "demo",
         what: "the README's demo",
         inputs: Inputs { built: &["quorate-cli"], ..Inputs::NONE },
@@ -171,12 +160,14 @@ pub(crate) const LONG: &[Part] = &[
     Part {
         name: "faults",
         what: "real processes under real faults, and nodes that lie, which must be found",
-        inputs: FAULTS,
+        inputs: Inputs { built: &["quorate-faults"], ..Inputs::NONE },
         needs_programs: true,
         system: &[tools::IPROUTE2],
         jobs: &[
             Job(Alone, "xtask faults run --nodes=3"),
             Job(Alone, "xtask faults run --nodes=5 partition recovery mix"),
+            Job(Alone, "xtask faults current"),
+            Job(Alone, "xtask faults pair"),
             Job(Alone, "xtask faults prove"),
             Job(Alone, "xtask faults --sqlite --nodes=3 kill-leader stop partition"),
         ],

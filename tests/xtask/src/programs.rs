@@ -24,9 +24,9 @@ pub(crate) fn are_built() -> bool {
 }
 
 pub(crate) fn build_all() -> Result<(), String> {
+    python::build_helpers()?; // first, before other jobs take the lock of the tests' build
     build(&[])?;
-    python::with_package()?;
-    python::build_helpers()
+    python::with_package().map(drop)
 }
 
 /// Builds one program, and returns its path.

@@ -99,16 +99,14 @@ fn next(waiting: &[Entry], running: &[Entry]) -> Option<usize> {
     let is_build = |entry: &Entry| entry.part.name == PROGRAMS.name;
     let is_building = waiting.iter().chain(running).any(is_build);
     let count = |load| running.iter().filter(|entry| entry.load == load).count();
-    let may_start = |&at: &usize| {
-        let entry = &waiting[at];
-        // Others wait for the programs, so no job that computes may slow their build.
-        let is_after_build = entry.part.needs_programs || entry.load == Load::Computes;
-        let has_place = match entry.load {
-            Load::Alone => count(Load::Alone) + count(Load::Waits) == 0,
-            Load::Waits => count(Load::Alone) == 0 && count(Load::Waits) < PLACES,
-            Load::Computes => count(Load::Computes) < IDLE_PLACES,
-        };
-        has_place && (is_build(entry) || !(is_building && is_after_build))
+    let has_only_idle_jobs = count(Load::Alone) + count(Load::Waits) == 0;
+    let may_start = |&at: &usize| match waiting[at] {
+        Entry { part, .. } if part.needs_programs && is_building => false,
+        Entry { load: Load::Alone, .. } => has_only_idle_jobs,
+        Entry { load: Load::Waits, .. } => count(Load::Alone) == 0 && count(Load::Waits) < PLACES,
+        // Many jobs wait for the programs, so their build gets what little idle time there is.
+        entry if is_building && !is_build(&entry) && !has_only_idle_jobs => false,
+        Entry { load: Load::Computes, .. } => count(Load::Computes) < IDLE_PLACES,
     };
     let first = |is_idle| waiting.iter().position(|it| (it.load == Load::Computes) == is_idle);
     [first(false), first(true)].into_iter().flatten().find(may_start)

@@ -32,7 +32,7 @@ fn parts_that_run(name: &str) -> &'static str {
         "quorate-c" => "c",
         "quorate-cli" => "demo serve zookeeper c",
         "quorate-cluster" => "mpi",
-        "quorate-faults" => "faults failover",
+        "quorate-faults" => "faults",
         "quorate-histories" => "python",
         "quorate-model" => "model",
         "quorate-python" => "python pythons examples c",
