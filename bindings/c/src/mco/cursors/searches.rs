@@ -8,6 +8,7 @@ use std::ffi::c_int;
 use std::mem::MaybeUninit;
 use std::ptr;
 
+use quorate::forks::floats::with_standard_floats;
 use quorate::{Handle, Record, Rect, Value};
 
 use super::{CACHED_MAX, EQ, Found, Place, nowhere};
@@ -196,7 +197,8 @@ impl Place {
             _ => search.containing(area),
         }?;
         let rest = matches.filter(move |(_, record)| {
-            operation != EQ || tx.dictionary().area(index.def, record.view()) == Some(area)
+            let is_same = || tx.dictionary().area(index.def, record.view()) == Some(area);
+            operation != EQ || with_standard_floats(is_same)
         });
         let tickets = &mut session.work().cursors.tickets;
         *tickets += 1;
