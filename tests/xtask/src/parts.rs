@@ -237,7 +237,7 @@ pub(crate) const LONG: &[Part] = &[
         inputs: Inputs {
             built: &["quorate-c", "quorate-cli", "quorate-python"],
             tested: &["quorate-c"],
-            files: &[".clang-format", "benches/c", "benches/sqlite", ZOOKEEPER_SUITE, PYTHON_KIT],
+            files: &[".clang-format", "benches", ZOOKEEPER_SUITE, PYTHON_KIT],
             pages: &["README.md", "docs/guides/c.md", "docs/guides/cpp.md"],
         },
         needs_programs: true,

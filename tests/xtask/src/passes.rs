@@ -15,11 +15,18 @@ use crate::parts::Part;
 use crate::{process, tools};
 
 /// For all parts. The tools that xtask installs lie beside the passes, and go when those do.
-const VERSIONS: &[&str] = &["rustc -vV", "cargo -V", "cc --version", "uname -srm", "id -u"];
+const VERSIONS: &[&str] = &[
+    "rustc -vV",
+    "cargo -V",
+    "cc --version",
+    "uname -srm",
+    "id -u",
+    "cat \"${CARGO_HOME:-$HOME/.cargo}/config.toml\"",
+];
 
 /// The beginnings of the variables that change what is built or tested.
-const VARIABLES: &[&str] =
-    &["CARGO_BUILD_", "CARGO_PROFILE_", "CC", "CFLAGS", "PROPTEST_", "PYTEST_", "QUORATE_", "RUST"];
+const VARIABLES: &str = "CARGO_BUILD_ CARGO_ENCODED_ CARGO_PROFILE_ CC CFLAGS CONSENSUS_ CXX \
+    LDFLAGS PROPTEST_ PYTEST_ QUORATE_ RUST STRESS_ UPDATE_GOLDEN ZK_";
 
 /// Those among them that do not.
 const HARMLESS: &[&str] = &[tools::MAY_INSTALL, "RUST_BACKTRACE", "RUST_RECURSION_COUNT"];
@@ -58,7 +65,7 @@ fn versions(part: &Part) -> Result<String, String> {
 fn variables<T: AsRef<std::ffi::OsStr>>(all: impl Iterator<Item = (T, T)>) -> Vec<String> {
     let text = |word: &T| word.as_ref().to_string_lossy().into_owned();
     let matters = |name: &str| {
-        VARIABLES.iter().any(|start| name.starts_with(start)) && !HARMLESS.contains(&name)
+        VARIABLES.split(' ').any(|start| name.starts_with(start)) && !HARMLESS.contains(&name)
     };
     let all = all.filter(|(name, _)| matters(&text(name)));
     let mut lines: Vec<_> = all.map(|(name, value)| text(&name) + "=" + &text(&value)).collect();

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -77,7 +78,7 @@ fn share(which: &str) -> Result<Vec<String>, String> {
         .filter(|(number, count)| (1..=*count).contains(number))
         .ok_or_else(|| format!("`{which}` is no share: write it as 2/3"))?;
     let folder = process::root().join("bindings/python/tests");
-    let listed = std::fs::read_dir(&folder).map_err(|e| format!("{}: {e}", folder.display()))?;
+    let listed = fs::read_dir(&folder).map_err(|e| format!("{}: {e}", folder.display()))?;
     let names = listed.flatten().map(|file| format!("tests/{}", file.file_name().display()));
     let is_shared = |name: &String| name.starts_with("tests/test_") && !EXAMPLES.contains(&&**name);
     let files = BTreeSet::from_iter(names.filter(is_shared)).into_iter().enumerate();
@@ -213,20 +214,32 @@ pub(crate) fn tool(environment: &Path, name: &str) -> Command {
     command
 }
 
-/// Makes an empty virtual environment, unless the folder has one.
-pub(crate) fn make_environment(python: &str, folder: &Path) -> Result<(), String> {
-    if !folder.join("bin/pip").exists() {
-        let make = || {
-            let mut command = Command::new(python);
-            process::succeeds(command.args(["-m", "venv", "--clear"]).arg(folder))
-        };
-        // Debian has `venv` in a package of its own.
-        let is_made = make() || tools::PYTHON_VENV.want() && make();
-        if !is_made {
-            return Err(format!("{python} makes no virtual environment: install python3-venv"));
-        }
+/// Makes an empty virtual environment, unless the folder has one of this Python for these lists of
+/// requirements. In an older one, a package that they no longer name would still be found.
+pub(crate) fn make_environment(python: &str, folder: &Path, lists: &[&str]) -> Result<(), String> {
+    let mut purpose = process::output(Command::new(python).arg("-VV"))?;
+    for list in lists {
+        purpose += &requirements(&process::root().join(list))?;
     }
-    Ok(())
+    let stamp = folder.join("made-for");
+    if fs::read_to_string(&stamp).is_ok_and(|made_for| made_for == purpose) {
+        return Ok(());
+    }
+    let make =
+        || process::succeeds(Command::new(python).args(["-m", "venv", "--clear"]).arg(folder));
+    // Debian has `venv` in a package of its own.
+    if !(make() || tools::PYTHON_VENV.want() && make()) {
+        return Err(format!("{python} makes no virtual environment: install python3-venv"));
+    }
+    fs::write(&stamp, purpose).map_err(|error| format!("{}: {error}", stamp.display()))
+}
+
+/// The text of a list of requirements, and of the lists that it includes.
+fn requirements(list: &Path) -> Result<String, String> {
+    let text = fs::read_to_string(list).map_err(|error| format!("{}: {error}", list.display()))?;
+    let included = text.lines().filter_map(|line| line.strip_prefix("-r "));
+    let included = included.map(|name| requirements(&list.with_file_name("").join(name)));
+    Ok(included.collect::<Result<String, String>>()? + &text)
 }
 
 /// A virtual environment with all the tests need, which finds the package where it is built.
@@ -256,10 +269,9 @@ impl Environment {
     fn make(python: &str) -> Result<Self, String> {
         let environment = Environment::of(python)?;
         let has_lock = environment.has_lock;
-        make_environment(python, &environment.folder)?;
-        let listed = process::root().join("bindings/python/requirements-dev.txt");
-        let listed = std::fs::read_to_string(&listed)
-            .map_err(|error| format!("{}: {error}", listed.display()))?;
+        let list = "bindings/python/requirements-dev.txt";
+        make_environment(python, &environment.folder, &[list])?;
+        let listed = requirements(&process::root().join(list))?;
         let needs_lock = |line: &str| ONLY_WITH_LOCK.iter().any(|name| line.starts_with(name));
         let is_wanted = |line: &&str| !line.starts_with('#') && (has_lock || !needs_lock(line));
         let wanted: Vec<&str> = listed.lines().filter(is_wanted).collect();

@@ -14,7 +14,11 @@ impl Suite {
     /// Installs the requirements of a folder of the checkout into `target/ENVIRONMENT`.
     pub(crate) fn install(folder: &str, environment: &str) -> Result<Suite, String> {
         let environment = process::root().join("target").join(environment);
-        python::make_environment("python3", &environment)?;
+        python::make_environment(
+            "python3",
+            &environment,
+            &[&format!("{folder}/requirements.txt")],
+        )?;
         let folder = process::root().join(folder);
         let suite = Suite { folder, environment };
         process::run(suite.tool("pip", python::PIP_INSTALL).args(["-r", "requirements.txt"]))?;

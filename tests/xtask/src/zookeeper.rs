@@ -68,9 +68,11 @@ impl Suites {
         tools::FAKETIME.want();
         let quorate = programs::command_or(programs::program)?;
         let suites = Self { folder: process::root().join("target/zookeeper"), quorate };
-        python::make_environment("python3", &suites.folder)?;
-        let lists = ["-r", "requirements.txt", "-r", "kazoo_suite/requirements.txt"];
-        let install = || process::run(suites.tool("pip").args(python::PIP_INSTALL).args(lists));
+        let lists =
+            ["tests/zookeeper/requirements.txt", "tests/zookeeper/kazoo_suite/requirements.txt"];
+        python::make_environment("python3", &suites.folder, &lists)?;
+        let lists = lists.map(|list| format!("--requirement=../../{list}"));
+        let install = || process::run(suites.tool("pip").args(python::PIP_INSTALL).args(&lists));
         // One package is compiled, and Debian has Python's headers in a package of their own.
         install().or_else(|error| if tools::PYTHON_DEV.want() { install() } else { Err(error) })?;
         if !suites.sources().exists() {

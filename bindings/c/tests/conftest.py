@@ -1,0 +1,3 @@
+"""Tells `cargo xtask test` of skipped tests."""
+
+from kit import pytest_runtest_logreport  # noqa: F401
