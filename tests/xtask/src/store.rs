@@ -23,7 +23,7 @@ struct Check {
 }
 
 /// Variables that only set the size of a test; a value from the user takes precedence.
-const SIZES: &[&str] = &["PROPTEST_CASES", "STRESS_SECONDS"];
+const SIZES: &[&str] = &["PROPTEST_CASES", "STRESS_READERS", "STRESS_SECONDS"];
 
 /// Sanitizers need an explicit target.
 const TARGET: &str = "--target=x86_64-unknown-linux-gnu";
@@ -67,7 +67,8 @@ const CHECKS: &[Check] = &[
         install: || tools::VALGRIND.want(),
         cargo: process::cargo,
         commands: &[&["--test=it", VALGRIND, "--", "misuse::", "model::", "threads::"]],
-        variables: &[("PROPTEST_CASES", "4")],
+        // It runs one thread at a time, so more than a reader of each kind only slow the writer.
+        variables: &[("PROPTEST_CASES", "4"), ("STRESS_READERS", "2")],
     },
     Check {
         name: "tsan",

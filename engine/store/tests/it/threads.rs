@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use quorate_store::{IndexShape, Mirror, Reader, Reading, Region, Version, Writer};
 
-const READERS: u64 = 6;
 const RECORDS: u64 = 300;
 
 /// A version's place in the order, and the sum of its records.
@@ -227,7 +226,8 @@ fn a_workers_old_versions_cost_the_owner_nothing_once_it_has_shaken_them_off() {
 
 /// `stir` comes before the changes of each version.
 fn race(mut writer: Writer<Meta>, new: &Sessions<'_>, stir: impl Fn(&mut Writer<Meta>, &mut Meta)) {
-    let seconds = std::env::var("STRESS_SECONDS").map_or(1, |text| text.parse().unwrap());
+    let size = |name, usual| std::env::var(name).map_or(usual, |text| text.parse().unwrap());
+    let (seconds, reader_count) = (size("STRESS_SECONDS", 1), size("STRESS_READERS", 6));
     let (is_over, looks) = (AtomicBool::new(false), AtomicU64::new(0));
     let mut meta = Meta::default();
     std::thread::scope(|scope| {
@@ -235,10 +235,10 @@ fn race(mut writer: Writer<Meta>, new: &Sessions<'_>, stir: impl Fn(&mut Writer<
             let (is_over, looks) = (&is_over, &looks);
             scope.spawn(move || read(new, is_over, looks, reader))
         };
-        let readers: Vec<_> = (0..READERS).map(spawn).collect();
+        let readers: Vec<_> = (0..reader_count).map(spawn).collect();
         let end = Instant::now() + Duration::from_secs(seconds);
         // On a busy machine the time may pass before the readers have had a turn.
-        let have_read = || looks.load(Ordering::Relaxed) >= 10 * READERS;
+        let have_read = || looks.load(Ordering::Relaxed) >= 10 * reader_count;
         let is_due = |meta: &Meta| Instant::now() > end && meta.number > 500 && have_read();
         while !is_due(&meta) && !readers.iter().any(|reader| reader.is_finished()) {
             meta.number += 1;
