@@ -148,6 +148,7 @@ fn run_by<'t>(part: &Part, file: &str, text: &'t str) -> &'t str {
         _ if file == "bindings/python/pyproject.toml" => "",
         "fmt" | "clippy" | "doctests" => "",
         "python" | "pythons" if python::EXAMPLES.iter().any(|it| file.ends_with(it)) => "",
+        "c" if is_in(file, &["benches"]) => "", // it takes only their files in C
         "tests" | "slow" if !is_rust => "",
         "slow" if owner.is_some_and(rust::has_fast_tests) && !file.contains("/slow") => {
             text.split_once("mod slow").map_or("", |(_, slow)| slow)
