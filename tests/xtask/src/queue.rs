@@ -108,8 +108,10 @@ fn next(waiting: &[Entry], running: &[Entry]) -> Option<usize> {
         entry if is_building && !is_build(&entry) && !has_only_idle_jobs => false,
         Entry { load: Load::Computes, .. } => count(Load::Computes) < IDLE_PLACES,
     };
-    let first = |is_idle| waiting.iter().position(|it| (it.load == Load::Computes) == is_idle);
-    [first(false), first(true)].into_iter().flatten().find(may_start)
+    // The others keep their order, or a job that runs alone would never find the machine free.
+    let is_idle = |at: &usize| waiting[*at].load == Load::Computes;
+    let first = (0..waiting.len()).find(|at| !is_idle(at));
+    first.into_iter().chain((0..waiting.len()).filter(is_idle)).find(may_start)
 }
 
 fn start(entry: Entry, may_install: bool) -> Result<Running, String> {
@@ -213,6 +215,8 @@ mod tests {
                 let count = |load| running.iter().filter(|it| it.load == load).count();
                 assert!(count(Alone) == 0 || count(Alone) + count(Waits) == 1);
                 assert!(has_idle_priority || count(Computes) == 0);
+                let is_build_alone = matches!(running[..], [it] if it.part.name == PROGRAMS.name);
+                assert!(!has_idle_priority || !is_build_alone, "a processor is wasted");
                 most_waits = most_waits.max(count(Waits));
                 assert!(!running.is_empty(), "nothing can start");
                 let ended = running.remove(step * waiting.len() % running.len());
