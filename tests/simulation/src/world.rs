@@ -134,7 +134,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    fn new(seed: u64, options: &Options) -> Self {
+    pub(crate) fn new(seed: u64, options: &Options) -> Self {
         let mut rng = seeded(seed);
         let mut mix = Mix::choose(&mut rng);
         mix.lose_majority_sometimes(&mut seeded(!seed));

@@ -92,11 +92,15 @@ impl World {
         Ok(())
     }
 
-    fn try_once(&mut self, voters: [usize; 2]) -> Result<(), String> {
+    fn start_clients(&mut self) {
         self.rolling.begin_load(self.report.acknowledged);
         for slot in 0..self.nodes.len() {
             self.after(1, Event::Client { slot, life: self.lives[slot] });
         }
+    }
+
+    fn try_once(&mut self, voters: [usize; 2]) -> Result<(), String> {
+        self.start_clients();
         self.run_for(20, 500)?;
         let are_synced = self.mix.is_sync && voters.iter().all(|slot| self.has_disk(*slot));
         match self.pair_mut().rng.below(14) {
@@ -339,6 +343,7 @@ impl World {
                 process.and_then(status).is_some_and(|it| it.is_ready && it.alone.is_none())
             };
             world.now > pair.troubled_until
+                && world.has_settled(voters)
                 && voters.iter().all(|slot| says_so(slot) && world.can_pair_lose(*slot))
         };
         self.run_until(self.now + READY_MS, is_ready)?;
@@ -347,6 +352,16 @@ impl World {
         }
         let record = self.pair().arbiters[0].record();
         Err(format!("the pair is not ready again, at {record:?}: {}", self.describe()))
+    }
+
+    /// Whether no election is due. A pair is ready even between a broken link and its election.
+    fn has_settled(&self, [one, other]: [usize; 2]) -> bool {
+        let is_linked = |slot: usize, peer| {
+            let end = self.nodes[slot].as_ref().and_then(|it| it.up.get(&self.node_of(peer)));
+            end.is_some_and(|end| self.network.is_up(end.link))
+        };
+        let is_settled = |slot, peer| is_linked(slot, peer) && self.leader_of(slot).is_some();
+        is_settled(one, other) && is_settled(other, one)
     }
 
     /// The voters in the order of winner and loser, if one is alone.
@@ -359,5 +374,26 @@ impl World {
 
     pub(super) fn core_at(&self, slot: usize) -> Option<&Core> {
         self.nodes[slot].as_ref()?.replica.core()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Options;
+
+    #[test]
+    fn a_trial_waits_for_the_election_that_an_earlier_fault_has_caused() -> Result<(), String> {
+        let mut world = World::new(1, &Options { pair: true, ..Options::default() });
+        world.calm_down();
+        for slot in [0, 1] {
+            world.restart(slot)?;
+            world.set_arbiter(slot, Some(0))?;
+        }
+        world.become_ready([0, 1])?;
+        world.break_link(0, 1, 20);
+        world.become_ready([0, 1])?;
+        world.start_clients();
+        world.do_without_arbiter([0, 1])
     }
 }

@@ -99,7 +99,7 @@ impl World {
         }
     }
 
-    fn calm_down(&mut self) {
+    pub(crate) fn calm_down(&mut self) {
         self.note(|| "calm".to_string());
         self.calm = true;
         self.mix.loss = 0;
