@@ -115,6 +115,10 @@ impl Disk for Watched<Arc<dyn Disk>> {
         self.watch.time(|| self.inner.missing())
     }
 
+    fn new_checksum_seed(&self) -> io::Result<u64> {
+        self.inner.new_checksum_seed()
+    }
+
     fn seal(&self) -> &Seal {
         self.inner.seal()
     }

@@ -44,6 +44,11 @@ pub trait Disk: Debug + Send + Sync {
         Vec::new()
     }
 
+    /// A number that no other log has. It seeds the checksums of a new log, and is no secret.
+    fn new_checksum_seed(&self) -> io::Result<u64> {
+        getrandom::u64().map_err(|error| io::Error::other(error.to_string()))
+    }
+
     /// Whether the log on this disk is encrypted: see [`Seal::over`].
     fn seal(&self) -> &Seal {
         &Seal::Plain

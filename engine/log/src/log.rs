@@ -152,9 +152,8 @@ pub(crate) fn is_own(name: &str) -> bool {
 
 type Files = BTreeMap<u32, Box<dyn File>>;
 
-fn draw_key() -> Result<u64, LogError> {
-    let key = getrandom::u64().map_err(|error| io::Error::other(error.to_string()));
-    key.map_err(LogError::disk("generating a key"))
+fn draw_key(disk: &dyn Disk) -> Result<u64, LogError> {
+    disk.new_checksum_seed().map_err(LogError::disk("generating a key"))
 }
 
 /// Opens the batch files, and says whether there is a state file.
@@ -180,7 +179,7 @@ fn read(
     let (files, has_state) = files_of(disk)?;
     let state = match (has_state, files.is_empty()) {
         (true, _) => StateFile::open(disk)?.ok_or_else(|| damaged(state::NAME.into()))?,
-        (false, true) => StateFile::create(disk, draw_key()?)?,
+        (false, true) => StateFile::create(disk, draw_key(disk)?)?,
         (false, false) => return Err(damaged(state::NAME.into())),
     };
     let Marks { file, file_bytes, .. } = state.marks;
@@ -290,7 +289,7 @@ impl Log {
             opened => return opened.map(|(log, _)| log),
         }
         // With a new key, no existing batch belongs to this log.
-        let (state, files) = (StateFile::create(&*disk, draw_key()?)?, files_of(&*disk)?.0);
+        let (state, files) = (StateFile::create(&*disk, draw_key(&*disk)?)?, files_of(&*disk)?.0);
         Log::of(disk, params, state, files, Chain::default())
     }
 

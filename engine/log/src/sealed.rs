@@ -195,6 +195,10 @@ impl Disk for Sealed {
         self.0.missing()
     }
 
+    fn new_checksum_seed(&self) -> io::Result<u64> {
+        self.0.new_checksum_seed()
+    }
+
     fn seal(&self) -> &Seal {
         &self.1
     }

@@ -8,7 +8,6 @@
 //! kind of it aims at the newest, where it looks like a write that a power cut tore.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 use quorate_cluster::replica::{Checkpoint, Input, Memory, Persist, Stored};
 #[cfg(feature = "planted-bugs")]
@@ -22,6 +21,7 @@ use quorate_kit::disk::{END_DAMAGES, Passing, Simulated, Trouble};
 use quorate_log::{FolderKey, Key, LogError, Params, Seal};
 
 use crate::bugs::Planted;
+use crate::digest::Digest;
 use crate::world::{Event, World};
 
 /// The disks of one node.
@@ -76,10 +76,10 @@ impl Machine {
         Machine { key: is_encrypted.then(draw), ..Machine::default() }
     }
 
-    fn disks(&self) -> Disks {
-        let [a, b] = self.checkpoints.clone().map(|disk| Arc::new(disk) as _);
+    fn disks(&self, digest: &Digest) -> Disks {
+        let [log, a, b] = self.all().map(|disk| digest.over(disk, self.key.is_some()));
         let seal = self.key.clone().map_or(Seal::Plain, Seal::Keyed);
-        Disks { log: Arc::new(self.log.clone()), checkpoints: [a, b] }.sealed(&seal)
+        Disks { log, checkpoints: [a, b] }.sealed(&seal)
     }
 
     /// Its disks as they are now, for later.
@@ -113,6 +113,7 @@ impl Machine {
         &mut self,
         is_sync: bool,
         bug: Option<Planted>,
+        digest: &Digest,
     ) -> Result<(Keeping, String), String> {
         self.boots = self.boots.max(1);
         let params = StorageParams {
@@ -125,10 +126,10 @@ impl Machine {
         };
         #[cfg(not(feature = "planted-bugs"))]
         assert!(bug.is_none_or(|bug| !bug.needs_disks()), "it needs the feature planted-bugs");
-        let (storage, damage) = match Storage::open(self.disks(), params) {
+        let (storage, damage) = match Storage::open(self.disks(digest), params) {
             Err(DurableError::Log(damage @ LogError::Damaged { .. })) => {
                 self.log = Simulated::default(); // put aside
-                (Storage::open_damaged(self.disks(), params), damage.to_string())
+                (Storage::open_damaged(self.disks(digest), params), damage.to_string())
             }
             opened => (opened, "no damage".to_owned()),
         };
@@ -235,7 +236,8 @@ impl World {
             return Ok(None);
         }
         let is_first = self.machines[node].boots == 0;
-        let (keeping, damage) = self.machines[node].open(self.mix.is_sync, self.options.bug)?;
+        let (keeping, damage) =
+            self.machines[node].open(self.mix.is_sync, self.options.bug, &self.digest)?;
         let past = keeping.past();
         self.note(|| format!("node {node} was {past:?}: {damage}"));
         match past {

@@ -15,6 +15,7 @@ mod calls;
 pub mod checker;
 mod clients;
 mod clock;
+mod digest;
 mod disks;
 mod expiry;
 mod faults;

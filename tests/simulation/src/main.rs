@@ -1,6 +1,7 @@
 //! The simulator's command line: many seeds, one seed again with its trace, or planted bugs.
 #![allow(clippy::print_stdout, reason = "a command line's output")]
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use clap::{ArgGroup, Parser};
@@ -30,6 +31,9 @@ struct Arguments {
     /// Print the events that led to the failure of a replayed seed.
     #[arg(long)]
     trace: bool,
+    /// Print only each seed's digest of all bytes that its nodes send and store.
+    #[arg(long, requires = "seeds", conflicts_with_all = ["replay", "planted"])]
+    digests: bool,
     /// Give the nodes disks.
     #[arg(long)]
     disks: bool,
@@ -54,13 +58,16 @@ fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let Arguments { trace, disks, expiry, indexes, leases, pair, bug, .. } = arguments;
     let options = Options { trace, disks, expiry, indexes, leases, pair, bug };
-    let Arguments { seeds, first, replay: seed, planted, .. } = arguments;
+    let Arguments { seeds, first, replay: seed, planted, digests, .. } = arguments;
+    let seeds = first..first.saturating_add(seeds.unwrap_or(0));
     let good = if planted {
         find_planted()
     } else if let Some(seed) = seed {
         replay(seed, &options)
+    } else if digests {
+        print_digests(seeds, &options)
     } else {
-        many(first..first.saturating_add(seeds.unwrap_or(0)), &options)
+        many(seeds, &options)
     };
     if good { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
@@ -100,6 +107,13 @@ fn many(seeds: std::ops::Range<u64>, options: &Options) -> bool {
     good
 }
 
+fn print_digests(seeds: std::ops::Range<u64>, options: &Options) -> bool {
+    let outcome = search(seeds, options);
+    outcome.digests.iter().for_each(|(seed, digest)| println!("{seed} {digest:016x}"));
+    outcome.failures.iter().for_each(|failure| println!("FAILED {failure}"));
+    outcome.failures.is_empty()
+}
+
 /// How many failures are told one by one.
 const SHOWN_MAX: usize = 20;
 
@@ -111,12 +125,14 @@ const MORE_SEEDS_STEP: u64 = 20;
 struct Outcome {
     report: Report,
     failures: Vec<Failure>,
+    digests: BTreeMap<u64, u64>,
 }
 
 impl Outcome {
     fn add(&mut self, other: Outcome) {
         self.report.add(&other.report);
         self.failures.extend(other.failures);
+        self.digests.extend(other.digests);
     }
 }
 
@@ -134,6 +150,7 @@ fn search(seeds: std::ops::Range<u64>, options: &Options) -> Outcome {
             let (report, failure) = run(seed, options);
             outcome.report.add(&report);
             outcome.failures.extend(failure);
+            outcome.digests.insert(seed, report.digest);
         }
     };
     std::thread::scope(|scope| {

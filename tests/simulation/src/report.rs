@@ -137,6 +137,8 @@ pub struct Pairs {
 pub struct Report {
     /// Seeds in it.
     pub seeds: u64,
+    /// A hash of all bytes that the nodes sent and stored. It is the sum of those of the seeds.
+    pub digest: u64,
     /// Events taken from the queue.
     pub events: u64,
     /// Transactions acknowledged.
@@ -328,6 +330,7 @@ impl Report {
             *sum.1 += part.1;
         }
         self.longest_gap_ms = longest;
+        self.digest = self.digest.wrapping_add(other.digest);
     }
 
     /// Adds the counters of a replica's life.

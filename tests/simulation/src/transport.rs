@@ -263,6 +263,7 @@ impl World {
         let channel = if by_bulk { Channel::Bulk } else { message.channel() };
         let connection_epoch = connection_epoch(link, channel);
         let frame = framed(message, Stamp { connection_epoch, ..process.stamp });
+        self.digest.add(&[self.now, slot as u64, peer as u64], &frame);
         self.note_transfer(slot, peer, message);
         if self.mix.harsh {
             return self.send_harshly((from, slot), (to, peer), (link, channel), message, frame);

@@ -20,6 +20,7 @@ use crate::bandwidth::Bandwidth;
 use crate::bugs::Planted;
 use crate::checker::Checker;
 use crate::clients::History;
+use crate::digest::Digest;
 use crate::disks::Machine;
 use crate::expiry::Clocks;
 use crate::faults::Fault;
@@ -118,6 +119,7 @@ pub(crate) struct World {
     pub(crate) rolling: Rolling,
     pub(crate) elections: Elections,
     pub(crate) report: Report,
+    pub(crate) digest: Digest,
     /// All nodes were ready once: faults may begin in liveness mode.
     pub(crate) formed: bool,
     pub(crate) formed_at: u64,
@@ -181,6 +183,7 @@ impl World {
             rolling: Rolling::default(),
             elections: Elections::default(),
             report: Report::default(),
+            digest: Digest::default(),
             formed: false,
             formed_at: 0,
             calm: false,

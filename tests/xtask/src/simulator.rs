@@ -28,8 +28,10 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
 pub(crate) fn start(program: &Path, args: &[String]) -> Result<(), String> {
     let has = |option| args.iter().any(|arg| arg.split('=').next() == Some(option));
     let mut command = Command::new(program);
+    // Digests are compared between two versions of the code, so their seeds stay the same.
+    let is_fixed = has("--first") || has("--digests");
     // An unpacked archive has no list of its files, and begins with seed 1.
-    if has("--seeds") && !has("--first") && process::root().join(".git").exists() {
+    if has("--seeds") && !is_fixed && process::root().join(".git").exists() {
         let tree = Tree::read()?;
         let first = tree.hash(&tree.own_files(&parts::SIMULATOR)?) % FIRST_SEEDS;
         command.arg(format!("--first={first}"));

@@ -61,7 +61,7 @@ impl Log {
         }
 
         let sealed = seal.over(Arc::clone(&disk));
-        let state = StateFile::create_as(&*sealed, DRAFT, draw_key()?)?;
+        let state = StateFile::create_as(&*sealed, DRAFT, draw_key(&*sealed)?)?;
         // Further files take their numbers from this one.
         let file = disk.create(&name_of(first), &[], BLOCK_BYTES as u64);
         let files = Files::from([(first, file.map_err(LogError::disk("creating a file"))?)]);

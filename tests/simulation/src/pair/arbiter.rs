@@ -129,6 +129,11 @@ impl World {
         if process.asking.awaited.replace(request.token).is_some() {
             return Err(format!("{slot} has two requests under way to its arbiter"));
         }
+        self.digest.add(&[self.now, slot as u64], &request.cluster_id.to_le_bytes());
+        if let Some((expected, new)) = &request.swap {
+            self.digest.add(&[], expected);
+            self.digest.add(&[], new);
+        }
         let mut call = Call { slot, life: self.lives[slot], arbiter, request, has_failed: false };
         let (mut wait, now, is_calm) = (self.time_to_arbiter(), self.now, self.calm);
         let pair = self.pair_mut();

@@ -25,6 +25,7 @@ pub fn run(seed: u64, options: &Options) -> (Report, Option<Failure>) {
         Err(panic) => Some(format!("panic: {}", text_of(panic.as_ref()))),
     };
     world.report.seeds = 1;
+    world.report.digest = world.digest.value();
     world.report.disks.with_disks = u64::from(options.disks);
     world.report.leases.with_readers = u64::from(world.leases.is_some());
     world.report.pairs.with_pair = u64::from(options.pair);
