@@ -398,10 +398,10 @@ impl AdminClient {
                     return Some(AdminError::Unsupported { what });
                 }
                 match revoked {
-                    Revoked::Serial(text) | Revoked::User(text) => text,
                     Revoked::Issued { issuer, serial } => {
                         std::cmp::max_by_key(issuer, serial, |text| text.len())
                     }
+                    other => other.subject(),
                 }
             }
             _ => return None,

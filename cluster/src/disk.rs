@@ -10,7 +10,8 @@ use quorate_durable::{
 use quorate_log::{Disk, Home, LogError};
 use tracing::warn;
 
-use crate::storage::{DiskWatch, Ending, Storage, StorageParams};
+use crate::disk_watch::DiskWatch;
+use crate::storage::{Ending, Storage, StorageParams};
 
 /// The file in which Linux identifies the current boot.
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";

@@ -7,72 +7,57 @@
 //!   sweeper        the thread that deletes expired records
 //!   arbiter        the server that breaks the ties of pairs, and a node's client for it
 //!   params         ClusterParams, and their validation
-//!   transport      links to the other nodes      storage   the node's disk, if it has one
+//!   transport      links to the other nodes
 //!   tls, secret    certificates and secrets, which decide whether a peer is admitted
-//!   wire           the bytes on a link
-//!   replica        the node's part of the cluster, a pure state machine
-//!   error, event, status, procedure, ...         types that all layers share
 //! ```
 //!
-//! A module imports only modules below it; `tests/tidy/modules.rs` holds the complete order.
+//! A module imports only modules below it; `tests/tidy/modules.rs` holds the complete order. Below
+//! all of them is `quorate-replica`: a node's state machine, its messages and its storage.
 //!
 //! Consensus decides the order of the log, and the engine the effect of a transaction. This crate
 //! brings both to several machines, and never looks inside a record.
 
-mod address;
-mod admin;
 #[doc(hidden)]
 pub mod arbiter;
 mod backoff;
+mod calls;
 mod cancel;
 mod client;
 mod clients;
-mod codec;
-mod counters;
 mod credentials;
 mod database;
 mod disk;
-mod epoch;
-mod error;
-mod event;
+mod disk_watch;
 mod exdb;
-mod expiry;
-mod fresh;
-mod health;
 mod inspector;
-mod leader_locks;
-mod limits;
 mod params;
-mod phase;
-#[cfg(feature = "planted-bugs")]
-mod planted;
-mod problem_kind;
-mod problems;
-mod procedure;
 mod progress;
-mod reason;
 mod recency;
-pub mod replica;
-mod rights;
 mod runtime;
 mod secret;
-mod shortfall;
 mod slot;
-mod status;
-pub mod storage;
 mod sweeper;
-mod text;
 mod tie_breaker;
 mod tls;
-mod tolerance;
 mod transport;
-mod wall_clock;
-pub mod wire;
+
+pub use quorate_replica::{replica, storage, wire};
+
+use quorate_replica::{
+    address, admin, client_id, codec, counters, epoch, error, event, expiry, fresh, health,
+    leader_locks, limits, phase, problem_kind, problems, procedure, reason, rights, shortfall,
+    status, text, wall_clock,
+};
 
 pub use address::NetworkType;
 pub use admin::{AdminAnswer, AdminError, AdminRequest, Recovery};
+pub use calls::CallHandle;
+#[doc(hidden)]
+pub use calls::{Client, Departure, ServiceRequest};
 pub use cancel::Canceller;
 pub use client::{AdminClient, AdminClientError};
+#[doc(hidden)]
+pub use client_id::ClientId;
 pub use clients::guest::{AttachOptions, ClusterBackup, GuestError, GuestOptions, GuestStatus};
 pub use clients::place::{AttachError, ShareError};
 pub use counters::Counters;
@@ -102,11 +87,9 @@ pub use problem_kind::ProblemKind;
 pub use problems::Problem;
 pub use procedure::{
     BatchContext, CALL_BYTES_CEILING, CALL_BYTES_MAX, CallAnswer, CallBatch, CallContext,
-    CallError, CallHandle, CallOptions, CallRequest, CallResult, Clock, Hindrances, Procedure,
-    Procedures, QueueOptions, RUN_LIMIT, RanBatch,
+    CallError, CallOptions, CallRequest, CallResult, Clock, Hindrances, Procedure, Procedures,
+    QueueOptions, RUN_LIMIT, RanBatch,
 };
-#[doc(hidden)]
-pub use procedure::{Client, ClientId, Departure, ServiceRequest};
 pub use progress::{Opening, OpeningStep, Progress};
 pub use quorate_consensus::{NodeId, Role};
 pub use quorate_durable::doctor;

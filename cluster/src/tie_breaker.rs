@@ -68,7 +68,7 @@ pub trait TieBreaker: Send + Sync + 'static {
 
 impl Arbiter {
     /// The longest content that a node writes to a register, bytes.
-    pub const BYTES_MAX: usize = 256;
+    pub const BYTES_MAX: usize = crate::limits::REGISTER_BYTES_MAX;
 
     /// The application's own register.
     pub fn tie_breaker(register: impl TieBreaker) -> Self {

@@ -14,7 +14,7 @@ const PAGE: &str = "docs/reference/errors.md";
 const PYTHON_EXPORTS: &str = "bindings/python/python/quorate/__init__.py";
 const PYTHON_ERRORS: &str = "bindings/python/python/quorate/_errors.py";
 const HEADER: &str = "bindings/c/include/quorate.h";
-const PROBLEM_KINDS: &str = "cluster/src/problem_kind.rs";
+const PROBLEM_KINDS: &str = "cluster/replica/src/problem_kind.rs";
 const COMMAND: &str = "cli/src/";
 const RUST_EXPORTS: &str = "src/lib.rs";
 

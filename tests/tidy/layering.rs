@@ -1,8 +1,8 @@
 //! Which crate may know which: dependencies in the manifests, and words in the sources.
 //!
 //! ```text
-//! schema-derive <- schema <- engine <- cluster <- quorate (facade) <- cli, samples, benches
-//!                   store <- engine    consensus <- cluster
+//! schema-derive <- schema <- engine <- replica <- cluster <- quorate (facade) <- cli, samples
+//!                   store <- engine    consensus <- replica
 //! ```
 //!
 //! The manifests alone would not do: the standard library needs no dependency, and it is there that
@@ -164,12 +164,46 @@ const LAYERS: &[Layer] = &[
         foreign: Some(&["der", "ring", "rustls", "rustls-webpki"]),
         words: &[],
     },
-    // The time that procedures are told: logged, never compared with anything here.
+    // Released types whose reports for operators read a clock. No message or write depends on them.
+    reports("cluster/replica/src/expiry.rs"),
+    reports("cluster/replica/src/problems.rs"),
+    reports("cluster/replica/src/procedure/hindrance.rs"),
+    reports("cluster/replica/src/procedure/overruns.rs"),
+    reports("cluster/replica/src/wall_clock.rs"),
     Layer {
-        folder: "cluster/src/wall_clock.rs",
-        ours: &["quorate-engine", "quorate-consensus", "quorate-schema"],
-        foreign: None,
-        words: &[],
+        folder: "cluster/replica/",
+        ours: &[
+            "quorate-consensus",
+            "quorate-durable",
+            "quorate-engine",
+            "quorate-forks",
+            "quorate-log",
+            "quorate-planted",
+            "quorate-schema",
+        ],
+        foreign: Some(&["crc32c", "lz4_flex", "smallvec", "thiserror", "tracing"]),
+        words: &[
+            ("Instant", NO_CLOCK),
+            ("SystemTime", NO_CLOCK),
+            ("UNIX_EPOCH", NO_CLOCK),
+            ("crate::wall_clock", NO_CLOCK),
+            ("lease_clock_ns", NO_CLOCK),
+            ("thread", NO_THREAD),
+            ("Thread", NO_THREAD),
+            ("thread_local!", NO_THREAD),
+            ("Condvar", NO_THREAD),
+            ("mpsc", NO_THREAD),
+            ("TcpListener", NO_NETWORK),
+            ("TcpStream", NO_NETWORK),
+            ("ToSocketAddrs", NO_NETWORK),
+            ("UdpSocket", NO_NETWORK),
+            ("unix::net", NO_NETWORK),
+            ("std::fs", "uses only the disks that it is given"),
+            ("HashMap", ORDER),
+            ("HashSet", ORDER),
+            ("RandomState", NO_CHANCE),
+            ("use tracing", "logs under the cluster's name: use the macros of `logging`"),
+        ],
     },
     Layer {
         folder: "cluster/",
@@ -180,7 +214,7 @@ const LAYERS: &[Layer] = &[
             "quorate-durable",
             "quorate-consensus",
             "quorate-crypto",
-            "quorate-planted",
+            "quorate-replica",
             "quorate-schema",
         ],
         foreign: None,
@@ -253,6 +287,21 @@ const LAYERS: &[Layer] = &[
         foreign: None,
         words: &[],
     },
+    // Without `quorate-cluster`, so that a change of the transport needs no new seeds.
+    Layer {
+        folder: "tests/simulation/",
+        ours: &[
+            "quorate-consensus",
+            "quorate-durable",
+            "quorate-engine",
+            "quorate-histories",
+            "quorate-log",
+            "quorate-replica",
+            "quorate-schema",
+        ],
+        foreign: None,
+        words: &[],
+    },
     // The public crate, and nothing below it.
     Layer {
         folder: "tests/faults/",
@@ -291,6 +340,11 @@ const LAYERS: &[Layer] = &[
         ],
     },
 ];
+
+const fn reports(file: &'static str) -> Layer {
+    let words = &[("thread", NO_THREAD), ("Thread", NO_THREAD), ("std::net", NO_NETWORK)];
+    Layer { folder: file, ours: &[], foreign: Some(&[]), words }
+}
 
 /// The folder's layer. The first that fits: folders inside folders come first in the table.
 fn layer_of(path: &str) -> Option<&'static Layer> {
@@ -390,6 +444,7 @@ mod tests {
             [0]
         );
         assert_eq!(manifest("cluster/Cargo.toml", "quorate.workspace = true"), [0]);
+        assert_eq!(manifest("cluster/replica/Cargo.toml", "rustls.workspace = true"), [0]);
         assert_eq!(manifest("cli/Cargo.toml", "quorate-engine.workspace = true"), [0]);
         assert_eq!(manifest("tests/simulation/Cargo.toml", "quorate-engine.workspace = true"), []);
         assert_eq!(manifest("tests/faults/Cargo.toml", "quorate-cluster.workspace = true"), [0]);

@@ -12,25 +12,34 @@ use crate::source::Source;
 /// The layers of a crate, the lowest first.
 type Layers = &'static [&'static [&'static str]];
 
-const CRATES: [(&str, Layers); 2] = [("cluster/src/", CLUSTER), ("cli/src/", CLI)];
+const CRATES: [(&str, Layers); 3] =
+    [("cluster/replica/src/", REPLICA), ("cluster/src/", CLUSTER), ("cli/src/", CLI)];
 
-const CLUSTER: Layers = &[
+const REPLICA: Layers = &[
     // The types that all layers share.
-    &["cancel", "counters", "epoch", "limits", "phase", "planted", "reason", "text", "wall_clock"],
-    &["backoff", "expiry", "problem_kind", "shortfall", "tie_breaker"],
+    &["client_id", "counters", "epoch", "limits", "logging", "phase", "planted"],
+    &["reason", "text", "wall_clock"],
+    &["expiry", "problem_kind", "shortfall"],
     &["address", "event", "fresh", "health", "rights"],
     &["procedure"],
     &["error"],
-    &["slot", "status"],
-    &["recency", "tolerance"],
-    &["admin", "problems", "progress"],
+    &["status"],
+    &["tolerance"],
+    &["admin", "problems"],
     &["codec"],
-    // The pure state machine, and the bytes of its messages.
+    // The state machine, the bytes of its messages, and its disk.
     &["leader_locks", "replica"],
     &["wire"],
+    &["storage"],
+];
+
+const CLUSTER: Layers = &[
+    // What the layers above share.
+    &["backoff", "calls", "cancel", "disk_watch", "progress", "slot", "tie_breaker"],
+    &["recency"],
     // Sockets and disks.
     &["secret", "tls"],
-    &["storage", "transport"],
+    &["transport"],
     &["credentials", "disk", "inspector", "params", "sweeper"],
     // Threads, and the public API.
     &["arbiter", "client"],
@@ -170,9 +179,10 @@ mod tests {
 
     /// The lines of the findings in one planted file.
     fn lines(path: &str, text: &str) -> Vec<usize> {
-        let root = "mod database;\npub use database::{Database, Options as Settings};\n\
+        let root = "mod storage;\npub use storage::{Database, Options as Settings};\n\
                     pub use epoch::Epoch;\npub use quorate_consensus::NodeId;\n";
-        let source = |path: &str, text| Source::new(&format!("cluster/src/{path}"), text, false);
+        let source =
+            |path: &str, text| Source::new(&format!("cluster/replica/src/{path}"), text, false);
         check(&[source("lib.rs", root), source(path, text)]).iter().map(|it| it.line).collect()
     }
 
@@ -186,7 +196,7 @@ mod tests {
             ("health.rs", "impl crate::Database {}", 1),
             ("health.rs", "use crate::{Epoch, Settings};", 1),
             ("health.rs", "use crate::*;", 1),
-            ("storage/mod.rs", "use crate::transport::Line;", 1),
+            ("leader_locks/mod.rs", "use crate::replica::Input;", 1),
         ] {
             assert_eq!(lines(path, text), [line], "{text} in {path}");
         }

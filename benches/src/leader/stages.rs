@@ -21,9 +21,9 @@ const STAGES: &[(&str, &str)] = &[
     ("quorate_engine::store::", "apply, without the store"),
     ("quorate_engine::writer::", "apply, without the store"),
     ("quorate_consensus::", "consensus"),
-    ("quorate_cluster::wire::", "frames and sockets"),
+    ("quorate_replica::wire::", "frames and sockets"),
     ("quorate_cluster::transport::", "frames and sockets"),
-    ("quorate_cluster::replica::", "replica: pending commits, windows"),
+    ("quorate_replica::replica::", "replica: pending commits, windows"),
     ("quorate_cluster::runtime::", "runtime: inbox, answers, waiting"),
 ];
 

@@ -7,8 +7,9 @@ use quorate_engine::{
     CommitOptions, Database, Index, Outcome, SchemaChangeError, Submission, TransactionId,
 };
 
+use crate::calls::CallHandle;
 use crate::error::{ClusterError, OutcomeError};
-use crate::procedure::{CallError, CallHandle, CallRequest, Permit};
+use crate::procedure::{CallError, CallRequest, Permit};
 use crate::slot::{CommitSlot, FreshSlot, Slot};
 use crate::wire::guest::{Change, Standing};
 

@@ -12,9 +12,10 @@ use quorate_engine::{Access, BeginError, Committed, Error, Index, Isolation, Tra
 use super::node::Node;
 use super::route::Route;
 use super::sharing::Sharing;
+use crate::calls::CallHandle;
 use crate::error::ClusterError;
 use crate::fresh::{FreshError, Freshness};
-use crate::procedure::{CallError, CallHandle, CallOptions, CallResult};
+use crate::procedure::{CallError, CallOptions, CallResult};
 use crate::recency::{Confirmation, failed};
 use crate::slot::FreshSlot;
 use crate::sweeper::Sweeper;

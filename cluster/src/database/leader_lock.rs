@@ -11,12 +11,16 @@ use quorate_forks::locks::Mutex;
 use quorate_schema::bytes::{Reader, Writer};
 
 use super::Database;
+use crate::calls::{
+    CallHandle, Departure, Services, lock_request, random_client_id, send_lock_answer,
+};
+use crate::client_id::ClientId;
 use crate::codec::Wire;
 use crate::leader_locks::{
     Answer, Asker, BEAT_MS, Grant, LOCK_SERVICE, LockHolder, Name, Request, SILENCE_MS, Step,
     Table, Wish,
 };
-use crate::procedure::{CallError, CallHandle, Called, ClientId, Departure, Procedures};
+use crate::procedure::{CallError, Called};
 use crate::rights::UserRole;
 use crate::runtime::Shared;
 
@@ -294,41 +298,43 @@ impl Drop for LeaderLock {
 }
 
 /// Lets a node pass its clients' requests to the leader.
-pub(super) fn serve_as_node(procedures: &Procedures, shared: &Arc<Shared>) {
+pub(super) fn serve_as_node(services: &Services, shared: &Arc<Shared>) {
     let node = Arc::clone(shared);
     let ask = move |asked| node.ask_for_lock(asked);
-    procedures.services.offer(LOCK_SERVICE, UserRole::Reader, Arc::new(ask));
+    services.offer(LOCK_SERVICE, UserRole::Reader, Arc::new(ask));
     let node = Arc::clone(shared);
-    on_end(procedures, move |client| node.end_locks(client));
+    on_end(services, move |client| node.end_locks(client));
 }
 
 /// Lets a standalone database keep the locks itself.
-pub(super) fn serve_standalone(procedures: &Procedures) {
+pub(super) fn serve_standalone(services: &Services) {
     let opened = Instant::now();
     let now_ms = move || opened.elapsed().as_millis() as u64;
-    let table = Arc::new(Mutex::new(Table::new(0, ClientId::random().0 as u64)));
+    let table = Arc::new(Mutex::new(Table::new(0, random_client_id().0 as u64)));
     let locks = Arc::clone(&table);
     let ask = move |asked| {
-        let Some(request) = Request::of(&asked) else { return Answer::Unserved.send(asked) };
+        let Some(request) = lock_request(&asked) else {
+            return send_lock_answer(&Answer::Unserved, asked);
+        };
         let asker = Asker { id: asked.client().id, name: asked.client().name.clone() };
         let answers = locks.lock().ask(now_ms(), asker, request, asked);
-        answers.into_iter().for_each(|(asked, answer)| answer.send(asked));
+        answers.into_iter().for_each(|(asked, answer)| send_lock_answer(&answer, asked));
     };
-    procedures.services.offer(LOCK_SERVICE, UserRole::Reader, Arc::new(ask));
-    on_end(procedures, move |client| {
+    services.offer(LOCK_SERVICE, UserRole::Reader, Arc::new(ask));
+    on_end(services, move |client| {
         let answers = table.lock().end(now_ms(), client);
-        answers.into_iter().for_each(|(asked, answer)| answer.send(asked));
+        answers.into_iter().for_each(|(asked, answer)| send_lock_answer(&answer, asked));
     });
 }
 
 /// A client whose connection broke keeps its locks until it has been silent for too long.
-fn on_end(procedures: &Procedures, end: impl Fn(ClientId) + Send + Sync + 'static) {
+fn on_end(services: &Services, end: impl Fn(ClientId) + Send + Sync + 'static) {
     let listener = move |client, departure| {
         if departure == Departure::Ended {
             end(client);
         }
     };
-    procedures.services.listen(LOCK_SERVICE, Arc::new(listener));
+    services.listen(LOCK_SERVICE, Arc::new(listener));
 }
 
 fn silent() -> LockError {

@@ -33,6 +33,7 @@ use quorate_durable::{Fate, Keeper};
 use quorate_engine::{ConnectError, Error, Index, Outcome, Statistics, Transaction, TransactionId};
 use quorate_forks::Thread;
 
+use crate::calls::{CallHandle, Services};
 use crate::clients::guest::{Guest, UNNAMED};
 use crate::error::{ClusterError, OutcomeError};
 use crate::event::NodeInfo;
@@ -40,7 +41,7 @@ use crate::fresh::Freshness;
 use crate::health::{NodeHealth, StorageState};
 use crate::inspector::Inspector;
 use crate::phase::Phase;
-use crate::procedure::{CallContext, CallHandle, CallOptions, Procedures, QueueOptions};
+use crate::procedure::{CallContext, CallOptions, Procedures, QueueOptions};
 use crate::replica::LEASE_WAIT_MS;
 use crate::status::ClusterStatus;
 use crate::sweeper::Sweeper;
@@ -102,6 +103,7 @@ pub struct Database {
     key: Option<quorate_log::Key>,
     inspector: Option<Arc<Inspector>>,
     procedures: Arc<Procedures>,
+    services: Arc<Services>,
     route: Route,
 }
 
@@ -286,7 +288,7 @@ impl Database {
         let storage = match self.keeper().map(Keeper::trouble) {
             None => StorageState::Memory,
             Some(None) => StorageState::Ok,
-            Some(Some(reason)) => StorageState::Stuck { since_unix_ms: None, reason },
+            Some(Some(reason)) => StorageState::stuck(None, reason),
         };
         let mut health = NodeHealth::alone(self.name(), statistics, storage);
         if let Some(inspector) = &self.inspector {

@@ -9,7 +9,7 @@ use quorate_engine::{Index, SchemaChangeError};
 use quorate_schema::Dictionary;
 use tracing::info;
 
-use crate::procedure::Client;
+use crate::calls::Client;
 use crate::rights::described_change;
 use crate::rights::{AUDIT, Caller, Denied, UserRole};
 

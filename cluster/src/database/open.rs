@@ -16,18 +16,19 @@ use super::node::Node;
 use super::restore_note::RestoreNote;
 use super::route::Route;
 use crate::address::Address;
+use crate::calls::{Alone, Services};
 use crate::cancel::Canceller;
 use crate::clients::place::ShareError;
 use crate::disk;
+use crate::disk_watch::DiskWatch;
 use crate::error::{ClusterError, MpiError, ParamsError, RejectReason};
 use crate::fresh::Freshness;
 use crate::inspector::Inspector;
 use crate::params::{Checked, ClusterParams};
-use crate::procedure::{Alone, Procedures};
+use crate::procedure::Procedures;
 use crate::replica::{HeldBackup, Stored};
 use crate::runtime::{self, Birth, Kept, Runtime};
 use crate::status::{WaitingFor, list};
-use crate::storage::DiskWatch;
 use crate::storage::{Past, Storage};
 use crate::sweeper::{Order, Sweeper, Sweeping};
 
@@ -284,7 +285,8 @@ impl Database {
         sweeping: Sweeping,
     ) -> Self {
         let procedures = Arc::<Procedures>::default();
-        super::leader_lock::serve_standalone(&procedures);
+        let services = Arc::<Services>::default();
+        super::leader_lock::serve_standalone(&services);
         let alone = Alone::new(engine.clone(), Arc::clone(&procedures), keeper.is_some());
         let route = Route::Alone(Arc::new(alone));
         let order = if keeper.is_some() { Order::Disk } else { Order::Memory };
@@ -297,6 +299,7 @@ impl Database {
             key: None,
             inspector: None,
             procedures,
+            services,
             route,
             sharing: None,
         }
@@ -422,9 +425,12 @@ impl Opening<'_> {
             }
         };
         let procedures = Arc::<Procedures>::default();
-        super::leader_lock::serve_as_node(&procedures, &shared);
+        let services = Arc::<Services>::default();
+        super::leader_lock::serve_as_node(&services, &shared);
         let (inbox, known) = (Arc::clone(&shared), Arc::clone(&procedures));
-        let made = Runtime::new(checked, transport, inbox, applier, copy, known, birth, disk);
+        let offered = Arc::clone(&services);
+        let made =
+            Runtime::new(checked, transport, inbox, applier, copy, known, offered, birth, disk);
         let starting = |source| OpenError::Io { doing: "starting the delivery thread", source };
         let mut runtime = made.map_err(starting)?;
         if let Some(dictionary) = of_backup {
@@ -447,6 +453,7 @@ impl Opening<'_> {
             key,
             inspector,
             procedures,
+            services,
             route,
             sharing: None,
         })

@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use quorate_engine::{Connection, Database};
 
+use crate::calls::{Alone, CallHandle};
 use crate::clients::guest::{Guest, OwnerLink};
 use crate::params::ClusterParams;
-use crate::procedure::{
-    Alone, Budget, CallHandle, CallOptions, CallRequest, Called, Procedures, count_call,
-};
+use crate::procedure::{Budget, CallOptions, CallRequest, Called, Procedures, count_call};
 use crate::recency::Recency;
 use crate::runtime::Shared;
 

@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use super::Database;
 use super::route::Route;
+use crate::calls::{CallHandle, Departure, ServiceRequest};
+use crate::client_id::ClientId;
 use crate::clients::guest::{Guest, GuestError, GuestOptions, GuestStatus};
-use crate::procedure::{CallHandle, CallOptions, CallRequest, ClientId, Departure, ServiceRequest};
+use crate::procedure::{CallOptions, CallRequest};
 use crate::rights::UserRole;
 use crate::sweeper::{Order, Sweeper, Sweeping};
 
@@ -47,6 +49,7 @@ impl Database {
             keeper: None,
             key: None,
             procedures,
+            services: Arc::default(),
             route,
             inspector: None,
             sharing: None,
@@ -88,7 +91,7 @@ impl Database {
         least_role: UserRole,
         service: impl Fn(ServiceRequest) + Send + Sync + 'static,
     ) {
-        self.procedures.services.offer(name, least_role, Arc::new(service));
+        self.services.offer(name, least_role, Arc::new(service));
     }
 
     /// Calls `listener` when a guest or worker leaves this database. It replaces an earlier one of
@@ -100,13 +103,13 @@ impl Database {
         name: &str,
         listener: impl Fn(ClientId, Departure) + Send + Sync + 'static,
     ) {
-        self.procedures.services.listen(name, Arc::new(listener));
+        self.services.listen(name, Arc::new(listener));
     }
 
     /// The id by which services know this database.
     #[doc(hidden)]
     pub fn client_id(&self) -> ClientId {
-        let own = || self.procedures.services.own_client().id;
+        let own = || self.services.own_client().id;
         self.guest().map_or_else(own, |guest| guest.desk.client_id)
     }
 
@@ -118,7 +121,7 @@ impl Database {
     /// comes within `limit`. The service may have acted on the request even then.
     #[doc(hidden)]
     pub fn ask_service(&self, name: &str, bytes: &[u8], limit: Duration) -> CallHandle {
-        let services = &self.procedures.services;
+        let services = &self.services;
         let ask = |request| match self.guest() {
             Some(guest) => guest.desk.ask_service(request, limit),
             None => services.ask(request, services.own_client(), &self.engine),

@@ -13,8 +13,9 @@ use quorate_forks::locks::{Condvar, Mutex};
 
 use super::messages::{Action, Answer, News, Request, SERVICE, SlotError, Welcome};
 use super::table::{Party, Table};
+use crate::calls::CallHandle;
 use crate::clients::guest::Desk;
-use crate::procedure::{CallError, CallHandle, CallOptions, CallRequest};
+use crate::procedure::{CallError, CallOptions, CallRequest};
 
 /// The number of the process's newest link.
 static LINKS: AtomicU64 = AtomicU64::new(0);

@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use quorate_forks::locks::Mutex;
 
 use super::messages::{Action, Answer, News, Request, SlotError, SlotRequest, Welcome};
-use crate::procedure::{ClientId, ServiceRequest};
+use crate::calls::ServiceRequest;
+use crate::client_id::ClientId;
 
 /// A holder of the write lock may be killed after it has sent its commit. The next holder waits
 /// this long, so that it sees that commit and does not conflict with it.

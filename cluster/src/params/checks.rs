@@ -230,7 +230,7 @@ impl Checked {
     pub(crate) fn by_id(&self) -> Vec<Option<NodeInfo>> {
         let info = |(node_id, node): (NodeId, &ClusterNodeParams)| {
             let (addr, qrank) = (node.addr.clone(), node.qrank);
-            (!node.is_removed()).then_some(NodeInfo { node_id, addr, qrank })
+            (!node.is_removed()).then_some(NodeInfo::new(node_id, addr, qrank))
         };
         (0..).map(NodeId).zip(&self.params.nodes).map(info).collect()
     }

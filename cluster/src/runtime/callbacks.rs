@@ -113,7 +113,7 @@ impl Runtime {
     fn about(&self, event: &ClusterEvent) -> NodeInfo {
         let node = event.node().unwrap_or(self.own);
         let former = || self.former.iter().find(|info| info.node_id == node);
-        let unknown = || NodeInfo { node_id: node, addr: String::new(), qrank: 0 };
+        let unknown = || NodeInfo::new(node, String::new(), 0);
         self.node_info(node).or_else(former).cloned().unwrap_or_else(unknown)
     }
 

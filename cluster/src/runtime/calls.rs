@@ -17,10 +17,11 @@ use tracing::warn;
 
 use super::command::Command;
 use super::shared::{Absent, Shared};
+use crate::calls::CallHandle;
 use crate::health::{Hindrance, Warning};
 use crate::limits::LIMIT_MAX;
 use crate::procedure::{
-    BatchContext, CallBatch, CallError, CallHandle, CallRequest, Clock, Permit, Procedures, QueueId,
+    BatchContext, CallBatch, CallError, CallRequest, Clock, Permit, Procedures, QueueId,
 };
 
 impl Shared {

@@ -16,7 +16,7 @@ use tracing::{info, warn};
 
 use super::Runtime;
 use crate::expiry::Expiry;
-use crate::health::{ArbiterStatus, Latency, NodeHealth, StorageState};
+use crate::health::{Latency, NodeHealth, StorageState};
 use crate::params::ClusterParams;
 use crate::progress::Progress;
 use crate::replica::Status;
@@ -249,41 +249,40 @@ impl Runtime {
     pub(super) fn health(&self, status: &Status) -> NodeHealth {
         let overdue = self.checkups.overdue_since.map(|since| (since, OVERDUE.to_owned()));
         let storage = match self.checkups.stuck.clone().or(overdue) {
-            Some((since, reason)) => StorageState::Stuck { since_unix_ms: Some(since), reason },
+            Some((since, reason)) => StorageState::stuck(Some(since), reason),
             None if self.keeper.is_some() => StorageState::Ok,
             None => StorageState::Memory,
         };
         let (database, members) = (self.applier.database(), status.members.iter());
         let (sync_latency, disk_free_bytes) =
             self.keeper.as_ref().map(|keeper| keeper.watch.figures()).unwrap_or_default();
-        self.with_warnings(NodeHealth {
-            opened_unix_ms: Some(self.checkups.opened_unix_ms),
-            certificates: self.certificates(),
-            sync_latency,
-            disk_free_bytes,
-            guests: self.guests.present(),
-            guest_list: self.guests.listed(),
-            phase: status.phase,
-            role: status.role,
-            ready: status.ready,
-            arbiter: status.arbiter.clone().map(|arbiter| ArbiterStatus {
-                address: self.asker.address().map(str::to_owned),
-                ..arbiter
-            }),
-            commits_per_second: Some(self.checkups.counted.2),
-            latency: self.checkups.latency.clone(),
-            leader_changes: self.status_log.leader_changes,
-            misplaced_at: self.checkups.misplaced_at.lock().clone(),
-            unreachable: members.filter(|one| !one.connected).map(|one| one.node).collect(),
-            hindrance: status.leader.and_then(|leader| {
-                if leader == self.own {
-                    return self.runner.hindrance(leader);
-                }
-                let health = self.checkups.nodes.get(&leader)?.health.as_ref()?;
-                health.hindrance.clone().filter(|it| it.node == leader)
-            }),
-            ..NodeHealth::alone(database.name(), &self.statistics(), storage)
-        })
+        let mut health = NodeHealth::alone(database.name(), &self.statistics(), storage);
+        health.opened_unix_ms = Some(self.checkups.opened_unix_ms);
+        health.certificates = self.certificates();
+        health.sync_latency = sync_latency;
+        health.disk_free_bytes = disk_free_bytes;
+        health.guests = self.guests.present();
+        health.guest_list = self.guests.listed();
+        health.phase = status.phase;
+        health.role = status.role;
+        health.ready = status.ready;
+        health.arbiter = status.arbiter.clone();
+        if let Some(arbiter) = &mut health.arbiter {
+            arbiter.address = self.asker.address().map(str::to_owned);
+        }
+        health.commits_per_second = Some(self.checkups.counted.2);
+        health.latency = self.checkups.latency.clone();
+        health.leader_changes = self.status_log.leader_changes;
+        health.misplaced_at = self.checkups.misplaced_at.lock().clone();
+        health.unreachable = members.filter(|one| !one.connected).map(|one| one.node).collect();
+        health.hindrance = status.leader.and_then(|leader| {
+            if leader == self.own {
+                return self.runner.hindrance(leader);
+            }
+            let health = self.checkups.nodes.get(&leader)?.health.as_ref()?;
+            health.hindrance.clone().filter(|it| it.node == leader)
+        });
+        self.with_warnings(health)
     }
 
     /// The certificates that new connections use. A CA with the dates of the node's own is left
@@ -295,7 +294,7 @@ impl Runtime {
         let own = (valid.certificate_begins_unix_s, valid.certificate_ends_unix_s);
         let ca = Some((valid.ca_begins_unix_s, valid.ca_ends_unix_s)).filter(|ca| *ca != own);
         let expiry =
-            |is_ca, (begins_unix_s, ends_unix_s)| Expiry { is_ca, begins_unix_s, ends_unix_s };
+            |is_ca, (begins_unix_s, ends_unix_s)| Expiry::new(is_ca, begins_unix_s, ends_unix_s);
         [expiry(false, own)].into_iter().chain(ca.map(|ca| expiry(true, ca))).collect()
     }
 
@@ -325,7 +324,8 @@ mod tests {
     #[test]
     fn the_log_warns_of_a_certificate_once_for_each_day_that_is_left() {
         let (mut checkups, log) = (Checkups::default(), quorate_kit::Log::default());
-        let [far, near] = [40 * 24, 3 * 24].map(|left| Expiry::in_hours(9_000, left));
+        let in_days = |days: u64| Expiry::new(false, 0, unix_ms() / 1_000 + 86_400 * days + 1_800);
+        let [far, near] = [40, 3].map(in_days);
         log.of(|| {
             for certificate in [far, near, near] {
                 checkups.note_certificates(NodeId(1), vec![certificate]);

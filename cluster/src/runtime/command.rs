@@ -6,10 +6,12 @@ use quorate_engine::{CommitOptions, Index, TransactionId};
 
 use super::admin::AdminReply;
 use crate::admin::{AdminAnswer, AdminRequest};
+use crate::calls::{Reply, ServiceRequest};
+use crate::client_id::ClientId;
 use crate::error::{ClusterError, ReloadError};
 use crate::fresh::Freshness;
 use crate::params::Checked;
-use crate::procedure::{CallRequest, ClientId, RanBatch, Reply, ServiceRequest};
+use crate::procedure::{CallRequest, RanBatch};
 use crate::replica::{ChangeRequest, Prepared, Progress, Submitted, Worked};
 use crate::slot::{CommitSlot, FreshSlot, OutcomeSlot, Slot};
 use crate::status::ClusterStatus;

@@ -143,7 +143,7 @@ mod tests {
     use std::sync::mpsc;
 
     fn info(node: u32) -> NodeInfo {
-        NodeInfo { node_id: NodeId(node), addr: String::new(), qrank: 1 }
+        NodeInfo::new(NodeId(node), String::new(), 1)
     }
 
     fn callbacks() -> Callbacks {

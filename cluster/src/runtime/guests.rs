@@ -104,13 +104,13 @@ impl Runtime {
         let Some(line) = self.transport().release_guest(token, version, granted) else { return };
         self.guests.count += 1;
         let caller = line.caller();
-        let info = GuestInfo {
-            name: caller.name.clone(),
-            role: role.name().to_owned(),
-            address: caller.address.clone(),
-            serial: caller.serial.clone(),
-            since_unix_ms: unix_ms(),
-        };
+        let info = GuestInfo::new(
+            caller.name.clone(),
+            role.name().to_owned(),
+            caller.address.clone(),
+            caller.serial.clone(),
+            unix_ms(),
+        );
         let arrival = Arrival {
             line,
             reads,
@@ -135,6 +135,7 @@ impl Runtime {
                 self.shared.clone(),
                 self.applier.clone(),
                 Arc::clone(&self.runner.procedures),
+                Arc::clone(&self.services),
                 Arc::clone(&self.guests.budget),
             )?,
         };

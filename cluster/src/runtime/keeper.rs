@@ -23,9 +23,10 @@ use tracing::{error, info, warn};
 use super::command::Command;
 use super::shared::Shared;
 use crate::disk;
+use crate::disk_watch::DiskWatch;
 use crate::inspector::Inspector;
 use crate::replica::{Checkpoint, Memory, Persist, reserve};
-use crate::storage::{CheckpointWriter, DiskWatch, Ending, Storage};
+use crate::storage::{CheckpointWriter, Ending, Storage};
 
 /// How often the committed and synced positions are recorded.
 const MARK_EVERY: Duration = Duration::from_secs(1);

@@ -8,9 +8,10 @@ use quorate_consensus::{NodeId, Term};
 use super::Runtime;
 use super::command::Command;
 use super::shared::Shared;
+use crate::calls::{ServiceRequest, lock_request, random_client_id, send_lock_answer};
+use crate::client_id::ClientId;
 use crate::epoch::Epoch;
 use crate::leader_locks::{Answer, Asker, Letter, Request, Table};
-use crate::procedure::{ClientId, ServiceRequest};
 use crate::wire::READS_LOCKS;
 
 /// The most requests of this node that wait at the leader.
@@ -77,22 +78,22 @@ impl Runtime {
     }
 
     pub(super) fn ask_for_lock(&mut self, asked: ServiceRequest) {
-        let request = Request::of(&asked).filter(|_| !self.locks.has_older_node);
-        let Some(request) = request else { return Answer::Unserved.send(asked) };
+        let request = lock_request(&asked).filter(|_| !self.locks.has_older_node);
+        let Some(request) = request else { return send_lock_answer(&Answer::Unserved, asked) };
         let client = asked.client();
         let asker = Asker { id: client.id, name: format!("{} on node {}", client.name, self.own) };
         let Some(leader) = self.lock_keeper().filter(|leader| *leader != self.own) else {
             return self.ask_table(asker, request, Reply::Here(asked));
         };
         if self.locks.relayed.len() >= RELAYED_MAX {
-            return Answer::Full.send(asked);
+            return send_lock_answer(&Answer::Full, asked);
         }
         self.locks.newest_relayed += 1;
         let number = self.locks.newest_relayed;
         if self.transport().send_letter(leader, &Letter::Ask { number, asker, request }) {
             self.locks.relayed.insert(number, asked);
         } else {
-            Answer::NoLeader.send(asked);
+            send_lock_answer(&Answer::NoLeader, asked);
         }
     }
 
@@ -114,7 +115,7 @@ impl Runtime {
                 if self.lock_keeper() == Some(node)
                     && let Some(asked) = self.locks.relayed.remove(&number)
                 {
-                    answer.send(asked);
+                    send_lock_answer(&answer, asked);
                 }
             }
             Letter::Ended(client) => {
@@ -131,7 +132,7 @@ impl Runtime {
 
     fn renew_locks(&mut self) {
         let keeps = self.lock_keeper() == Some(self.own) && !self.locks.has_older_node;
-        let table = keeps.then(|| Table::new(self.now(), ClientId::random().0 as u64));
+        let table = keeps.then(|| Table::new(self.now(), random_client_id().0 as u64));
         let former = std::mem::replace(&mut self.locks.table, table);
         let parked = former.into_iter().flat_map(Table::into_parked);
         let relayed = std::mem::take(&mut self.locks.relayed).into_values().map(Reply::Here);
@@ -151,7 +152,7 @@ impl Runtime {
     fn send_lock_answers(&mut self, answers: impl IntoIterator<Item = (Reply, Answer)>) {
         for (reply, answer) in answers {
             match reply {
-                Reply::Here(asked) => answer.send(asked),
+                Reply::Here(asked) => send_lock_answer(&answer, asked),
                 // A node whose link has ended has answered its clients itself.
                 Reply::Relayed { node, number } => {
                     self.transport().send_letter(node, &Letter::Answer { number, answer });

@@ -62,6 +62,7 @@ use quorate_engine::{Applier, lease_clock_ns};
 use tracing::{info, warn};
 
 use crate::address::NetworkType;
+use crate::calls::Services;
 use crate::epoch::Epoch;
 use crate::error::{ClusterError, RejectReason};
 use crate::event::NodeInfo;
@@ -127,6 +128,7 @@ pub(crate) struct Runtime {
     has_quorum_callback: bool,
     waiting: Waiting,
     runner: Runner,
+    services: Arc<Services>,
     locks: LeaderLocks,
     timing: clocks::Timing,
     worker: Worker,

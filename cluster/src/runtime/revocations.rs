@@ -209,7 +209,7 @@ impl Entry {
             info!(target: AUDIT, caller = %self.caller, "{} is {done}", self.subject);
             let nodes = shared.nodes().into_iter().map(|node| node.node_id);
             let missing = nodes.filter(|NodeId(node)| !confirmed.contains(node)).collect();
-            return Ok(AdminAnswer::RightsChanged { index, missing });
+            return Ok(AdminAnswer::rights_changed(index, missing));
         }
         Err(AdminError::Busy)
     }
@@ -252,10 +252,8 @@ impl Entry {
                 "the revocation list is full ({RECORDS_MAX} entries). Replace the CA"
             )));
         }
-        let (kind, subject) = match &self.subject {
-            Revoked::Serial(serial) | Revoked::Issued { serial, .. } => (SERIAL, serial),
-            Revoked::User(name) => (USER, name),
-        };
+        let kind = if matches!(self.subject, Revoked::User(_)) { USER } else { SERIAL };
+        let subject = self.subject.subject();
         let issuers = self.issuers.iter().map(|issuer| (ISSUER, issuer));
         let mut records = (newest + 1..).zip(issuers.chain([(kind, subject)]));
         records.try_for_each(|(number, (kind, subject))| self.add(tx, number, kind, subject))

@@ -29,7 +29,9 @@ use super::wakeups::lease::Lone;
 use super::wakeups::linger::Linger;
 use super::whereabouts::{Patience, folder_of};
 use super::worker::{STEP_US, Worker};
+use crate::calls::Services;
 use crate::cancel::Canceller;
+use crate::disk_watch::DiskWatch;
 use crate::epoch::Epoch;
 use crate::error::{ClusterError, RejectReason};
 use crate::inspector::Inspector;
@@ -37,7 +39,7 @@ use crate::params::Checked;
 use crate::phase::Phase;
 use crate::procedure::Procedures;
 use crate::replica::{HeldBackup, Input, Replica, ReplicaSettings, Stored};
-use crate::storage::{DiskWatch, Past, Storage};
+use crate::storage::{Past, Storage};
 use crate::transport::Transport;
 
 /// How often a canceller is checked, ms.
@@ -135,6 +137,7 @@ impl Runtime {
         applier: Applier,
         dictionary: Arc<Dictionary>,
         procedures: Arc<Procedures>,
+        services: Arc<Services>,
         birth: Birth,
         disk: Option<Kept>,
     ) -> std::io::Result<Self> {
@@ -167,6 +170,7 @@ impl Runtime {
             has_quorum_callback: params.quorum_callback.is_some(),
             waiting: Waiting::default(),
             runner,
+            services,
             locks: super::LeaderLocks::default(),
             timing: Timing::default(),
             worker: Worker::default(),

@@ -11,9 +11,10 @@ use quorate_engine::{CommitError, Index, Outcome};
 
 use super::Runtime;
 use super::shared::WaitingCommit;
+use crate::calls::Reply;
 use crate::error::OutcomeError;
 use crate::fresh::FreshError;
-use crate::procedure::{CallError, Called, Reply, count_call};
+use crate::procedure::{CallError, Called, count_call};
 use crate::slot::{CommitResult, FreshSlot, OutcomeSlot};
 
 /// Identifies a waiting client. Sequences count up from 1 and the keys of reads count down from

@@ -56,7 +56,7 @@ impl Runtime {
     pub(crate) fn waiting_for(&self) -> Vec<WaitingFor> {
         let waiting = |(node, why): (NodeId, String)| {
             let addr = self.node_info(node).map_or(String::new(), |info| info.addr.clone());
-            WaitingFor { node, addr, why }
+            WaitingFor::new(node, addr, why)
         };
         self.reasons(self.replica.status().waiting_for).into_iter().map(waiting).collect()
     }

@@ -18,7 +18,8 @@ use super::keys::{
 const WRITE_VARIABLE: &str = "QUORATE_WRITE_PAGES";
 
 /// The code whose messages reach the operator and the clients of a served node.
-const SERVING: [&str; 8] = [
+const SERVING: [&str; 9] = [
+    "cluster/replica/src",
     "cluster/src",
     "coordination/src/clients",
     "coordination/src/tree",

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_cluster::replica::{Channel, PeerMessage};
 use quorate_consensus::{EntryIndex, Identity, Message, MessageBody, Term};
+use quorate_replica::replica::{Channel, PeerMessage};
 
 use crate::network::{LinkId, Path};
 use crate::world::World;

@@ -8,12 +8,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_cluster::replica::Input;
-use quorate_cluster::{
+use quorate_engine::{CommitError, CommitPath, Error, Index, Transaction, TransactionId};
+use quorate_replica::procedure::{
     CallBatch, CallContext, CallError, CallRequest, CallResult, Clock, Procedures, QueueOptions,
     RanBatch,
 };
-use quorate_engine::{CommitError, CommitPath, Error, Index, Transaction, TransactionId};
+use quorate_replica::replica::Input;
 
 use crate::clients::{OperationId, count, journal};
 use crate::world::{Event, World};

@@ -9,16 +9,16 @@
 
 use std::collections::VecDeque;
 
-use quorate_cluster::replica::{Checkpoint, Input, Memory, Persist, Stored};
-#[cfg(feature = "planted-bugs")]
-use quorate_cluster::storage::StorageBug;
-use quorate_cluster::storage::{Past, Storage, StorageParams};
 use quorate_consensus::Incarnation;
 use quorate_durable::{Disks, DurableError};
 use quorate_engine::Applier;
 use quorate_kit::Random;
 use quorate_kit::disk::{END_DAMAGES, Passing, Simulated, Trouble};
 use quorate_log::{FolderKey, Key, LogError, Params, Seal};
+use quorate_replica::replica::{Checkpoint, Input, Memory, Persist, Stored};
+#[cfg(feature = "planted-bugs")]
+use quorate_replica::storage::StorageBug;
+use quorate_replica::storage::{Past, Storage, StorageParams};
 
 use crate::bugs::Planted;
 use crate::digest::Digest;

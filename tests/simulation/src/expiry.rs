@@ -7,12 +7,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use quorate_cluster::replica::{CLOCK_FRESH_MS, ClusterTime, Input, Output, PeerMessage};
 use quorate_engine::{
     Access, CommitError, CommitOptions, Error, Interest, Isolation, Pace, Subscription, Swept,
     Timekeeper, Transaction, TransactionId,
 };
 use quorate_kit::Random;
+use quorate_replica::replica::{CLOCK_FRESH_MS, ClusterTime, Input, Output, PeerMessage};
 use quorate_schema::Value;
 
 use crate::node::Process;

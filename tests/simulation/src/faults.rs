@@ -3,8 +3,8 @@
 //! In liveness mode a core of nodes that is a quorum is *spared*: no fault strikes these nodes or
 //! the links between them. Everything else may be as bad as ever.
 
-use quorate_cluster::replica::{Input, Phase};
 use quorate_consensus::{Config, Core, Role};
+use quorate_replica::replica::{Input, Phase};
 
 use crate::disks::Loss;
 use crate::node::Process;

@@ -8,12 +8,12 @@
 use std::collections::BTreeSet;
 use std::ops::Bound::Included;
 
-use quorate_cluster::replica::{Input, Output};
 use quorate_engine::{
     Access, CommitError, CommitOptions, Error, Handle, Isolation, Record, Transaction,
     TransactionId,
 };
 use quorate_kit::Random;
+use quorate_replica::replica::{Input, Output};
 use quorate_schema::{Rect, Value};
 
 use crate::node::Process;

@@ -7,10 +7,10 @@
 //!   belongs to some cluster while the dialled node has no roster yet.
 //! * Two blank processes must have been started with lists of equal length.
 
-use quorate_cluster::ClusterError;
-use quorate_cluster::replica::{Input, Phase};
-use quorate_cluster::wire::Stamp;
 use quorate_consensus::{Identity, NodeId};
+use quorate_replica::error::ClusterError;
+use quorate_replica::replica::{Input, Phase};
+use quorate_replica::wire::Stamp;
 
 use crate::bugs::Planted;
 use crate::world::{Event, World};

@@ -7,8 +7,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use quorate_cluster::replica::Channel;
 use quorate_kit::Random;
+use quorate_replica::replica::Channel;
 
 use crate::options::Mix;
 

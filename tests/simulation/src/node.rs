@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_cluster::Procedures;
-use quorate_cluster::replica::{Provenance, Replica, ReplicaSettings, origin_of};
-use quorate_cluster::storage::Past;
-use quorate_cluster::wire::Stamp;
 use quorate_consensus::Identity;
 use quorate_engine::{Connection, Database, DatabaseParams, Index};
 use quorate_kit::doubles::Capture;
+use quorate_replica::procedure::Procedures;
+use quorate_replica::replica::{Provenance, Replica, ReplicaSettings, origin_of};
+use quorate_replica::storage::Past;
+use quorate_replica::wire::Stamp;
 use quorate_schema::Dictionary;
 
 use crate::bugs::Planted;
@@ -222,8 +222,8 @@ fn database_params(_: Option<Planted>) -> DatabaseParams {
 
 #[cfg(feature = "planted-bugs")]
 fn plant(mut settings: ReplicaSettings, bug: Option<Planted>) -> ReplicaSettings {
-    use quorate_cluster::replica::ReplicaBug;
     use quorate_consensus::Bug;
+    use quorate_replica::replica::ReplicaBug;
     settings.core.bug = match bug {
         Some(Planted::EarlyCommitWithoutTerm) => Some(Bug::EarlyCommitWithoutTerm),
         Some(Planted::EarlyCommitWithoutQuorum) => Some(Bug::EarlyCommitWithoutQuorum),

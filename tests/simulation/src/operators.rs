@@ -10,11 +10,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_cluster::replica::{Input, MemberStatus, Phase, Roster};
-use quorate_cluster::{AdminAnswer, AdminError, AdminRequest};
 use quorate_consensus::NodeId;
 use quorate_engine::{CommitPath, Index, TransactionId};
 use quorate_kit::Random;
+use quorate_replica::admin::{AdminAnswer, AdminError, AdminRequest};
+use quorate_replica::replica::{Input, MemberStatus, Phase, Roster};
 
 use crate::judging::Place;
 use crate::node::Process;
@@ -199,7 +199,7 @@ impl Operators {
         for node in &new {
             let known = roster.get(NodeId(*node as u32));
             let gone = Listed { addr: format!("gone{node}:7000"), rank: 1 };
-            let listed = |node: &quorate_cluster::replica::RosterNode| Listed {
+            let listed = |node: &quorate_replica::replica::RosterNode| Listed {
                 addr: node.addr.clone(),
                 rank: node.rank,
             };

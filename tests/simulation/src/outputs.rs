@@ -1,9 +1,9 @@
 //! Carries out the outputs of replicas, and checks their answers.
 
-use quorate_cluster::ClusterError;
-use quorate_cluster::replica::{Output, PeerMessage, Trust};
-use quorate_cluster::wire::Stamp;
 use quorate_engine::{Acknowledged, CommitError, Index, Outcome, TransactionId};
+use quorate_replica::error::ClusterError;
+use quorate_replica::replica::{Output, PeerMessage, Trust};
+use quorate_replica::wire::Stamp;
 
 use crate::judging::Place;
 use crate::world::{Event, World};

@@ -3,7 +3,7 @@
 //! The engine's part is done at once, and the replica hears of it later: soon, as with little data,
 //! or after so long that commits, elections and crashes come between.
 
-use quorate_cluster::replica::{Input, Preparation, Prepared};
+use quorate_replica::replica::{Input, Preparation, Prepared};
 
 use crate::world::{Event, World};
 

@@ -8,9 +8,9 @@
 
 use std::collections::BTreeMap;
 
-use quorate_cluster::AdminRequest;
-use quorate_cluster::replica::Phase;
 use quorate_consensus::{Identity, NodeId};
+use quorate_replica::admin::AdminRequest;
+use quorate_replica::replica::Phase;
 
 use crate::node::Process;
 use crate::world::World;

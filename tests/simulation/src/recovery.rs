@@ -14,10 +14,11 @@
 //! * No acknowledged transaction that the survivor had applied is missing.
 //! * Within an epoch everything holds that holds without a recovery (see `checker`).
 
-use quorate_cluster::replica::Phase;
-use quorate_cluster::{AdminAnswer, AdminError, AdminRequest, Epoch, Recovery};
 use quorate_consensus::{Config, Identity};
 use quorate_engine::Index;
+use quorate_replica::admin::{AdminAnswer, AdminError, AdminRequest, Recovery};
+use quorate_replica::epoch::Epoch;
+use quorate_replica::replica::Phase;
 
 use crate::clients::look;
 use crate::node::Process;

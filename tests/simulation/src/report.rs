@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use quorate_cluster::replica::Counters;
+use quorate_replica::replica::Counters;
 
 use crate::Options;
 

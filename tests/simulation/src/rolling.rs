@@ -12,10 +12,10 @@
 //!
 //! The one that died is the next that comes back.
 
-use quorate_cluster::AdminRequest;
-use quorate_cluster::replica::{Input, Phase};
 use quorate_consensus::{Config, NodeId, Role};
 use quorate_kit::Random;
+use quorate_replica::admin::AdminRequest;
+use quorate_replica::replica::{Input, Phase};
 
 use crate::disks::Loss;
 use crate::node::Process;

@@ -1,7 +1,7 @@
 //! The clients of each process: when they act, and which operation they choose.
 
-use quorate_cluster::replica::Input;
 use quorate_engine::{Acknowledge, CommitOptions, CommitPath};
+use quorate_replica::replica::Input;
 
 use crate::clients::look;
 use crate::world::{Event, World};

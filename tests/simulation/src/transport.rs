@@ -7,11 +7,11 @@
 //! In the *harsh* mode of some seeds every frame travels alone, may be lost although the link
 //! stays, repeated, or delivered after the link broke: worse than TCP on purpose.
 
-use quorate_cluster::replica::{Channel, Input, PeerMessage};
-use quorate_cluster::wire::{
+use quorate_consensus::Identity;
+use quorate_replica::replica::{Channel, Input, PeerMessage};
+use quorate_replica::wire::{
     FrameWriter, Incoming, Kind, Misplaced, PAYLOAD_BYTES_MAX, Stamp, decode, encode,
 };
-use quorate_consensus::Identity;
 
 use crate::bugs::Planted;
 use crate::judging::Place;

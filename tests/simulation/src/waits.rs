@@ -8,11 +8,11 @@
 
 use std::collections::BTreeMap;
 
-use quorate_cluster::OutcomeError;
-use quorate_cluster::replica::{Input, Output};
-use quorate_cluster::{FreshError, Freshness};
 use quorate_engine::{Index, Outcome, TransactionId};
 use quorate_kit::Random;
+use quorate_replica::error::OutcomeError;
+use quorate_replica::fresh::{FreshError, Freshness};
+use quorate_replica::replica::{Input, Output};
 
 use crate::clients::{Fate, History};
 

@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_cluster::CallBatch;
-use quorate_cluster::replica::{CLOCK_FRESH_MS, Output};
+use quorate_replica::procedure::CallBatch;
+use quorate_replica::replica::{CLOCK_FRESH_MS, Output};
 
 use crate::options::{Mix, Options};
 use crate::rng::seeded;

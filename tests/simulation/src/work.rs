@@ -4,8 +4,8 @@
 //! or most transactions go the way of a large one. A job runs either as soon as it is given or just
 //! before its result comes back, since a real one changes the engine at any moment in between.
 
-use quorate_cluster::replica::{Input, Job, Worked};
 use quorate_kit::Random;
+use quorate_replica::replica::{Input, Job, Worked};
 
 use crate::rng::seeded;
 use crate::world::{Event, World};

@@ -9,11 +9,11 @@ mod shown;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_cluster::RanBatch;
-use quorate_cluster::replica::{Input, Prepared};
 use quorate_consensus::Role;
 use quorate_engine::TransactionId;
 use quorate_kit::Random;
+use quorate_replica::procedure::RanBatch;
+use quorate_replica::replica::{Input, Prepared};
 
 pub use self::course::run;
 use crate::bandwidth::Bandwidth;

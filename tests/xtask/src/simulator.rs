@@ -8,7 +8,7 @@ use crate::{crates, parts, process};
 
 /// The tests' build has the engine optimised and all invariants asserted. It lacks only these.
 const OPTIMISED: [&str; 2] = [
-    "--config=profile.test.package.quorate-cluster.opt-level=1",
+    "--config=profile.test.package.quorate-replica.opt-level=1",
     "--config=profile.test.package.quorate-simulation.opt-level=1",
 ];
 

@@ -14,7 +14,8 @@ use std::time::Instant;
 
 use quorate_engine::{Outcome, TransactionId};
 
-use crate::procedure::{CallError, CallRequest, Called, Reply};
+use crate::calls::Reply;
+use crate::procedure::{CallError, CallRequest, Called};
 use crate::wire::guest::{Answer, Request};
 
 /// The origin in the error of a call that had no id, and whose answer is lost.

@@ -19,11 +19,13 @@ use super::commits::{Body, Commit, Ticket, Waiting};
 use super::error::TooSmall;
 use super::question::{Question, Reply};
 use super::{GuestError, GuestOptions, GuestStatus};
+use crate::calls::{CallHandle, random_client_id};
 use crate::cancel::Canceller;
+use crate::client_id::ClientId;
 use crate::error::{OutcomeError, RejectReason};
 use crate::fresh::Freshness;
 use crate::limits::{LIMIT_MAX, WRITE_SET_BYTES_MAX};
-use crate::procedure::{Budget, CallError, CallHandle, CallRequest, ClientId, QueueId};
+use crate::procedure::{Budget, CallError, CallRequest, QueueId};
 use crate::recency::Source;
 use crate::replica::LEASE_WAIT_MS;
 use crate::slot::{FreshSlot, Slot};
@@ -93,7 +95,7 @@ impl Desk {
             waker,
             timeout: options.timeout,
             read_only: options.read_only,
-            client_id: ClientId::random(),
+            client_id: random_client_id(),
             commits: AtomicU64::new(0),
             acknowledged: AtomicU64::new(0),
             waiting: Arc::default(),

@@ -7,9 +7,10 @@ use quorate_engine::{CommitError, Index, SchemaChangeError};
 
 use super::calls::Call;
 use super::commits::{Commit, Stage};
+use crate::calls;
 use crate::error::OutcomeError;
 use crate::fresh::FreshError;
-use crate::procedure::{self, CallError, UNANSWERED};
+use crate::procedure::{CallError, UNANSWERED};
 use crate::reason::QuorumReason;
 use crate::slot::{FreshSlot, OutcomeSlot, Slot};
 use crate::wire::guest::worker::Report;
@@ -41,7 +42,7 @@ pub(super) enum Reply {
         slot: Arc<Slot<Result<Index, SchemaChangeError>>>,
     },
     Call(Call),
-    Service(procedure::Reply),
+    Service(calls::Reply),
     /// The error says why no report came.
     Report(Arc<Slot<Result<Report, String>>>),
 }

@@ -30,6 +30,7 @@ use nix::sys::resource::{Resource, getrlimit};
 use quorate_engine::Applier;
 
 use super::Node;
+use crate::calls::Services;
 use crate::procedure::{Budget, Procedures};
 use checker::Checker;
 use pool::Pool;
@@ -59,6 +60,7 @@ struct Common {
     node: Arc<dyn Node>,
     applier: Applier,
     procedures: Arc<Procedures>,
+    services: Arc<Services>,
     /// The room for the calls of all clients.
     budget: Arc<Budget>,
     checker: Checker,
@@ -74,6 +76,7 @@ impl Server {
         node: Arc<dyn Node>,
         applier: Applier,
         procedures: Arc<Procedures>,
+        services: Arc<Services>,
         budget: Arc<Budget>,
     ) -> io::Result<Self> {
         let pool = Pool::start()?;
@@ -81,6 +84,7 @@ impl Server {
             node,
             applier,
             procedures,
+            services,
             budget,
             checker: Checker::start(&pool),
             outcomes: Jobs::new("quorate-outcome", 16),

@@ -22,10 +22,12 @@ use tracing::info;
 
 use super::checker::Backlog;
 use super::{Common, Jobs};
+use crate::calls::{CallHandle, Client, Departure};
+use crate::client_id::ClientId;
 use crate::error::OutcomeError;
 use crate::fresh::FreshError;
 use crate::limits::LIMIT_MAX;
-use crate::procedure::{CallError, CallHandle, CallRequest, Client, ClientId, Departure};
+use crate::procedure::{CallError, CallRequest};
 use crate::rights::{AUDIT, Caller, Denied, REVOKED_CLASS, described_change};
 use crate::slot::{CommitSlot, FreshSlot, Slot};
 use crate::wire::guest::{Answer, Change, FromGuest, FromNode, Request, Standing};
@@ -245,9 +247,9 @@ impl Requests {
                 started(self.call(id, Arc::unwrap_or_clone(request), limit))
             }
             Request::Service(request) => {
-                let Common { procedures, applier, .. } = &*self.common;
+                let Common { services, applier, .. } = &*self.common;
                 let request = Arc::unwrap_or_clone(request);
-                started(procedures.services.ask(request, &self.client, applier.database()))
+                started(services.ask(request, &self.client, applier.database()))
             }
         })
     }
@@ -366,7 +368,7 @@ impl Requests {
 
 impl Drop for Requests {
     fn drop(&mut self) {
-        self.common.procedures.services.announce(self.client.id, self.departure);
+        self.common.services.announce(self.client.id, self.departure);
         let until = Instant::now() + GRACE;
         // Also the unused ids: the guest cannot know whether its commit has arrived.
         for sequence in self.reserved.lock().keys() {

@@ -14,8 +14,8 @@ use super::feed::{Feed, TAKES_A_TURN, TOO_OLD};
 use super::pool::{Context, Next, Task};
 use super::requests::{Requests, TICK};
 use super::{Common, Server, UNSENT_BYTES_MAX, backup, expect_spare_descriptors};
+use crate::calls::{Client, random_client_id};
 use crate::clients::Node;
-use crate::procedure::{Client, ClientId};
 use crate::rights::{Caller, UserRole};
 use crate::transport::Line;
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Standing, Visit, stored_names};
@@ -173,7 +173,7 @@ impl Arriving {
             line.flush()?;
             return Err(io::Error::other("this node cannot serve it"));
         };
-        let client = Client::guest(ClientId::random(), &host.caller);
+        let client = Client::guest(random_client_id(), &host.caller);
         let requests =
             Requests::new(common, host.caller.clone(), client, number, host.waker.clone());
         let feed = Feed::new(classes);

@@ -32,9 +32,10 @@ use super::pool::{Context, Next, Task};
 use super::requests::{Requests, TICK, commit_options};
 use super::{Common, Server, UNSENT_BYTES_MAX};
 use crate::admin::AdminAnswer;
+use crate::calls::{Client, Departure, random_client_id};
+use crate::client_id::ClientId;
 use crate::error::ClusterError;
 use crate::limits::LIMIT_MAX;
-use crate::procedure::{Client, ClientId, Departure};
 use crate::rights::{Caller, UserRole};
 use crate::transport::Line;
 use crate::wire::encode_admin_answer;
@@ -115,7 +116,7 @@ impl Server {
     /// Serves a worker until it goes or the server is dropped.
     pub(super) fn add_worker(&self, worker: Admitted) {
         let common = Arc::clone(&self.common);
-        let client = Client::process(ClientId::random(), worker.process);
+        let client = Client::process(random_client_id(), worker.process);
         let caller = Caller::new("a worker", &client.name, UserRole::Operator);
         self.pool.add(|waker| {
             Stage::Attached(Box::new(Attached {
@@ -153,7 +154,7 @@ impl Task for Stage {
                 }
             },
             Self::Detached { common, client, life, .. } if life.has_ended() => {
-                common.procedures.services.announce(*client, Departure::Ended);
+                common.services.announce(*client, Departure::Ended);
                 Next::Never
             }
             Self::Detached { since, .. } if since.elapsed() > WATCHED => Next::Never,
@@ -385,7 +386,7 @@ impl Attached {
                     Ok(()) => Report::Done,
                     Err(ClusterError::NoQuorum) => Report::NoQuorum,
                     Err(ClusterError::NotListening) => Report::NotListening,
-                    Err(ClusterError::Owner { why }) => Report::Failed(why),
+                    Err(ClusterError::Owner { why, .. }) => Report::Failed(why),
                     Err(other) => Report::Failed(other.to_string()),
                 },
             })

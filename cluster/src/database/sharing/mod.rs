@@ -97,6 +97,7 @@ impl Database {
             keeper: None,
             key: None,
             procedures,
+            services: Arc::default(),
             route,
             inspector: None,
             sharing: None,
@@ -191,10 +192,11 @@ impl Sharing {
             Route::Guest(_) => unreachable!("a guest is opened without `Options`"),
         };
         let procedures = Arc::clone(&database.procedures);
+        let services = Arc::clone(&database.services);
         let source = Arc::clone(held);
         let reporter = Arc::clone(held);
         let entrance = Entrance {
-            server: Server::start(node, database.applier(), procedures, budget)?,
+            server: Server::start(node, database.applier(), procedures, services, budget)?,
             workers: self.workers.clone(),
             place: Arc::clone(&self.place),
             backup: Arc::new(move |since, to| source.database.backup_for_worker(since, to)),

@@ -9,10 +9,11 @@ use quorate_engine::{Index, Outcome, SchemaChangeError, TransactionId};
 use quorate_forks::locks::Mutex;
 
 use super::Held;
+use crate::calls::{Alone, CallHandle};
 use crate::clients::serving::Jobs;
 use crate::clients::{Node, Reservations};
 use crate::error::{ClusterError, OutcomeError};
-use crate::procedure::{Alone, CallError, CallHandle, CallRequest, Permit, QueueId};
+use crate::procedure::{CallError, CallRequest, Permit, QueueId};
 use crate::slot::{FreshSlot, Slot};
 use crate::wire::guest::{Change, Standing};
 

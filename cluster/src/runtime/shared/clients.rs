@@ -11,10 +11,11 @@ use quorate_engine::{
 
 use super::super::command::Command;
 use super::Shared;
+use crate::calls::CallHandle;
 use crate::clients::{Node, Reservations};
 use crate::error::{ClusterError, OutcomeError};
 use crate::fresh::Freshness;
-use crate::procedure::{CallError, CallHandle, CallRequest, Permit};
+use crate::procedure::{CallError, CallRequest, Permit};
 use crate::slot::{CommitSlot, FreshSlot, Slot};
 use crate::wire::guest::{Change, Standing};
 
@@ -72,7 +73,7 @@ impl Node for Shared {
     fn stop(&self) -> Result<(), ClusterError> {
         if self.is_served.load(Ordering::Relaxed) {
             let why = "a worker cannot stop a served node; use close() to detach this worker";
-            return Err(ClusterError::Owner { why: why.to_owned() });
+            return Err(ClusterError::owner(why.to_owned()));
         }
         self.end_and_wait(true)
     }

@@ -4,8 +4,6 @@
 
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
-use crate::codec::{Wire, wire_enum};
-
 /// How long a head is, bytes.
 pub(super) const HEAD_BYTES: usize = 17;
 
@@ -13,27 +11,27 @@ pub(super) const HEAD_BYTES: usize = 17;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     /// A request for a stream: `to` is a port, `value` the caller's stream.
-    Call,
+    Call = 0,
     /// The call `to` was accepted; `value` is the stream at this end.
-    Answer,
+    Answer = 1,
     /// Bytes for the stream `to` follow.
-    Data,
+    Data = 2,
     /// The other end has read `value` more bytes of the stream `to`.
-    Read,
+    Read = 3,
     /// Nothing more will be sent to the stream `to`.
-    Finished,
+    Finished = 4,
     /// The other end of the stream `to` will neither send nor read any more.
-    Closed,
+    Closed = 5,
 }
 
-wire_enum!(Kind, "an unknown kind of message", {
-    0 => Call,
-    1 => Answer,
-    2 => Data,
-    3 => Read,
-    4 => Finished,
-    5 => Closed,
-});
+impl Kind {
+    fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let all = [Self::Call, Self::Answer, Self::Data, Self::Read, Self::Finished, Self::Closed];
+        let tag = reader.u8()?;
+        let found = all.into_iter().find(|kind| *kind as u8 == tag);
+        found.ok_or_else(|| reader.malformed("an unknown kind of message"))
+    }
+}
 
 /// The head of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +45,7 @@ impl Head {
     /// The head's bytes, with room for the payload.
     pub(super) fn encode(self, payload_bytes: usize) -> Vec<u8> {
         let mut writer = Writer::with_capacity(HEAD_BYTES + payload_bytes);
-        self.kind.encode(&mut writer);
+        writer.u8(self.kind as u8);
         writer.u64(self.to);
         writer.u64(self.value);
         writer.finish()

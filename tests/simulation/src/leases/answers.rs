@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_cluster::replica::{Input, LEASE_WAIT_MS, Output};
 use quorate_engine::{Index, Outcome, TransactionId};
+use quorate_replica::replica::{Input, LEASE_WAIT_MS, Output};
 
 use crate::world::World;
 

@@ -8,9 +8,9 @@ mod answers;
 mod readers;
 mod staleness;
 
-use quorate_cluster::Epoch;
-use quorate_cluster::replica::{Input, LEASE_MS, LeaseMessage, Output, PeerMessage};
 use quorate_kit::Random;
+use quorate_replica::epoch::Epoch;
+use quorate_replica::replica::{Input, LEASE_MS, LeaseMessage, Output, PeerMessage};
 
 use crate::bugs::Planted;
 use crate::options::{Mix, Options};

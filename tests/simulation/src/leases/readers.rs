@@ -3,7 +3,7 @@
 //! In the storm readers come and go. Once the cluster is calm they stay until every node holds a
 //! lease. In half of the seeds they then stop, and every grant must end.
 
-use quorate_cluster::replica::{Input, LEASE_WAIT_MS, Output, Phase};
+use quorate_replica::replica::{Input, LEASE_WAIT_MS, Output, Phase};
 
 use crate::world::{Event, World};
 

@@ -9,10 +9,11 @@
 
 use std::collections::BTreeMap;
 
-use quorate_cluster::replica::{LEASE_MS, Output};
-use quorate_cluster::{CallError, Epoch};
 use quorate_consensus::Identity;
 use quorate_engine::{CommitError, Index, Outcome};
+use quorate_replica::epoch::Epoch;
+use quorate_replica::procedure::CallError;
+use quorate_replica::replica::{LEASE_MS, Output};
 
 use super::readers::is_for_reporter;
 use crate::node::Process;

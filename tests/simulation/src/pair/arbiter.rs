@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_cluster::replica::{ArbiterAnswer, ArbiterRequest, Input, Record};
 use quorate_consensus::Arbitration;
+use quorate_replica::replica::{ArbiterAnswer, ArbiterRequest, Input, Record};
 
 use super::PairEvent;
 use crate::world::{Event, World};

@@ -1,8 +1,8 @@
 //! When a node of a pair may lose its data: while the other one is sure to go on without it.
 //! Otherwise even a correct pair waits for `recover`. Must never ask a node whether it would go on.
 
-use quorate_cluster::replica::{Phase, Roster};
 use quorate_consensus::{Core, LogEnd};
+use quorate_replica::replica::{Phase, Roster};
 
 use crate::disks::Loss;
 use crate::node::Process;

@@ -1,7 +1,7 @@
 //! What befalls the arbiters in the storm. Must never take a record that a node needs because its
 //! peer has lost its data: only `recover` would help then.
 
-use quorate_cluster::replica::Record;
+use quorate_replica::replica::Record;
 
 use super::PairEvent;
 use crate::world::{Event, World};

@@ -15,8 +15,8 @@ mod trials;
 
 use std::collections::BTreeSet;
 
-use quorate_cluster::AdminAnswer;
 use quorate_kit::Random;
+use quorate_replica::admin::AdminAnswer;
 
 use crate::options::{Mix, Options};
 use crate::rng::seeded;

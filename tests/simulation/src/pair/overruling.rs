@@ -7,8 +7,8 @@
 
 use std::cmp::Reverse;
 
-use quorate_cluster::{AdminAnswer, AdminRequest};
 use quorate_consensus::Role;
+use quorate_replica::admin::{AdminAnswer, AdminRequest};
 
 use super::arbiter::CALL_LIMIT_MS;
 use super::trials::Blow;

@@ -4,9 +4,9 @@
 //! * Without its arbiter the pair goes on under the same leader, and both nodes warn.
 //! * After each trial both nodes become voters again, and the arbiter is armed for them.
 
-use quorate_cluster::AdminRequest;
-use quorate_cluster::replica::{Input, Phase};
 use quorate_consensus::{Core, NodeId};
+use quorate_replica::admin::AdminRequest;
+use quorate_replica::replica::{Input, Phase};
 
 use super::arbiter::CALL_LIMIT_MS;
 use crate::disks::Loss;

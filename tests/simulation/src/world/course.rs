@@ -3,7 +3,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use quorate_cluster::replica::Input;
+use quorate_replica::replica::Input;
 
 use super::{Event, World};
 use crate::checker::Checker;

@@ -1,8 +1,8 @@
 //! Starts the processes of nodes, gives them their inputs and carries out their outputs.
 
-use quorate_cluster::replica::{Input, Output};
-use quorate_cluster::storage::Past;
 use quorate_consensus::Identity;
+use quorate_replica::replica::{Input, Output};
+use quorate_replica::storage::Past;
 use quorate_schema::Dictionary;
 
 use super::{Event, World};

@@ -1,8 +1,8 @@
 //! When the checkers inspect a process, and which of its state and messages they see.
 
-use quorate_cluster::Epoch;
-use quorate_cluster::replica::{Output, PeerMessage};
 use quorate_consensus::{Arbitration, EntryIndex, MessageBody, Role};
+use quorate_replica::epoch::Epoch;
+use quorate_replica::replica::{Output, PeerMessage};
 
 use super::{Event, World};
 use crate::node::Process;

@@ -80,10 +80,10 @@ impl OwnerLink {
         }
         if self.desk.read_only {
             let why = "a read-only worker cannot stop the node. Use close() to detach this worker";
-            return Err(ClusterError::Owner { why: why.to_owned() });
+            return Err(ClusterError::owner(why.to_owned()));
         }
         match self.report(Topic::Stop, LIMIT_MAX) {
-            Ok(Report::Failed(why)) | Err(why) => Err(ClusterError::Owner { why }),
+            Ok(Report::Failed(why)) | Err(why) => Err(ClusterError::owner(why)),
             Ok(Report::NoQuorum) => Err(ClusterError::NoQuorum),
             Ok(Report::NotListening) => Err(ClusterError::NotListening),
             Ok(_) => Ok(()),

@@ -1,0 +1,177 @@
+//! A schema change that a running program requests, instead of declaring it when it opens.
+//!
+//! The change enters the log like any other schema change (`renewal`). The request names the
+//! dictionary that it changes, and the leader accepts it only while that is the cluster's. So a
+//! repeated request does no harm, and no change undoes another that it has not seen.
+//!
+//! The first line of the request is `// A change of DIGEST`, or with a condition
+//! `// A change of DIGEST CLASS SINCE`, which a leader of the second release takes for stale.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use quorate_consensus::Ticks;
+use quorate_engine::{EvolveError, Index, SchemaChangeError, Unwritten, dictionary_digest};
+use quorate_schema::{ClassId, Dictionary};
+
+use super::super::lineage::parse;
+use super::super::message::{RefusalReason, Request};
+use super::super::node::Node;
+use super::super::{Replica, Stage};
+use super::Member;
+use super::renewal::REFUSALS_KEPT;
+
+/// The prefix of such a request. It is sent as a [`Request::Renew`], which a leader of the first
+/// release refuses because the text is not canonical.
+pub(super) const CHANGE: &str = "// A change of ";
+
+/// A change counts as being prepared for this long after the last sign of it, ms.
+const ACTIVE_MS: Ticks = 1000;
+
+/// A pending schema change.
+#[derive(Debug)]
+pub struct ChangeRequest {
+    from: u128,
+    wanted: Dictionary,
+    digest: u128,
+    condition: Option<Unwritten>,
+    /// Whether a class or field is dropped.
+    pub drops: bool,
+    /// A leader may have it, so this node can no longer say that it is not made.
+    was_sent: AtomicBool,
+}
+
+/// The progress of a schema change on the node that requested it.
+#[derive(Clone, Debug)]
+pub enum Progress {
+    /// The change is undecided as of this log index.
+    Open(Index),
+    /// The nodes prepare this change, or do other long work that it waits for.
+    Preparing,
+    /// The change is applied, at this log index or before.
+    Done(Index),
+    /// The change is not made.
+    Refused(SchemaChangeError),
+}
+
+impl ChangeRequest {
+    /// A change of the schema whose digest is `from`.
+    pub fn new(from: u128, wanted: Dictionary, condition: Option<Unwritten>) -> Self {
+        let (digest, drops) = (dictionary_digest(&wanted), !wanted.is_as_stored());
+        Self { from, wanted, digest, condition, drops, was_sent: AtomicBool::new(false) }
+    }
+}
+
+/// Reads the first line of a request, after [`CHANGE`].
+fn read_head(head: &str) -> Option<(u128, Option<Unwritten>)> {
+    let (from, condition) = match head.splitn(3, ' ').collect::<Vec<_>>()[..] {
+        [from] => (from, None),
+        [from, class, since] => {
+            (from, Some(Unwritten::new(ClassId(class.parse().ok()?), Index(since.parse().ok()?))))
+        }
+        _ => return None,
+    };
+    Some((u128::from_str_radix(from, 16).ok()?, condition))
+}
+
+impl Replica {
+    /// Checks the progress of a change and, if `asks`, sends the request to the leader. The next
+    /// step returns the outputs.
+    pub fn change(&mut self, now: Ticks, request: &ChangeRequest, asks: bool) -> Progress {
+        let is_active = self.node.preparations.active_at.is_some_and(|at| now < at + ACTIVE_MS);
+        let is_busy = self.node.applier.time_of_work().is_some_and(|time| now < time.end);
+        let open =
+            if is_active || is_busy { Progress::Preparing } else { Progress::Open(self.applied()) };
+        let Stage::Member(member) = &mut self.stage else { return open };
+        let node = &mut self.node;
+        node.now = node.now.max(now);
+        let data = &node.lineage.dictionary;
+        if node.lineage.brought.contains(&request.digest) {
+            return Progress::Done(node.applier.applied());
+        }
+        if let Some(error) = member.refusal_of(request.digest) {
+            return Progress::Refused(error.clone().into());
+        }
+        // A lent engine cannot be asked. The leader checks the same.
+        let engine = (!node.applier.is_lent()).then_some(&node.applier);
+        if engine.is_some_and(|engine| engine.dictionary_digest() != request.from) {
+            return Progress::Refused(SchemaChangeError::Stale);
+        }
+        if !asks {
+            return open;
+        }
+        if engine.zip(request.condition).is_some_and(|(engine, it)| !engine.is_unwritten(it, None))
+        {
+            return Progress::Refused(SchemaChangeError::Stale);
+        }
+        let program = node.brought.in_words_of(data);
+        let is_lost = data.serves(&program) && !request.wanted.serves(&program);
+        if is_lost || data.renames_part_of(&request.wanted, &node.brought) {
+            let reason = "this node's application declares what you are dropping or renaming, and \
+                          would add it again. Change the application's schema instead";
+            return Progress::Refused(SchemaChangeError::Unsupported { reason: reason.into() });
+        }
+        if !request.was_sent.swap(true, Ordering::Relaxed)
+            && let Some(id) = node.who_may_not_read(&request.wanted)
+        {
+            let reason = format!(
+                "node {id} is unreachable or runs an older release. Expiry rules and nocase, \
+                 vector, prefix and spatial indexes need 0.2 on every node. Start or upgrade node \
+                 {id}"
+            );
+            return Progress::Refused(SchemaChangeError::Unavailable { reason });
+        }
+        let condition = request.condition.map(|it| format!(" {} {}", it.class.0, it.since.0));
+        let (from, condition) = (request.from, condition.unwrap_or_default());
+        let text = format!("{CHANGE}{from:x}{condition}\n{}", request.wanted.to_ddl());
+        member.ask_without_id(node, Request::Renew(text.into()));
+        open
+    }
+}
+
+impl Member {
+    /// The leader prepares or logs a change. `request` begins with [`CHANGE`].
+    pub(super) fn take_schema_change(
+        &mut self,
+        node: &mut Node,
+        request: &str,
+    ) -> Result<(), RefusalReason> {
+        let asked = request.strip_prefix(CHANGE).ok_or(RefusalReason::Malformed)?;
+        let (head, text) = asked.split_once('\n').ok_or(RefusalReason::Malformed)?;
+        let (from, condition) = read_head(head).ok_or(RefusalReason::Malformed)?;
+        let tail = &self.leading.as_ref().ok_or(RefusalReason::WrongTerm)?.tail;
+        let wanted = parse(text).ok_or(RefusalReason::Malformed)?;
+        // No other schema change is in flight: the barrier defers requests until that is applied.
+        let is_stale = from != node.applier.dictionary_digest()
+            || condition.is_some_and(|condition| !node.applier.is_unwritten(condition, Some(tail)));
+        let digest = dictionary_digest(&wanted);
+        let refusal = self.refusal_of(digest);
+        if refusal == Some(&EvolveError::Memory) {
+            self.tell_refusal(node, digest);
+        }
+        if is_stale || refusal.is_some() {
+            self.give_up_plan(node, digest);
+            return Ok(()); // the requesting node finds the same once it has applied as much
+        }
+        self.log_dictionary(node, (&wanted, text), Some(request))
+    }
+
+    /// Remembers why the records could not be converted to a logged dictionary, for the node that
+    /// requested it.
+    pub(super) fn note_refusal(&mut self, wanted: &Dictionary, error: &EvolveError) {
+        let digest = dictionary_digest(wanted);
+        self.renewal.just_refused = Some(digest);
+        self.remember_refusal(digest, error);
+    }
+
+    pub(super) fn remember_refusal(&mut self, digest: u128, error: &EvolveError) {
+        let refused = &mut self.renewal.refused_dictionaries;
+        refused.retain(|(known, _)| *known != digest);
+        refused.truncate(REFUSALS_KEPT - 1);
+        refused.push_front((digest, error.clone()));
+    }
+
+    fn refusal_of(&self, digest: u128) -> Option<&EvolveError> {
+        let mut refused = self.renewal.refused_dictionaries.iter();
+        refused.find(|(known, _)| *known == digest).map(|(_, error)| error)
+    }
+}

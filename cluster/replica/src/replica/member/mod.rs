@@ -1,0 +1,685 @@
+//! A node that holds state: it drives its consensus core, applies committed entries, certifies
+//! while it leads, and takes part in admission and in the orderly stop.
+//!
+//! The state is split among modules: `log` (core, applied position), `leading` (the tail and the
+//! open window of the term that this node leads), `calls` (procedures that it runs as leader),
+//! `requests` (local requests in flight), `reads` (fresh reads, on both the reader's and the
+//! leader's side), `leases` (current reads, and the answers that wait for them),
+//! `losers` (local transactions that wait for the winner of their conflict),
+//! `turns` (the leader's lines at hot records), `arrival` (whether a restarted node has caught up),
+//! `renewal` (schema changes), `admission` (new incarnations), `transfer` (images), `digests`
+//! (comparing states), `work` (long work in another thread), `deferred` (requests that wait for
+//! it), `succession` (nodes without a program), `pair` (two nodes and an arbiter) and `farewell`
+//! (stop and detach).
+//!
+//! Invariants (`invariants` checks these and the parts' after every step, as far as that is cheap):
+//!
+//! * unless it is lent, the engine holds exactly the transactions of the entries up to
+//!   `applied_entry`, and these are all committed ones;
+//! * `leading` exists iff the core leads. Unless its barrier is closed, its tail covers exactly the
+//!   windows of the log after `applied_entry`, and the open one;
+//! * a write that the core requests is reported persisted before the messages that wait for it
+//!   leave (in memory mode: at once).
+
+mod admission;
+mod arrival;
+mod bridge;
+mod calls;
+mod changes;
+mod deferred;
+mod digests;
+mod everywhere;
+mod farewell;
+mod guard;
+mod leading;
+mod leases;
+mod log;
+mod losers;
+mod loss;
+mod membership;
+mod notice;
+mod operators;
+mod outcomes;
+pub(super) mod pair;
+mod preparing;
+pub(super) mod ranks;
+mod reach;
+mod reads;
+mod renewal;
+mod requests;
+mod storing;
+mod succession;
+mod transfer;
+mod turns;
+mod under_way;
+mod work;
+
+use std::collections::BTreeMap;
+
+use quorate_consensus::{
+    Config, Core, EntryIndex, HardState, Identity, Input as CoreInput, Message, MessageBody, Role,
+    Start, Term, Ticks,
+};
+use quorate_engine::{DecodedWriteSet, Submission, TransactionId};
+use quorate_planted::plant;
+
+use super::api::NEVER;
+use super::holders::Holders;
+use super::message::{Genesis, PeerMessage, Request, Standing};
+use super::node::Node;
+use super::roster::Roster;
+use super::sample::sample;
+use super::stored::StoredLog;
+use crate::error::ClusterError;
+use crate::event::ClusterEvent;
+
+use admission::Joiner;
+use arrival::Arrival;
+use bridge::Bridge;
+pub use changes::{ChangeRequest, Progress};
+pub use digests::DIGEST_INTERVAL;
+use digests::Digests;
+use everywhere::Everywhere;
+use farewell::Farewell;
+use leading::Leading;
+use leases::Leases;
+use log::Kept;
+use losers::Losers;
+use operators::Operators;
+use pair::Pairing;
+use reads::Reads;
+use renewal::Renewal;
+use requests::REPEATED_MAX;
+use succession::Succession;
+use transfer::Transfers;
+pub(super) use transfer::{ReceivedImage, Receiving, receive_piece};
+use work::Work;
+
+/// See the module.
+pub(super) struct Member {
+    core: Core,
+    genesis: Genesis,
+    applied_entry: EntryIndex,
+    applied_term: Term,
+    applied_config: Config,
+    /// The sequence of the node's last write before this core's first.
+    persisted_before: u64,
+    /// See [`Beginning::is_origin`].
+    is_origin: bool,
+    /// Messages that wait until the write with this sequence is stored.
+    held: Vec<(u64, Identity, PeerMessage)>,
+    leading: Option<Leading>,
+    /// How many windows this node failed to log although it remained leader.
+    abandoned_windows: u64,
+    /// The newest term this node led, or may have led.
+    last_led: Term,
+    kept: Kept,
+    /// Linked incarnations that asked to be admitted, or to get their rank.
+    joiners: BTreeMap<Identity, Joiner>,
+    transfers: Transfers,
+    farewell: Farewell,
+    arrival: Arrival,
+    bridge: Bridge,
+    succession: Succession,
+    pairing: Pairing,
+    reads: Reads,
+    leases: Leases,
+    everywhere: Everywhere,
+    losers: Losers,
+    digests: Digests,
+    /// Since when this node has no quorum or no leader.
+    unable_since: Option<Ticks>,
+    /// When this node last did its periodic work.
+    last_round: Ticks,
+    announced: Announced,
+    operators: Operators,
+    renewal: Renewal,
+    work: Work,
+    /// While a local transaction is submitted: its decoded form, if its client made one.
+    decoded: Option<Box<(Submission, DecodedWriteSet)>>,
+    /// Requests that came more than once, with the number of the newest copy.
+    repeated: BTreeMap<TransactionId, u32>,
+    /// The requests that were refused for now, with the copy that the refusal named. Their callers
+    /// may have heard since that they will never commit, so only a later copy is taken.
+    handed_back: BTreeMap<(Term, TransactionId), u32>,
+    /// Waiting requests may find a leader now.
+    retry_waiting: bool,
+    /// The configuration changed, so joiners may take their next step.
+    config_changed: bool,
+    /// The result with which the node ends.
+    end: Option<Result<(), ClusterError>>,
+}
+
+/// The state last reported to the application, so that each change is reported once.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Announced {
+    leader: Option<Identity>,
+    quorum: bool,
+    members: BTreeMap<Identity, u32>,
+}
+
+/// Where a member's log begins.
+pub(super) struct Beginning {
+    pub(super) genesis: Genesis,
+    pub(super) last: EntryIndex,
+    pub(super) last_term: Term,
+    pub(super) config: Config,
+    pub(super) stopped: Vec<Identity>,
+    pub(super) roster: Roster,
+    pub(super) holders: Holders,
+    /// The cluster or an epoch begins here: other nodes learn of it from this node.
+    pub(super) is_origin: bool,
+    /// The node's stored log after `last`; `None` if this beginning is not on its disk yet.
+    pub(super) stored: Option<StoredLog>,
+}
+
+/// How often a member repeats its requests (join, stop, leave) and looks at its joiners, ms.
+const ROUND_MS: Ticks = 20;
+
+impl Member {
+    pub(super) fn new(node: &mut Node, beginning: Beginning) -> Self {
+        let Beginning {
+            genesis,
+            last,
+            last_term,
+            config,
+            stopped,
+            roster,
+            holders,
+            is_origin,
+            stored,
+        } = beginning;
+        let is_new = stored.is_none();
+        let new =
+            || StoredLog { hard: HardState { term: last_term, vote: None }, ..Default::default() };
+        let StoredLog { hard, entries, commit } = stored.unwrap_or_else(new);
+        // A process before this one may have led any term until now.
+        let last_led = if is_new { Term(0) } else { hard.term };
+        // The others may have gone on since an earlier process promised to form the cluster.
+        let is_late = last == EntryIndex(0) && node.witness.has_run_before();
+        let has_arrived = is_origin && !is_late;
+        plant!(node.settings, ReadyTooEarly, has_arrived = true);
+        let start = Start { hard, last, last_term, config: config.clone(), entries, commit };
+        let core = Core::new(node.settings.core.clone(), node.identity(), start, node.now);
+        let mut member = Self {
+            core,
+            genesis,
+            leases: Leases::new(node, holders, &config),
+            applied_entry: last,
+            applied_term: last_term,
+            applied_config: config,
+            is_origin,
+            persisted_before: node.persisting,
+            held: Vec::new(),
+            leading: None,
+            abandoned_windows: 0,
+            last_led,
+            kept: Kept::default(),
+            joiners: BTreeMap::new(),
+            transfers: Transfers::default(),
+            farewell: Farewell::new(stopped),
+            arrival: Arrival::new(has_arrived),
+            bridge: Bridge::default(),
+            succession: Succession::default(),
+            pairing: Pairing::new(node.now),
+            reads: Reads::default(),
+            everywhere: Everywhere::default(),
+            losers: Losers::default(),
+            digests: Digests::default(),
+            unable_since: None,
+            last_round: node.now,
+            announced: Announced::default(),
+            operators: Operators::default(),
+            renewal: Renewal::default(),
+            work: Work::default(),
+            decoded: None,
+            repeated: BTreeMap::new(),
+            handed_back: BTreeMap::new(),
+            retry_waiting: false,
+            config_changed: false,
+            end: None,
+        };
+        member.take_first_steps(node, roster, is_new);
+        member
+    }
+
+    /// `is_new` if the beginning is not on the node's disk yet.
+    fn take_first_steps(&mut self, node: &mut Node, roster: Roster, is_new: bool) {
+        node.take_name_of(&node.lineage.dictionary.clone());
+        self.adopt_roster(node, roster);
+        self.note_end();
+        if is_new {
+            self.persist_beginning(node);
+        } else {
+            self.apply_known(node);
+        }
+        self.settle_dictionary(node); // most programs have the cluster's schema
+        if node.vetoed {
+            self.drive(node, CoreInput::Veto { on: true });
+        }
+        node.register.forget(); // it was judged for another epoch or identity
+        self.begin_hold(node);
+        let peers: Vec<Identity> = node.links.values().map(|link| link.identity).collect();
+        for peer in peers {
+            self.drive(node, CoreInput::PeerUp { peer });
+        }
+        self.announce(node);
+        node.broadcast(&PeerMessage::Standing(self.standing(node)));
+    }
+
+    pub(super) fn standing(&self, node: &Node) -> Standing {
+        Standing::Member(self.genesis.clone(), node.epoch)
+    }
+
+    pub(super) fn genesis(&self) -> &Genesis {
+        &self.genesis
+    }
+
+    /// The genesis, the newest applied entry and the current term.
+    pub(super) fn position(&self) -> (Genesis, EntryIndex, Term) {
+        (self.genesis.clone(), self.applied_entry, self.core.term())
+    }
+
+    /// True if this node and its connected peers are a quorum that can elect a leader, or if its
+    /// arbiter is about to let it go on alone.
+    pub(super) fn has_quorum(&self, node: &Node) -> bool {
+        let connected = self.core.connected_quorum() && self.blocked_by(node).is_none();
+        self.has_quorum_as_pair(node, connected)
+    }
+
+    pub(super) fn abandoned_windows(&self) -> u64 {
+        self.abandoned_windows
+    }
+
+    pub(super) fn core(&self) -> &Core {
+        &self.core
+    }
+
+    pub(super) fn config(&self) -> &Config {
+        &self.applied_config
+    }
+
+    /// True once this node has arrived, knows a leader and has applied an entry of the current
+    /// term.
+    pub(super) fn is_current(&self) -> bool {
+        let knows_term = self.applied_term == self.core.term();
+        self.arrival.is_over && knows_term && self.core.leader().is_some()
+    }
+
+    pub(super) fn take_end(&mut self) -> Option<Result<(), ClusterError>> {
+        self.end.take()
+    }
+
+    pub(super) fn tick(&mut self, node: &mut Node, random: u64) {
+        self.excuse_voters(node);
+        self.drive(node, CoreInput::Tick { random });
+        if self.has_diverged() {
+            return;
+        }
+        self.look_at_work(node); // first, as it may end a lead that the round would report
+        if node.now >= self.last_round + ROUND_MS {
+            self.last_round = node.now;
+            self.round(node);
+        }
+        self.expire(node);
+        self.expire_reads(node);
+        self.expire_everywhere(node);
+        self.pump_images(node);
+    }
+
+    /// Periodic work, mostly repeating messages that can be lost.
+    fn round(&mut self, node: &mut Node) {
+        self.farewell.note_links(node);
+        self.ask_for_rank(node);
+        self.tell_outsiders(node);
+        self.admit(node);
+        self.look_at_images(node);
+        self.say_farewell(node);
+        self.settle_dictionary(node);
+        self.give_waiting(node);
+        self.repeat_old_question(node);
+        self.everywhere.forget_asked();
+        self.repeat_report();
+        self.note_effects(node);
+        self.note_handover(node);
+    }
+
+    pub(super) fn link_up(&mut self, node: &mut Node, peer: Identity) {
+        self.farewell.linked(peer);
+        self.succession.link_up();
+        self.image_link_up(node, peer);
+        self.everywhere.link_up(peer);
+        self.drive(node, CoreInput::PeerUp { peer });
+        self.repeat_goodbye(node, peer);
+        self.repeat_digests(node, peer);
+    }
+
+    pub(super) fn link_broke(&mut self, node: &mut Node, peer: Identity) {
+        self.joiners.remove(&peer);
+        self.farewell.link_broke(peer);
+        self.pairing.link_broke(peer, node.now);
+        self.reads.link_broke(peer);
+        self.everywhere.link_broke(peer, node.now);
+        self.image_link_broke(node, peer);
+        if let Some(leading) = &mut self.leading {
+            leading.barrier.link_broke(peer);
+        }
+        if self.core.leader() == Some(peer) {
+            self.leave_lines(node);
+        }
+        self.drive(node, CoreInput::PeerDown { peer });
+    }
+
+    pub(super) fn receive(&mut self, node: &mut Node, from: Identity, message: PeerMessage) {
+        if matches!(
+            message,
+            PeerMessage::Core(_) | PeerMessage::Join { .. } | PeerMessage::Standing(_)
+        ) && self.turned_away(node, from)
+        {
+            return;
+        }
+        match message {
+            PeerMessage::Core(message) => self.receive_core(node, from, message),
+            PeerMessage::Standing(Standing::Blank | Standing::Claiming(_)) => {
+                // The peer missed the standing, or restarted. It needs it to start or join.
+                node.send(from, PeerMessage::Standing(self.standing(node)));
+            }
+            PeerMessage::Standing(_) => self.admit(node),
+            PeerMessage::Join { out_as_of } => self.join_asked(node, from, out_as_of),
+            PeerMessage::Submit { term, request: Request::Renew(text), .. }
+                if notice::is_notice(&text) =>
+            {
+                self.take_notice(node, from, term, &text);
+            }
+            PeerMessage::Submit { term, id, copy, request } => {
+                self.note_copy(from, term, id, copy);
+                self.request_from(node, from, term, id, request);
+            }
+            PeerMessage::Refused { id, copy, term, reason } => {
+                self.refused(node, id, copy, term, reason);
+            }
+            PeerMessage::Image(piece) => self.image_piece(node, from, piece),
+            PeerMessage::AskImage { image } => self.image_asked(node, from, image),
+            PeerMessage::Received { image, pieces } => {
+                self.image_received(node, from, image, pieces);
+            }
+            PeerMessage::Installed { last } => self.image_installed(node, from, last),
+            PeerMessage::Leave => self.remove_member(node, from),
+            PeerMessage::Stay(shortfall) => self.told_to_stay(node, from, shortfall),
+            PeerMessage::Left { entry, term } => self.told_left(node, entry, term),
+            PeerMessage::Removed => self.removed(),
+            PeerMessage::Ranks { last, term, config } => {
+                Self::ranks_told(node, from, (term, last), config);
+            }
+            PeerMessage::Transfer { to } if to == node.identity().node => {
+                self.asked_to_lead(node, from);
+            }
+            PeerMessage::Transfer { to } => self.hand_over(node, to),
+            PeerMessage::Diskless => Self::told_diskless(node, from),
+            PeerMessage::Working => self.told_working(node, from),
+            PeerMessage::Goodbye => self.farewell.goodbye_from(from),
+            PeerMessage::AskApplied { index } => self.applied_asked(node, from, index),
+            PeerMessage::Applied { index } => self.applied_told(from, index),
+            PeerMessage::Digest { epoch, entry, digest } => {
+                self.digest_told(node, from, epoch, (entry, digest));
+            }
+            PeerMessage::AskRead { token } => self.read_asked(from, token, None),
+            PeerMessage::ReadIndex { token, index, term } => {
+                self.read_answered(node, token, (index, term), None);
+            }
+            PeerMessage::Lease(said) => self.hear_of_leases(node, from, said),
+            PeerMessage::Pair(report) => Self::hear_peer(node, from, Some(report)),
+            PeerMessage::AskClock { .. } | PeerMessage::Clock { .. } => {
+                node.hear_clock(from, &message)
+            }
+            // A member neither forms nor promises; the sender learns that from its standing.
+            PeerMessage::Form(_) => node.send(from, PeerMessage::Standing(self.standing(node))),
+            PeerMessage::Promised { .. }
+            | PeerMessage::Declined { .. }
+            | PeerMessage::Fitness(_)
+            | PeerMessage::DiskTrouble(_) => {}
+            PeerMessage::AskDisk | PeerMessage::Disk(_) | PeerMessage::Holds { .. } => {
+                unreachable!("the replica takes these")
+            }
+        }
+    }
+
+    fn receive_core(&mut self, node: &mut Node, from: Identity, message: Message) {
+        if node.register.is_set {
+            Self::hear_peer(node, from, None);
+        }
+        if !self.has_room_for(node, from, &message) {
+            return;
+        }
+        let is_append = matches!(message.body, MessageBody::Append { .. });
+        self.arrival.heard(from, &message);
+        if is_append {
+            self.leases.follow(message.term, node.now);
+        }
+        self.drive(node, CoreInput::Receive { from, message });
+        if is_append {
+            self.note_append(from);
+        }
+        if self.joiners.contains_key(&from) {
+            self.admit(node); // this message may show that the joiner has caught up
+        }
+    }
+
+    fn join_asked(&mut self, node: &mut Node, from: Identity, out_as_of: EntryIndex) {
+        // From a voter, `Join` only cancels a `Leave`.
+        if self.farewell.wants_in(from, out_as_of) && self.core.config().rank_of(from) == 0 {
+            self.joiners.entry(from).or_default();
+            self.admit(node);
+        }
+    }
+
+    pub(super) fn veto(&mut self, node: &mut Node, on: bool) {
+        let on = on || self.is_overdue() || self.pairing.is_held();
+        self.drive(node, CoreInput::Veto { on });
+    }
+
+    /// Runs after a commit was taken. It may have filled a window, which a lone voter has applied.
+    pub(super) fn settle_commit(&mut self, node: &mut Node) {
+        if !self.has_diverged() {
+            self.take_deferred(node);
+            self.call_turns(node);
+            self.settle_losers(node);
+        }
+    }
+
+    /// Runs after every input but a commit: sends requests that have a leader now, reports events,
+    /// and checks for the node's end. When the turn is over, it also sends the turn's batched work.
+    pub(super) fn settle(&mut self, node: &mut Node, is_turn_over: bool) {
+        if self.has_diverged() {
+            return;
+        }
+        self.settle_preparation(node);
+        self.look_at_schema(node);
+        if let Some(job) = self.make_wanted_images(node) {
+            node.start(job);
+        }
+        if is_turn_over {
+            self.attend_pair(node);
+        }
+        self.take_deferred(node);
+        self.refuse_without_quorum(node);
+        self.announce(node);
+        self.tell_ranks(node);
+        let able = self.may_commit(node) && self.core.leader().is_some();
+        self.unable_since = if able { None } else { self.unable_since.or(Some(node.now)) };
+        if std::mem::take(&mut self.retry_waiting) {
+            self.give_waiting(node);
+        }
+        if std::mem::take(&mut self.config_changed) {
+            self.admit(node);
+        }
+        self.look_at_arrival(node);
+        if is_turn_over {
+            // Batch all requests of this turn. A single-node quorum commits them at once, so the
+            // checks below must come afterwards.
+            self.look_for_bridge(node);
+            self.prepare_leases(node);
+            self.settle_reads(node);
+            self.log_leases(node);
+            self.close_window_if_due(node);
+            self.take_deferred(node);
+            self.run_calls(node);
+            self.look_at_succession(node);
+            self.settle_leases(node);
+        }
+        self.call_turns(node);
+        self.settle_losers(node);
+        self.settle_everywhere(node);
+        self.finish(node);
+    }
+
+    /// True if a commit can be asked for here.
+    pub(super) fn may_commit(&self, node: &Node) -> bool {
+        !node.vetoed && self.can_store(node) && self.has_quorum(node) && !self.digests.is_disputed()
+    }
+
+    pub(super) fn next_wakeup(&self, node: &Node) -> Ticks {
+        let window = self.leading.as_ref().map_or(NEVER, |leading| leading.window_deadline(node));
+        let busy = node.pending.has_waiting()
+            || !self.joiners.is_empty()
+            || self.transfers.is_busy()
+            || node.ending != super::node::Ending::No
+            || !self.farewell.is_quiet()
+            || self.wants_rank(node)
+            || self.reads.is_asking()
+            || self.everywhere.is_waiting()
+            || self.has_operator_requests()
+            || node.preparations.current.is_some()
+            || !node.schema_settled;
+        let round = if busy { self.last_round + ROUND_MS } else { NEVER };
+        let deadline = node.pending.next_deadline().unwrap_or(NEVER);
+        let reads = self.reads.next_deadline().unwrap_or(NEVER);
+        let everywhere = self.everywhere.next_deadline().unwrap_or(NEVER);
+        let disputed = self.digests.is_disputed();
+        let piece = if disputed { NEVER } else { self.transfers.next_piece_at(node) };
+        let calls = self.leading.as_ref().and_then(|leading| leading.calls.next_run(node.now));
+        let waits = reads.min(everywhere).min(deadline).min(calls.unwrap_or(NEVER));
+        let waits = waits.min(self.losers.next_deadline()).min(self.work_deadline(node));
+        let turn = self.leading.as_ref().and_then(|leading| leading.turns.next_deadline());
+        let waits = waits.min(turn.unwrap_or(NEVER)).min(self.lease_deadline(node));
+        let waits = waits.min(self.pair_deadline(node));
+        self.core.next_wakeup().min(window).min(round).min(waits).min(piece)
+    }
+
+    fn announce(&mut self, node: &mut Node) {
+        let leader = self.core.leader();
+        if leader != self.announced.leader {
+            self.announced.leader = leader;
+            node.event(ClusterEvent::LeaderChanged(leader.map(|leader| leader.node)));
+            if let Some(leader) = leader {
+                // It may be the same leader again, after a broken link that lost requests.
+                self.repeat_requests(node, leader);
+                self.repeat_question(node, leader);
+                self.tell_leader_of_leases(node, leader);
+            }
+        }
+        let quorum = self.may_commit(node);
+        if quorum != self.announced.quorum {
+            self.announced.quorum = quorum;
+            node.event(if quorum {
+                ClusterEvent::QuorumGained(self.connected(node))
+            } else {
+                ClusterEvent::QuorumLost(self.quorum_reason(node))
+            });
+        }
+        self.announce_members(node);
+    }
+
+    fn announce_members(&mut self, node: &mut Node) {
+        if self.applied_config.next.is_some() {
+            return;
+        }
+        let before = &self.announced.members;
+        // A node that waits for its first rank has not joined yet; a learner that was announced
+        // before stays announced.
+        let is_in = |identity: Identity, rank: u32| {
+            rank > 0 || before.contains_key(&identity) || node.roster.rank(identity.node) == Some(0)
+        };
+        let members = (self.applied_config.current.iter())
+            .filter(|member| is_in(member.identity, member.rank))
+            .map(|member| (member.identity, member.rank));
+        // This runs after every step, so compare without building a map.
+        if members.clone().eq(before.iter().map(|(identity, rank)| (*identity, *rank))) {
+            return;
+        }
+        let members: BTreeMap<Identity, u32> = members.collect();
+        for (identity, &rank) in &members {
+            match before.get(identity) {
+                None => node.event(ClusterEvent::Joined(identity.node)),
+                Some(former) if *former != rank => {
+                    node.event(ClusterEvent::RankChanged { node: identity.node, rank });
+                }
+                Some(_) => {}
+            }
+        }
+        for left in before.keys() {
+            if members.keys().all(|member| member.node != left.node) {
+                node.event(ClusterEvent::Left(left.node));
+            }
+        }
+        self.announced.members = members;
+    }
+
+    fn is_leading(&self) -> bool {
+        self.core.role() == Role::Leader
+    }
+
+    /// Checks a member that goes on after a step. O(1) in a release build.
+    pub(super) fn assert_invariants(&self, node: &Node) {
+        assert_eq!(self.core.identity(), node.identity(), "the core is another incarnation's");
+        let (term, led, repeated) = (self.core.term(), self.last_led, self.repeated.len());
+        assert!(led <= term, "led {led:?}, and is in {term:?}");
+        assert!(repeated <= REPEATED_MAX, "{repeated} repeated requests are remembered");
+        let (before, persisting) = (self.persisted_before, node.persisting);
+        assert!(before <= persisting, "the core began after write {before}, of {persisting}");
+        debug_assert!(self.end.is_none(), "a member goes on after {:?}", self.end);
+        for (after, to, _) in sample(&self.held) {
+            debug_assert!(
+                *after > node.persisted,
+                "a message to {to:?} waits for stored write {after}"
+            );
+            debug_assert!(
+                *after <= persisting,
+                "a message waits for write {after}, of {persisting}"
+            );
+        }
+        for joiner in sample(self.joiners.keys()) {
+            debug_assert!(node.is_linked(*joiner), "joiner {joiner:?} is not linked");
+        }
+        self.assert_log_invariants(node);
+        self.reads.assert_invariants(self.is_leading());
+        self.assert_lease_invariants();
+        self.transfers.assert_invariants(node, self.applied_entry, self.is_leading());
+        self.digests.assert_invariants(self.applied_entry);
+        self.farewell.assert_invariants(node, &self.applied_config);
+        self.everywhere.assert_invariants(node);
+        self.losers.assert_invariants(node);
+        self.operators.assert_invariants(node);
+        self.renewal.assert_invariants();
+        self.work.assert_invariants(node);
+    }
+
+    /// The applied state and the leader's tail agree with the core.
+    fn assert_log_invariants(&self, node: &Node) {
+        let (core, applied) = (&self.core, self.applied_entry);
+        debug_assert!(applied <= core.commit(), "applied {applied:?} > commit {:?}", core.commit());
+        debug_assert!(core.first() <= applied.next(), "entries after {applied:?} were compacted");
+        debug_assert!(self.applied_term <= core.term(), "applied future {:?}", self.applied_term);
+        self.kept.assert_invariants(core.first(), applied);
+        debug_assert_eq!(self.leading.is_some(), self.is_leading(), "a tail as {:?}", core.role());
+        if let Some(leading) = &self.leading {
+            debug_assert_eq!(leading.term(), core.term(), "the tail belongs to another term");
+            debug_assert_eq!(
+                self.last_led,
+                core.term(),
+                "the term that this node leads is not noted"
+            );
+            leading.assert_invariants(node);
+        }
+    }
+}

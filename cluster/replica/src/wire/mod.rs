@@ -1,0 +1,50 @@
+//! The bytes between nodes: frames, handshake, messages.
+//!
+//! This module is pure: bytes in, values out. It uses no socket and no clock, makes no decisions,
+//! and never trusts its input.
+
+mod admin;
+mod belongs;
+mod compression;
+mod core;
+mod frame;
+#[cfg(test)]
+mod golden;
+#[doc(hidden)]
+pub mod guest;
+mod handshake;
+mod health;
+mod message;
+mod refusal;
+mod secret;
+
+pub use admin::{
+    ADMIN_ANSWER_BYTES_MAX, ADMIN_REQUEST_BYTES_MAX, ADMIN_TEXT_BYTES_MAX, AdminHello,
+    AdminWelcome, decode_admin_answer, decode_admin_request, encode_admin_answer,
+    encode_admin_answer_for, encode_admin_request,
+};
+pub use belongs::Misplaced;
+pub use frame::LONG_PAYLOAD_BYTES;
+pub use frame::{
+    FrameError, FrameWriter, HANDSHAKE_BYTES_MAX, HEADER_BYTES, Header, Incoming, Kind, Outgoing,
+    PAYLOAD_BYTES_MAX, Part, Stamp, VERSION, VERSION_MIN,
+};
+pub use handshake::READS_LOCKS;
+pub use handshake::READS_QUORUM_CHECKS;
+pub use handshake::VERSION_NEW_WORDS;
+pub use handshake::{
+    Card, Hello, READS, READS_AUTOIDS, READS_CALL_LIMITS, READS_CLAIMS, READS_CLIENT_IDS,
+    READS_CLOCKS, READS_COMPRESSED, READS_DISKS, READS_GUEST_CALLS, READS_GUEST_CHANGES,
+    READS_GUESTS, READS_HEALTH, READS_LOSSES, READS_NEW_WORDS, READS_PATCHES,
+    READS_QUALIFIED_VOTES, READS_ROLES, READS_SECRETS, READS_WORKING, WANTS_BACKUP, Welcome,
+    decode_reject, encode_reject,
+};
+pub use handshake::{READS_GUEST_RENEWALS, READS_LEASES, READS_PAIRS, READS_TURNS};
+pub use message::{decode, encode, encode_for};
+pub use refusal::seen_from_here;
+pub use secret::{Offer, PROOFS_MAX, Proof, decode_proofs, encode_proofs};
+
+pub(crate) use core::{decode_config, encode_config};
+pub use handshake::reject_for;
+pub use health::Checkup;
+pub(crate) use message::{decode_head, encode_head};
