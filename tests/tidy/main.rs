@@ -18,6 +18,7 @@ mod locks;
 mod manifest;
 mod modules;
 mod pages;
+mod parts;
 mod rewording;
 mod source;
 mod style;
@@ -68,6 +69,7 @@ fn check(tree: &Tree) -> Vec<Finding> {
             banned::check_calls(&source, &mut findings);
             banned::check_unsafe(&source, &mut findings);
             layering::check_words(&source, &mut findings);
+            parts::check(&source, &mut findings);
             sources.push(source);
         }
         if file.kind == Kind::Manifest {

@@ -11,8 +11,8 @@ use quorate_engine::{
 use super::job::{Job, Worked};
 use super::message::PeerMessage;
 use super::preparation::{Preparation, Prepared};
+use super::rollback::{Memory, Provenance};
 use super::stored::{Checkpoint, Persist};
-use super::witness::{Memory, Provenance};
 use crate::admin::{AdminAnswer, AdminRequest};
 use crate::epoch::Epoch;
 use crate::error::{ClusterError, OutcomeError};

@@ -22,6 +22,7 @@ use super::member::{Beginning, Member};
 use super::message::Genesis;
 use super::node::Ending;
 use super::pending::Pending;
+use super::rollback::loss;
 use super::{Replica, Stage};
 use crate::admin::{AdminError, Recovery};
 use crate::epoch::Epoch;
@@ -101,7 +102,9 @@ impl Replica {
             self.node.links.remove(&peer);
             self.node.event(ClusterEvent::Disconnected(peer));
         }
-        self.begin_plainly();
+        self.node.await_voters(Vec::new());
+        let says = self.node.witness.reset();
+        self.node.output(Output::Provenance(says));
         self.node.output(Output::Reborn { identity });
     }
 
@@ -123,7 +126,7 @@ impl Replica {
             return Err(AdminError::Invalid { what });
         }
         // The log index of a status does not show this: it ends at the newest known commit.
-        if let Some(peer) = member.peer_with_more(&self.node) {
+        if let Some(peer) = loss::peer_with_more(&self.node, member.core()) {
             let what = format!(
                 "node {peer} is connected and has a newer log, which may hold acknowledged commits \
                  that this node lacks. Use `recover` on node {peer} instead"

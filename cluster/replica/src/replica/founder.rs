@@ -22,7 +22,7 @@
 //! has a founder in view, and later joins that founder. It is a founder only with a backup, and
 //! then it waits until no other node holds one.
 
-use quorate_consensus::{Config, NodeId};
+use quorate_consensus::{Config, Identity, NodeId};
 use quorate_engine::Index;
 
 use super::message::{Claim, Standing};
@@ -131,11 +131,7 @@ impl Node {
         self.awaited_voters.retain(|id| {
             wanted(*id) > 0 && !votes(*id) && (!gives_up || self.links.contains_key(id))
         });
-        self.founds_alone &= !is_majority && self.is_only_voter(committed);
-    }
-
-    pub(super) fn is_only_voter(&self, config: &Config) -> bool {
-        config.identities().into_iter().filter(|who| config.rank_of(*who) > 0).eq([self.identity()])
+        self.founds_alone &= !is_majority && is_only_voter(self.identity(), committed);
     }
 
     /// The claims of all listed nodes in the order of their ids, if all are linked and blank.
@@ -156,4 +152,8 @@ impl Node {
         };
         self.roster.iter().map(|(id, _)| claim(id)).collect()
     }
+}
+
+pub(super) fn is_only_voter(own: Identity, config: &Config) -> bool {
+    config.identities().into_iter().filter(|who| config.rank_of(*who) > 0).eq([own])
 }

@@ -1,7 +1,7 @@
 //! The read leases that the log has granted and not ended, and how long a lease lasts.
 //!
 //! This is replicated state: it follows from the applied log, and travels in images. The protocol
-//! is in `member/leases`.
+//! is in `leases`.
 
 use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@
 //!
 //! The node repeats its request until an image is installed, which makes it a member. Until then it
 //! has no consensus core, so it never votes or acknowledges. The leader's side is in
-//! `member/admission` and `member/transfer`.
+//! `membership/admission` and `member/transfer`.
 //!
 //! A joining node can become blank again. Otherwise an epoch that lost its only survivor would hold
 //! the node for ever. This is safe, because a joining node has acknowledged nothing.

@@ -2,7 +2,7 @@
 //!
 //! Each program is opened with its own dictionary. The cluster's dictionary must serve all of them:
 //! a program must find everything that it declares, under the names it knows. If something is
-//! missing, the program's node requests a schema change (`member/renewal`). The new dictionary adds
+//! missing, the program's node requests a schema change (`schema_change`). The new dictionary adds
 //! the program's declarations and keeps those that the program leaves out: an older program may
 //! still search an index that a newer one no longer needs, and rely on it for unique keys.
 //!
@@ -20,7 +20,7 @@
 //! Classes and fields keep their numbers, because running programs remember them. Nodes of the
 //! first release take part too: the log holds a complete dictionary, which every node applies by
 //! the same rule ([`Lineage::next`]). A dictionary that drops something, or has new words, enters
-//! the log only when all members can read it (`member/renewal`, `words`).
+//! the log only when all members can read it (`schema_change`, `words`).
 
 use std::sync::Arc;
 

@@ -10,8 +10,8 @@ use quorate_engine::{Index, TransactionId};
 
 use super::holders::Holders;
 use super::lineage::Lineage;
+use super::rollback::Testimony;
 use super::roster::{Roster, RosterChange, RosterError};
-use super::witness::Testimony;
 use crate::epoch::Epoch;
 use crate::procedure::CallRequest;
 use crate::shortfall::Shortfall;

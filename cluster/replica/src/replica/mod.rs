@@ -29,23 +29,29 @@ mod founder;
 mod holders;
 mod job;
 mod joining;
+mod leases;
 mod lineage;
 mod member;
+mod membership;
 mod message;
 mod node;
 mod offline;
 mod operator_request;
+mod pair;
 mod pending;
 mod preparation;
+mod quarantine;
 mod register;
 pub mod reserve;
+mod rollback;
 mod roster;
 mod sample;
+mod schema_change;
 mod status;
 mod stored;
 mod verdict;
+mod view;
 mod window;
-mod witness;
 mod words;
 
 use std::sync::Arc;
@@ -67,8 +73,8 @@ use blank::{Blank, Next};
 use joining::Joining;
 use member::{Beginning, Member};
 use node::{Ending, Link, Node};
+use rollback::Witness;
 use sample::sample;
-use witness::Witness;
 
 pub use crate::counters::Counters;
 pub use crate::event::ClusterEvent;
@@ -86,16 +92,16 @@ pub use holders::{Holder, Holders, LEASE_MS, LEASE_WAIT_MS};
 pub use job::{Job, Worked};
 pub use lineage::Lineage;
 pub use member::DIGEST_INTERVAL;
-pub use member::{ChangeRequest, Progress};
 pub use message::{
     Channel, Claim, DeclineReason, Fitness, Genesis, ImageHead, ImageId, ImagePiece, LeaseMessage,
     PairReport, PeerMessage, RefusalReason, Request, Standing,
 };
 pub use preparation::{Preparation, Prepared};
 pub use register::{NoRecord, Record};
+pub use rollback::{Memory, Provenance, Seen, Testimony, Trust};
 pub use roster::{Roster, RosterChange, RosterError, RosterNode};
+pub use schema_change::{ChangeRequest, Progress};
 pub use stored::{Checkpoint, Persist, Stored, StoredLog};
-pub use witness::{Memory, Provenance, Seen, Testimony, Trust};
 
 /// How often a node whose disk has once refused writes repeats whether it does now, ms.
 const DISK_REPEAT_MS: Ticks = 1_000;
@@ -120,6 +126,13 @@ enum Stage {
     Joining(Box<Joining>),
     Member(Box<Member>),
     Ended,
+}
+
+impl Stage {
+    fn member(&self) -> Option<&Member> {
+        let Self::Member(member) = self else { return None };
+        Some(member)
+    }
 }
 
 /// A message about a disk or an arbiter, made printable and shortened.
@@ -338,7 +351,7 @@ impl Replica {
         self.take(input);
         if !is_commit {
             self.node.tell_fitness();
-            self.attend_witnesses();
+            self.attend_rollback();
             self.attend_recovery();
         }
         if let Stage::Blank(blank) = &mut self.stage {
@@ -381,7 +394,7 @@ impl Replica {
             Stage::Ended => api::NEVER,
             Stage::Joining(joining) => joining.next_request(),
             Stage::Member(member) => {
-                let question = self.next_question().unwrap_or(api::NEVER);
+                let question = self.node.witness.deadline().unwrap_or(api::NEVER);
                 member.next_wakeup(&self.node).min(question).min(self.node.disk_due_at)
             }
         }
@@ -403,7 +416,9 @@ impl Replica {
     pub fn headway(&self) -> Option<Headway> {
         let is_under_way = match &self.stage {
             Stage::Joining(joining) => joining.receiving.is_some(),
-            Stage::Member(member) => !member.is_current() || !self.node.schema_settled,
+            Stage::Member(member) => {
+                !member.view(&self.node).is_current() || !self.node.schema_settled
+            }
             Stage::Blank(_) | Stage::Ended => false,
         };
         let has_arrived = matches!(&self.stage, Stage::Member(member) if member.has_arrived());
@@ -438,7 +453,7 @@ impl Replica {
             Input::Tick { random } => self.tick(random),
             Input::PeerUp { peer, provenance } => self.meet(peer, provenance),
             Input::PeerDown { peer } => {
-                self.aside_broke(peer);
+                self.node.witness.connection_broke(peer);
                 self.link_broke(peer);
             }
             Input::Receive { from, message } => self.receive(from, message),
@@ -519,7 +534,7 @@ impl Replica {
             is_diskless: false,
             disk_trouble: None,
             ranks: Default::default(),
-            pair: member::pair::Exchanged::new(self.node.now),
+            pair: pair::Exchanged::new(self.node.now),
             told_fitness: None,
             clock: Default::default(),
             in_step_since: self.node.now,
@@ -667,7 +682,7 @@ impl Replica {
         let members = member.genesis().members.iter();
         let others = members.filter(|member| member.identity.incarnation == Incarnation(0));
         let is_new = self.node.epoch == Epoch::default() && self.applied() == Index(0);
-        if is_new && self.node.is_only_voter(member.core().config()) {
+        if is_new && founder::is_only_voter(self.node.identity(), member.core().config()) {
             self.node.await_voters(others.map(|member| member.identity.node).collect());
             self.node.note_voters(member.core().config());
         }

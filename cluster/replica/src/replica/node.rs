@@ -10,17 +10,18 @@ use quorate_schema::Dictionary;
 use super::api::{Output, ReplicaSettings};
 use super::engine::Engine;
 use super::founder::HeldBackup;
+use super::holders::Holder;
 use super::lineage::Lineage;
 use super::message::{Fitness, PeerMessage, Standing};
 use super::operator_request::{OperatorRequest, error_of_commit};
 use super::pending::{Pending, RequestKind};
 use super::preparation::Preparations;
 use super::register::Register;
+use super::rollback::{Provenance, Witness};
 use super::roster::Roster;
 use super::sample::sample;
 #[cfg(doc)]
 use super::stored::Persist;
-use super::witness::{Provenance, Witness};
 use crate::admin::{AdminAnswer, AdminError};
 use crate::counters::Counters;
 use crate::epoch::Epoch;
@@ -44,7 +45,7 @@ const LEASE_IDLE_MS: Ticks = 3_000;
 
 /// A peer whose link is up.
 #[derive(Debug)]
-pub(super) struct Link {
+pub(crate) struct Link {
     /// The peer's identity.
     pub(super) identity: Identity,
     /// The standing that the peer reported last.
@@ -56,7 +57,7 @@ pub(super) struct Link {
     /// Why the peer's disk currently refuses writes.
     pub(super) disk_trouble: Option<String>,
     pub(super) ranks: super::member::ranks::Exchanged,
-    pub(super) pair: super::member::pair::Exchanged,
+    pub(super) pair: super::pair::Exchanged,
     pub(super) clock: super::clocks::Exchange,
     /// The fitness that this node reported to the peer last, and when.
     pub(super) told_fitness: Option<(Fitness, Ticks)>,
@@ -76,7 +77,7 @@ pub(super) enum Ending {
 }
 
 /// The state that all stages share.
-pub(super) struct Node {
+pub(crate) struct Node {
     pub(super) settings: ReplicaSettings,
     pub(super) applier: Engine,
     /// The program's own dictionary.
@@ -210,6 +211,11 @@ impl Node {
 
     pub(super) fn identity(&self) -> Identity {
         self.settings.identity
+    }
+
+    /// This process as the holder of a read lease.
+    pub(super) fn holder(&self) -> Holder {
+        Holder { identity: self.identity(), run: self.settings.run }
     }
 
     pub(super) fn want_lease(&mut self, now: Ticks) {

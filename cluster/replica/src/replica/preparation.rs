@@ -1,5 +1,5 @@
 //! A node's own preparation of a schema change: the long work, which the driver does beside the
-//! commits. The nodes agree on it in `member/preparing`.
+//! commits. The nodes agree on it in `schema_change`.
 //!
 //! A preparation belongs to the node, not to a term: the next leader gets the same request, and
 //! finds the work done. It changes nothing that is replicated. A node that applies a change without
@@ -61,14 +61,14 @@ pub(super) struct Preparations {
 #[derive(Debug)]
 pub(super) struct Current {
     /// The digest of the dictionary as it will be logged.
-    pub(super) digest: u128,
+    digest: u128,
     /// The [`Lineage::newest`](super::Lineage::newest) that it changes.
     base: u128,
     pub(super) began_at: Ticks,
     /// When it ended, and whether this node has memory for the change.
     pub(super) done: Option<(Ticks, bool)>,
     /// The leader that waits for the result.
-    pub(super) owed_to: Option<Identity>,
+    owed_to: Option<Identity>,
     wanted_at: Ticks,
     /// The end of the log when it was wanted no longer. The change may be logged up to there.
     kept_until: Option<EntryIndex>,
@@ -82,17 +82,40 @@ impl Preparations {
     }
 
     /// The current preparation, if it is that of this dictionary.
-    pub(super) fn of(&mut self, digest: u128) -> Option<&mut Current> {
-        self.current.as_mut().filter(|current| current.digest == digest)
+    pub(super) fn of(&self, digest: u128) -> Option<&Current> {
+        self.current.as_ref().filter(|current| current.digest == digest)
+    }
+
+    /// The leader has asked for this preparation, and waits for its result.
+    pub(super) fn owe(&mut self, digest: u128, leader: Identity, now: Ticks) {
+        self.active_at = Some(now);
+        if let Some(current) = self.current.as_mut().filter(|current| current.digest == digest) {
+            current.owed_to = Some(leader);
+        }
+    }
+
+    /// The leader that waits for a finished preparation, its digest, and whether it has memory.
+    pub(super) fn take_owed(&mut self) -> Option<(Identity, u128, bool)> {
+        let current = self.current.as_mut()?;
+        let (_, has_room) = current.done?;
+        Some((current.owed_to.take()?, current.digest, has_room))
     }
 }
 
 impl Node {
-    /// Keeps the preparation for `digest` alive. False if there is none.
-    pub(super) fn keep_preparation(&mut self, digest: u128) -> bool {
-        let (now, base) = (self.now, self.lineage.newest());
-        let current = self.preparations.of(digest).filter(|current| current.base == base);
-        current.map(|current| (current.wanted_at, current.kept_until) = (now, None)).is_some()
+    /// True if the change from the applied schema to `digest` is prepared, or being prepared.
+    pub(super) fn is_preparing(&self, digest: u128) -> bool {
+        self.preparations.of(digest).is_some_and(|current| current.base == self.lineage.newest())
+    }
+
+    /// Keeps the preparation for `digest` alive, if there is one.
+    pub(super) fn keep_preparation(&mut self, digest: u128) {
+        if self.is_preparing(digest)
+            && let Some(current) = &mut self.preparations.current
+        {
+            current.wanted_at = self.now;
+            current.kept_until = None;
+        }
     }
 
     /// Begins a preparation in place of the current one. `dictionary` is the one for converting

@@ -6,7 +6,9 @@ use super::api::{MemberStatus, Status};
 use super::founder::Founding;
 use super::joining::Joining;
 use super::member::Member;
+use super::membership::has_less_rank;
 use super::message::{Claim, Standing};
+use super::rollback::loss;
 use super::roster::Roster;
 use super::{Replica, Stage};
 use crate::epoch::Epoch;
@@ -48,10 +50,7 @@ impl Replica {
 
     /// The node's current view of its cluster.
     pub fn status(&self) -> Status {
-        let member = match &self.stage {
-            Stage::Member(member) => Some(member.as_ref()),
-            _ => None,
-        };
+        let member = self.stage.member();
         let mut waiting_for = self.waiting_for(member);
         let can_store = member.is_some_and(|member| member.can_store(&self.node));
         let ready = can_store && waiting_for.is_empty();
@@ -85,7 +84,7 @@ impl Replica {
     pub fn peers_set_aside(&self) -> Vec<(NodeId, String)> {
         let witness = &self.node.witness;
         let Stage::Member(member) = &self.stage else { return Vec::new() };
-        let with_more = member.peer_with_more(&self.node);
+        let with_more = loss::peer_with_more(&self.node, member.core());
         let describe = |node| {
             let more = if with_more == Some(node) { ". That node has the newest log" } else { "" };
             let why = "this node is suspected of data loss and cannot vote yet";
@@ -235,13 +234,13 @@ impl Replica {
     }
 
     /// The witnesses that this node waits for while its disk is in question.
-    fn waits_for_witnesses(&self) -> Vec<(NodeId, String)> {
+    fn waits_for_reports(&self) -> Vec<(NodeId, String)> {
         let why = if !self.node.awaited_voters.is_empty() {
             "this node stopped during the cluster's first start"
         } else {
             "this node's data directory was copied or restored from an old copy"
         };
-        let silent = self.silent_witnesses();
+        let silent = self.unheard_peers();
         if silent.is_empty() {
             return vec![(
                 self.node_id(),
@@ -251,7 +250,7 @@ impl Replica {
         let reason = format!("it must report its log position, because {why}");
         let mut reasons: Vec<_> = silent.iter().map(|node| (*node, reason.clone())).collect();
         if let Stage::Member(member) = &self.stage {
-            let risk = member.risk(&self.node, vec![self.node_id()], silent);
+            let risk = loss::risk(&self.node, member.core(), vec![self.node_id()], silent);
             reasons.push((self.node_id(), format!("a decision: {risk}")));
         }
         reasons
@@ -291,10 +290,10 @@ impl Replica {
             Stage::Member(_) => {}
         }
         if self.node.witness.is_in_question() {
-            return self.waits_for_witnesses();
+            return self.waits_for_reports();
         }
         let Some(member) = member else { return reasons };
-        if let Some(risk) = member.commits_at_risk(&self.node) {
+        if let Some(risk) = loss::commits_at_risk(&self.node, member.core()) {
             return vec![(own, format!("a decision: {risk}"))];
         }
         if !self.has_quorum(member) {
@@ -332,7 +331,7 @@ impl Replica {
                           on this node, losing any commits that this node lacks";
             reasons.push((node, reason.to_string()));
         }
-        let risk = member.commits_at_risk_aside(&self.node);
+        let risk = loss::commits_at_risk_aside(&self.node, member.core());
         reasons.extend(risk.map(|risk| (own, format!("a decision: {risk}"))));
         if let reason @ QuorumReason::Disputed { .. } = member.quorum_reason(&self.node) {
             reasons.push((own, format!("the nodes to agree on the data: {reason}")));
@@ -349,15 +348,16 @@ impl Replica {
     /// The steps that this member has yet to take before operators may rely on it.
     fn waits_to_arrive(&self, member: &Member) -> impl Iterator<Item = &'static str> {
         let node = &self.node;
+        let view = member.view(node);
         let wants_rank = member.wants_rank(node);
         let steps = [
-            (!member.is_current(), "a leader and the latest log entries"),
+            (!view.is_current(), "a leader and the latest log entries"),
             (member.is_overdue(), "a large commit or schema change to finish (it is overdue)"),
             (node.witness.would_be_doubted(), "its disk to record that the node has caught up"),
             (!node.schema_settled, member.awaited_schema()),
             (member.has_returned(node), "the leader to log that this node has rejoined"),
             (wants_rank, "the leader to restore its vote, the last step of joining"),
-            (!wants_rank && member.has_less_rank(node), "the leader to apply its new rank"),
+            (!wants_rank && has_less_rank(&view), "the leader to apply its new rank"),
         ];
         steps.into_iter().filter_map(|(is_open, reason)| is_open.then_some(reason))
     }

@@ -12,7 +12,7 @@ use quorate_engine::ImageStream;
 use quorate_forks::locks::Mutex;
 
 use super::message::ImageHead;
-use super::witness::Memory;
+use super::rollback::Memory;
 
 /// A write to stable storage, answered by [`Input::Persisted`](super::Input::Persisted). A crash
 /// may lose any suffix of the unanswered writes.

@@ -119,7 +119,7 @@ impl Member {
             && self.core.may_campaign()
             && !self.core.is_reserve(node.identity())
             && self.may_commit(node)
-            && self.is_current()
+            && self.view(node).is_current()
             && node.disk_trouble.is_none()
             && node.ending == Ending::No
     }

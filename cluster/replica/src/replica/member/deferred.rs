@@ -16,7 +16,8 @@
 use std::ops::Range;
 
 use quorate_consensus::{Identity, Payload, Term, Ticks};
-use quorate_engine::{Reservations, TransactionId};
+use quorate_engine::{Index, Reservations, TransactionId};
+use quorate_planted::plant;
 
 use super::super::engine::time_for;
 use super::super::job::{Asked, Job, Task};
@@ -42,6 +43,21 @@ pub(super) enum Certifying {
     Batch(QueueId, u64),
 }
 
+/// Keeps a leader from logging behind an item that its tail does not cover.
+#[derive(Debug, Default)]
+pub(super) struct Barrier {
+    /// Nothing is logged until this log index is applied.
+    pub(super) index: Option<Index>,
+}
+
+impl Barrier {
+    /// True while nothing may be logged.
+    pub(super) fn is_closed(&self, _node: &Node) -> bool {
+        plant!(_node.settings, DictionaryOvertaken, return false);
+        self.index.is_some()
+    }
+}
+
 impl Deferred {
     fn effort_us(&self) -> u64 {
         match self {
@@ -55,6 +71,14 @@ impl Deferred {
 }
 
 impl Leading {
+    /// Gives the next log index to an item that the tail does not cover. Nothing is logged after it
+    /// until it is applied.
+    pub(super) fn close_off(&mut self) {
+        let index = self.tail.next();
+        self.tail.skip(index);
+        self.barrier.index = Some(index);
+    }
+
     /// From the moment when a large item was logged until it is overdue; none once it is applied.
     pub(super) fn time_of_large_item(&self) -> Option<Range<Ticks>> {
         self.large_item.clone()
@@ -94,6 +118,24 @@ impl Member {
             let Some(first) = self.next_deferred(node) else { return };
             self.take_first(node, first);
         }
+    }
+
+    /// Resumes logging if the item at the barrier is applied: the later entries can be read now.
+    fn lift_barrier(&mut self, node: &mut Node) -> bool {
+        let is_applied = |leading: &mut Leading| {
+            leading.barrier.index.is_some_and(|at| at <= node.applier.applied())
+        };
+        let Some(before) = self.leading.take_if(is_applied) else { return false };
+        assert_eq!(before.open.count(), 0, "something was logged behind a barrier");
+        let entries = self.core.entries_from(self.applied_entry.next());
+        match Leading::rebuild(node, before.term(), entries) {
+            Ok(mut leading) => {
+                leading.take_over(before);
+                self.leading = Some(leading);
+            }
+            Err(malformed) => self.fail(malformed),
+        }
+        true
     }
 
     fn take_first(&mut self, node: &mut Node, request: Deferred) {

@@ -21,6 +21,7 @@ use quorate_schema::bytes::Malformed;
 
 use super::super::api::{NEVER, is_of};
 use super::super::job::Asked;
+use super::super::membership::check_change;
 use super::super::message::{PeerMessage, RefusalReason, Request};
 use super::super::node::Node;
 use super::super::reserve;
@@ -30,8 +31,7 @@ use super::super::verdict::{self, Loss};
 use super::super::window::{Item, OpenWindow, items};
 use super::Member;
 use super::calls::Calls;
-use super::deferred::{Certifying, Deferred};
-use super::renewal::Barrier;
+use super::deferred::{Barrier, Certifying, Deferred};
 use super::under_way::UnderWay;
 use crate::health::least_remedy;
 
@@ -444,7 +444,7 @@ impl Member {
         let mut after = leading.roster.clone();
         after.apply(change).map_err(RefusalReason::Roster)?;
         if is_checked {
-            self.check_change(node, change, (&leading.roster, &after))?;
+            check_change(&self.view(node), change, (&leading.roster, &after))?;
         }
         let leading = self.leading.as_mut().ok_or(RefusalReason::WrongTerm)?;
         leading.opened(node.now);
@@ -470,7 +470,7 @@ impl Member {
         };
         let leading = self.leading.as_mut().ok_or(RefusalReason::WrongTerm)?;
         let marked = leading.marks.get(&identity).copied();
-        let is_there = marked.unwrap_or(self.farewell.has(identity)) == has_ended;
+        let is_there = marked.unwrap_or(self.membership.farewell().has(identity)) == has_ended;
         if is_there || leading.barrier.index.is_some() {
             return Ok(());
         }

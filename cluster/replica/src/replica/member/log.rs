@@ -13,12 +13,13 @@ use super::super::calls::Line;
 use super::super::job::{Finished, Job, Task};
 use super::super::message::PeerMessage;
 use super::super::node::Node;
+use super::super::schema_change::Conversion;
 use super::super::window::{Item, items};
-use super::Member;
 use super::leading::Leading;
 use super::requests::Done;
 use super::transfer::Hold;
 use super::work::bytes_of;
+use super::{Member, view};
 use crate::error::ClusterError;
 use crate::event::ClusterEvent;
 
@@ -95,7 +96,7 @@ impl Member {
     }
 
     pub(super) fn role_changed(&mut self, node: &mut Node) {
-        self.change_granting(node);
+        self.leases.role_changed(&view!(self, node));
         if self.core.role() != Role::Leader {
             self.transfers.stop_sending();
             self.reads.stop_leading();
@@ -111,6 +112,7 @@ impl Member {
         node.counters.elections_won += 1;
         debug_assert!(term >= self.last_led, "leads {term:?} after {:?}", self.last_led);
         self.last_led = term;
+        self.schema_changes.begin_leading();
         match Leading::rebuild(node, term, self.core.entries_from(self.applied_entry.next())) {
             Ok(leading) => self.leading = Some(leading),
             Err(malformed) => self.fail(malformed),
@@ -154,7 +156,7 @@ impl Member {
                 break;
             }
             (self.applied_entry, self.applied_term) = (entry.index, entry.term);
-            self.note_end();
+            self.membership.note_end(&self.applied_config);
             self.kept.push(&entry);
             self.work.entry_applied(&entry);
             node.counters.early_commits += u64::from(early);
@@ -204,20 +206,12 @@ impl Member {
             Body::Noop => Ok(()),
             Body::Config(config) => {
                 node.counters.configs += 1;
-                self.config_changed = true;
                 node.counters.joint_configs += u64::from(config.next.is_some());
                 let before = std::mem::replace(&mut self.applied_config, config.clone());
-                let mut removed = before.identities();
-                removed.retain(|who| !config.contains(*who));
-                self.farewell.config_changed(&before, (entry.index, config));
-                self.joiners.retain(|who, _| !removed.contains(who));
-                self.tell_removed(node, &removed);
+                let effects =
+                    self.membership.config_changed(&view!(self, node), &before, entry.index);
+                self.obey_membership(node, effects);
                 self.forget_former_members();
-                // A joiner that has its rank is done; if it needs more, it asks again.
-                let farewell = &self.farewell;
-                self.joiners.retain(|joiner, _| {
-                    config.rank_of(*joiner) == 0 && !farewell.wants_out(*joiner)
-                });
                 Ok(())
             }
             Body::Window { first_index, count, payload } => {
@@ -265,7 +259,8 @@ impl Member {
         upkeep_us: u64,
     ) -> Result<Option<Job>, Malformed> {
         if let Item::Dictionary(text) = item {
-            return self.job_for_dictionary(node, index, text);
+            self.work.conversion = Conversion::read(node, text)?;
+            return Ok(self.work.conversion.as_ref().and_then(|it| it.job(node, index)));
         }
         let effort_us = item.write_set().map_or(0, |bytes| node.applier.effort_us(bytes));
         let is_write = matches!(item, Item::Transaction(_) | Item::Calls { .. });
@@ -312,23 +307,24 @@ impl Member {
             }
             Item::Stopped(identity) => {
                 node.applier.skip(index);
-                self.farewell.stopped(identity);
+                self.membership.stopped(identity);
             }
             Item::Departed(identity) => {
                 node.applier.skip(index);
-                self.farewell.departed(node, identity);
+                self.membership.stopped(identity);
+                node.event(ClusterEvent::Departed(identity.node));
             }
             Item::Returned(identity) => {
                 node.applier.skip(index);
-                self.farewell.returned(identity);
+                self.membership.returned(identity);
             }
             Item::LeaseGranted(holder) => {
                 node.applier.skip(index);
-                self.lease_granted(node, index, holder);
+                self.leases.granted(&view!(self, node), index, holder);
             }
             Item::LeaseEnded(grant) => {
                 node.applier.skip(index);
-                self.lease_ended(grant);
+                self.leases.ended(grant);
             }
             Item::Change { id, low_water, change } => {
                 node.applier.note(index, id, low_water);

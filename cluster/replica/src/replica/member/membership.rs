@@ -1,156 +1,110 @@
-//! The roster in force: the operators' changes, and the leader's work to bring the configuration of
-//! consensus into line with it.
-//!
-//! A change of the roster is logged like any transaction, and is never undone. The leader derives
-//! the configuration from it: it removes nodes that are no longer listed, and moves ranks, one safe
-//! step at a time, whenever a quorum of the next configuration is in reach. So a logged change
-//! takes effect as soon as it safely can, under any later leader too. Unless it is forced, the
-//! leader logs only a change that can take effect now (`guard`).
+//! Carries out the effects of the membership, and applies changes of the roster.
 
-use quorate_consensus::{Identity, Input as CoreInput, Member as ConfigMember, NodeId};
+use quorate_consensus::{EntryIndex, Identity, Input as CoreInput, Member as ConfigMember};
 
 use super::super::api::Output;
+use super::super::membership::{Effect, Prospects};
 use super::super::message::PeerMessage;
-use super::super::node::Node;
+use super::super::node::{Ending, Node};
 use super::super::roster::{Roster, RosterChange};
-use super::Member;
-use super::transfer::KEEP_MS;
-use crate::error::ClusterError;
-use crate::event::ClusterEvent;
-use crate::event::NodeInfo;
+use super::super::window::Item;
+use super::{Member, view};
 
 impl Member {
-    /// Applies a logged change of the roster. The leader checked it against the roster after all
-    /// earlier entries, so it is valid here too. An invalid change has no effect on any node.
-    pub(super) fn change_roster(&mut self, node: &mut Node, change: &RosterChange) {
-        let before = node.roster.clone();
-        if node.roster.apply(change).is_ok() {
-            self.roster_changed(node, &before);
-        }
-    }
-
-    /// Takes the roster from an image.
-    pub(super) fn adopt_roster(&mut self, node: &mut Node, roster: Roster) {
-        let before = std::mem::replace(&mut node.roster, roster);
-        self.roster_changed(node, &before);
-    }
-
-    fn roster_changed(&mut self, node: &mut Node, before: &Roster) {
-        self.list_nodes(node);
-        for (changed, rank) in node.roster.changed_from(before) {
-            node.event(ClusterEvent::RosterChanged { node: changed, rank });
-        }
-        let removed = |identity: &Identity| node.roster.is_removed(identity.node);
-        self.joiners.retain(|joiner, _| !removed(joiner));
-    }
-
-    /// Outputs the node list. A node that was removed from the roster stays in the list until it is
-    /// out of the configuration too: its vote may be needed for that, and it must be notified.
-    fn list_nodes(&mut self, node: &mut Node) {
-        let members = self.applied_config.identities();
-        let mut nodes = node.listed();
-        for (id, place) in (0..).map(NodeId).zip(&mut nodes) {
-            if place.is_none() && members.iter().any(|member| member.node == id) {
-                *place = Some(self.former_place(node, id));
+    pub(super) fn obey_membership(
+        &mut self,
+        node: &mut Node,
+        effects: impl IntoIterator<Item = Effect>,
+    ) {
+        for effect in effects {
+            match effect {
+                Effect::Send(to, message) => node.send(to, message),
+                Effect::Broadcast(message) => node.broadcast(&message),
+                Effect::Ask(request) => self.ask_without_id(node, request),
+                Effect::Propose(members) => self.propose_config(node, members),
+                Effect::LogDeparture(member) => {
+                    // Refused only if this node no longer leads; the next leader then logs it.
+                    let _ = self.take_mark(node, self.core.term(), &Item::Departed(member));
+                }
+                Effect::SendImage(to) => self.start_image(node, to),
+                Effect::ListNodes(nodes) => {
+                    node.told_nodes.clone_from(&nodes);
+                    node.output(Output::Nodes(nodes));
+                }
+                Effect::Event(event) => node.event(event),
+                Effect::Stay(why) => {
+                    node.ending = Ending::No;
+                    node.output(Output::EndRefused(why));
+                }
+                Effect::End(result) => self.end = Some(result),
             }
         }
-        node.told_nodes.clone_from(&nodes);
-        node.output(Output::Nodes(nodes));
     }
 
-    /// The last known address of a removed node; empty if this node never knew one.
-    fn former_place(&self, node: &Node, id: NodeId) -> NodeInfo {
-        let place = id.0 as usize;
-        if let Some(Some(told)) = node.told_nodes.get(place) {
-            return NodeInfo { qrank: 0, ..told.clone() };
-        }
-        let known = node.settings.addresses.get(place).filter(|addr| !addr.is_empty());
-        let mut first = self.genesis.members.iter().zip(&self.genesis.addresses);
-        let first = first.find(|(member, _)| member.identity.node == id).map(|(_, addr)| addr);
-        let addr = known.or(first).cloned().unwrap_or_default();
-        NodeInfo { node_id: id, addr, qrank: 0 }
+    pub(super) fn hear_of_leaving(
+        &mut self,
+        node: &mut Node,
+        from: Identity,
+        message: &PeerMessage,
+    ) {
+        let effects = self.membership.receive(&view!(self, node), from, message);
+        self.obey_membership(node, effects);
     }
 
-    /// Brings the configuration into line with the roster, if it is not and a step is possible.
-    ///
-    /// The ranks of voters are changed at once. A member that has no rank yet, or waits for the
-    /// state, gets its rank by admission.
-    pub(super) fn reconcile(&mut self, node: &mut Node) {
-        if !self.is_leading() || !self.core.has_committed_in_term() || self.core.pending_config() {
+    pub(super) fn join_asked(&mut self, node: &mut Node, from: Identity, out_as_of: EntryIndex) {
+        if self.membership.join_asked(&view!(self, node), from, out_as_of) {
+            self.admit(node);
+        }
+    }
+
+    /// The leader admits the joiners, and brings the configuration into line with the roster.
+    pub(super) fn admit(&mut self, node: &mut Node) {
+        // A state that may be wrong must get no new supporters.
+        let disputed = self.digests.is_disputed();
+        if !self.is_leading() || !self.core.has_committed_in_term() || disputed {
             return;
         }
-        // Entries that are not applied yet may change the roster again.
-        if self.applied_entry < self.core.commit() {
+        if self.leases.may_have_unknown(node.now) {
             return;
         }
-        let current = self.core.config().current.clone();
-        let is_here = |who: Identity| who == node.identity() || node.is_linked(who);
-        // A learner came to replace a silent incarnation of its node, and must itself be gone now
-        // that the other incarnation is back.
-        let overtaken = |learner: &ConfigMember| {
-            let former = |other: &ConfigMember| {
-                let other = other.identity;
-                other.node == learner.identity.node && other != learner.identity && is_here(other)
-            };
-            learner.rank == 0 && current.iter().any(former)
-        };
-        let given_up = self.lost_newcomers(node, &current);
-        let wanted = |member: &ConfigMember| {
-            let rank = node.roster.rank(member.identity.node)?;
-            if overtaken(member) || given_up.contains(&member.identity) {
-                return None;
-            }
-            let rank = if member.rank == 0 { 0 } else { rank };
-            Some(ConfigMember { identity: member.identity, rank })
-        };
-        let members: Vec<ConfigMember> = current.iter().filter_map(wanted).collect();
-        // Try all changes at once, then one by one: a change that has to wait for an absent node
-        // must not hold up the others.
-        let one_by_one = current.iter().filter(|member| wanted(member).as_ref() != Some(*member));
-        let step = |changed: &ConfigMember| {
-            let others = current.iter().filter(|member| *member != changed).cloned();
-            others.chain(wanted(changed)).collect()
-        };
-        let steps: Vec<Vec<ConfigMember>> =
-            std::iter::once(members).chain(one_by_one.map(step)).collect();
+        for joiner in self.membership.joiners() {
+            let effect = self.membership.admit(&view!(self, node), joiner);
+            self.obey_membership(node, effect);
+        }
         let before = self.core.last();
-        for members in steps {
-            if members != current && members.iter().any(|member| member.rank > 0) {
-                self.propose_config(node, members);
-            }
+        for members in self.membership.next_configs(&view!(self, node)) {
+            self.propose_config(node, members);
             if self.core.last() != before || !self.is_leading() {
                 return;
             }
         }
     }
 
-    /// Newcomers that went away before they got their rank. A last voter that wants to leave would
-    /// wait for each of them; a newcomer that comes back asks again. A newcomer is kept as long as
-    /// its image transfer could resume, since outside the configuration it would have to start
-    /// over.
-    fn lost_newcomers(&mut self, node: &Node, current: &[ConfigMember]) -> Vec<Identity> {
-        debug_assert!(self.is_leading(), "a {:?} gives up newcomers", self.core.role());
-        let limit = node.settings.departed_after_ms.max(KEEP_MS);
-        let newcomers = current.iter().filter(|member| {
-            member.rank == 0 && node.roster.rank(member.identity.node).is_some_and(|rank| rank > 0)
-        });
-        newcomers
-            .map(|member| member.identity)
-            .filter(|who| *who != node.identity() && self.farewell.silent_for(node, *who) >= limit)
-            .collect()
+    fn propose_config(&mut self, node: &mut Node, mut members: Vec<ConfigMember>) {
+        debug_assert!(!members.is_empty(), "an empty configuration is proposed");
+        members.sort_by_key(|member| member.identity);
+        self.drive(node, CoreInput::ProposeConfig { members });
     }
 
-    /// An operator wants another node to lead.
-    pub(super) fn hand_over(&mut self, node: &mut Node, to: NodeId) {
-        let voter = self.core.config().current.iter().find(|m| m.identity.node == to && m.rank > 0);
-        let to = voter.map(|member| member.identity);
-        if let Some(to) = to.filter(|to| !self.core.is_reserve(*to)) {
-            self.drive(node, CoreInput::TransferLeadership { to });
+    /// Applies a logged change of the roster. The leader checked it against the roster after all
+    /// earlier entries, so it is valid here too. An invalid change has no effect on any node.
+    pub(super) fn change_roster(&mut self, node: &mut Node, change: &RosterChange) {
+        let before = node.roster.clone();
+        if node.roster.apply(change).is_ok() {
+            let effects = self.membership.roster_changed(&view!(self, node), &before);
+            self.obey_membership(node, effects);
         }
     }
 
+    /// Takes the roster from an image.
+    pub(super) fn adopt_roster(&mut self, node: &mut Node, roster: Roster) {
+        let before = std::mem::replace(&mut node.roster, roster);
+        let effects = self.membership.roster_changed(&view!(self, node), &before);
+        self.obey_membership(node, effects);
+    }
+
     /// True if the sender was taken out of the cluster; it is told so.
-    pub(super) fn turned_away(&mut self, node: &mut Node, from: Identity) -> bool {
+    pub(super) fn turned_away(&self, node: &mut Node, from: Identity) -> bool {
         let removed = node.roster.is_removed(from.node) && !self.applied_config.contains(from);
         if removed {
             node.send(from, PeerMessage::Removed);
@@ -158,32 +112,40 @@ impl Member {
         removed
     }
 
-    /// Notifies the members that are out of both the configuration and the roster, since no entry
-    /// of the log reaches them any more.
-    pub(super) fn tell_removed(&mut self, node: &mut Node, identities: &[Identity]) {
-        let own = node.identity();
-        for identity in identities.iter().filter(|who| **who != own) {
-            if node.roster.is_removed(identity.node) {
-                node.send(*identity, PeerMessage::Removed);
-            }
-        }
-        if identities.iter().any(|identity| node.roster.is_removed(identity.node)) {
-            self.list_nodes(node);
-        }
-        self.note_removed(node);
+    /// The node was asked to end. Takes the first step at once, after the requests that came
+    /// earlier.
+    pub(in super::super) fn begin_end(&mut self, node: &mut Node) {
+        debug_assert_ne!(node.ending, Ending::No, "the end was not asked for");
+        self.close_window_if_due(node);
+        self.say_farewell(node);
     }
 
-    /// Ends this node if it is out of both the roster and the configuration.
-    pub(super) fn note_removed(&mut self, node: &Node) {
-        let own = node.identity();
-        if node.roster.is_removed(own.node) && !self.applied_config.contains(own) {
-            self.removed();
-        }
+    pub(super) fn say_farewell(&mut self, node: &mut Node) {
+        let effects = self.membership.say_farewell(&view!(self, node));
+        self.obey_membership(node, effects);
+        let effects = self.membership.write_off_silent(&view!(self, node));
+        self.obey_membership(node, effects);
     }
 
-    /// The cluster goes on without this node.
-    pub(super) fn removed(&mut self) {
-        self.farewell.is_removed = true;
-        self.end.get_or_insert(Err(ClusterError::Removed));
+    pub(super) fn finish(&mut self, node: &mut Node) {
+        if node.ending == Ending::No {
+            return;
+        }
+        let prospects = Prospects {
+            is_led: self.may_commit(node) && self.core.leader().is_some(),
+            unable_since: self.unable_since,
+            is_helping: self.transfers.is_helping(node),
+        };
+        let effects = self.membership.finish(&view!(self, node), prospects);
+        self.obey_membership(node, effects);
+    }
+
+    pub(in super::super) fn wants_rank(&self, node: &Node) -> bool {
+        self.membership.wants_rank(&self.view(node))
+    }
+
+    /// True until the log records that this node is back.
+    pub(in super::super) fn has_returned(&self, node: &Node) -> bool {
+        node.ending == Ending::No && self.membership.farewell().has(node.identity())
     }
 }

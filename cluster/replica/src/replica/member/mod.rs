@@ -1,16 +1,19 @@
 //! A node that holds state: it drives its consensus core, applies committed entries, certifies
 //! while it leads, and takes part in admission and in the orderly stop.
 //!
-//! The state is split among modules: `log` (core, applied position), `leading` (the tail and the
-//! open window of the term that this node leads), `calls` (procedures that it runs as leader),
-//! `requests` (local requests in flight), `reads` (fresh reads, on both the reader's and the
-//! leader's side), `leases` (current reads, and the answers that wait for them),
-//! `losers` (local transactions that wait for the winner of their conflict),
-//! `turns` (the leader's lines at hot records), `arrival` (whether a restarted node has caught up),
-//! `renewal` (schema changes), `admission` (new incarnations), `transfer` (images), `digests`
-//! (comparing states), `work` (long work in another thread), `deferred` (requests that wait for
-//! it), `succession` (nodes without a program), `pair` (two nodes and an arbiter) and `farewell`
-//! (stop and detach).
+//! `leases`, `pair`, `schema_change` and `membership` are *parts*. They live beside this module,
+//! so they cannot reach a member's fields, nor a member theirs. A part reads a [`View`], changes
+//! its own state, and returns effects. The module of the same name in here carries those out.
+//!
+//! The other modules in here are the way of requests and entries:
+//!
+//! | modules | job |
+//! | --- | --- |
+//! | `requests`, `outcomes`, `operators`, `losers`, `everywhere` | local requests, until answered |
+//! | `leading`, `deferred`, `calls`, `turns`, `under_way` | the leader certifies and logs them |
+//! | `log`, `storing`, `work`, `digests`, `loss` | entries are stored, applied and compared |
+//! | `reads`, `arrival`, `transfer` | fresh reads, and catching up |
+//! | `succession`, `bridge`, `reach`, `ranks` | who should lead, and why there is no quorum |
 //!
 //! Invariants (`invariants` checks these and the parts' after every step, as far as that is cheap):
 //!
@@ -21,32 +24,26 @@
 //! * a write that the core requests is reported persisted before the messages that wait for it
 //!   leave (in memory mode: at once).
 
-mod admission;
 mod arrival;
 mod bridge;
 mod calls;
-mod changes;
 mod deferred;
 mod digests;
 mod everywhere;
-mod farewell;
-mod guard;
 mod leading;
 mod leases;
 mod log;
 mod losers;
 mod loss;
 mod membership;
-mod notice;
 mod operators;
 mod outcomes;
-pub(super) mod pair;
-mod preparing;
+mod pair;
 pub(super) mod ranks;
 mod reach;
 mod reads;
-mod renewal;
 mod requests;
+mod schema_change;
 mod storing;
 mod succession;
 mod transfer;
@@ -65,34 +62,34 @@ use quorate_planted::plant;
 
 use super::api::NEVER;
 use super::holders::Holders;
+use super::leases::Leases;
+use super::membership::Membership;
 use super::message::{Genesis, PeerMessage, Request, Standing};
 use super::node::Node;
+use super::pair::Pairing;
+use super::rollback::loss::blocked_by;
 use super::roster::Roster;
 use super::sample::sample;
+use super::schema_change::{SchemaChanges, is_notice};
 use super::stored::StoredLog;
+use super::view::View;
 use crate::error::ClusterError;
 use crate::event::ClusterEvent;
 
-use admission::Joiner;
 use arrival::Arrival;
 use bridge::Bridge;
-pub use changes::{ChangeRequest, Progress};
 pub use digests::DIGEST_INTERVAL;
 use digests::Digests;
 use everywhere::Everywhere;
-use farewell::Farewell;
 use leading::Leading;
-use leases::Leases;
 use log::Kept;
 use losers::Losers;
 use operators::Operators;
-use pair::Pairing;
 use reads::Reads;
-use renewal::Renewal;
 use requests::REPEATED_MAX;
 use succession::Succession;
 use transfer::Transfers;
-pub(super) use transfer::{ReceivedImage, Receiving, receive_piece};
+pub(super) use transfer::{KEEP_MS, ReceivedImage, Receiving, receive_piece};
 use work::Work;
 
 /// See the module.
@@ -114,10 +111,8 @@ pub(super) struct Member {
     /// The newest term this node led, or may have led.
     last_led: Term,
     kept: Kept,
-    /// Linked incarnations that asked to be admitted, or to get their rank.
-    joiners: BTreeMap<Identity, Joiner>,
     transfers: Transfers,
-    farewell: Farewell,
+    membership: Membership,
     arrival: Arrival,
     bridge: Bridge,
     succession: Succession,
@@ -133,7 +128,7 @@ pub(super) struct Member {
     last_round: Ticks,
     announced: Announced,
     operators: Operators,
-    renewal: Renewal,
+    schema_changes: SchemaChanges,
     work: Work,
     /// While a local transaction is submitted: its decoded form, if its client made one.
     decoded: Option<Box<(Submission, DecodedWriteSet)>>,
@@ -144,11 +139,32 @@ pub(super) struct Member {
     handed_back: BTreeMap<(Term, TransactionId), u32>,
     /// Waiting requests may find a leader now.
     retry_waiting: bool,
-    /// The configuration changed, so joiners may take their next step.
-    config_changed: bool,
     /// The result with which the node ends.
     end: Option<Result<(), ClusterError>>,
 }
+
+/// The [`View`] of a member. Unlike a method, it leaves the parts free to be borrowed mutably.
+macro_rules! view {
+    ($member:ident, $node:ident) => {
+        $crate::replica::view::View {
+            node: $node,
+            core: &$member.core,
+            genesis: &$member.genesis,
+            applied_entry: $member.applied_entry,
+            applied_term: $member.applied_term,
+            applied_config: &$member.applied_config,
+            leading: $member.leading.as_ref().map(|it| (it.term(), &it.roster)),
+            has_arrived: $member.arrival.is_over,
+            is_disputed: $member.digests.is_disputed(),
+            has_ended: $member.end.is_some(),
+            is_cluster_stopped: $member.membership.farewell().is_complete(),
+            has_applied_grant: $member.leases.has_applied_grant(),
+            holds_answers: $member.leases.holds_answers(),
+        }
+    };
+}
+
+use view;
 
 /// The state last reported to the application, so that each change is reported once.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -174,7 +190,7 @@ pub(super) struct Beginning {
 }
 
 /// How often a member repeats its requests (join, stop, leave) and looks at its joiners, ms.
-const ROUND_MS: Ticks = 20;
+pub(super) const ROUND_MS: Ticks = 20;
 
 impl Member {
     pub(super) fn new(node: &mut Node, beginning: Beginning) -> Self {
@@ -215,9 +231,8 @@ impl Member {
             abandoned_windows: 0,
             last_led,
             kept: Kept::default(),
-            joiners: BTreeMap::new(),
             transfers: Transfers::default(),
-            farewell: Farewell::new(stopped),
+            membership: Membership::new(stopped),
             arrival: Arrival::new(has_arrived),
             bridge: Bridge::default(),
             succession: Succession::default(),
@@ -230,13 +245,12 @@ impl Member {
             last_round: node.now,
             announced: Announced::default(),
             operators: Operators::default(),
-            renewal: Renewal::default(),
+            schema_changes: SchemaChanges::default(),
             work: Work::default(),
             decoded: None,
             repeated: BTreeMap::new(),
             handed_back: BTreeMap::new(),
             retry_waiting: false,
-            config_changed: false,
             end: None,
         };
         member.take_first_steps(node, roster, is_new);
@@ -247,7 +261,7 @@ impl Member {
     fn take_first_steps(&mut self, node: &mut Node, roster: Roster, is_new: bool) {
         node.take_name_of(&node.lineage.dictionary.clone());
         self.adopt_roster(node, roster);
-        self.note_end();
+        self.membership.note_end(&self.applied_config);
         if is_new {
             self.persist_beginning(node);
         } else {
@@ -283,7 +297,7 @@ impl Member {
     /// True if this node and its connected peers are a quorum that can elect a leader, or if its
     /// arbiter is about to let it go on alone.
     pub(super) fn has_quorum(&self, node: &Node) -> bool {
-        let connected = self.core.connected_quorum() && self.blocked_by(node).is_none();
+        let connected = self.core.connected_quorum() && blocked_by(node, &self.core).is_none();
         self.has_quorum_as_pair(node, connected)
     }
 
@@ -299,11 +313,8 @@ impl Member {
         &self.applied_config
     }
 
-    /// True once this node has arrived, knows a leader and has applied an entry of the current
-    /// term.
-    pub(super) fn is_current(&self) -> bool {
-        let knows_term = self.applied_term == self.core.term();
-        self.arrival.is_over && knows_term && self.core.leader().is_some()
+    pub(super) fn view<'a>(&'a self, node: &'a Node) -> View<'a> {
+        view!(self, node)
     }
 
     pub(super) fn take_end(&mut self) -> Option<Result<(), ClusterError>> {
@@ -329,9 +340,8 @@ impl Member {
 
     /// Periodic work, mostly repeating messages that can be lost.
     fn round(&mut self, node: &mut Node) {
-        self.farewell.note_links(node);
-        self.ask_for_rank(node);
-        self.tell_outsiders(node);
+        let effects = self.membership.round(&view!(self, node));
+        self.obey_membership(node, effects);
         self.admit(node);
         self.look_at_images(node);
         self.say_farewell(node);
@@ -339,31 +349,30 @@ impl Member {
         self.give_waiting(node);
         self.repeat_old_question(node);
         self.everywhere.forget_asked();
-        self.repeat_report();
+        self.leases.repeat_report();
         self.note_effects(node);
         self.note_handover(node);
     }
 
     pub(super) fn link_up(&mut self, node: &mut Node, peer: Identity) {
-        self.farewell.linked(peer);
+        self.membership.link_up(peer);
         self.succession.link_up();
         self.image_link_up(node, peer);
         self.everywhere.link_up(peer);
         self.drive(node, CoreInput::PeerUp { peer });
-        self.repeat_goodbye(node, peer);
+        if self.membership.has_said_goodbye() {
+            node.send(peer, PeerMessage::Goodbye);
+        }
         self.repeat_digests(node, peer);
     }
 
     pub(super) fn link_broke(&mut self, node: &mut Node, peer: Identity) {
-        self.joiners.remove(&peer);
-        self.farewell.link_broke(peer);
+        self.membership.link_broke(peer);
         self.pairing.link_broke(peer, node.now);
         self.reads.link_broke(peer);
         self.everywhere.link_broke(peer, node.now);
         self.image_link_broke(node, peer);
-        if let Some(leading) = &mut self.leading {
-            leading.barrier.link_broke(peer);
-        }
+        self.schema_changes.link_broke(peer);
         if self.core.leader() == Some(peer) {
             self.leave_lines(node);
         }
@@ -386,10 +395,10 @@ impl Member {
             }
             PeerMessage::Standing(_) => self.admit(node),
             PeerMessage::Join { out_as_of } => self.join_asked(node, from, out_as_of),
-            PeerMessage::Submit { term, request: Request::Renew(text), .. }
-                if notice::is_notice(&text) =>
-            {
-                self.take_notice(node, from, term, &text);
+            PeerMessage::Submit { term, request: Request::Renew(text), .. } if is_notice(&text) => {
+                let effects =
+                    self.schema_changes.take_notice(&view!(self, node), from, term, &text);
+                self.obey_schema_changes(node, effects);
             }
             PeerMessage::Submit { term, id, copy, request } => {
                 self.note_copy(from, term, id, copy);
@@ -404,10 +413,11 @@ impl Member {
                 self.image_received(node, from, image, pieces);
             }
             PeerMessage::Installed { last } => self.image_installed(node, from, last),
-            PeerMessage::Leave => self.remove_member(node, from),
-            PeerMessage::Stay(shortfall) => self.told_to_stay(node, from, shortfall),
-            PeerMessage::Left { entry, term } => self.told_left(node, entry, term),
-            PeerMessage::Removed => self.removed(),
+            PeerMessage::Leave
+            | PeerMessage::Stay(_)
+            | PeerMessage::Left { .. }
+            | PeerMessage::Removed
+            | PeerMessage::Goodbye => self.hear_of_leaving(node, from, &message),
             PeerMessage::Ranks { last, term, config } => {
                 Self::ranks_told(node, from, (term, last), config);
             }
@@ -417,7 +427,6 @@ impl Member {
             PeerMessage::Transfer { to } => self.hand_over(node, to),
             PeerMessage::Diskless => Self::told_diskless(node, from),
             PeerMessage::Working => self.told_working(node, from),
-            PeerMessage::Goodbye => self.farewell.goodbye_from(from),
             PeerMessage::AskApplied { index } => self.applied_asked(node, from, index),
             PeerMessage::Applied { index } => self.applied_told(from, index),
             PeerMessage::Digest { epoch, entry, digest } => {
@@ -457,19 +466,11 @@ impl Member {
             self.leases.follow(message.term, node.now);
         }
         self.drive(node, CoreInput::Receive { from, message });
-        if is_append {
-            self.note_append(from);
+        if is_append && self.core.leader() == Some(from) {
+            self.membership.leader_appended();
         }
-        if self.joiners.contains_key(&from) {
+        if self.membership.is_joiner(from) {
             self.admit(node); // this message may show that the joiner has caught up
-        }
-    }
-
-    fn join_asked(&mut self, node: &mut Node, from: Identity, out_as_of: EntryIndex) {
-        // From a voter, `Join` only cancels a `Leave`.
-        if self.farewell.wants_in(from, out_as_of) && self.core.config().rank_of(from) == 0 {
-            self.joiners.entry(from).or_default();
-            self.admit(node);
         }
     }
 
@@ -510,7 +511,7 @@ impl Member {
         if std::mem::take(&mut self.retry_waiting) {
             self.give_waiting(node);
         }
-        if std::mem::take(&mut self.config_changed) {
+        if self.membership.take_new_config() {
             self.admit(node);
         }
         self.look_at_arrival(node);
@@ -541,11 +542,9 @@ impl Member {
     pub(super) fn next_wakeup(&self, node: &Node) -> Ticks {
         let window = self.leading.as_ref().map_or(NEVER, |leading| leading.window_deadline(node));
         let busy = node.pending.has_waiting()
-            || !self.joiners.is_empty()
             || self.transfers.is_busy()
             || node.ending != super::node::Ending::No
-            || !self.farewell.is_quiet()
-            || self.wants_rank(node)
+            || self.membership.is_busy(&self.view(node))
             || self.reads.is_asking()
             || self.everywhere.is_waiting()
             || self.has_operator_requests()
@@ -575,7 +574,9 @@ impl Member {
                 // It may be the same leader again, after a broken link that lost requests.
                 self.repeat_requests(node, leader);
                 self.repeat_question(node, leader);
-                self.tell_leader_of_leases(node, leader);
+                if let Some(message) = self.leases.leader_found(&view!(self, node), leader) {
+                    self.promise(node, leader, PeerMessage::Lease(message));
+                }
             }
         }
         let quorum = self.may_commit(node);
@@ -648,19 +649,16 @@ impl Member {
                 "a message waits for write {after}, of {persisting}"
             );
         }
-        for joiner in sample(self.joiners.keys()) {
-            debug_assert!(node.is_linked(*joiner), "joiner {joiner:?} is not linked");
-        }
         self.assert_log_invariants(node);
         self.reads.assert_invariants(self.is_leading());
-        self.assert_lease_invariants();
+        self.leases.assert_invariants(self.is_leading());
         self.transfers.assert_invariants(node, self.applied_entry, self.is_leading());
         self.digests.assert_invariants(self.applied_entry);
-        self.farewell.assert_invariants(node, &self.applied_config);
+        self.membership.assert_invariants(node, &self.applied_config);
         self.everywhere.assert_invariants(node);
         self.losers.assert_invariants(node);
         self.operators.assert_invariants(node);
-        self.renewal.assert_invariants();
+        self.schema_changes.assert_invariants();
         self.work.assert_invariants(node);
     }
 

@@ -1,7 +1,7 @@
 //! Operators' requests to this node: changes of the roster, which travel like transactions, and
 //! transfers of leadership.
 
-use quorate_consensus::{NodeId, Ticks};
+use quorate_consensus::{Input as CoreInput, NodeId, Ticks};
 use quorate_engine::Index;
 
 use super::super::message::{PeerMessage, Request};
@@ -160,7 +160,8 @@ impl Member {
         let own = node.identity().node;
         for effect in std::mem::take(&mut self.operators.effects) {
             // A node that is out of the configuration never receives the entry that says so.
-            if self.farewell.is_removed && effect.change == (RosterChange::Remove { node: own }) {
+            if self.membership.is_removed() && effect.change == (RosterChange::Remove { node: own })
+            {
                 self.say_done(node, vec![effect]);
             } else {
                 node.admin_refused(effect.token, error.clone());
@@ -235,6 +236,15 @@ impl Member {
         } else if node.now >= handover.asked_at + node.settings.core.election_timeout {
             self.operators.handover = Some(Handover { asked_at: node.now, ..handover });
             self.ask_for_handover(node);
+        }
+    }
+
+    /// An operator wants another node to lead.
+    pub(super) fn hand_over(&mut self, node: &mut Node, to: NodeId) {
+        let voter = self.core.config().current.iter().find(|m| m.identity.node == to && m.rank > 0);
+        let to = voter.map(|member| member.identity);
+        if let Some(to) = to.filter(|to| !self.core.is_reserve(*to)) {
+            self.drive(node, CoreInput::TransferLeadership { to });
         }
     }
 

@@ -9,6 +9,7 @@ use quorate_consensus::{Config, Identity, LogEnd, NodeId};
 
 use super::super::message::PeerMessage;
 use super::super::node::Node;
+use super::super::view::log_end;
 use super::Member;
 use crate::reason::QuorumReason;
 
@@ -21,7 +22,7 @@ pub(in super::super) struct Exchanged {
 
 impl Exchanged {
     /// The end of the peer's log when it last knew no leader.
-    pub(super) fn peers_end(&self) -> Option<LogEnd> {
+    pub(in super::super) fn peers_end(&self) -> Option<LogEnd> {
         self.heard.as_ref().map(|(end, _)| *end)
     }
 }
@@ -52,7 +53,7 @@ impl Member {
     pub(in super::super) fn newer_ranks<'n>(&self, node: &'n Node) -> Option<(NodeId, &'n Config)> {
         let heard = node.links.iter().filter_map(|(id, it)| Some((*id, it.ranks.heard.as_ref()?)));
         let (peer, (end, config)) = heard.max_by_key(|(_, (end, _))| *end)?;
-        let is_news = *end > self.log_end() && config != self.core.config();
+        let is_news = *end > log_end(&self.core) && config != self.core.config();
         (is_news && self.core.leader().is_none()).then_some((peer, config))
     }
 

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use quorate_consensus::{Identity, Member as ConfigMember, NodeId};
 
 use super::super::node::Node;
+use super::super::pair;
+use super::super::rollback::loss;
 use super::Member;
 use crate::reason::{Nodes, QuorumReason};
 
@@ -42,7 +44,7 @@ impl Member {
         if self.core.is_left_behind() {
             return false;
         }
-        if node.disk_troubles().next().is_none() || self.could_go_alone(node) {
+        if node.disk_troubles().next().is_none() || pair::could_go_alone(&self.view(node)) {
             return true;
         }
         let stores = |identity: Identity| {
@@ -55,8 +57,10 @@ impl Member {
 
     /// The obstacle between this node and a leader with a quorum.
     pub(super) fn reach(&self, node: &Node) -> QuorumReason {
-        let lack = self.lack_by_newer_ranks(node).or_else(|| self.commits_at_risk(node));
-        if let Some(lack) = self.why_not_alone(node).or(lack) {
+        let lack =
+            self.lack_by_newer_ranks(node).or_else(|| loss::commits_at_risk(node, &self.core));
+        let of_pair = self.pairing.why_not_alone(&self.view(node));
+        if let Some(lack) = of_pair.filter(|_| !self.has_quorum(node)).or(lack) {
             return lack;
         }
         let config = self.core.config();

@@ -43,12 +43,12 @@ use quorate_engine::Index;
 use quorate_planted::plant;
 
 use super::super::holders::Holder;
+use super::super::leases::LEASE_READER;
 use super::super::message::{LeaseMessage, PeerMessage};
 use super::super::node::Node;
 use super::super::sample::sample;
-use super::Member;
 use super::arrival::OWN_READER;
-use super::leases::LEASE_READER;
+use super::{Member, view};
 use crate::fresh::{FreshError, Freshness};
 
 /// After how long without an answer a question is repeated, ms. Links do not lose messages while
@@ -355,7 +355,7 @@ impl Member {
         if self.is_leading() && is_member {
             self.reads.ask(from, Asked { number, run });
             if let Some(run) = run {
-                self.lease_asked(Holder { identity: from, run });
+                self.leases.asked(Holder { identity: from, run });
             }
         }
     }
@@ -369,7 +369,8 @@ impl Member {
         grant: Option<Index>,
     ) {
         if self.reads.renews_lease(number) {
-            self.renewal_answered(node, grant);
+            let effects = self.leases.renewal_answered(&view!(self, node), grant);
+            self.obey_leases(node, effects);
         }
         self.reads.confirm(number, entry, term);
         self.answer_reads(node);
@@ -460,7 +461,8 @@ impl Member {
         plant!(node.settings, ReadIndexIsCommit, index = round.commit);
         let term = self.core.term();
         for (asker, Asked { number: token, run }) in round.askers {
-            let grant = run.and_then(|run| self.renew_lease(node, Holder { identity: asker, run }));
+            let holder = run.map(|run| Holder { identity: asker, run });
+            let grant = holder.and_then(|holder| self.leases.renew(&view!(self, node), holder));
             if asker == node.identity() {
                 self.read_answered(node, token, (index, term), grant);
             } else if let Some(grant) = grant {
@@ -506,7 +508,8 @@ impl Member {
             self.arrival.is_over |= result.is_ok(); // else it asks again
         } else if token == LEASE_READER {
             if result.is_ok() {
-                self.renewal_applied(node);
+                let effects = self.leases.renewal_applied(&view!(self, node));
+                self.obey_leases(node, effects);
             }
         } else {
             node.fresh(token, result);

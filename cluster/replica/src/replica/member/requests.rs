@@ -89,6 +89,23 @@ impl Member {
         self.give_waiting(node);
     }
 
+    /// Sends a request that needs no id, because logging it twice does no harm.
+    pub(super) fn ask_without_id(&mut self, node: &mut Node, request: Request) {
+        debug_assert!(
+            matches!(request, Request::Stop | Request::Return | Request::Renew(_)),
+            "{request:?} needs an id"
+        );
+        let identity = node.identity();
+        let Some(leader) = self.core.leader() else { return };
+        let term = self.core.term();
+        let id = node.transaction_id(0);
+        if leader == identity {
+            self.request_from(node, identity, term, id, request);
+        } else {
+            node.send(leader, PeerMessage::Submit { term, id, copy: 1, request });
+        }
+    }
+
     fn give(
         &mut self,
         node: &mut Node,

@@ -34,7 +34,7 @@ impl Member {
             config: self.applied_config.clone(),
             genesis: self.genesis.clone(),
             epoch: node.epoch,
-            stopped: self.farewell.in_log(),
+            stopped: self.membership.farewell().in_log(),
             roster: node.roster.clone(),
             time_ms: node.logged_time_ms,
             lineage: node.lineage.clone(),

@@ -17,8 +17,8 @@ use super::super::api::{NEVER, Output};
 use super::super::job::{Finished, Job, Task, Worked};
 use super::super::message::PeerMessage;
 use super::super::node::Node;
+use super::super::schema_change::Conversion;
 use super::Member;
-use super::renewal::Conversion;
 
 /// How often a leader tells its followers that long work goes on, ms.
 const TELL_MS: Ticks = 100;

@@ -1,5 +1,5 @@
 //! A node's view of its arbiter's register, and the one request that may be under way to it. Must
-//! never decide who goes on: `member/pair` does, by the rules of the consensus core.
+//! never decide who goes on: `pair` does, by the rules of the consensus core.
 //!
 //! Requests follow each other, so no answer shows an older state than the one before it. A register
 //! that does has been restored from a copy. It counts as lost, and is given a new identity, which
@@ -15,7 +15,7 @@ use quorate_planted::plant;
 
 use super::api::{ArbiterAnswer, ArbiterRequest, Output};
 use super::node::Node;
-use super::{Replica, Stage, as_text};
+use super::{Replica, Stage, as_text, pair};
 use crate::logging::warn;
 use overruling::Overruling;
 
@@ -231,7 +231,8 @@ impl Replica {
 
     /// True while a pair is about to register with its arbiter.
     pub fn is_registering(&self) -> bool {
-        matches!(&self.stage, Stage::Member(member) if member.is_registering(&self.node))
+        let Stage::Member(member) = &self.stage else { return false };
+        pair::is_registering(&member.view(&self.node))
     }
 
     pub(super) fn arbiter_answered(&mut self, answer: ArbiterAnswer) {

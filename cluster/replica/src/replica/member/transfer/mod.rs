@@ -43,7 +43,7 @@ use crate::event::ClusterEvent;
 
 use pace::Pace;
 pub(in super::super) use receiving::{ReceivedImage, Receiving, receive_piece};
-pub(super) use sending::KEEP_MS;
+pub(crate) use sending::KEEP_MS;
 use sending::{Due, PieceLimits, Sending, Word};
 pub(super) use tail::Hold;
 use tail::Tail;
@@ -404,13 +404,10 @@ impl Member {
         self.applied_config = config.clone();
         self.kept.clear();
         self.digests.replaced();
-        self.farewell.installed(&config, stopped);
-        // The skipped entries may have admitted these joiners and removed them again. A joiner that
-        // still waits asks again.
-        self.joiners.clear();
+        self.membership.installed(&config, stopped);
         self.adopt_roster(node, roster);
-        self.adopt_holders(node, holders);
-        self.note_end();
+        self.leases.adopt_holders(node, holders);
+        self.membership.note_end(&self.applied_config);
         self.drive(node, CoreInput::InstallImage { last, last_term, config });
         self.transfers.installed_with = node.persisting;
         self.promise(node, from, PeerMessage::Installed { last });

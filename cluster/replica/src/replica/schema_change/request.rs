@@ -1,31 +1,28 @@
 //! A schema change that a running program requests, instead of declaring it when it opens.
 //!
-//! The change enters the log like any other schema change (`renewal`). The request names the
+//! The change enters the log like any other schema change. The request names the
 //! dictionary that it changes, and the leader accepts it only while that is the cluster's. So a
 //! repeated request does no harm, and no change undoes another that it has not seen.
 //!
 //! The first line of the request is `// A change of DIGEST`, or with a condition
 //! `// A change of DIGEST CLASS SINCE`, which a leader of the second release takes for stale.
 
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use quorate_consensus::Ticks;
-use quorate_engine::{EvolveError, Index, SchemaChangeError, Unwritten, dictionary_digest};
+use quorate_engine::{EvolveError, Index, SchemaChangeError, Tail, Unwritten, dictionary_digest};
 use quorate_schema::{ClassId, Dictionary};
 
 use super::super::lineage::parse;
-use super::super::message::{RefusalReason, Request};
+use super::super::message::RefusalReason;
 use super::super::node::Node;
-use super::super::{Replica, Stage};
-use super::Member;
-use super::renewal::REFUSALS_KEPT;
+use super::super::view::View;
+use super::preparing::tell_refusal;
+use super::{Effect, REFUSALS_KEPT, SchemaChanges};
 
-/// The prefix of such a request. It is sent as a [`Request::Renew`], which a leader of the first
+/// The prefix of such a request. It is sent as a `Request::Renew`, which a leader of the first
 /// release refuses because the text is not canonical.
 pub(super) const CHANGE: &str = "// A change of ";
-
-/// A change counts as being prepared for this long after the last sign of it, ms.
-const ACTIVE_MS: Ticks = 1000;
 
 /// A pending schema change.
 #[derive(Debug)]
@@ -73,42 +70,42 @@ fn read_head(head: &str) -> Option<(u128, Option<Unwritten>)> {
     Some((u128::from_str_radix(from, 16).ok()?, condition))
 }
 
-impl Replica {
-    /// Checks the progress of a change and, if `asks`, sends the request to the leader. The next
-    /// step returns the outputs.
-    pub fn change(&mut self, now: Ticks, request: &ChangeRequest, asks: bool) -> Progress {
-        let is_active = self.node.preparations.active_at.is_some_and(|at| now < at + ACTIVE_MS);
-        let is_busy = self.node.applier.time_of_work().is_some_and(|time| now < time.end);
-        let open =
-            if is_active || is_busy { Progress::Preparing } else { Progress::Open(self.applied()) };
-        let Stage::Member(member) = &mut self.stage else { return open };
-        let node = &mut self.node;
-        node.now = node.now.max(now);
+impl SchemaChanges {
+    /// The outcome of this node's request. While there is none and if `asks`, the request goes to
+    /// the leader.
+    pub(crate) fn pursue(
+        &self,
+        node: &Node,
+        request: &ChangeRequest,
+        asks: bool,
+    ) -> ControlFlow<Progress, Option<Effect>> {
         let data = &node.lineage.dictionary;
         if node.lineage.brought.contains(&request.digest) {
-            return Progress::Done(node.applier.applied());
+            return Break(Progress::Done(node.applier.applied()));
         }
-        if let Some(error) = member.refusal_of(request.digest) {
-            return Progress::Refused(error.clone().into());
+        if let Some(error) = self.refusal_of(request.digest) {
+            return Break(Progress::Refused(error.clone().into()));
         }
         // A lent engine cannot be asked. The leader checks the same.
         let engine = (!node.applier.is_lent()).then_some(&node.applier);
         if engine.is_some_and(|engine| engine.dictionary_digest() != request.from) {
-            return Progress::Refused(SchemaChangeError::Stale);
+            return Break(Progress::Refused(SchemaChangeError::Stale));
         }
         if !asks {
-            return open;
+            return Continue(None);
         }
         if engine.zip(request.condition).is_some_and(|(engine, it)| !engine.is_unwritten(it, None))
         {
-            return Progress::Refused(SchemaChangeError::Stale);
+            return Break(Progress::Refused(SchemaChangeError::Stale));
         }
         let program = node.brought.in_words_of(data);
         let is_lost = data.serves(&program) && !request.wanted.serves(&program);
         if is_lost || data.renames_part_of(&request.wanted, &node.brought) {
             let reason = "this node's application declares what you are dropping or renaming, and \
                           would add it again. Change the application's schema instead";
-            return Progress::Refused(SchemaChangeError::Unsupported { reason: reason.into() });
+            return Break(Progress::Refused(SchemaChangeError::Unsupported {
+                reason: reason.into(),
+            }));
         }
         if !request.was_sent.swap(true, Ordering::Relaxed)
             && let Some(id) = node.who_may_not_read(&request.wanted)
@@ -118,27 +115,26 @@ impl Replica {
                  vector, prefix and spatial indexes need 0.2 on every node. Start or upgrade node \
                  {id}"
             );
-            return Progress::Refused(SchemaChangeError::Unavailable { reason });
+            return Break(Progress::Refused(SchemaChangeError::Unavailable { reason }));
         }
         let condition = request.condition.map(|it| format!(" {} {}", it.class.0, it.since.0));
         let (from, condition) = (request.from, condition.unwrap_or_default());
         let text = format!("{CHANGE}{from:x}{condition}\n{}", request.wanted.to_ddl());
-        member.ask_without_id(node, Request::Renew(text.into()));
-        open
+        Continue(Some(Effect::Ask(text.into())))
     }
-}
 
-impl Member {
     /// The leader prepares or logs a change. `request` begins with [`CHANGE`].
-    pub(super) fn take_schema_change(
+    pub(super) fn take_request(
         &mut self,
-        node: &mut Node,
+        view: &View<'_>,
+        tail: &Tail,
         request: &str,
+        out: &mut Vec<Effect>,
     ) -> Result<(), RefusalReason> {
+        let node = view.node;
         let asked = request.strip_prefix(CHANGE).ok_or(RefusalReason::Malformed)?;
         let (head, text) = asked.split_once('\n').ok_or(RefusalReason::Malformed)?;
         let (from, condition) = read_head(head).ok_or(RefusalReason::Malformed)?;
-        let tail = &self.leading.as_ref().ok_or(RefusalReason::WrongTerm)?.tail;
         let wanted = parse(text).ok_or(RefusalReason::Malformed)?;
         // No other schema change is in flight: the barrier defers requests until that is applied.
         let is_stale = from != node.applier.dictionary_digest()
@@ -146,32 +142,33 @@ impl Member {
         let digest = dictionary_digest(&wanted);
         let refusal = self.refusal_of(digest);
         if refusal == Some(&EvolveError::Memory) {
-            self.tell_refusal(node, digest);
+            tell_refusal(view, digest, out);
         }
         if is_stale || refusal.is_some() {
-            self.give_up_plan(node, digest);
+            self.give_up_plan(node, digest, out);
             return Ok(()); // the requesting node finds the same once it has applied as much
         }
-        self.log_dictionary(node, (&wanted, text), Some(request))
+        self.log_dictionary(view, (&wanted, text), Some(request), out);
+        Ok(())
     }
 
     /// Remembers why the records could not be converted to a logged dictionary, for the node that
     /// requested it.
     pub(super) fn note_refusal(&mut self, wanted: &Dictionary, error: &EvolveError) {
         let digest = dictionary_digest(wanted);
-        self.renewal.just_refused = Some(digest);
+        self.just_refused = Some(digest);
         self.remember_refusal(digest, error);
     }
 
     pub(super) fn remember_refusal(&mut self, digest: u128, error: &EvolveError) {
-        let refused = &mut self.renewal.refused_dictionaries;
+        let refused = &mut self.refused_dictionaries;
         refused.retain(|(known, _)| *known != digest);
         refused.truncate(REFUSALS_KEPT - 1);
         refused.push_front((digest, error.clone()));
     }
 
     fn refusal_of(&self, digest: u128) -> Option<&EvolveError> {
-        let mut refused = self.renewal.refused_dictionaries.iter();
+        let mut refused = self.refused_dictionaries.iter();
         refused.find(|(known, _)| *known == digest).map(|(_, error)| error)
     }
 }

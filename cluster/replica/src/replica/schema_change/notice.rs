@@ -30,7 +30,7 @@ pub(super) enum News<'t> {
 }
 
 /// True if the text of a request is a notice.
-pub(super) fn is_notice(text: &str) -> bool {
+pub(crate) fn is_notice(text: &str) -> bool {
     text.starts_with(PREFIX)
 }
 

@@ -19,14 +19,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_consensus::{Config, EntryIndex, Identity, Member as ConfigMember, Ticks};
 
-use super::super::api::Output;
 use super::super::message::{PeerMessage, Request};
 use super::super::node::{Ending, Node};
 use super::super::sample::sample;
-use super::super::window::Item;
-use super::Member;
+use super::super::view::View;
+use super::guard::shortfall_after_leave;
+use super::{Effect, Membership, left};
 use crate::error::ClusterError;
-use crate::event::ClusterEvent;
 use crate::shortfall::Shortfall;
 
 /// How long a node waits for goodbyes once the cluster has ended, ms.
@@ -34,7 +33,7 @@ const LINGER_MS: Ticks = 2_000;
 
 /// The members that have stopped or left, and this node's own progress towards its end.
 #[derive(Debug, Default)]
-pub(super) struct Farewell {
+pub(crate) struct Farewell {
     /// Stopped or departed, in the applied log.
     in_log: BTreeSet<Identity>,
     /// Incarnations that asked to leave, and have since neither asked to join nor lost their link.
@@ -71,11 +70,6 @@ impl Farewell {
         self.in_log.insert(identity);
     }
 
-    pub(super) fn departed(&mut self, node: &mut Node, identity: Identity) {
-        self.in_log.insert(identity);
-        node.event(ClusterEvent::Departed(identity.node));
-    }
-
     /// A member that had ended is back. If the cluster had ended, it lives again.
     pub(super) fn returned(&mut self, identity: Identity) {
         self.in_log.remove(&identity);
@@ -86,7 +80,7 @@ impl Farewell {
         self.goodbyes.insert(peer);
     }
 
-    pub(super) fn has(&self, identity: Identity) -> bool {
+    pub(crate) fn has(&self, identity: Identity) -> bool {
         self.in_log.contains(&identity)
     }
 
@@ -127,7 +121,7 @@ impl Farewell {
     }
 
     /// The stopped and departed members, for images.
-    pub(super) fn in_log(&self) -> Vec<Identity> {
+    pub(crate) fn in_log(&self) -> Vec<Identity> {
         self.in_log.iter().copied().collect()
     }
 
@@ -142,7 +136,7 @@ impl Farewell {
     }
 
     /// True once the log shows the end of the whole cluster.
-    pub(super) fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.complete
     }
 
@@ -218,102 +212,66 @@ impl Farewell {
     }
 }
 
-impl Member {
-    /// The node was asked to end. Takes the first step at once, after the requests that came
-    /// earlier.
-    pub(in super::super) fn begin_end(&mut self, node: &mut Node) {
-        debug_assert_ne!(node.ending, Ending::No, "the end was not asked for");
-        self.close_window_if_due(node);
-        self.say_farewell(node);
-    }
+/// What else decides whether a node that was asked to end does so now.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Prospects {
+    /// This node has a leader, and may commit.
+    pub(crate) is_led: bool,
+    /// Since when this node has no quorum or no leader.
+    pub(crate) unable_since: Option<Ticks>,
+    /// A peer is still receiving the state from this node, so it has not seen the end yet.
+    pub(crate) is_helping: bool,
+}
 
-    /// Repeats the node's request to stop, leave or return. A leader also declares silent members
-    /// departed.
-    pub(super) fn say_farewell(&mut self, node: &mut Node) {
-        match node.ending {
-            Ending::No => self.ask_to_return(node),
-            Ending::Stop { .. } => self.ask_to_stop(node),
-            Ending::Detach { .. } => self.ask_to_leave(node),
-        }
-        if self.is_leading() && !self.farewell.is_quiet() {
-            self.write_off_silent(node);
-        }
-    }
-
-    /// Asks to log a return if the log says that this running node has ended.
-    fn ask_to_return(&mut self, node: &mut Node) {
-        if self.has_returned(node) {
-            self.ask_without_id(node, Request::Return);
-        }
-    }
-
-    /// True until the log records that this node is back.
-    pub(in super::super) fn has_returned(&self, node: &Node) -> bool {
-        node.ending == Ending::No && self.farewell.has(node.identity())
-    }
-
-    fn ask_to_stop(&mut self, node: &mut Node) {
-        if !self.farewell.has(node.identity()) {
-            self.ask_without_id(node, Request::Stop);
-        }
-    }
-
-    /// Sends a request that needs no id, because logging it twice does no harm.
-    pub(super) fn ask_without_id(&mut self, node: &mut Node, request: Request) {
-        debug_assert!(
-            matches!(request, Request::Stop | Request::Return | Request::Renew(_)),
-            "{request:?} needs an id"
-        );
-        let identity = node.identity();
-        let Some(leader) = self.core.leader() else { return };
-        let term = self.core.term();
-        let id = node.transaction_id(0);
-        if leader == identity {
-            self.request_from(node, identity, term, id, request);
-        } else {
-            node.send(leader, PeerMessage::Submit { term, id, copy: 1, request });
-        }
-    }
-
-    fn write_off_silent(&mut self, node: &mut Node) {
-        debug_assert!(self.is_leading(), "a {:?} declares members departed", self.core.role());
-        let limit = node.settings.departed_after_ms;
-        for member in self.applied_config.current.clone() {
-            let identity = member.identity;
-            if identity == node.identity() || self.farewell.has(identity) {
-                continue;
-            }
-            if self.farewell.silent_for(node, identity) >= limit {
-                let term = self.core.term();
-                // Refused only if this node no longer leads; the next leader then logs it.
-                let _ = self.take_mark(node, term, &Item::Departed(identity));
-            }
-        }
-    }
-
-    fn ask_to_leave(&mut self, node: &mut Node) {
-        let identity = node.identity();
-        if self.is_leading() {
-            self.remove_member(node, identity);
-        } else {
+impl Membership {
+    /// Repeats the node's request to stop, leave or return.
+    pub(crate) fn say_farewell(&mut self, view: &View<'_>) -> Vec<Effect> {
+        let (own, mut out) = (view.node.identity(), Vec::new());
+        match view.node.ending {
+            Ending::No if self.farewell.has(own) => out.push(Effect::Ask(Request::Return)),
+            Ending::Stop { .. } if !self.farewell.has(own) => out.push(Effect::Ask(Request::Stop)),
+            Ending::No | Ending::Stop { .. } => {}
+            Ending::Detach { .. } if view.is_leading() => self.remove_member(view, own, &mut out),
             // Sent to all peers: once this node is out, it learns of no new leader.
-            node.broadcast(&PeerMessage::Leave);
+            Ending::Detach { .. } => out.push(Effect::Broadcast(PeerMessage::Leave)),
         }
+        out
+    }
+
+    /// While nodes stop, the leader declares silent members departed.
+    pub(crate) fn write_off_silent(&mut self, view: &View<'_>) -> Vec<Effect> {
+        if !view.is_leading() || self.farewell.is_quiet() {
+            return Vec::new();
+        }
+        let node = view.node;
+        let is_departed = |who: &Identity| {
+            *who != node.identity()
+                && !self.farewell.has(*who)
+                && self.farewell.silent_for(node, *who) >= node.settings.departed_after_ms
+        };
+        let members = view.applied_config.current.iter().map(|member| member.identity);
+        members.filter(is_departed).map(Effect::LogDeparture).collect()
     }
 
     /// The leader takes a member out of the configuration, or confirms that it is out.
-    pub(super) fn remove_member(&mut self, node: &mut Node, leaver: Identity) {
+    pub(super) fn remove_member(
+        &mut self,
+        view: &View<'_>,
+        leaver: Identity,
+        out: &mut Vec<Effect>,
+    ) {
+        let View { node, core, .. } = *view;
         // On every node, so that a later leader does not admit a node that wants to leave.
         self.joiners.remove(&leaver);
         self.farewell.leaving.insert(leaver);
-        if !self.is_leading() {
+        if !view.is_leading() {
             return;
         }
-        let config = self.core.config().current.clone();
+        let config = core.config().current.clone();
         if config.iter().all(|member| member.identity != leaver) {
-            let committed = !self.core.pending_config() && leaver != node.identity();
+            let committed = !core.pending_config() && leaver != node.identity();
             if committed {
-                node.send(leaver, self.left());
+                out.push(Effect::Send(leaver, left(view)));
             }
             return;
         }
@@ -326,170 +284,177 @@ impl Member {
         members.retain(|m| m.identity != leaver && !forgotten(m.identity, m.rank));
         if members.iter().all(|member| member.rank == 0) {
             if leaver == node.identity() && members.is_empty() {
-                self.tell_left(node);
-                self.end = Some(Ok(()));
+                tell_left(view, out);
+                out.push(Effect::End(Ok(())));
             } else if leaver == node.identity() {
-                self.stay(node, ClusterError::LastVoter);
+                self.stay(node, ClusterError::LastVoter, out);
             }
             return;
         }
         // The leaver asks again, and is then judged by the configuration that it would change.
-        if self.core.pending_config() || !self.core.has_committed_in_term() {
+        if core.pending_config() || !core.has_committed_in_term() {
             return;
         }
-        match self.shortfall_after_leave(node, leaver) {
-            None => self.propose_config(node, members),
+        match shortfall_after_leave(view, leaver) {
+            None => out.push(Effect::Propose(members)),
             Some(shortfall) if leaver == node.identity() => {
-                self.stay(node, ClusterError::WouldLoseQuorum(shortfall));
+                self.stay(node, ClusterError::WouldLoseQuorum(shortfall), out);
             }
-            Some(shortfall) => node.send(leaver, PeerMessage::Stay(shortfall)),
+            Some(shortfall) => out.push(Effect::Send(leaver, PeerMessage::Stay(shortfall))),
         }
     }
 
     /// The leader refuses this node's `Leave`. An earlier leader's refusal no longer counts, nor
     /// does one that the node's removal has overtaken.
-    pub(super) fn told_to_stay(&mut self, node: &mut Node, from: Identity, shortfall: Shortfall) {
-        let is_current =
-            self.core.leader() == Some(from) && self.core.config().contains(node.identity());
-        if is_current && self.end.is_none() && matches!(node.ending, Ending::Detach { .. }) {
-            self.stay(node, ClusterError::WouldLoseQuorum(shortfall));
+    pub(super) fn told_to_stay(
+        &mut self,
+        view: &View<'_>,
+        from: Identity,
+        shortfall: Shortfall,
+        out: &mut Vec<Effect>,
+    ) {
+        let View { node, core, .. } = *view;
+        let is_current = core.leader() == Some(from) && core.config().contains(node.identity());
+        if is_current && !view.has_ended && matches!(node.ending, Ending::Detach { .. }) {
+            self.stay(node, ClusterError::WouldLoseQuorum(shortfall), out);
         }
     }
 
     /// Fails this node's detach; the node goes on as a member.
-    fn stay(&mut self, node: &mut Node, why: ClusterError) {
-        node.ending = Ending::No;
+    fn stay(&mut self, node: &Node, why: ClusterError, out: &mut Vec<Effect>) {
         self.farewell.leaving.remove(&node.identity());
         // Peers may have received this node's `Leave`.
-        node.broadcast(&PeerMessage::Join { out_as_of: EntryIndex(0) });
-        node.output(Output::EndRefused(why));
+        out.push(Effect::Broadcast(PeerMessage::Join { out_as_of: EntryIndex(0) }));
+        out.push(Effect::Stay(why));
     }
 
-    /// Notifies the nodes that left before this one. They may not know yet, and no node may remain
-    /// to tell them later.
-    fn tell_left(&mut self, node: &mut Node) {
-        let config = &self.applied_config;
-        let halves = [Some(&config.current), config.next.as_ref()];
-        let members: Vec<_> =
-            halves.into_iter().flatten().flatten().map(|member| member.identity).collect();
-        let linked: Vec<_> = node.links.values().map(|link| link.identity).collect();
-        for peer in linked.into_iter().filter(|peer| !members.contains(peer)) {
-            node.send(peer, self.left());
-        }
-    }
-
-    /// The message that tells a peer that the applied configuration does not include it.
-    pub(super) fn left(&self) -> PeerMessage {
-        PeerMessage::Left { entry: self.applied_entry, term: self.applied_term }
-    }
-
-    /// A node that still holds answers asks to leave again, and is told again.
-    pub(super) fn end_detached(&mut self, node: &Node) {
-        if matches!(node.ending, Ending::Detach { .. }) && !self.holds_answers() {
-            self.end = Some(Ok(()));
-        }
-    }
-
-    pub(super) fn repeat_goodbye(&mut self, node: &mut Node, peer: Identity) {
-        if self.farewell.ended_at.is_some() {
-            node.send(peer, PeerMessage::Goodbye);
-        }
+    /// True once this node has seen the end of the cluster. Each new link is told so.
+    pub(crate) fn has_said_goodbye(&self) -> bool {
+        self.farewell.ended_at.is_some()
     }
 
     /// Ends the node if its stop or detach has completed or timed out, and it holds no answer.
-    pub(super) fn finish(&mut self, node: &mut Node) {
-        if self.end.is_some() || self.holds_answers() {
-            return;
+    pub(crate) fn finish(&mut self, view: &View<'_>, prospects: Prospects) -> Vec<Effect> {
+        let mut out = Vec::new();
+        if view.has_ended || view.holds_answers {
+            return out;
         }
-        match node.ending {
+        match view.node.ending {
             Ending::No => {}
-            Ending::Detach { deadline } => self.finish_detach(node, deadline),
-            Ending::Stop { deadline } => self.finish_stop(node, deadline),
+            Ending::Detach { deadline } => self.finish_detach(view, deadline, prospects, &mut out),
+            Ending::Stop { deadline } => self.finish_stop(view, deadline, prospects, &mut out),
         }
+        out
     }
 
-    fn finish_detach(&mut self, node: &mut Node, deadline: Ticks) {
-        debug_assert!(self.end.is_none(), "a detach overwrites {:?}", self.end);
+    fn finish_detach(
+        &mut self,
+        view: &View<'_>,
+        deadline: Ticks,
+        prospects: Prospects,
+        out: &mut Vec<Effect>,
+    ) {
+        let View { node, core, .. } = *view;
         let identity = node.identity();
         let holds = |half: &[ConfigMember]| half.iter().any(|m| m.identity == identity);
-        let config = &self.applied_config;
-        let out = !holds(&config.current) && !config.next.as_deref().is_some_and(holds);
+        let config = view.applied_config;
+        let is_out = !holds(&config.current) && !config.next.as_deref().is_some_and(holds);
         // A node that was taken out while it was away may have been admitted again, in a part of
         // the log that it has yet to apply.
-        let out = out
-            && !self.core.config().contains(identity)
-            && self.applied_entry > self.farewell.told_out;
+        let is_out = is_out
+            && !core.config().contains(identity)
+            && view.applied_entry > self.farewell.told_out;
         // A peer that says goodbye saw the end of the whole cluster: there is nothing left to
         // leave.
-        if out || !self.farewell.goodbyes.is_empty() {
-            self.tell_left(node);
-            self.end = Some(Ok(()));
+        if is_out || !self.farewell.goodbyes.is_empty() {
+            tell_left(view, out);
+            out.push(Effect::End(Ok(())));
         } else if node.now >= deadline {
             // A leader of an older release refuses by silence. Its quorum must survive that too.
-            let is_led = self.may_commit(node) && self.core.leader().is_some();
-            match self.shortfall_after_leave(node, identity).filter(|_| is_led) {
-                Some(shortfall) => self.stay(node, ClusterError::WouldLoseQuorum(shortfall)),
-                None => self.end = Some(Err(ClusterError::NoQuorum)),
+            match shortfall_after_leave(view, identity).filter(|_| prospects.is_led) {
+                Some(shortfall) => self.stay(node, ClusterError::WouldLoseQuorum(shortfall), out),
+                None => out.push(Effect::End(Err(ClusterError::NoQuorum))),
             }
         }
     }
 
-    fn finish_stop(&mut self, node: &mut Node, deadline: Ticks) {
-        debug_assert!(self.end.is_none(), "a stop overwrites {:?}", self.end);
+    fn finish_stop(
+        &mut self,
+        view: &View<'_>,
+        deadline: Ticks,
+        prospects: Prospects,
+        out: &mut Vec<Effect>,
+    ) {
+        let node = view.node;
         if !self.farewell.complete {
-            self.give_up_stop(node, deadline);
+            self.give_up_stop(view, deadline, prospects, out);
             return;
         }
         let ended_at = match self.farewell.ended_at {
             Some(ended_at) => ended_at,
             None => {
-                node.broadcast(&PeerMessage::Goodbye);
+                out.push(Effect::Broadcast(PeerMessage::Goodbye));
                 *self.farewell.ended_at.insert(node.now)
             }
         };
-        // A node that is still receiving the state has not seen the end yet.
-        let helping = self.transfers.is_helping(node) && node.now < deadline;
+        let helping = prospects.is_helping && node.now < deadline;
         let patience = LINGER_MS.max(node.settings.departed_after_ms);
-        if self.all_know(node) || node.now >= ended_at + patience && !helping {
-            self.end = Some(Ok(()));
+        if self.all_know(view) || node.now >= ended_at + patience && !helping {
+            out.push(Effect::End(Ok(())));
         }
     }
 
     /// Whether every other member said goodbye, or has been away long enough to count as gone. A
     /// member that lost its link just now may need this node in order to see the end in its log.
-    fn all_know(&mut self, node: &Node) -> bool {
+    fn all_know(&mut self, view: &View<'_>) -> bool {
+        let node = view.node;
         let away = node.settings.departed_after_ms;
         let others: Vec<Identity> =
-            self.applied_config.current.iter().map(|member| member.identity).collect();
+            view.applied_config.current.iter().map(|member| member.identity).collect();
         others.into_iter().filter(|other| *other != node.identity()).all(|other| {
             self.farewell.goodbyes.contains(&other) || self.farewell.silent_for(node, other) >= away
         })
     }
 
     /// Ends an incomplete stop if the other nodes are gone, or unable to form a quorum.
-    fn give_up_stop(&mut self, node: &Node, deadline: Ticks) {
+    fn give_up_stop(
+        &mut self,
+        view: &View<'_>,
+        deadline: Ticks,
+        prospects: Prospects,
+        out: &mut Vec<Effect>,
+    ) {
+        let View { node, core, .. } = *view;
         let alone_for = self.farewell.alone_for(node);
         if self.farewell.has(node.identity()) && alone_for >= node.settings.departed_after_ms {
-            self.end = Some(Ok(()));
+            out.push(Effect::End(Ok(())));
             return;
         }
         // An election under way is no reason to give up.
-        let patience = 3 * self.core.election_time();
-        let unable = self.unable_since.is_some_and(|since| node.now >= since + patience);
+        let patience = 3 * core.election_time();
+        let unable = prospects.unable_since.is_some_and(|since| node.now >= since + patience);
         if node.now >= deadline && unable {
-            self.end = Some(Err(ClusterError::NoQuorum));
+            out.push(Effect::End(Err(ClusterError::NoQuorum)));
         }
     }
 
     /// Checks, after an entry or an image is applied, whether the cluster has ended.
-    pub(super) fn note_end(&mut self) {
-        self.farewell.complete |= self.all_ended();
+    pub(crate) fn note_end(&mut self, applied: &Config) {
+        let mut members = applied.current.iter().chain(applied.next.iter().flatten());
+        self.farewell.complete |= members.all(|member| self.farewell.has(member.identity));
     }
+}
 
-    fn all_ended(&self) -> bool {
-        let config = &self.applied_config;
-        let halves = [Some(&config.current), config.next.as_ref()];
-        halves.into_iter().flatten().flatten().all(|m| self.farewell.has(m.identity))
+/// Notifies the nodes that left before this one. They may not know yet, and no node may remain
+/// to tell them later.
+fn tell_left(view: &View<'_>, out: &mut Vec<Effect>) {
+    let config = view.applied_config;
+    let halves = [Some(&config.current), config.next.as_ref()];
+    let members: Vec<_> =
+        halves.into_iter().flatten().flatten().map(|member| member.identity).collect();
+    let linked: Vec<_> = view.node.links.values().map(|link| link.identity).collect();
+    for peer in linked.into_iter().filter(|peer| !members.contains(peer)) {
+        out.push(Effect::Send(peer, left(view)));
     }
 }
 

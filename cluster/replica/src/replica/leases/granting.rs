@@ -15,12 +15,13 @@ use quorate_consensus::{Config, Identity, NodeId, Term, Ticks};
 use quorate_engine::Index;
 use quorate_planted::plant;
 
-use super::super::super::api::NEVER;
-use super::super::super::holders::{Holder, Holders, LEASE_WAIT_MS};
-use super::super::super::message::{LeaseMessage, PeerMessage};
-use super::super::super::node::Node;
-use super::super::super::window::Item;
-use super::super::Member;
+use super::super::api::NEVER;
+use super::super::holders::{Holder, Holders, LEASE_WAIT_MS};
+use super::super::message::LeaseMessage;
+use super::super::node::Node;
+use super::super::view::View;
+use super::super::window::Item;
+use super::{Effect, Leases};
 use crate::logging::{debug, warn};
 
 /// A holder is late if it applies a commit this much after the leader, ms, beside twice the time
@@ -181,22 +182,23 @@ impl Grant {
     }
 }
 
-impl Member {
+impl Leases {
     /// This node begins or stops to lead.
-    pub(in super::super) fn change_granting(&mut self, node: &Node) {
-        let term = self.core.term();
-        if !self.is_leading() {
-            self.leases.granting = None;
+    pub(crate) fn role_changed(&mut self, view: &View<'_>) {
+        let View { node, core, .. } = *view;
+        let term = core.term();
+        if !view.is_leading() {
+            self.granting = None;
             return;
         }
-        if self.leases.granting.as_ref().is_some_and(|granting| granting.term == term) {
+        if self.granting.as_ref().is_some_and(|granting| granting.term == term) {
             return;
         }
         let inherited_at = node.now;
         plant!(node.settings, NewLeaderIgnoresLeases, inherited_at = 0);
-        let granting = self.leases.granting.insert(Granting {
+        let granting = self.granting.insert(Granting {
             term,
-            config: self.core.config().clone(),
+            config: core.config().clone(),
             followed: BTreeMap::new(),
             inherited_at,
             grants: BTreeMap::new(),
@@ -204,56 +206,56 @@ impl Member {
             requests: BTreeSet::new(),
             older: None,
         });
-        granting.note_followed(node.identity(), term, self.leases.followed.before(term));
-        self.leases.followed.note(term, node.now);
+        granting.note_followed(node.identity(), term, self.followed.before(term));
+        self.followed.note(term, node.now);
     }
 
     /// A question asks for a lease. Its process gets a grant unless it has one.
-    pub(in super::super) fn lease_asked(&mut self, holder: Holder) {
-        if let Some(granting) = &mut self.leases.granting
-            && self.leases.holders.grant_of(holder).is_none()
+    pub(crate) fn asked(&mut self, holder: Holder) {
+        if let Some(granting) = &mut self.granting
+            && self.holders.grant_of(holder).is_none()
         {
             granting.requests.insert(holder);
         }
     }
 
     /// A quorum has confirmed the question of a holder. Returns its grant, if that is renewed.
-    pub(in super::super) fn renew_lease(&mut self, node: &Node, holder: Holder) -> Option<Index> {
+    pub(crate) fn renew(&mut self, view: &View<'_>, holder: Holder) -> Option<Index> {
+        let View { node, core, .. } = *view;
         // An entry of an earlier term that is not applied yet may end the grant.
-        let knows_log = self.applied_term == self.core.term();
-        let index = self.leases.holders.grant_of(holder)?;
-        if !knows_log || self.node_without_leases(node).is_some() {
+        let knows_log = view.applied_term == core.term();
+        let index = self.holders.grant_of(holder)?;
+        if !knows_log || view.node_without_leases().is_some() {
             return None;
         }
-        let grant = self.leases.granting.as_mut()?.grants.entry(index).or_default();
+        let grant = self.granting.as_mut()?.grants.entry(index).or_default();
         if grant.ended_at.is_some() || grant.is_slow {
             return None;
         }
         grant.renewed_at = Some(node.now);
         plant!(node.settings, RenewalNotNoted, grant.renewed_at = None);
-        self.leases.followed.note(self.core.term(), node.now);
+        self.followed.note(core.term(), node.now);
         Some(index)
     }
 
-    /// Logs the grants and ends that are due.
-    pub(in super::super) fn log_leases(&mut self, node: &mut Node) {
-        if self.leases.is_unused(node) {
-            return;
-        }
-        let older = self.node_without_leases(node);
-        let may_grant = older.is_none() && !self.digests.is_disputed();
-        let (Some(granting), Some(leading)) = (&mut self.leases.granting, &mut self.leading) else {
-            return;
+    /// The grants and ends that are due, which the leader must log now.
+    pub(crate) fn items_to_log(&mut self, view: &View<'_>, may_log: bool) -> Vec<Item<'static>> {
+        let node = view.node;
+        let mut items = Vec::new();
+        let older = view.node_without_leases();
+        let may_grant = older.is_none() && !view.is_disputed;
+        let Some(granting) = &mut self.granting else {
+            return items;
         };
         let requests = std::mem::take(&mut granting.requests); // they are repeated
         if !requests.is_empty() && std::mem::replace(&mut granting.older, older) != older {
             older.into_iter().for_each(warn_of_older);
         }
-        if node.applier.is_lent() || leading.barrier.index.is_some() {
-            return;
+        if !may_log {
+            return items;
         }
-        for (index, holder) in self.leases.holders.iter() {
-            let is_released = self.leases.released.contains(&index);
+        for (index, holder) in self.holders.iter() {
+            let is_released = self.released.contains(&index);
             let is_due = granting.end_at(index) <= node.now;
             let grant = granting.grants.entry(index).or_default();
             let is_first = grant.ended_at.is_none();
@@ -268,43 +270,48 @@ impl Member {
                     .into_iter()
                     .for_each(|it| it.bar(node.now));
             }
-            leading.log_own(node.now, &Item::LeaseEnded(index));
+            items.push(Item::LeaseEnded(index));
         }
         for holder in requests.into_iter().filter(|_| may_grant) {
             let peer = granting.peer(holder);
             if peer.barred_until <= node.now {
                 peer.barred_until = node.now + LEASE_WAIT_MS; // the grant is on its way
                 debug!(node = holder.identity.node.0, "granting a read lease");
-                leading.log_own(node.now, &Item::LeaseGranted(holder));
+                items.push(Item::LeaseGranted(holder));
             }
         }
+        items
     }
 
     /// Works out how far all holders have applied the log, and tells the nodes that wait for that.
-    pub(super) fn cover_for_all(&mut self, node: &mut Node) {
-        let (Some(mut granting), Some(leading)) = (self.leases.granting.take(), &self.leading)
-        else {
+    pub(super) fn cover_for_all(
+        &mut self,
+        node: &Node,
+        commit_ms: Option<Ticks>,
+        out: &mut Vec<Effect>,
+    ) {
+        let (Some(mut granting), Some(commit_ms)) = (self.granting.take(), commit_ms) else {
             return;
         };
-        let late_ms = LATE_MS + 2 * leading.under_way.longest_commit();
+        let late_ms = LATE_MS + 2 * commit_ms;
         let own = node.applier.applied();
-        let mut covered = if self.leases.may_have_unknown(node.now) { Index(0) } else { own };
-        for (index, holder) in self.leases.others(node) {
+        let mut covered = if self.may_have_unknown(node.now) { Index(0) } else { own };
+        for (index, holder) in self.others(node) {
             let applied = granting.applied_by(node, holder);
             covered = covered.min(applied);
             granting.grants.entry(index).or_default().time_lag(own, applied, late_ms, node.now);
         }
-        let covered = covered.max(self.leases.covered);
-        self.leases.covered = covered;
+        let covered = covered.max(self.covered);
+        self.covered = covered;
         for peer in granting.peers.values_mut() {
             if peer.waits_for.is_some() && peer.told < covered {
                 peer.told = covered;
                 let word = LeaseMessage::Covered { index: covered };
-                node.send(peer.holder.identity, PeerMessage::Lease(word));
+                out.push(Effect::Send(peer.holder.identity, word));
             }
             peer.waits_for.take_if(|index| *index <= covered);
         }
-        self.leases.granting = Some(granting);
+        self.granting = Some(granting);
     }
 }
 

@@ -7,8 +7,7 @@
 
 use quorate_consensus::{EntryIndex, Identity, Incarnation, NodeId, Term};
 
-use super::super::{Replica, Stage};
-use super::{Provenance, Seen, Witness, run_after_catching_up};
+use super::{Context, Provenance, Seen, Witness, run_after_catching_up};
 use crate::logging::warn;
 
 /// The bits of a node's two keys. It has two voters while one incarnation replaces another.
@@ -64,43 +63,45 @@ impl Witness {
         self.is_unstored = true;
         self.seen.remove(&key)
     }
-}
 
-impl Replica {
     /// Must be called before the record of `peer`'s node is overwritten with that of `peer`.
-    pub(super) fn make_room_for(&mut self, peer: Identity) {
-        self.node.witness.take_displaced(peer);
+    pub(super) fn make_room_for(&mut self, context: &Context<'_>, peer: Identity) {
+        self.take_displaced(peer);
         let is_other = |who: &Identity| who.node == peer.node && *who != peer;
-        let (mut voters, term) = match &self.stage {
-            Stage::Member(member) => {
-                let config = member.core().config();
+        let (mut voters, term) = match context.core {
+            Some(core) => {
+                let config = core.config();
                 let voters = config.identities().into_iter().filter(|who| config.rank_of(*who) > 0);
-                (Vec::from_iter(voters), member.core().term())
+                (Vec::from_iter(voters), core.term())
             }
             // Without a configuration, the incarnation that it met last may be the voter.
-            Stage::Joining(_) => {
-                let last = self.node.witness.seen.get(&peer.node);
+            None if context.is_joining => {
+                let last = self.seen.get(&peer.node);
                 let last = last.map(|seen| Identity { incarnation: seen.incarnation, ..peer });
                 (Vec::from_iter(last), Term(0))
             }
-            _ => return,
+            None => return,
         };
         voters.retain(is_other);
-        self.node.witness.displace(&voters, term);
+        self.displace(&voters, term);
     }
 
     /// Doubts a voter that starts from its disk, if another incarnation of its node was met since.
     /// The voter's disk was away meanwhile. Its run shows whether it has caught up since then.
-    pub(super) fn look_for_old_disk(&mut self, peer: Identity, says: &Provenance) {
-        let Stage::Member(member) = &self.stage else { return };
-        if says.run == 0 || member.core().config().rank_of(peer) == 0 {
+    pub(super) fn look_for_old_disk(
+        &mut self,
+        context: &Context<'_>,
+        peer: Identity,
+        says: &Provenance,
+    ) {
+        let Some(core) = context.core else { return };
+        if says.run == 0 || core.config().rank_of(peer) == 0 {
             return;
         }
-        let Some(seen) = self.node.witness.take_displaced(peer) else { return };
-        self.make_room_for(peer);
-        let witness = &mut self.node.witness;
-        witness.seen.insert(peer.node, Seen { is_older: true, ..seen });
-        if witness.had_more(peer, says) {
+        let Some(seen) = self.take_displaced(peer) else { return };
+        self.make_room_for(context, peer);
+        self.seen.insert(peer.node, Seen { is_older: true, ..seen });
+        if self.had_more(peer, says) {
             warn!(
                 node = peer.node.0,
                 "a node reconnected with a different data directory than it last used, and is \
@@ -111,15 +112,15 @@ impl Replica {
 
     /// Takes over the records on this node's disk. In those of an earlier release, only the record
     /// of another incarnation shows that a voter was displaced.
-    pub(super) fn adopt_stored_records(&mut self) {
-        let (mark, _) = mark_of(self.node.identity());
-        if self.node.witness.seen.remove(&mark).is_some() {
+    pub(super) fn adopt_stored_records(&mut self, context: &Context<'_>) {
+        let (mark, _) = mark_of(context.settings.identity);
+        if self.seen.remove(&mark).is_some() {
             return;
         }
-        let own = self.node.identity().node;
-        for (node, seen) in self.node.witness.seen.clone() {
+        let own = context.settings.identity.node;
+        for (node, seen) in self.seen.clone() {
             if node != own {
-                self.make_room_for(Identity { node, incarnation: seen.incarnation });
+                self.make_room_for(context, Identity { node, incarnation: seen.incarnation });
             }
         }
     }

@@ -32,7 +32,7 @@
 //! * `granting` exists iff this node leads;
 //! * a grant in `released` is never used again by its holder.
 //!
-//! [`LEASE_MS`]: super::super::LEASE_MS
+//! [`LEASE_MS`]: super::LEASE_MS
 
 mod answers;
 mod granting;
@@ -40,25 +40,25 @@ mod holding;
 
 use std::collections::BTreeSet;
 
-use quorate_consensus::{Config, Identity, NodeId, Term, Ticks};
+use quorate_consensus::{Config, Identity, Term, Ticks};
 use quorate_engine::Index;
 use quorate_planted::plant;
 
-use super::super::api::NEVER;
-use super::super::holders::{Holder, Holders, LEASE_WAIT_MS};
-use super::super::message::{LeaseMessage, PeerMessage};
-use super::super::node::Node;
-use super::{Member, ROUND_MS};
+use super::api::NEVER;
+use super::holders::{Holder, Holders, LEASE_WAIT_MS};
+use super::message::LeaseMessage;
+use super::node::Node;
+use super::view::View;
 use crate::epoch::Epoch;
-use answers::Answers;
 use granting::Granting;
 use holding::Holding;
 
+pub(super) use answers::{Answer, Answers};
 pub(super) use holding::LEASE_READER;
 
 /// See the module.
 #[derive(Debug)]
-pub(super) struct Leases {
+pub(crate) struct Leases {
     /// As of the applied log.
     holders: Holders,
     /// This process has applied a grant, so no older release can follow this log.
@@ -73,6 +73,30 @@ pub(super) struct Leases {
     holding: Holding,
     answers: Answers,
     granting: Option<Granting>,
+}
+
+/// What the leases ask their member to do.
+#[derive(Debug)]
+pub(crate) enum Effect {
+    Send(Identity, LeaseMessage),
+    Broadcast(LeaseMessage),
+    /// Tell the local readers until when their lease lasts.
+    Show {
+        until: Ticks,
+    },
+    /// Begin a linearizable read with the token [`LEASE_READER`].
+    Renew,
+    /// Give this answer: every lease shows the commit at `index`.
+    Answer {
+        answer: Answer,
+        index: Index,
+        deadline: Ticks,
+    },
+    /// Leave the caller in doubt: a lease may still lack the commit at `index`.
+    GiveUp {
+        answer: Answer,
+        index: Index,
+    },
 }
 
 /// When this node last led, or answered a leader: it helped to renew no lease after that.
@@ -142,136 +166,116 @@ impl Leases {
             .filter(move |(grant, holder)| *holder != own && !self.released.contains(grant))
     }
 
-    fn is_unused(&self, node: &Node) -> bool {
+    /// True while there is nothing to do at the end of a turn.
+    pub(super) fn is_unused(&self, node: &Node) -> bool {
         self.holders.is_empty()
             && node.lease_wanted_until <= node.now
             && self.answers.is_empty()
             && self.granting.as_ref().is_none_or(Granting::is_idle)
     }
-}
 
-impl Node {
-    pub(super) fn holder(&self) -> Holder {
-        Holder { identity: self.identity(), run: self.settings.run }
+    pub(super) fn has_applied_grant(&self) -> bool {
+        self.was_granted
     }
-}
 
-impl Member {
     /// Applies a grant.
-    pub(super) fn lease_granted(&mut self, node: &Node, grant: Index, holder: Holder) {
-        self.leases.holders.grant(grant, holder);
-        self.leases.was_granted = true;
+    pub(super) fn granted(&mut self, view: &View<'_>, grant: Index, holder: Holder) {
+        let View { node, core, .. } = *view;
+        self.holders.grant(grant, holder);
+        self.was_granted = true;
         if holder == node.holder() {
-            self.leases.holding.renew_soon();
+            self.holding.renew_soon();
         }
-        if let Some(granting) = &mut self.leases.granting
-            && self.applied_term == self.core.term()
-            && self.leases.holders.get(grant).is_some()
+        if let Some(granting) = &mut self.granting
+            && view.applied_term == core.term()
+            && self.holders.get(grant).is_some()
         {
             granting.begin(grant, node.now);
         }
     }
 
     /// Applies the end of a grant.
-    pub(super) fn lease_ended(&mut self, grant: Index) {
-        self.leases.holders.end(grant);
+    pub(super) fn ended(&mut self, grant: Index) {
+        self.holders.end(grant);
         self.forget_ended_leases();
     }
 
     /// An image replaces the applied state.
     pub(super) fn adopt_holders(&mut self, _node: &Node, holders: Holders) {
         plant!(_node.settings, HoldersLostInImage, holders = Holders::default());
-        self.leases.was_granted |= !holders.is_empty();
-        self.leases.holders = holders;
+        self.was_granted |= !holders.is_empty();
+        self.holders = holders;
         self.forget_ended_leases();
     }
 
     fn forget_ended_leases(&mut self) {
-        let Leases { holders, released, granting, .. } = &mut self.leases;
+        let Leases { holders, released, granting, .. } = self;
         released.retain(|grant| holders.get(*grant).is_some());
         if let Some(granting) = granting {
             granting.keep_only(holders);
         }
     }
 
-    pub(super) fn hear_of_leases(&mut self, node: &mut Node, from: Identity, said: LeaseMessage) {
+    pub(super) fn receive(&mut self, node: &Node, from: Identity, said: LeaseMessage) {
         match said {
-            LeaseMessage::Ask { token, run } => self.read_asked(from, token, Some(run)),
-            LeaseMessage::Renewed { token, index, term, grant } => {
-                self.read_answered(node, token, (index, term), Some(grant));
-            }
+            LeaseMessage::Ask { .. } | LeaseMessage::Renewed { .. } => {} // these are reads
             LeaseMessage::Report { run, applied, is_waiting } => {
-                if let Some(granting) = &mut self.leases.granting {
+                if let Some(granting) = &mut self.granting {
                     granting.hear(Holder { identity: from, run }, applied, is_waiting);
                 }
             }
             // True for ever, whoever leads by now.
-            LeaseMessage::Covered { index } => self.leases.covered = self.leases.covered.max(index),
+            LeaseMessage::Covered { index } => self.covered = self.covered.max(index),
             LeaseMessage::Released { grant } => {
-                if self.leases.holders.get(grant).is_some_and(|holder| holder.identity == from) {
-                    self.leases.released.insert(grant);
+                if self.holders.get(grant).is_some_and(|holder| holder.identity == from) {
+                    self.released.insert(grant);
                 }
             }
             LeaseMessage::Followed { term, ago_ms } => {
-                if let Some(granting) = &mut self.leases.granting {
+                if let Some(granting) = &mut self.granting {
                     granting.note_followed(from, term, node.now.saturating_sub(ago_ms));
                 }
             }
         }
     }
 
-    /// This node has a leader, which may be the same one after a broken link.
-    pub(super) fn tell_leader_of_leases(&mut self, node: &mut Node, leader: Identity) {
-        self.leases.answers.report_again();
-        if leader != node.identity() && !self.leases.holders.is_empty() {
-            let term = self.core.term();
-            let ago_ms = node.now - self.leases.followed.before(term);
-            // Once the term is stored, this node answers no earlier leader, even after a restart.
-            self.promise(node, leader, PeerMessage::Lease(LeaseMessage::Followed { term, ago_ms }));
+    /// This node has a leader, which may be the same one after a broken link. The message for it
+    /// must wait until the term is stored: only then does this node answer no earlier leader.
+    pub(super) fn leader_found(
+        &mut self,
+        view: &View<'_>,
+        leader: Identity,
+    ) -> Option<LeaseMessage> {
+        self.answers.report_again();
+        if leader == view.node.identity() || self.holders.is_empty() {
+            return None;
         }
+        let term = view.core.term();
+        Some(LeaseMessage::Followed { term, ago_ms: view.node.now - self.followed.before(term) })
     }
 
-    /// At the end of a turn, before its question and its window leave.
-    pub(super) fn prepare_leases(&mut self, node: &mut Node) {
-        if !self.leases.is_unused(node) {
-            self.keep_lease(node);
-        }
-    }
-
-    /// At the end of a turn, once all is applied that can be.
-    pub(super) fn settle_leases(&mut self, node: &mut Node) {
-        if !self.leases.is_unused(node) {
-            self.cover_for_all(node);
-            self.release_answers(node);
-            self.report_to_leader(node);
-        }
+    /// At the end of a turn, once all is applied that can be. A leader gives the time of its
+    /// longest recent commit.
+    pub(super) fn settle(&mut self, view: &View<'_>, commit_ms: Option<Ticks>) -> Vec<Effect> {
+        let mut out = Vec::new();
+        self.cover_for_all(view.node, commit_ms, &mut out);
+        self.release_answers(view.node, &mut out);
+        self.report_to_leader(view, &mut out);
+        out
     }
 
     /// When the leases need the next turn.
-    pub(super) fn lease_deadline(&self, node: &Node) -> Ticks {
-        if self.leases.is_unused(node) {
-            return NEVER;
-        }
-        let granting = self.leases.granting.as_ref();
-        let end = granting.map_or(NEVER, |granting| granting.next_end(&self.leases.holders));
+    pub(super) fn deadline(&self, view: &View<'_>, next_round: Ticks, is_renewing: bool) -> Ticks {
+        let granting = self.granting.as_ref();
+        let end = granting.map_or(NEVER, |granting| granting.next_end(&self.holders));
         // An end that is due waits for long work.
-        let end = if end <= node.now { self.last_round + ROUND_MS } else { end };
-        end.min(self.renewal_deadline(node)).min(self.answer_deadline())
+        let end = if end <= view.node.now { next_round } else { end };
+        end.min(self.renewal_deadline(view, is_renewing)).min(self.answer_deadline(next_round))
     }
 
-    /// A listed node that is, or may be, of a release without leases. It would stop at the first
-    /// grant in its log, and so acknowledge nothing that follows.
-    pub(super) fn node_without_leases(&self, node: &Node) -> Option<NodeId> {
-        let knows = |id: NodeId| {
-            let unmet = id == node.identity().node || self.leases.was_granted;
-            node.knows_leases.get(&id).copied().unwrap_or(unmet)
-        };
-        node.roster.iter().map(|(id, _)| id).find(|id| !knows(*id))
-    }
-
-    pub(super) fn assert_lease_invariants(&self) {
-        let Leases { holders, released, granting, .. } = &self.leases;
-        debug_assert_eq!(granting.is_some(), self.is_leading(), "only a leader grants leases");
+    pub(super) fn assert_invariants(&self, is_leading: bool) {
+        let Leases { holders, released, granting, .. } = self;
+        debug_assert_eq!(granting.is_some(), is_leading, "only a leader grants leases");
         debug_assert!(
             released.iter().all(|grant| holders.get(*grant).is_some()),
             "an ended grant counts as released"

@@ -24,12 +24,12 @@ use quorate_engine::dictionary_digest;
 use quorate_schema::Dictionary;
 
 use super::super::lineage::parse;
-use super::super::message::{PeerMessage, Request, Standing};
+use super::super::message::Standing;
 use super::super::node::Node;
 use super::super::preparation::WANTED_MS;
-use super::Member;
-use super::leading::Leading;
+use super::super::view::View;
 use super::notice::{News, Notice};
+use super::{Effect, SchemaChanges};
 
 /// The followers are not asked for work that takes the leader less than this, ms.
 const BRIEF_MS: Ticks = 20;
@@ -97,25 +97,27 @@ impl Plan {
     }
 }
 
-impl Member {
+impl SchemaChanges {
     /// True if the leader may log the change to `text` now. Otherwise the change is prepared, or
     /// waits for another one. `dictionary` is the one for converting records.
     pub(super) fn is_prepared(
         &mut self,
-        node: &mut Node,
+        view: &View<'_>,
         (digest, text): (u128, &str),
-        dictionary: &Dictionary,
+        dictionary: Dictionary,
         request: Option<&str>,
+        out: &mut Vec<Effect>,
     ) -> bool {
-        if let Some(plan) = self.plan() {
+        let View { node, core, .. } = *view;
+        if let Some(plan) = self.plan(view) {
             if plan.digest == digest {
                 plan.wanted_at = node.now;
-                node.keep_preparation(digest);
+                out.push(Effect::KeepPreparation { digest });
             }
-            return self.renewal.plan.take_if(|it| it.digest == digest && it.is_ready).is_some();
+            return self.plan.take_if(|it| it.digest == digest && it.is_ready).is_some();
         }
-        self.renewal.plan = Some(Plan {
-            term: self.core.term(),
+        self.plan = Some(Plan {
+            term: core.term(),
             digest,
             text: text.to_owned(),
             request: request.map(Arc::from),
@@ -128,134 +130,128 @@ impl Member {
         // Records may have been deleted since an earlier attempt failed.
         let own = node.preparations.of(digest);
         let has_failed = own.is_some_and(|own| matches!(own.done, Some((_, false))));
-        if has_failed || !node.keep_preparation(digest) {
-            node.begin_preparation(digest, dictionary);
+        if has_failed || !node.is_preparing(digest) {
+            out.push(Effect::Prepare { digest, dictionary: Box::new(dictionary) });
+        } else {
+            out.push(Effect::KeepPreparation { digest });
         }
         false
     }
 
-    /// Runs after every input: ends, answers and decides as far as possible. It does not use the
-    /// engine.
-    pub(super) fn settle_preparation(&mut self, node: &mut Node) {
-        if let Some(digest) = self.renewal.just_refused.take() {
-            node.end_preparation(digest);
-        }
-        node.expire_preparation(self.applied_entry, self.core.last().0);
-        self.answer_leader(node);
-        let is_current = self.is_current();
-        let Some(plan) = self.plan() else { return };
+    pub(crate) fn has_plan(&self) -> bool {
+        self.plan.is_some()
+    }
+
+    /// Takes the leader's next step with its plan. It does not use the engine.
+    pub(crate) fn advance_plan(&mut self, view: &View<'_>) -> Vec<Effect> {
+        let (node, mut out) = (view.node, Vec::new());
+        let Some(plan) = self.plan(view) else { return out };
         let digest = plan.digest;
         let own = node.preparations.of(digest).map(|own| (own.began_at, own.done));
         let Some((began_at, done)) = own.filter(|_| node.now < plan.wanted_at + WANTED_MS) else {
-            return self.give_up_plan(node, digest);
+            self.give_up_plan(node, digest, &mut out);
+            return out;
         };
         let is_long = done.map_or(node.now, |(at, _)| at) >= began_at + BRIEF_MS;
         if is_long && plan.asked_at.is_none_or(|(_, last)| node.now >= last + ASK_MS) {
             plan.asked_at = Some((plan.asked_at.map_or(node.now, |(first, _)| first), node.now));
             let news = News::Ask { base: node.lineage.newest(), text: &plan.text };
-            let text = Notice { digest, news }.to_text();
-            self.send_notice(node, followers(node).collect(), &text);
+            tell_followers(node, &Notice { digest, news }, &mut out);
         }
-        let (Some(plan), Some((done_at, has_room))) = (self.plan(), done) else { return };
+        let Some((done_at, has_room)) = done else { return out };
         match plan.step(node, (began_at, done_at), has_room) {
             Step::Log => {
                 plan.is_ready = true;
-                if let Some(request) = plan.request.take() {
-                    self.ask_without_id(node, Request::Renew(request));
-                }
+                out.extend(plan.request.take().map(Effect::Ask));
             }
-            Step::Refuse if is_current => {
-                self.renewal.plan = None;
-                self.tell_refusal(node, digest);
-                self.change_refused(node, digest);
+            Step::Refuse if view.is_current() => {
+                self.plan = None;
+                tell_refusal(view, digest, &mut out);
+                self.change_refused(view, digest, &mut out);
             }
             Step::Refuse | Step::Wait => {}
         }
+        out
     }
 
     /// Ends the leader's plan for `digest` on all nodes, if it has one.
-    pub(super) fn give_up_plan(&mut self, node: &mut Node, digest: u128) {
-        let Some(plan) = self.renewal.plan.take_if(|plan| plan.digest == digest) else { return };
-        node.end_preparation(digest);
+    pub(super) fn give_up_plan(&mut self, node: &Node, digest: u128, out: &mut Vec<Effect>) {
+        let Some(plan) = self.plan.take_if(|plan| plan.digest == digest) else { return };
+        out.push(Effect::EndPreparation { digest });
         if plan.asked_at.is_some() {
-            let text = Notice { digest, news: News::End }.to_text();
-            self.send_notice(node, followers(node).collect(), &text);
-        }
-    }
-
-    /// The leader tells all followers that a change lacks memory: any of them may have asked.
-    pub(super) fn tell_refusal(&self, node: &mut Node, digest: u128) {
-        if self.is_current() {
-            let text = Notice { digest, news: News::Refused }.to_text();
-            self.send_notice(node, followers(node).collect(), &text);
+            tell_followers(node, &Notice { digest, news: News::End }, out);
         }
     }
 
     /// Handles a notice of this node's leader, or of one of its followers.
-    pub(super) fn take_notice(&mut self, node: &mut Node, from: Identity, term: Term, text: &str) {
-        let notice = Notice::parse(text).filter(|_| term == self.core.term());
-        let Some(Notice { digest, news }) = notice else { return };
-        let is_from_leader = self.core.leader() == Some(from);
+    pub(crate) fn take_notice(
+        &mut self,
+        view: &View<'_>,
+        from: Identity,
+        term: Term,
+        text: &str,
+    ) -> Vec<Effect> {
+        let View { node, core, .. } = *view;
+        let mut out = Vec::new();
+        let notice = Notice::parse(text).filter(|_| term == core.term());
+        let Some(Notice { digest, news }) = notice else { return out };
+        let is_from_leader = core.leader() == Some(from);
         match news {
             News::Working | News::Ready | News::Full => {
-                if let Some(plan) = self.plan().filter(|plan| plan.digest == digest) {
+                if let Some(plan) = self.plan(view).filter(|plan| plan.digest == digest) {
                     plan.answers.insert(from, (node.now, news != News::Working));
                     plan.is_any_full |= news == News::Full;
                 }
             }
             _ if !is_from_leader => {}
-            News::Ask { base, text } => self.asked_to_prepare(node, from, (digest, base), text),
-            News::End => node.end_preparation(digest),
-            News::Refused => self.change_refused(node, digest),
+            News::Ask { base, text } => out = prepare(node, from, (digest, base), text),
+            News::End => out.push(Effect::EndPreparation { digest }),
+            News::Refused => self.change_refused(view, digest, &mut out),
         }
+        out
     }
 
-    fn asked_to_prepare(
-        &mut self,
-        node: &mut Node,
-        leader: Identity,
-        (digest, base): (u128, u128),
-        text: &str,
-    ) {
-        node.preparations.active_at = Some(node.now);
-        // A node that has not applied the change before this one begins when it is asked again.
-        if base == node.lineage.newest() && !node.keep_preparation(digest) {
-            let wanted = parse(text).filter(|wanted| dictionary_digest(wanted) == digest);
-            let Some((_, dictionary)) = wanted.and_then(|it| node.lineage.next(&it)) else {
-                return;
-            };
-            node.begin_preparation(digest, &dictionary);
-        }
-        if let Some(own) = node.preparations.of(digest) {
-            own.owed_to = Some(leader);
-            if own.done.is_some() {
-                return; // `answer_leader` follows
-            }
-        }
-        self.send_notice(node, vec![leader], &Notice { digest, news: News::Working }.to_text());
+    fn plan(&mut self, view: &View<'_>) -> Option<&mut Plan> {
+        let term = view.leading.map(|(term, _)| term);
+        self.plan.take_if(|plan| Some(plan.term) != term);
+        self.plan.as_mut()
     }
+}
 
-    fn answer_leader(&self, node: &mut Node) {
-        let Some(own) = &mut node.preparations.current else { return };
-        let Some((_, has_room)) = own.done else { return };
-        let news = if has_room { News::Ready } else { News::Full };
-        if let Some(leader) = own.owed_to.take() {
-            let text = Notice { digest: own.digest, news }.to_text();
-            self.send_notice(node, vec![leader], &text);
-        }
-    }
+/// A follower's answer once its preparation is done.
+pub(crate) fn result_for_leader(leader: Identity, digest: u128, has_room: bool) -> Effect {
+    let news = if has_room { News::Ready } else { News::Full };
+    Effect::Notify(leader, Notice { digest, news }.to_text().into())
+}
 
-    fn send_notice(&self, node: &mut Node, peers: Vec<Identity>, text: &str) {
-        let (term, id, text) = (self.core.term(), node.transaction_id(0), Arc::<str>::from(text));
-        for peer in peers {
-            let request = Request::Renew(Arc::clone(&text));
-            node.send(peer, PeerMessage::Submit { term, id, copy: 1, request });
-        }
+/// The leader tells all followers that a change lacks memory: any of them may have asked.
+pub(super) fn tell_refusal(view: &View<'_>, digest: u128, out: &mut Vec<Effect>) {
+    if view.is_current() {
+        tell_followers(view.node, &Notice { digest, news: News::Refused }, out);
     }
+}
 
-    fn plan(&mut self) -> Option<&mut Plan> {
-        let term = self.leading.as_ref().map(Leading::term);
-        self.renewal.plan.take_if(|plan| Some(plan.term) != term);
-        self.renewal.plan.as_mut()
+fn tell_followers(node: &Node, notice: &Notice<'_>, out: &mut Vec<Effect>) {
+    let text = Arc::<str>::from(notice.to_text());
+    out.extend(followers(node).map(|peer| Effect::Notify(peer, Arc::clone(&text))));
+}
+
+/// The leader asks this follower to prepare the change from the schema `base` to `text`.
+fn prepare(node: &Node, leader: Identity, (digest, base): (u128, u128), text: &str) -> Vec<Effect> {
+    let owe = Effect::OweResult { digest, leader };
+    let working = Effect::Notify(leader, Notice { digest, news: News::Working }.to_text().into());
+    // A node that has not applied the change before this one begins when it is asked again.
+    let has_base = base == node.lineage.newest();
+    if has_base && !node.is_preparing(digest) {
+        let wanted = parse(text).filter(|wanted| dictionary_digest(wanted) == digest);
+        let Some((_, dictionary)) = wanted.and_then(|it| node.lineage.next(&it)) else {
+            return vec![owe];
+        };
+        return vec![Effect::Prepare { digest, dictionary: Box::new(dictionary) }, owe, working];
     }
+    let mut out = vec![owe];
+    out.extend(has_base.then_some(Effect::KeepPreparation { digest }));
+    let is_done = node.preparations.of(digest).is_some_and(|own| own.done.is_some());
+    out.extend((!is_done).then_some(working));
+    out
 }

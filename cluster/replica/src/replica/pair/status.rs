@@ -3,11 +3,13 @@
 
 use quorate_consensus::{NodeId, Ticks};
 
-use super::super::super::node::Node;
-use super::super::super::register::Found;
-use super::super::Member;
+use super::super::node::Node;
+use super::super::register::Found;
+use super::super::view::View;
 use super::hold::Hold;
-use super::report_of;
+use super::{
+    Pairing, could_go_alone, has_silent_peer, is_paired, peer, report_of, winner_elsewhere,
+};
 use crate::health::ArbiterStatus;
 use crate::logging::{info, warn};
 use crate::reason::QuorumReason;
@@ -46,19 +48,20 @@ impl Shown {
     }
 }
 
-impl Member {
+impl Pairing {
     /// This node's part of the status; none if neither it nor its cluster has an arbiter.
-    pub(in super::super::super) fn arbiter_status(&self, node: &Node) -> Option<ArbiterStatus> {
-        let shown = &self.pairing.shown;
+    pub(crate) fn status(&self, view: &View<'_>) -> Option<ArbiterStatus> {
+        let View { node, core, .. } = *view;
+        let shown = &self.shown;
         let since_unix_ms = |(alone, noticed_at): (NodeId, Ticks)| {
             let record = node.register.own();
             let won = record.filter(|it| it.round.winner.is_some_and(|who| who.node == alone));
             let stored = won.and_then(|it| it.since_unix_s).map(|s| 1000 * u64::from(s));
             stored.or_else(|| node.register.unix_ms(noticed_at))
         };
-        self.is_paired(node).then(|| ArbiterStatus {
+        is_paired(node, core).then(|| ArbiterStatus {
             address: None,
-            is_ready: self.is_covered(node),
+            is_ready: is_covered(view),
             alone: shown.alone.map(|(alone, _)| alone),
             alone_since_unix_ms: shown.alone.and_then(since_unix_ms),
             trouble: shown
@@ -67,24 +70,16 @@ impl Member {
         })
     }
 
-    /// True while nothing but a few messages stands between the pair and its arbiter.
-    pub(in super::super::super) fn is_registering(&self, node: &Node) -> bool {
-        node.register.is_set
-            && node.register.failure.is_none()
-            && self.core.config().pair().is_some()
-            && !self.is_covered(node)
-    }
-
     /// The reason for a node of a pair that has no quorum, if it concerns the arbiter.
-    pub(in super::super) fn why_not_alone(&self, node: &Node) -> Option<QuorumReason> {
+    pub(crate) fn why_not_alone(&self, view: &View<'_>) -> Option<QuorumReason> {
+        let View { node, core, .. } = *view;
         let register = &node.register;
-        let is_involved = self.core.config().arbiter.is_some() || self.pairing.is_held();
-        if !is_involved || self.has_quorum(node) || self.core.connected_quorum() && !register.is_set
-        {
+        let is_involved = core.config().arbiter.is_some() || self.is_held();
+        if !is_involved || core.connected_quorum() && !register.is_set {
             return None;
         }
         let failure = register.failure.as_deref().unwrap_or("no answer yet");
-        let hold = self.pairing.hold;
+        let hold = self.hold;
         let why = if matches!(register.found, Found::Later(_)) || hold == Some(Hold::Recovered) {
             "`recover` has run on the other node, so this node's data is outdated. Start that node \
              or repair the network, so that this node can rejoin"
@@ -99,18 +94,16 @@ impl Member {
                 "this node ran without the other node before it restarted, and has reached neither \
                  that node nor the arbiter since ({failure}). Start either of them"
             )
-        } else if let Some((winner, _)) = self.pairing.shown.alone {
+        } else if let Some((winner, _)) = self.shown.alone {
             format!(
                 "node {winner} continued by itself and may have newer commits. Start it or repair \
                  the network. Only if it is permanently lost, use `recover`, which loses those \
                  commits"
             )
         } else {
-            let peer = self
-                .peer()
-                .filter(|_| !self.core.connected_quorum() || self.has_silent_peer(node))?
-                .node;
-            let logged = self.core.config().arbitration()?.register;
+            let peer =
+                peer(view).filter(|_| !core.connected_quorum() || has_silent_peer(view))?.node;
+            let logged = core.config().arbitration()?.register;
             let (cause, step) = match register.own().filter(|_| register.failure.is_none()) {
                 _ if !register.is_set => {
                     ("this node has no `arbiter` setting".into(), " or set `arbiter`")
@@ -129,13 +122,14 @@ impl Member {
     }
 
     /// Notes the present state, and logs what has changed.
-    pub(super) fn show_pair(&mut self, node: &Node) {
-        let config = self.core.config();
+    pub(super) fn show(&mut self, view: &View<'_>) {
+        let View { node, core, .. } = *view;
+        let config = core.config();
         let alone = config.sole_voter().filter(|_| config.arbiter.is_some());
-        let alone = self.winner_elsewhere(node).or(alone).map(|who| who.node);
-        let is_ready = self.is_covered(node);
-        let trouble = self.trouble(node, alone.is_some() || is_ready);
-        let (now, own, shown) = (node.now, node.identity().node.0, &mut self.pairing.shown);
+        let alone = winner_elsewhere(view).or(alone).map(|who| who.node);
+        let is_ready = is_covered(view);
+        let trouble = trouble(view, alone.is_some() || is_ready);
+        let (now, own, shown) = (node.now, node.identity().node.0, &mut self.shown);
         if shown.alone.map(|(alone, _)| alone) != alone {
             shown.alone = alone.map(|alone| (alone, now));
             if let Some(alone) = alone {
@@ -158,38 +152,48 @@ impl Member {
         }
         shown.was_ready = is_ready;
     }
+}
 
-    /// Whether this node would go on if its peer failed now.
-    fn is_covered(&self, node: &Node) -> bool {
-        self.core.config().pair().is_some() && self.could_go_alone(node)
+/// True while nothing but a few messages stands between the pair and its arbiter.
+pub(crate) fn is_registering(view: &View<'_>) -> bool {
+    let View { node, core, .. } = *view;
+    node.register.is_set
+        && node.register.failure.is_none()
+        && core.config().pair().is_some()
+        && !is_covered(view)
+}
+
+/// Whether this node would go on if its peer failed now.
+fn is_covered(view: &View<'_>) -> bool {
+    view.core.config().pair().is_some() && could_go_alone(view)
+}
+
+fn trouble(view: &View<'_>, is_registered: bool) -> Option<Trouble> {
+    let View { node, core, .. } = *view;
+    let register = &node.register;
+    if !register.is_set {
+        return Some(Trouble::NotSet);
     }
-
-    fn trouble(&self, node: &Node, is_registered: bool) -> Option<Trouble> {
-        let register = &node.register;
-        if !register.is_set {
-            return Some(Trouble::NotSet);
+    if register.failure.is_some() {
+        return Some(Trouble::Unreachable);
+    }
+    let mut ranks = node.roster.iter().map(|(_, listed)| listed.rank).filter(|rank| *rank > 0);
+    let is_pair = ranks.next() == ranks.next() && ranks.next().is_none();
+    if !is_pair && !is_registered {
+        return Some(Trouble::NoPair);
+    }
+    let config = core.config();
+    config.pair().filter(|pair| pair.contains(&node.identity()))?;
+    let peer = peer(view).filter(|peer| node.is_linked(*peer))?;
+    let own = register.own().map(|record| record.round.register);
+    match (report_of(node, peer), view.node_without_leases()) {
+        (_, Some(older)) if config.arbiter.is_none() => Some(Trouble::Older(older)),
+        _ if is_registered => None, // the peer reports its own trouble
+        (Some(report), _) if report.register.is_some_and(|it| Some(it) != own) => {
+            Some(Trouble::OtherAt(peer.node))
         }
-        if register.failure.is_some() {
-            return Some(Trouble::Unreachable);
-        }
-        let mut ranks = node.roster.iter().map(|(_, listed)| listed.rank).filter(|rank| *rank > 0);
-        let is_pair = ranks.next() == ranks.next() && ranks.next().is_none();
-        if !is_pair && !is_registered {
-            return Some(Trouble::NoPair);
-        }
-        let config = self.core.config();
-        config.pair().filter(|pair| pair.contains(&node.identity()))?;
-        let peer = self.peer().filter(|peer| node.is_linked(*peer))?;
-        let own = register.own().map(|record| record.round.register);
-        match (report_of(node, peer), self.node_without_leases(node)) {
-            (_, Some(older)) if config.arbiter.is_none() => Some(Trouble::Older(older)),
-            _ if is_registered => None, // the peer reports its own trouble
-            (Some(report), _) if report.register.is_some_and(|it| Some(it) != own) => {
-                Some(Trouble::OtherAt(peer.node))
-            }
-            (Some(report), _) if report.is_set => Some(Trouble::NotRegistered),
-            _ => Some(Trouble::NotSetAt(peer.node)),
-        }
+        (Some(report), _) if report.is_set => Some(Trouble::NotRegistered),
+        _ => Some(Trouble::NotSetAt(peer.node)),
     }
 }
 

@@ -1,56 +1,73 @@
-//! Rolled-back disks: does a node that starts from its disk hold the newest state it ever had?
+//! Recovery of a node whose disk was rolled back to an earlier state.
 //!
-//! A node's promises (its votes, and entries that others counted on) are on its disk. If its folder
-//! or its whole machine is rolled back to an earlier state, the promises are gone, although the
-//! disk looks intact. If the node took part as before, commits made with its help could be lost,
-//! and two leaders could be elected in one term. So the other nodes act as its witnesses:
+//! Raft assumes that a node keeps its promises: its term, its vote, and the entries that it has
+//! acknowledged. A data directory from a backup, or a machine from a snapshot, looks intact but has
+//! lost some. If its node took part as before, a commit could be lost, or a term get two leaders.
 //!
-//! * In each handshake a node reports how often it was started from its disk, and where its log
-//!   ended ([`Provenance`]). Its peers store that on their disks, together with the newest entry
-//!   that it has reported holding since ([`Seen`]). A node that comes back with less is told so
-//!   before any of its messages count.
-//! * The witnesses that know more may be away. But copied files can be told from the originals, so
-//!   a node that finds copies asks on its own. So does a node that cannot read its [`Memory`].
+//! **The aim:** once a rollback is detected, no message of that node counts until it is either a
+//! new incarnation, or knows a bound on all that it may have promised.
 //!
 //! ```text
-//!             a peer knows more                  every member has answered
-//!   Plain ------------------------> InQuestion -----------------------------------> Cleared
-//!     its files are copies ---------^   |
-//!                                       | a leader goes on without it
-//!                                       +------------------------> a new incarnation, which joins
+//!          rules 1 to 4             rule 7               rule 8, and a restart
+//!   Plain --------------> Suspect ----------> Cleared --------------------------> Plain
+//!                            | rule 6
+//!                            +--------------> a new incarnation, which joins
 //! ```
 //!
-//! A node in question takes no part: its connections are not links, and it may not lead. It
-//! repeatedly asks every connected peer for a [`Testimony`]. Usually a leader has a quorum without
-//! it. The node then joins as a new incarnation, and no promise of the old one counts any more.
+//! # Detection
 //!
-//! Otherwise the answers of all members bound its term, and it keeps its identity. From then on it
-//! is like a node whose log was only cut, which is never in question. The consensus core has the
-//! rules for both, and this module stores the doubt until the core ends it.
+//! In each handshake a node sends its [`Provenance`]: its *run*, which counts its starts from this
+//! disk, and the end of its log. Later it reports the committed entries that it holds. Each peer
+//! stores the newest of both ([`Seen`]). Without a rollback neither number ever goes down.
 //!
-//! A witness keeps its doubt until the node comes with a disk that has caught up. The claim of a
-//! cleared process is not enough: that process may be killed before its disk records any doubt. The
-//! witness need not be connected at the right moment: a node that has caught up *skips* run
-//! numbers, in the write that ends its own doubt, so every later handshake shows it.
+//! 1. A peer objects if a new process has no higher run than the last, or less log than it has
+//!    reported (`had_more`). The peer does not link it, so its messages already do not count there.
+//! 2. A peer objects to a voter that returns after another incarnation ran in its place, since the
+//!    disks were swapped (`displaced`).
+//! 3. A node suspects itself if the file of its [`Memory`] is a copy or is damaged
+//!    (`storage/memory`). The peers that know more may be down.
+//! 4. A founder that restarts as the only voter, before the first commit, suspects itself
+//!    (`start`). Its disk names no other voter, so it asks the nodes that were to join.
 //!
-//! A voter's disk may also be swapped for another, and come back. A witness that meets the other
-//! incarnation keeps the voter's record apart, and doubts the voter at its return, again until it
-//! has caught up. The doubt names that voter. So a new voter is never taken for an old disk,
-//! however old the stored records are, and no write has to wait for them. A skip counts as catching
-//! up if it is of a later term than the witness had at that meeting. So a witness whose term was
-//! behind even then takes an earlier skip for one.
+//! An objection makes the node a suspect, unless it has caught up with a leader since its start.
+//! Then it lacks no commit, and is cleared at once.
 //!
-//! One case cannot be detected: the whole disk was rolled back, so that its files are the same, and
-//! none of the witnesses that saw a newer state is connected. Each start without them also counts
-//! as a run. Once the node has made up for the runs that it lost, only the entries that it reported
-//! holding can reveal the rollback.
+//! # Return
 //!
-//! A copy from a time when its node was the only voter names no witnesses, so it is cleared at
-//! once, even if other nodes got a rank later. The founder of an empty cluster passes through such
-//! a time unasked. So it is in question whenever it starts from there, and the nodes that were to
-//! join are its witnesses.
+//! 5. A suspect has no links and may not lead. Its connections are in *quarantine*, and carry only
+//!    questions and reports about logs. `Node::assert_invariants` checks that it has no link.
+//! 6. A leader whose quorum works without the suspect tells it to join as a new incarnation. That
+//!    is safe because a new incarnation has promised nothing, and gets its vote through the log.
+//! 7. Otherwise the suspect waits for the report of every member (`unheard_peers`). Each candidate
+//!    or leader that it may have answered is among them, so the highest reported term bounds its
+//!    promises. It enters that term with its vote spent, and votes as if it had every entry of that
+//!    term. The rules for such votes are in the consensus core's `loss`. A node whose log was only
+//!    cut follows them too, and is never a suspect.
+//! 8. The suspicion stays on the node's disk until its log has reached the bound. The same write
+//!    that ends it makes the run jump (`skip_runs`).
+//! 9. A peer that has objected goes on objecting to each new process until it sees that jump. The
+//!    word of a cleared process is not enough: it may be killed before it has stored its suspicion.
+//!
+//! For example, node 2 is in run 5 and has reported entry 90. It is restored to run 3 and entry 40,
+//! and starts as run 4. Node 0 objects, as 4 is not above 5. If node 1 is up, those two have a
+//! quorum, and node 2 rejoins by rule 6. If node 1 is down, both wait by rule 7: entry 91 may have
+//! been committed by nodes 1 and 2 alone.
+//!
+//! # What is not covered
+//!
+//! * A whole disk is rolled back, so that its files are no copies, and no peer that saw a newer
+//!   state is connected. Each start without those peers counts as a run. Once the node has made up
+//!   for the lost runs, only its reported entries can reveal the rollback.
+//! * A copy is from a time when its node was the only voter, other than by rule 4. It names no
+//!   member to ask, and is cleared at once, even if other nodes got a vote later.
+//! * Rule 2 accepts a jump of a later term than the peer had when it met the other incarnation. A
+//!   peer whose term was behind even then takes an earlier jump for a new one.
+//! * With `accept_loss_after` an operator limits the wait of rule 7, and may lose commits.
+//! * A node of the first release cannot report, and is not waited for. Beside a release without
+//!   qualified votes, the bound of rule 7 is only the newest reported log.
 
 mod displaced;
+pub(super) mod loss;
 mod protocol;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,6 +80,8 @@ use quorate_planted::plant;
 use super::api::ReplicaSettings;
 use super::node::Node;
 use super::sample::sample;
+
+pub(super) use protocol::{Context, Effect, testimony};
 
 /// A node's account, in each handshake, of the state that it started with.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -178,7 +197,7 @@ impl Aside {
 
 /// A node's records of its peers' disks, and its doubts about its own.
 #[derive(Debug, Default)]
-pub(super) struct Witness {
+pub(crate) struct Witness {
     says: Provenance,
     /// See [`Memory::cut_from`].
     cut_from: Option<LogEnd>,
@@ -188,7 +207,7 @@ pub(super) struct Witness {
     stored_at: Ticks,
     aside: BTreeMap<NodeId, Aside>,
     /// The newest account of its log from each peer that is set aside.
-    pub(super) reports: BTreeMap<NodeId, Report>,
+    reports: BTreeMap<NodeId, Report>,
     asked_at: Ticks,
     /// The peers whose release does not read qualified votes.
     earlier_releases: BTreeSet<NodeId>,
@@ -239,6 +258,10 @@ impl Witness {
 
     pub(super) fn is_earlier_release(&self, peer: NodeId) -> bool {
         self.earlier_releases.contains(&peer)
+    }
+
+    pub(super) fn reports(&self) -> &BTreeMap<NodeId, Report> {
+        &self.reports
     }
 
     pub(super) fn trust(&self) -> Trust {

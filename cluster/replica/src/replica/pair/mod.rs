@@ -1,0 +1,388 @@
+//! A pair with an arbiter: when this node claims, and how the two register. The consensus core says
+//! whether a claim is safe, so the times here decide only how soon a failure is survived.
+//!
+//! * A node **claims** when its peer is gone, silent or unable to store. Meanwhile its requests
+//!   wait, as during an election.
+//! * Each node tells the other which register it has read. The leader **registers** the pair, by
+//!   logging a new generation, when both name the same register and the configuration does not, or
+//!   when a win was left unused. When both have no arbiter, it logs that.
+//! * The peer returns like any learner (`membership`).
+//! * A node that is alone is **held** after a restart until it knows that the other node has not
+//!   taken over meanwhile (`hold`).
+//!
+//! Read leases need no rule of their own. The winner has every grant in its log, and every renewal
+//! needed its answer, so it waits them out as any new leader does.
+
+mod hold;
+mod status;
+
+use quorate_consensus::{Core, Identity, Input as CoreInput, Ticks};
+
+use super::member::ROUND_MS;
+use super::message::PairReport;
+use super::node::{Ending, Node};
+use super::register::{Found, Record};
+use super::view::View;
+use crate::logging::info;
+use crate::rights::AUDIT;
+use hold::Hold;
+use status::Shown;
+
+pub(super) use status::is_registering;
+
+/// How long a node that has just started waits for its peer, ms.
+const START_MS: Ticks = 1_000;
+
+/// How long two nodes that hear each other may fail to elect a leader, beyond one election, ms.
+const LEADERLESS_MS: Ticks = 2_000;
+
+/// How much later a node without a program claims than a peer that has one, ms.
+const RESERVE_MS: Ticks = 100;
+
+/// How often a pair with a leader is looked at, and how often its nodes repeat their reports, ms.
+const LOOK_MS: Ticks = 200;
+const REPORT_MS: Ticks = 1_000;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Pairing {
+    started_at: Ticks,
+    looked_at: Ticks,
+    was_paired: bool,
+    leaderless_since: Option<Ticks>,
+    /// The peer whose link broke last, and when.
+    broke: Option<(Identity, Ticks)>,
+    hold: Option<Hold>,
+    shown: Shown,
+}
+
+/// What a pair asks its member to do at the end of a turn.
+#[derive(Debug)]
+pub(super) enum Effect {
+    /// Read the arbiter's register, or swap this record into it.
+    AskArbiter(Option<Record>),
+    /// Send this report, and note that in the link.
+    Report(Identity, PairReport),
+}
+
+/// What a link has carried about the pair.
+#[derive(Debug, Default)]
+pub(super) struct Exchanged {
+    /// When a report or a message of consensus came last.
+    heard_at: Ticks,
+    heard: Option<PairReport>,
+    told: Option<(PairReport, Ticks)>,
+}
+
+impl Exchanged {
+    pub(super) fn new(now: Ticks) -> Self {
+        Self { heard_at: now, ..Self::default() }
+    }
+
+    /// Notes that the peer is alive, and its report if it has sent one.
+    pub(super) fn note_heard(&mut self, report: Option<PairReport>, now: Ticks) {
+        self.heard_at = now;
+        self.heard = report.or(self.heard);
+    }
+
+    pub(super) fn note_told(&mut self, report: PairReport, now: Ticks) {
+        self.told = Some((report, now));
+    }
+}
+
+impl Pairing {
+    pub(super) fn new(now: Ticks) -> Self {
+        Self { started_at: now, ..Self::default() }
+    }
+
+    pub(super) fn link_broke(&mut self, peer: Identity, now: Ticks) {
+        self.broke = Some((peer, now));
+    }
+
+    pub(super) fn is_held(&self) -> bool {
+        self.hold.is_some()
+    }
+
+    /// Notes the time, at the end of each turn.
+    pub(super) fn look(&mut self, view: &View<'_>) {
+        self.was_paired = true;
+        self.looked_at = view.node.now;
+        let since = self.leaderless_since.or(Some(view.node.now));
+        self.leaderless_since = since.filter(|_| view.core.leader().is_none());
+    }
+
+    /// Whether this node wants to continue without its peer.
+    pub(super) fn claims(&self, view: &View<'_>) -> bool {
+        may_go_alone(view) && !view.node.awaits_verdict && self.misses_peer(view)
+    }
+
+    /// What is to be sent once the core has had the [`next_input`].
+    pub(super) fn settle(&mut self, view: &View<'_>, claims: bool) -> Vec<Effect> {
+        let mut out = Vec::new();
+        if view.node.register.is_idle(view.node.now) {
+            let new = next_record(view, claims);
+            if new.is_some() || self.wants_to_read(view, claims) {
+                out.push(Effect::AskArbiter(new));
+            }
+        }
+        report_to_peer(view, &mut out);
+        self.show(view);
+        out
+    }
+
+    /// For a node without an arbiter. If it had one until now, all peers must get this report, or
+    /// they would go on believing the last one.
+    pub(super) fn end(&mut self, node: &Node) -> Option<PairReport> {
+        if !std::mem::take(&mut self.was_paired) {
+            return None;
+        }
+        info!(target: AUDIT, node = node.identity().node.0, "this node no longer uses an arbiter");
+        self.shown = Shown::default();
+        self.leaderless_since = None;
+        Some(PairReport::default())
+    }
+
+    pub(super) fn deadline(&self, view: &View<'_>) -> Ticks {
+        let is_calm = view.core.leader().is_some() && !view.node.register.is_overruling();
+        self.looked_at + if is_calm { LOOK_MS } else { ROUND_MS }
+    }
+
+    /// Whether a node with an arbiter has a quorum, given that it is or is not `connected` to one.
+    /// Without its peer it has one only while it expects to win.
+    pub(super) fn has_quorum(&self, view: &View<'_>, connected: bool) -> bool {
+        if connected && !has_silent_peer(view) {
+            return !self.is_held();
+        }
+        view.core.is_going_alone() || could_go_alone(view)
+    }
+
+    /// Whether the pair has been without its other node for long enough to claim.
+    fn misses_peer(&self, view: &View<'_>) -> bool {
+        let View { node, core, .. } = *view;
+        let Some(peer) = peer(view) else { return false };
+        if is_stuck_peer(view, peer) {
+            return true;
+        }
+        if core.leader().is_some() {
+            return false;
+        }
+        // The peer cannot claim any more, and being heard does not show that it hears this node.
+        if node.register.own().is_some_and(|record| core.has_won(&record.round)) {
+            return true;
+        }
+        let Pairing { started_at, leaderless_since, broke, .. } = *self;
+        let election = core.election_time();
+        let missed_at = match (heard_at(node, peer), broke) {
+            (Some(heard_at), _) => {
+                let in_vain_at = leaderless_since.unwrap_or(node.now) + LEADERLESS_MS;
+                // Reports wait for no disk, so a slow one prolongs only the time for an election.
+                (heard_at + node.settings.core.election_timeout).min(in_vain_at + election)
+            }
+            // A link that merely broke is back within a heartbeat.
+            (None, Some((who, at))) if who == peer => at + node.settings.core.heartbeat_interval,
+            (None, _) => started_at + START_MS,
+        };
+        let is_reserve = node.level(peer.node) > node.level(node.identity().node);
+        node.now >= missed_at + if is_reserve { RESERVE_MS } else { 0 }
+    }
+
+    /// Besides the regular reads, a node reads often while it waits for the arbiter to return.
+    fn wants_to_read(&self, view: &View<'_>, claims: bool) -> bool {
+        let node = view.node;
+        let waits = (claims || self.is_held()) && node.register.failure.is_some();
+        waits || node.register.is_read_due(node.now)
+    }
+}
+
+/// Whether this node or its configuration has an arbiter.
+pub(super) fn is_paired(node: &Node, core: &Core) -> bool {
+    node.register.is_set || core.config().arbiter.is_some()
+}
+
+/// A win at the arbiter. Or, at the leader, a change that brings the configuration's arbiter into
+/// line with that of both nodes.
+pub(super) fn next_input(view: &View<'_>, claims: bool) -> Option<CoreInput> {
+    let View { node, core, .. } = *view;
+    match node.register.own().map(|record| record.round) {
+        Some(record) if claims && core.has_won(&record) => Some(CoreInput::Won { record }),
+        _ if !core.has_committed_in_term() || core.pending_config() => None,
+        _ => Some(CoreInput::ProposeArbiter { register: wanted_register(view)?.into() }),
+    }
+}
+
+/// The link of a peer that has fallen silent stays up for seconds.
+fn has_silent_peer(view: &View<'_>) -> bool {
+    let View { node, core, .. } = *view;
+    let heard_at = peer(view).and_then(|peer| heard_at(node, peer));
+    core.leader().is_none()
+        && core.config().arbiter.is_some()
+        && heard_at.is_some_and(|at| node.now >= at + node.settings.core.election_timeout)
+}
+
+/// Whether the pair commits only without this peer: its disk stores nothing, or is full while
+/// this node's has room.
+pub(super) fn is_stuck_peer(view: &View<'_>, peer: Identity) -> bool {
+    let View { node, core, .. } = *view;
+    let is_full = |id| node.disk_reserves().any(|(full, _)| full == id);
+    let lacks_room = || is_full(peer.node) && !is_full(node.identity().node);
+    core.config().arbiter.is_some()
+        && report_of(node, peer).is_some_and(|report| report.is_stuck || lacks_room())
+}
+
+/// The other voter, also in a change that gives or takes its rank.
+fn peer(view: &View<'_>) -> Option<Identity> {
+    let config = view.core.config();
+    let members = config.current.iter().chain(config.next.iter().flatten());
+    let mut voters = members.filter(|member| member.rank > 0).map(|member| member.identity);
+    voters.find(|voter| *voter != view.core.identity())
+}
+
+/// The peer, if the register shows that it went on alone and this node follows nobody.
+fn winner_elsewhere(view: &View<'_>) -> Option<Identity> {
+    let View { node, core, .. } = *view;
+    let found = node.register.own().filter(|_| core.leader().is_none())?.round;
+    let logged = core.committed_config().1.arbitration();
+    let is_news = logged.is_some_and(|logged| {
+        logged.register == found.register && logged.generation <= found.generation
+    });
+    found.winner.filter(|winner| is_news && *winner != node.identity())
+}
+
+/// Whether this node is in a state to serve by itself, if the arbiter lets it.
+fn may_go_alone(view: &View<'_>) -> bool {
+    let is_ending = match view.node.ending {
+        Ending::No => false,
+        // After an orderly stop either node shall be able to start the pair.
+        Ending::Stop { .. } => view.is_cluster_stopped,
+        Ending::Detach { .. } => true,
+    };
+    !is_ending && !is_stuck(view) && !view.is_disputed && !view.node.register.is_overruling()
+}
+
+/// Whether a claim would win, by the last answer of the arbiter.
+pub(super) fn could_go_alone(view: &View<'_>) -> bool {
+    let View { node, core, .. } = *view;
+    let Some(Record { round, .. }) = node.register.own() else { return false };
+    let is_free = || core.swap_for(round, true).is_some_and(|new| new.winner.is_some());
+    let is_writable = node.register.failure.is_none();
+    may_go_alone(view) && (core.has_won(round) || is_writable && is_free())
+}
+
+fn is_stuck(view: &View<'_>) -> bool {
+    let View { node, core, .. } = *view;
+    let own = node.identity().node;
+    core.is_disk_overdue() || node.disk_troubles().any(|(ill, _)| ill == own)
+}
+
+/// The peer's report, if this node leads a pair in which both nodes work. A new generation
+/// cannot be claimed before it is committed, so none is logged beside a peer that is failing.
+fn working_peer(view: &View<'_>) -> Option<PairReport> {
+    let View { node, core, .. } = *view;
+    core.config().pair().filter(|_| core.has_committed_in_term())?;
+    let peer = peer(view)?;
+    let answered_at = core.progress(peer)?.last_heard;
+    let answers = node.now <= answered_at + 2 * node.settings.core.heartbeat_interval;
+    report_of(node, peer).filter(|report| answers && !report.is_stuck && !is_stuck(view))
+}
+
+fn wanted_register(view: &View<'_>) -> Option<Wanted> {
+    let View { node, core, .. } = *view;
+    let config = core.config();
+    let logged = config.arbitration();
+    if config.sole_voter().is_some() {
+        let awaits_peer = node.roster.iter().filter(|(_, listed)| listed.rank > 0).count() > 1;
+        return (logged.is_some() && !awaits_peer).then_some(Wanted::NoArbiter);
+    }
+    let peer = working_peer(view)?;
+    if !node.register.is_set && !peer.is_set {
+        return logged.map(|_| Wanted::NoArbiter);
+    }
+    let found = node.register.own()?.round;
+    let is_due = match logged {
+        Some(logged) if logged.register == found.register => {
+            logged.generation == found.generation && found.winner.is_some()
+        }
+        Some(_) => true,
+        // An older release cannot read such a configuration.
+        None => view.node_without_leases().is_none(),
+    };
+    (is_due && peer.register == Some(found.register)).then_some(Wanted::Of(found.register))
+}
+
+/// What to swap into the register, if anything.
+fn next_record(view: &View<'_>, claims: bool) -> Option<Record> {
+    let View { node, core, .. } = *view;
+    let register = &node.register;
+    let fresh = Record::new(view.genesis.cluster_id, node.epoch, register.fresh_identity());
+    let config = core.config();
+    // While both voters work, no record can be ahead of their log, unless that was restored.
+    let is_whole = || working_peer(view).is_some();
+    let record = match register.found {
+        Found::Unknown => return None,
+        Found::Void => return Some(fresh),
+        _ if register.is_overruling() => return None,
+        Found::Later(_) => return is_whole().then_some(fresh),
+        Found::Own(record) => record,
+    };
+    if let Some(round) = core.swap_for(&record.round, claims) {
+        let now_s = register.unix_ms(node.now).and_then(|ms| u32::try_from(ms / 1000).ok());
+        let since_unix_s = round.winner.and(now_s);
+        return Some(Record { round, since_unix_s, is_asked: false, ..record });
+    }
+    let is_alone = config.sole_voter() == Some(node.identity());
+    if record.is_asked && (is_alone || core.has_committed_in_term()) {
+        return Some(Record { is_asked: false, ..record });
+    }
+    let is_ahead = config.arbitration().is_some_and(|logged| {
+        logged.register == record.round.register && logged.generation < record.round.generation
+    });
+    if is_ahead && is_whole() {
+        return Some(fresh);
+    }
+    register.is_write_due(node.now).then_some(record)
+}
+
+/// Without a leader the reports are also signs of life, as no heartbeats flow.
+fn report_to_peer(view: &View<'_>, out: &mut Vec<Effect>) {
+    let View { node, core, .. } = *view;
+    let report = PairReport {
+        is_set: node.register.is_set,
+        register: node.register.own().map(|record| record.round.register),
+        is_stuck: is_stuck(view),
+    };
+    let every = match core.leader() {
+        Some(_) => REPORT_MS,
+        None => node.settings.core.heartbeat_interval,
+    };
+    for link in node.links.values() {
+        if link.pair.told.is_none_or(|(told, at)| told != report || node.now >= at + every) {
+            out.push(Effect::Report(link.identity, report));
+        }
+    }
+}
+
+/// The arbiter that a configuration should have.
+#[derive(Clone, Copy, Debug)]
+enum Wanted {
+    NoArbiter,
+    Of(u64),
+}
+
+impl From<Wanted> for Option<u64> {
+    fn from(wanted: Wanted) -> Self {
+        let Wanted::Of(register) = wanted else { return None };
+        Some(register)
+    }
+}
+
+fn exchanged(node: &Node, peer: Identity) -> Option<&Exchanged> {
+    node.links.get(&peer.node).filter(|link| link.identity == peer).map(|link| &link.pair)
+}
+
+fn heard_at(node: &Node, peer: Identity) -> Option<Ticks> {
+    Some(exchanged(node, peer)?.heard_at)
+}
+
+fn report_of(node: &Node, peer: Identity) -> Option<PairReport> {
+    exchanged(node, peer)?.heard
+}

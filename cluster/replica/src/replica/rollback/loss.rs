@@ -1,0 +1,107 @@
+//! A member whose disk may have lost entries: its inputs to the core, which has the rules, and the
+//! explanation while a quorum waits for that reason. Must never decide a vote.
+
+use std::collections::BTreeSet;
+
+use quorate_consensus::{Core, Identity, LogEnd, NodeId};
+
+use super::super::message::Standing;
+use super::super::node::{Link, Node};
+use super::super::view::log_end;
+use super::Trust;
+use crate::reason::QuorumReason;
+
+/// The end of the newest log that a connected peer has told of.
+pub(crate) fn newest_end(node: &Node) -> LogEnd {
+    linked_ends(node).chain(reported_ends(node)).map(|(end, _)| end).max().unwrap_or_default()
+}
+
+/// Those that no election waits for: peers without state, which cannot vote, and members whose
+/// node runs as another incarnation, if their log is known to be gone.
+pub(crate) fn excused(node: &Node, core: &Core) -> BTreeSet<Identity> {
+    let config = core.deciding_config();
+    // A voter that merely runs with an empty or damaged directory may still have its log.
+    let is_gone = |member: &Identity| {
+        let (running, trust, is_diskless) = match node.links.get(&member.node) {
+            Some(link) => (link.identity, link.provenance.map(|it| it.trust), link.is_diskless),
+            None if member.node != node.identity().node => return false,
+            None => (node.identity(), Some(node.witness.trust()), false),
+        };
+        let is_restored = trust == Some(Trust::Cleared);
+        running != *member && (config.rank_of(*member) == 0 || is_diskless || is_restored)
+    };
+    let is_stateless = |link: &&Link| !matches!(link.standing, None | Some(Standing::Member(..)));
+    let stateless = node.links.values().filter(is_stateless).map(|link| link.identity);
+    config.identities().into_iter().filter(is_gone).chain(stateless).collect()
+}
+
+/// While some log is in doubt: the connected peer with the newest log, if it is newer than this
+/// node's. A peer that is gone does not count, as an operator must be able to go on without it.
+pub(crate) fn peer_with_more(node: &Node, core: &Core) -> Option<NodeId> {
+    let is_in_doubt = core.bound().is_some() || core.blocked_by().is_some();
+    let linked = linked_ends(node).filter(|_| is_in_doubt);
+    let newest = linked.chain(reported_ends(node)).max().filter(|(end, _)| *end > log_end(core));
+    // A peer of an earlier release may not have told the end of its log.
+    let unwilling = || blocked_by(node, core).and(core.unwilling_voters().pop());
+    newest.map(|(_, peer)| peer).or_else(|| Some(unwilling()?.node))
+}
+
+/// The damaged members that keep a connected quorum from electing. `None` beside a peer that
+/// refuses this node without a newer log: it follows a leader, so the cluster works.
+pub(crate) fn blocked_by(node: &Node, core: &Core) -> Option<Vec<Identity>> {
+    let damaged = core.blocked_by()?;
+    let is_led = |peer: &Identity| {
+        let end = node.links.get(&peer.node).and_then(|link| link.ranks.peers_end());
+        end <= Some(log_end(core)) && !node.witness.is_earlier_release(peer.node)
+    };
+    (!core.unwilling_voters().iter().any(is_led)).then_some(damaged)
+}
+
+/// [`QuorumReason::CommitsAtRisk`] if lost entries keep a connected quorum from electing.
+pub(crate) fn commits_at_risk(node: &Node, core: &Core) -> Option<QuorumReason> {
+    let damaged = blocked_by(node, core)?.into_iter().map(|who| who.node).collect();
+    Some(risk(node, core, damaged, awaited_members(node, core)))
+}
+
+/// The same if this node would have a quorum with the peers whose disks are in question.
+pub(crate) fn commits_at_risk_aside(node: &Node, core: &Core) -> Option<QuorumReason> {
+    let is_aside = |who: &Identity| node.witness.is_aside(who.node);
+    let is_here = |who| who == node.identity() || node.is_linked(who) || is_aside(&who);
+    let damaged = core.config().identities().into_iter().filter(is_aside);
+    let is_blocked = !core.connected_quorum() && core.config().is_quorum(is_here);
+    is_blocked.then(|| {
+        risk(node, core, damaged.map(|who| who.node).collect(), awaited_members(node, core))
+    })
+}
+
+pub(crate) fn risk(
+    node: &Node,
+    core: &Core,
+    damaged: Vec<NodeId>,
+    missing: Vec<NodeId>,
+) -> QuorumReason {
+    let newest = peer_with_more(node, core).unwrap_or(node.identity().node);
+    let recover_at = node.roster.get(newest).map(|it| it.addr.clone()).unwrap_or_default();
+    QuorumReason::CommitsAtRisk { damaged, missing, index: node.applier.applied(), recover_at }
+}
+
+/// The members that do not run with their data.
+fn awaited_members(node: &Node, core: &Core) -> Vec<NodeId> {
+    let excused = excused(node, core);
+    let is_here = |who: &Identity| {
+        *who == node.identity() || node.is_linked(*who) || node.witness.is_aside(who.node)
+    };
+    let members = core.deciding_config().identities().into_iter();
+    let awaited = members.filter(|who| !is_here(who) && !excused.contains(who));
+    BTreeSet::from_iter(awaited.map(|who| who.node)).into_iter().collect()
+}
+
+/// The ends of the linked peers' logs, which they tell while they know no leader.
+fn linked_ends(node: &Node) -> impl Iterator<Item = (LogEnd, NodeId)> {
+    node.links.iter().filter_map(|(id, link)| Some((link.ranks.peers_end()?, *id)))
+}
+
+/// The ends that peers have reported while they or this node are in question.
+fn reported_ends(node: &Node) -> impl Iterator<Item = (LogEnd, NodeId)> {
+    node.witness.reports.iter().map(|(id, report)| (report.end, *id))
+}
