@@ -3,6 +3,7 @@
 import json
 import re
 import signal
+import socket
 import time
 from contextlib import closing
 from pathlib import Path
@@ -10,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from arbiters import Arbiter, Caller, RefusedError
-from kit import until
+from kit import LIMIT, until
 from nodes import Site
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/reference/command.md"
@@ -95,6 +96,37 @@ def test_the_certificate_of_the_command_serves_and_is_renewed(site: Site) -> Non
         assert node.swap(1, "", BOTH) == BOTH
     with pytest.raises(RefusedError, match="verdict 3"):
         Caller(arbiter.address, certs=certs, name="operator")
+
+
+def started_with_tls(site: Site) -> Arbiter:
+    for words in ["ca"], ["node", "0"], ["arbiter"]:
+        site.quorate("cert", words[0], "certs", *words[1:])
+    arbiter = Arbiter(site)
+    arbiter.start("--tls", "certs")
+    arbiter.wait_until_ready()
+    return arbiter
+
+
+def test_a_certificate_that_a_new_connection_loads_ends_the_older_ones(site: Site) -> None:
+    arbiter, certs = started_with_tls(site), site.folder / "certs"
+    with closing(Caller(arbiter.address, certs=certs)) as older:
+        site.quorate("cert", "renew", "certs", "arbiter")
+        with closing(Caller(arbiter.address, certs=certs)) as newer:
+            assert newer.read(1) == ""
+        with pytest.raises(OSError):
+            older.read(1)
+
+
+def test_under_tls_a_check_of_the_port_is_no_refusal(site: Site) -> None:
+    arbiter = started_with_tls(site)
+    host, _, port = arbiter.address.rpartition(":")
+    for refusals, said in enumerate([b"", b"GET / HTTP/1.0\r\n" * 10_000]):
+        with socket.create_connection((host, int(port)), LIMIT) as caller:
+            caller.sendall(said)
+            caller.shutdown(socket.SHUT_WR)
+            assert caller.recv(1) == (b"\x15" if said else b""), "an alert, or only the end"
+        Caller(arbiter.address, certs=site.folder / "certs").close()  # the count is made by now
+        assert f"refused_connections_total {refusals}\n" in arbiter.get("/metrics")[1]
 
 
 def test_slips_are_refused_with_their_remedy(site: Site) -> None:

@@ -1,5 +1,5 @@
 //! One connection at the arbiter: its bytes, and the handshake that decides whether it is a node's.
-//! It knows no records. While it is idle it holds no buffer.
+//! It knows no records.
 
 use std::io;
 use std::time::Instant;
@@ -7,15 +7,13 @@ use std::time::Instant;
 use quorate_schema::bytes::Reader;
 
 use super::params::Admission;
-use super::session::Session;
 use super::wire::{self, PAYLOAD_BYTES_MAX, Verdict};
 use crate::secret::{Called, Greeting};
 use crate::tls::{Tls, Who};
 use crate::transport::Stream;
 use crate::wire::{Incoming, Kind, decode_proofs};
 
-/// More than the arbiter's part of the longest TLS handshake. Only a caller that asks without
-/// reading gets there.
+/// Only a caller that asks without reading gets there.
 const UNSENT_BYTES_MAX: usize = 80 << 10;
 
 #[derive(Debug)]
@@ -32,7 +30,6 @@ pub(super) enum State {
 
 pub(super) struct Connection {
     pub(super) stream: Stream,
-    session: Option<Box<Session>>,
     incoming: Incoming,
     unsent: Vec<u8>,
     pub(super) state: State,
@@ -43,13 +40,15 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(stream: Stream, admission: &Admission) -> io::Result<Self> {
+    pub(super) fn new(mut stream: Stream, admission: &mut Admission) -> io::Result<Self> {
         if !admission.takes_all_users {
             stream.check_user()?;
         }
+        if let Some(tls) = &mut admission.tls {
+            stream = stream.secured(tls.accept()?);
+        }
         Ok(Self {
             stream,
-            session: admission.tls.as_ref().map(Session::accept).transpose()?,
             incoming: Incoming::new(),
             unsent: Vec::new(),
             state: State::AwaitHello,
@@ -62,27 +61,13 @@ impl Connection {
         matches!(self.state, State::Idle | State::Swapping)
     }
 
-    /// Takes requests from now on. After an error the connection must be closed.
-    pub(super) fn admit(&mut self) -> io::Result<()> {
-        self.session = self.session.take().map(Session::reduce).transpose()?;
-        self.state = State::Idle;
-        Ok(())
-    }
-
-    /// Whether the node has to connect again once it has its answer.
-    pub(super) fn is_spent(&self) -> bool {
-        self.is_outdated || self.session.as_ref().is_some_and(|session| session.is_worn())
-    }
-
     /// Reads once. False if nothing was there.
     pub(super) fn read(&mut self, scratch: &mut [u8]) -> io::Result<bool> {
-        let Some(count) = self.stream.read(scratch)? else { return Ok(false) };
-        let bytes = &scratch[..count];
-        match &mut self.session {
-            _ if matches!(self.state, State::Refused) => {}
-            Some(session) => self.incoming.feed(&session.open(bytes, &mut self.unsent)?),
-            None => self.incoming.feed(bytes),
+        if matches!(self.state, State::Refused) {
+            return self.stream.discard(scratch);
         }
+        let Some(count) = self.stream.read(scratch)? else { return Ok(false) };
+        self.incoming.feed(&scratch[..count]);
         Ok(true)
     }
 
@@ -98,13 +83,8 @@ impl Connection {
     }
 
     /// Queues a frame; it leaves with [`Connection::flush`].
-    pub(super) fn send(&mut self, kind: Kind, payload: &[u8]) -> io::Result<()> {
-        let frame = wire::frame(kind, payload);
-        match &mut self.session {
-            Some(session) => session.seal(&frame, &mut self.unsent)?,
-            None => self.unsent.extend(frame),
-        }
-        Ok(())
+    pub(super) fn send(&mut self, kind: Kind, payload: &[u8]) {
+        self.unsent.extend(wire::frame(kind, payload));
     }
 
     pub(super) fn flush(&mut self) -> io::Result<()> {
@@ -122,7 +102,6 @@ impl Connection {
         self.state = State::Refused;
         self.incoming = Incoming::new();
         self.flush()?;
-        self.session = None;
         self.stream.finish();
         Ok(())
     }
@@ -134,7 +113,7 @@ impl Connection {
         payload: &[u8],
         admission: &Admission,
         has_room: bool,
-    ) -> io::Result<Option<Verdict>> {
+    ) -> Option<Verdict> {
         let welcome = if has_room { Verdict::Welcome } else { Verdict::Full };
         let greeting = if let State::AwaitProof(called) = &mut self.state {
             let proofs = decode_proofs(&mut Reader::new(payload)).unwrap_or_default();
@@ -151,19 +130,20 @@ impl Connection {
                     Greeting::Refuse => Verdict::NoSecret,
                     Greeting::Challenge(random, called) => {
                         self.state = State::AwaitProof(called);
-                        return self.send(Kind::Challenge, &random.to_le_bytes()).map(|()| None);
+                        self.send(Kind::Challenge, &random.to_le_bytes());
+                        return None;
                     }
                 },
             };
             verdict.encode()
         };
-        self.send(Kind::Ping, &greeting)?;
-        Ok(Some(Verdict::decode(&greeting)))
+        self.send(Kind::Ping, &greeting);
+        Some(Verdict::decode(&greeting))
     }
 
     /// Whether its certificate is a node's. Always true without mutual TLS.
     fn is_certified(&self, tls: Option<&Tls>) -> bool {
-        let shown = self.session.as_ref().and_then(|session| session.certificate());
+        let shown = self.stream.certificate();
         !tls.is_some_and(Tls::is_mutual) || shown.is_some_and(|it| Who::AnyNode.is_named_by(it))
     }
 }

@@ -22,6 +22,7 @@ use super::params::{Admission, Limits};
 use super::register::Register;
 use super::wire::{self, Answer, Request, Verdict};
 use super::writer::{DISK_HANGS, Swap};
+use crate::tls::{Tls, TlsError};
 use crate::transport::{Port, StrangerLogLimit, Stream};
 use crate::wire::Kind;
 
@@ -37,7 +38,7 @@ const READS_PER_TURN: usize = 4;
 
 const READ_BYTES: usize = 4_096;
 
-const SPENT: &str = "the connection needs a new handshake";
+const OUTDATED: &str = "the connection needs a new handshake";
 
 /// What other threads send to the event loop.
 pub(super) enum Message {
@@ -152,7 +153,8 @@ impl EventLoop {
     }
 
     fn adopt(&mut self, stream: Stream, from: Option<IpAddr>) -> io::Result<()> {
-        let mut connection = Box::new(Connection::new(stream, &self.admission)?);
+        let connection = self.with_admission(|admission| Connection::new(stream, admission));
+        let mut connection = Box::new(connection?);
         self.last_token.0 += 1;
         connection.stream.register(self.poll.registry(), self.last_token)?;
         self.connections.insert(self.last_token, connection);
@@ -197,14 +199,14 @@ impl EventLoop {
         if connection.is_outdated {
             return Err(io::Error::other("the arbiter's credentials changed during the handshake"));
         }
-        let Some(verdict) = connection.greet(kind, payload, &self.admission, has_room)? else {
+        let Some(verdict) = connection.greet(kind, payload, &self.admission, has_room) else {
             return Ok(());
         };
         let whence = connection.stream.whence();
         let why = match verdict {
             Verdict::Welcome => {
                 debug!(from = whence, "a node has connected");
-                connection.admit()?;
+                connection.state = State::Idle;
                 self.strangers.remove(&token);
                 self.register.lock().callers.insert(token, (None, whence.into()));
                 return Ok(());
@@ -249,17 +251,18 @@ impl EventLoop {
             }
         };
         drop(register);
-        connection.send(Kind::AdminAnswer, &wire::encode_answer(&answer))
+        connection.send(Kind::AdminAnswer, &wire::encode_answer(&answer));
+        Ok(())
     }
 
     fn deliver(&mut self, answers: Vec<(Token, Answer)>) {
         for (token, answer) in answers {
             let Some(connection) = self.connections.get_mut(&token) else { continue };
             connection.state = State::Idle;
-            let sent = connection.send(Kind::AdminAnswer, &wire::encode_answer(&answer));
-            match sent.and_then(|()| connection.flush()) {
+            connection.send(Kind::AdminAnswer, &wire::encode_answer(&answer));
+            match connection.flush() {
                 Err(error) => self.fail(token, &error),
-                Ok(()) if connection.is_spent() => self.close(token, SPENT),
+                Ok(()) if connection.is_outdated => self.close(token, OUTDATED),
                 Ok(()) => {}
             }
         }
@@ -267,14 +270,11 @@ impl EventLoop {
 
     fn tick(&mut self) {
         self.ready.insert(PORT);
-        if let Some(tls) = &mut self.admission.tls {
-            let before = tls.generation();
-            tls.refresh(UnixTime::now());
-            if tls.generation() != before {
-                self.outdate_all();
+        self.with_admission(|admission| {
+            if let Some(tls) = &mut admission.tls {
+                tls.refresh(UnixTime::now());
             }
-        }
-        self.close_spent();
+        });
         let Limits { handshake, silence, .. } = self.limits;
         let now = Instant::now();
         self.close_all("the connection timed out", |connection| {
@@ -282,14 +282,20 @@ impl EventLoop {
         });
     }
 
+    /// Runs a step that may load new files of TLS, as accepting a connection does.
+    fn with_admission<R>(&mut self, step: impl FnOnce(&mut Admission) -> R) -> R {
+        let before = self.admission.tls.as_ref().map(Tls::generation);
+        let result = step(&mut self.admission);
+        if self.admission.tls.as_ref().map(Tls::generation) != before {
+            self.outdate_all();
+        }
+        result
+    }
+
     /// Makes all nodes connect again, and so prove that the new credentials admit them.
     fn outdate_all(&mut self) {
         self.connections.values_mut().for_each(|connection| connection.is_outdated = true);
-        self.close_spent();
-    }
-
-    fn close_spent(&mut self) {
-        self.close_all(SPENT, |it| matches!(it.state, State::Idle) && it.is_spent());
+        self.close_all(OUTDATED, |connection| matches!(connection.state, State::Idle));
     }
 
     fn close_all(&mut self, why: &str, is_due: impl Fn(&Connection) -> bool) {
@@ -306,7 +312,9 @@ impl EventLoop {
             return self.close(token, &error.to_string());
         }
         // A check of the port hangs up, which is no news.
-        if matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof) {
+        if matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof)
+            || TlsError::is_cut_off(error)
+        {
             connection.state = State::Refused;
             return self.close(token, "the client disconnected");
         }

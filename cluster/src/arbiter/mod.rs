@@ -4,7 +4,7 @@
 //! ```text
 //!   client --wire--> event_loop --reads------------------> register
 //!                    connection --swaps--> writer --store--^
-//!                    session, traffic      (syncs first)
+//!                                          (syncs first)
 //! ```
 //!
 //! Invariants:
@@ -18,11 +18,9 @@ mod event_loop;
 mod params;
 mod register;
 mod server;
-mod session;
 mod store;
 #[cfg(test)]
 mod tests;
-mod traffic;
 mod wire;
 mod writer;
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use rustls::client::Resumption;
 use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::{NoServerSessionStorage, UnbufferedServerConnection};
+use rustls::server::NoServerSessionStorage;
 use rustls::{CertificateError, ClientConfig, ClientConnection, ServerConfig, ServerConnection};
 use tracing::{info, warn};
 use webpki::KeyUsage;
@@ -135,14 +135,8 @@ impl Tls {
     /// The session of an accepted connection.
     pub(crate) fn accept(&mut self) -> io::Result<ServerConnection> {
         self.refresh(UnixTime::now());
-        let config = self.configs.server.as_ref().expect("only nodes accept");
+        let config = self.configs.server.as_ref().expect("only nodes and arbiters accept");
         ServerConnection::new(Arc::clone(config)).map_err(|error| TlsError::from(error).into())
-    }
-
-    /// As [`Tls::accept`], for a server that keeps the buffers itself and calls [`Tls::refresh`].
-    pub(crate) fn accept_unbuffered(&self) -> io::Result<UnbufferedServerConnection> {
-        let config = Arc::clone(self.configs.server.as_ref().expect("no user accepts"));
-        UnbufferedServerConnection::new(config).map_err(|error| TlsError::from(error).into())
     }
 
     /// The session of a dialled connection, whose certificate must name the given owner.
@@ -251,7 +245,6 @@ fn read(params: &TlsParams, own: Who, now: UnixTime) -> Result<Configs, ParamsEr
     let mut server = server.with_single_cert(chain.clone(), key).map_err(unfit)?;
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
-    server.enable_secret_extraction = own == Who::Arbiter; // it keeps only a session's keys
     Ok(Configs {
         server: Some(Arc::new(server)),
         client: Arc::new(client),

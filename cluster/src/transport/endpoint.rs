@@ -12,7 +12,7 @@ use mio::{Registry, Token};
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use quorate_forks::Unshared;
-use rustls::ClientConnection;
+use rustls::pki_types::CertificateDer;
 
 use super::listener::Listener;
 use super::options::{SocketOptions, Told};
@@ -83,9 +83,14 @@ impl Stream {
     }
 
     /// The same connection under TLS. Reading drives the handshake.
-    pub(crate) fn secured(self, session: ClientConnection) -> Self {
+    pub(crate) fn secured(self, session: impl Into<rustls::Connection>) -> Self {
         let socket = Socket::Tls(Box::new(TlsSocket::new(self.socket, session.into())));
         Self { socket, ..self }
+    }
+
+    /// The certificate that the other end showed.
+    pub(crate) fn certificate(&self) -> Option<&CertificateDer<'static>> {
+        self.socket.chain().first()
     }
 
     /// Refuses another user at the other end of a unix socket.
@@ -105,10 +110,17 @@ impl Stream {
 
     /// Reads the available bytes; `None` if there are none. The end is `UnexpectedEof`.
     pub(crate) fn read(&mut self, bytes: &mut [u8]) -> io::Result<Option<usize>> {
-        match unless_blocked(|| self.socket.read(bytes))? {
-            Some(0) => Err(ErrorKind::UnexpectedEof.into()),
-            count => Ok(count),
-        }
+        read(&mut self.socket, bytes)
+    }
+
+    /// As [`Stream::read`], but drops the bytes, and works after TLS has failed. False if there
+    /// were none.
+    pub(crate) fn discard(&mut self, scratch: &mut [u8]) -> io::Result<bool> {
+        let raw = match &mut self.socket {
+            Socket::Tls(tls) => &mut tls.raw,
+            plain => plain,
+        };
+        Ok(read(raw, scratch)?.is_some())
     }
 
     /// Writes as much of `unsent` as fits, and removes that from it.
@@ -144,6 +156,13 @@ fn options() -> SocketOptions {
         keep_alive_probes: 3,
         user_timeout: Duration::from_secs(10),
         told: Told::default(),
+    }
+}
+
+fn read(socket: &mut Socket, bytes: &mut [u8]) -> io::Result<Option<usize>> {
+    match unless_blocked(|| socket.read(bytes))? {
+        Some(0) => Err(ErrorKind::UnexpectedEof.into()),
+        count => Ok(count),
     }
 }
 
