@@ -4,10 +4,10 @@
 //! that the writer still has its ticket and that the file is as the writer found it. So it can
 //! simply run again after a conflict, which only a clerk or a schema change causes.
 //!
-//! A transaction may also have read attached files without their turn. It fails if another one has
-//! changed such a file after reading a file that this one writes: see [`stamps`].
+//! A transaction may also have read attached files without their turn. If such a file has changed
+//! since, it commits with a warning, as plain SQLite in WAL mode commits it. No refusal would suit:
+//! only an I/O error makes SQLite drop its changed pages, and no retry loop expects one.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use quorate::{Access, CommitError, Freshness, Isolation, Outcome, Transaction, TransactionId};
@@ -16,9 +16,6 @@ use crate::classes::{self, Head, Page};
 use crate::file::File;
 use crate::turn::Held;
 use crate::{Error, stamps};
-
-const READ_FILE_CHANGED: &str = "not committed: another transaction changed an attached file that \
-    this one read. Retry with BEGIN IMMEDIATE";
 
 const READ_FILE_OVERTAKEN: &str = "committing a transaction although an attached file that it read \
     has since changed. Use BEGIN IMMEDIATE to lock that file against other writers";
@@ -77,9 +74,8 @@ fn store(files: &mut [&mut File]) -> Result<(), Error> {
     if !files.iter().any(|file| file.has_changes()) {
         return files.iter_mut().try_for_each(|file| confirm(file));
     }
-    let read: BTreeSet<String> =
-        files.iter().flat_map(|file| &file.read_beside).map(|it| it.0.clone()).collect();
-    let is_joint = !read.is_empty() || files.iter().filter(|file| file.has_changes()).count() > 1;
+    let is_joint = files.iter().any(|file| !file.read_beside.is_empty())
+        || files.iter().filter(|file| file.has_changes()).count() > 1;
     let most = PAGES_MAX / files.len();
     for file in files.iter_mut().filter(|file| file.has_changes()) {
         if file.has_staged() || file.dirty.len() > most {
@@ -87,7 +83,7 @@ fn store(files: &mut [&mut File]) -> Result<(), Error> {
         }
         let stamp = classes::random()?;
         file.head.id = if file.head.id == 0 { stamp } else { file.head.id };
-        let stamp = stamps::next(file.base.stamp, stamp, is_joint, &read);
+        let stamp = stamps::next(file.base.stamp, stamp, is_joint);
         file.head.stamp = if file.head.bytes == 0 { 0 } else { stamp };
         file.head.is_untidy |= file.has_staged()
             || file.head.bytes == 0
@@ -203,12 +199,6 @@ fn transact(
             };
             for (name, seen) in &read {
                 let stamp = files[0].view.indexes.head(tx, name)?.stamp;
-                if files.iter().any(|own| stamps::has_read(*seen, stamp, &own.turn.name)) {
-                    // Not `Outdated`: only an I/O error makes SQLite drop its changed pages, and
-                    // after BUSY a program would repeat only the COMMIT.
-                    refusal = Some(Error::Other(READ_FILE_CHANGED.into()));
-                    return Ok(());
-                }
                 if stamp != *seen {
                     files[0]
                         .warning

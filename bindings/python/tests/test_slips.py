@@ -147,7 +147,7 @@ def test_a_leader_learns_that_it_was_deposed(tree_db):
 
 
 @pytest.mark.parametrize("winner", [0, 1])
-def test_write_skew_across_attached_files_is_refused(db, winner):
+def test_write_skew_across_attached_files_commits_with_a_warning(db, winner, caplog):
     connect = partial(quorate.sqlite.connect, db, "a", isolation_level=None)
     with closing(connect()) as one, closing(connect()) as other:
         one.executescript("ATTACH 'b' AS b; CREATE TABLE x (n); CREATE TABLE b.y (n)")
@@ -157,8 +157,9 @@ def test_write_skew_across_attached_files_is_refused(db, winner):
             connection.execute("BEGIN")
             connection.execute(f"INSERT INTO {written} SELECT count(*) FROM {read}")
         both[winner].execute("COMMIT")
-        with pytest.raises(sqlite3.OperationalError, match="I/O"):
-            both[1 - winner].execute("COMMIT")
+        both[1 - winner].execute("COMMIT")
+        assert one.execute("SELECT * FROM x, y").fetchall() == [(0, 0)]
+        until(lambda: "an attached file that it read has since changed" in caplog.text)
 
 
 @pytest.fixture
