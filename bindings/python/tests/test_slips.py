@@ -203,6 +203,19 @@ def test_a_writer_of_a_file_that_was_only_read_fails_no_commit(accounts, script)
     assert one.execute("SELECT x.n, z.n FROM x, z").fetchall() == [(1, 7)]
 
 
+def test_a_search_text_may_look_like_a_date(db: quorate.Database) -> None:
+    db.sql("CREATE TABLE sale (number TEXT, day DATE)")
+    db.sql("INSERT INTO sale VALUES ('A-17', '2024-02-29'), ('10-11-12', '2024-03-01')")
+    search, given = "FROM sale WHERE number = :text OR day = :text", {"text": "10-11-12"}
+    with pytest.warns(RuntimeWarning, match="never equal"):
+        assert db.sql(f"SELECT number {search}", given).rows == [("10-11-12",)]
+    with pytest.warns(RuntimeWarning, match="never equal"):
+        assert db.sql(f"DELETE {search}", given).changes == 1
+    for risky in "day > :text", "NOT day = :text", "day = :text OR day <> :text":
+        with pytest.raises(quorate.FieldError, match="ambiguous"):
+            db.sql(f"DELETE FROM sale WHERE {risky}", given)
+
+
 def test_a_database_whose_folder_was_deleted_refuses_commits_and_makes_a_backup(tmp_path):
     with quorate.open("d", "declare database d;", durable=tmp_path / "d") as db:
         db.sql("CREATE TABLE t AS SELECT 1 n")

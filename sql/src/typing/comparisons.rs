@@ -123,7 +123,11 @@ impl Typer<'_> {
     /// A comparison by an operator.
     pub(super) fn compare_by(&mut self, left: &Expression, sign: &str, right: &Expression) {
         let edits = self.edits.len();
+        // An unreadable value equals nothing, so `=` selects no row unless it is negated.
+        let was_risky = self.is_risky;
+        self.is_risky &= self.has_not || !matches!(sign, "=" | "= =");
         self.compare_each(left, &[right]);
+        self.is_risky = was_risky;
         let has_float =
             [left, right].iter().any(|it| it.ty.unmixed().field_type() == Some(&Type::Float));
         if matches!(sign, "<" | ">") && has_float {
@@ -286,7 +290,7 @@ impl Typer<'_> {
             _ => None,
         };
         let is_list = matches!(value.ty, Ty::Given(Origin::List(_)));
-        let doubt = Doubt { column: ty.clone(), is_list };
+        let doubt = Doubt { column: ty.clone(), is_list, is_risky: self.is_risky };
         match literal.map_or(Ok(None), |it| doubt.judge(&it)) {
             Ok(warning) => self.warnings.extend(warning),
             Err(refusal) => self.refusal = Some(refusal),

@@ -13,20 +13,22 @@ pub(crate) struct Doubt {
     pub(super) column: Ty,
     /// The value is a JSON array, whose items are compared.
     pub(super) is_list: bool,
+    /// A value that the column cannot read may make the statement change all rows.
+    pub(super) is_risky: bool,
 }
 
 impl Doubt {
-    /// Refuses a date that is not in ISO form. Returns a warning for another unreadable value.
+    /// Returns a warning for an unreadable value. Refuses a risky date that is not in ISO form.
     pub(crate) fn judge(&self, value: &SqlValue<'_>) -> Result<Option<String>, Error> {
         let items: Vec<serde_json::Value> = match value {
-            _ if !self.is_list => return self.column.judge(value),
+            _ if !self.is_list => return self.column.judge(value, self.is_risky),
             SqlValue::Text(text) => serde_json::from_str(text).unwrap_or_default(),
             _ => Vec::new(),
         };
         let mut values = items.iter().filter_map(|item| {
             item.as_str().map(SqlValue::from).or(item.as_i64().map(SqlValue::Integer))
         });
-        values.try_fold(None, |warning, it| Ok(warning.or(self.column.judge(&it)?)))
+        values.try_fold(None, |warning, it| Ok(warning.or(self.column.judge(&it, self.is_risky)?)))
     }
 }
 
@@ -53,7 +55,7 @@ impl Ty {
         })
     }
 
-    fn judge(&self, value: &SqlValue<'_>) -> Result<Option<String>, Error> {
+    fn judge(&self, value: &SqlValue<'_>, is_risky: bool) -> Result<Option<String>, Error> {
         let Ty::Column(table, at) = self else { return Ok(None) };
         let column = &table.columns[*at];
         let is_date = matches!(column.ty, Type::Date | Type::DateTime);
@@ -77,7 +79,7 @@ impl Ty {
         }
         let (given, wanted) = (describe(value), form(&table.dictionary, &column.ty));
         let name = &column.name;
-        if is_date && matches!(value, SqlValue::Text(text) if is_local_date(text)) {
+        if is_risky && is_date && matches!(value, SqlValue::Text(text) if is_local_date(text)) {
             let text = format!("{given} is ambiguous for {name}. Use {wanted}");
             return Err(Error::new(ErrorKind::Value, text));
         }

@@ -183,6 +183,9 @@ struct Typer<'a> {
     /// Those of `WITH`.
     named: Vec<(String, Relation)>,
     has_union: bool,
+    /// Whether the comparison that is being read is [risky](Doubt::is_risky).
+    is_risky: bool,
+    has_not: bool,
     edits: Vec<Edit>,
     /// By the position of the parameter's token.
     compared: Vec<(usize, Compared)>,
@@ -207,6 +210,7 @@ impl Session {
         mut prepared: Prepared,
     ) -> Result<Prepared, Error> {
         let mut typer = Typer::new(self, tokens, 0);
+        typer.is_risky = prepared.description.kind == crate::StatementKind::Write;
         let result = typer.statement().and_then(|result| result.types());
         let Typer { has_union, edits, compared, doubted, texts, warnings, refusal, .. } = typer;
         refusal.map_or(Ok(()), Err)?;
@@ -274,6 +278,8 @@ impl<'a> Typer<'a> {
             scopes: Vec::new(),
             named: Vec::new(),
             has_union: false,
+            is_risky: false,
+            has_not: tokens.iter().any(|token| token.is("NOT")),
             edits: Vec::new(),
             compared: Vec::new(),
             doubted: Vec::new(),

@@ -125,7 +125,7 @@ fn a_default_in_another_spelling_keeps_the_meaning() {
 }
 
 #[test]
-fn an_ambiguous_date_is_refused_and_another_unreadable_value_is_reported() {
+fn a_write_refuses_an_ambiguous_date_and_another_unreadable_value_is_reported() {
     let mut session = visits();
     let told = warnings(&mut session);
     for date in ["01/02/2025", "1.2.2025 10:00", "2025-1-2"] {
@@ -135,7 +135,8 @@ fn an_ambiguous_date_is_refused_and_another_unreadable_value_is_reported() {
         let list = format!(r#"["2024-01-01", "{date}"]"#);
         let delete = "DELETE FROM t WHERE d NOT IN (SELECT value FROM json_each(?))";
         session.execute(delete, &vec![list.as_str().into()]).unwrap_err();
-        failure(&mut session, &format!("SELECT 1 FROM t, json_each('{list}') WHERE at = value"));
+        failure(&mut session, &delete.replace('?', &format!("'{list}'")));
+        failure(&mut session, &format!("DELETE FROM t WHERE NOT at = '{date}'"));
     }
     assert_eq!(
         ask(&mut session, "SELECT b FROM t WHERE at BETWEEN '2024-01' AND '9999-12-31'"),
@@ -148,6 +149,8 @@ fn an_ambiguous_date_is_refused_and_another_unreadable_value_is_reported() {
         "WHERE at > '2025'",
         "WHERE at = '2024-01-02 10:00 PM'",
         "WHERE d = '555-123-4567'",
+        "WHERE d <> '10-11-12'",
+        r#", json_each('["01/02/2025"]') WHERE at = value"#,
         "WHERE b <> 'maybe'",
         "WHERE coalesce(b, r) = 'true'",
         "JOIN (SELECT at FROM t UNION SELECT x FROM g)",
