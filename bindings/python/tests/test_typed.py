@@ -10,6 +10,7 @@ import pickle
 from dataclasses import dataclass, field
 from decimal import Decimal
 from enum import Enum, StrEnum
+from ipaddress import IPv4Address
 from typing import Annotated, Any, Literal, NewType
 from uuid import UUID, uuid4
 
@@ -271,11 +272,22 @@ def test_fastapi_returns_rows_and_results(shop: quorate.Database) -> None:
         assert asyncio.run(get(value, model)) == expected, model
 
 
+def test_fastapi_warns_once_of_two_columns(
+    shop: quorate.Database, caplog: pytest.LogCaptureFixture
+) -> None:
+    encode = pytest.importorskip("fastapi.encoders").jsonable_encoder
+    assert encode(shop.sql("SELECT 1 a, 2 b, 3 c")) == [{"a": 1, "b": 2, "c": 3}]
+    assert encode(shop.sql("SELECT 'tea' a, 3 a")) == {"tea": 3}
+    for _ in range(2):
+        assert encode(shop.sql("SELECT 'tea' drink, 3 votes")) == [{"drink": "tea", "votes": 3}]
+    [warning] = [text for text in caplog.messages if "FastAPI" in text]
+    assert "dict(result)" in warning and "result.dicts()" in warning
+
+
 @pytest.mark.parametrize(
     "hint, index, text",
     [
         (set[int], None, "no field type for set"),
-        (tuple[str, int], None, "have different types"),
         (dict[int, str], None, "str keys"),
         (Literal[1, "a"], None, "the same type"),
         (Enum("Ratio", {"HALF": 0.5}), None, "all int or all str"),
@@ -289,6 +301,18 @@ def test_a_declaration_is_refused_in_its_own_words(hint: Any, index: Any, text: 
     odd = dataclasses.make_dataclass("Odd", [("what", hint)], namespace={"by_what": index})
     with pytest.raises(quorate.ParameterError, match=rf"Odd\.(by_)?what.*{text}"):
         quorate.schema("odd", odd)
+
+
+def test_a_mixed_tuple_is_stored_as_its_first_item(caplog: pytest.LogCaptureFixture) -> None:
+    hints: list[Any] = [("endpoint", tuple[IPv4Address, int]), ("label", tuple[str, int] | None)]
+    peer, address = dataclasses.make_dataclass("Peer", hints), IPv4Address("10.0.0.1")
+    with quorate.open("d", quorate.schema("d", peer)) as db, db.transaction() as tx:
+        row = tx.Peer.insert(**quorate.fields(peer((address, 443), None)))
+        assert row.endpoint == (int(address), 443)
+        assert quorate.record(peer, row) == peer((address, IPv4Address(443)), None)
+        with pytest.raises(quorate.FieldError):
+            row.label = ("a", 1)
+    assert caplog.text.count("Peer.endpoint stores") == caplog.text.count("Peer.label stores") == 1
 
 
 def test_a_tuple_of_a_float_and_an_int_is_kept_or_refused() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import logging
 import re
 import types
 from collections.abc import Callable, Mapping, Sequence
@@ -243,12 +244,15 @@ def _sequence(hint: Any, place: str, text: str | None) -> Kind:
         return kind
     if all(base in (int, float, bool) for base in bases):
         return kind._replace(store=partial(_of_numbers, first), load=partial(_to_numbers, bases))
-    if item.is_plain and not all(base in (*_PLAIN,) for base in bases):
-        return kind  # the database refuses each item that does not fit
-    raise ParameterError(
-        f"{place} cannot be stored: the items of {_shown(hint)} have different types. Use a "
-        "dataclass"
+    # Released programs have such fields. The database refuses each item that does not fit.
+    logging.getLogger("quorate").warning(
+        "%s stores and returns all items of %s as %s, and refuses those that do not fit. For a new "
+        "field, use a dataclass",
+        place,
+        _shown(hint),
+        _shown(first),
     )
+    return kind
 
 
 def _of_numbers(stored: type, numbers: Any) -> Any:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import sys
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
@@ -172,7 +173,26 @@ def _tell_fastapi() -> None:
     values for keys and values."""
     encoders = sys.modules.get("fastapi.encoders")
     if encoders is not None and hasattr(encoders, "ENCODERS_BY_TYPE"):
-        encoders.ENCODERS_BY_TYPE[Result] = lambda it: encoders.jsonable_encoder(it.dicts())
+        encoders.ENCODERS_BY_TYPE[Result] = lambda it: encoders.jsonable_encoder(_for_fastapi(it))
+
+
+def _for_fastapi(result: Result) -> object:
+    if len(result.columns) == 2:
+        if result.columns[0] == result.columns[1]:
+            return dict(result)  # such a row cannot be an object
+        _warn_of_shape(*result.columns)
+    return result.dicts()
+
+
+@lru_cache(maxsize=256)
+def _warn_of_shape(first: str, second: str) -> None:
+    """In the log, because a filter can turn a Python warning into a failed request."""
+    logging.getLogger("quorate").warning(
+        "FastAPI returns the columns %r and %r as a list of objects, but release 0.2.0-1 gave one "
+        "object. Return result.dicts() for the list, or dict(result) for the object",
+        first,
+        second,
+    )
 
 
 class NamedRow(tuple[Any, ...]):
