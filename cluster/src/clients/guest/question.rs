@@ -184,10 +184,16 @@ impl Question {
         }
     }
 
-    /// False for a request that fails at once without a node. Its caller has its own way to go on.
-    pub(super) fn waits_for_next_node(&self) -> bool {
-        !matches!(self.reply, Reply::Service(_) | Reply::Report(_))
-            && !matches!(self.request, Request::Reach { index: Index(0), .. })
+    /// False for a request that fails at once without a node, as its caller has its own way to go
+    /// on. Also false once the caller's own limit is over, unless a node may have the request.
+    pub(super) fn waits_for_next_node(&self, now: Instant) -> bool {
+        let until = match &self.reply {
+            Reply::Commit(commit) => commit.until,
+            Reply::Call(call) => call.until,
+            Reply::Service(_) | Reply::Report(_) => return false,
+            _ => return !matches!(self.request, Request::Reach { index: Index(0), .. }),
+        };
+        self.is_in_doubt() || until.is_none_or(|until| now < until)
     }
 
     /// True for a commit, a call or a schema change that some node may have.

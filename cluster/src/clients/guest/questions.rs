@@ -297,7 +297,7 @@ impl Questions {
         let is_stranded = |question: &Question| match outlook {
             _ if !matches!(question.progress, Progress::Unsent(_)) => false,
             Outlook::Connected => false,
-            Outlook::Searching => !question.waits_for_next_node(),
+            Outlook::Searching => !question.waits_for_next_node(now),
             Outlook::Refused => !question.is_in_doubt(),
         };
         let is_over = |one: &Question| is_answered(one) || now >= one.deadline || is_stranded(one);
