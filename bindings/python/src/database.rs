@@ -351,11 +351,14 @@ impl Database {
     }
 
     /// The cluster's state as this node sees it; None without a cluster. With `promptly`, here and
-    /// below, a worker waits only a moment for its owner, and then answers as if that were silent.
+    /// below, a worker waits only a moment for its owner, and then answers with what it knows.
     #[pyo3(signature = (promptly=false))]
     fn status<'py>(&self, py: Python<'py>, promptly: bool) -> PyResult<Option<Bound<'py, PyDict>>> {
-        let status = self.inquire_unless_late(py, promptly, quorate::Database::cluster_status)?;
-        status.flatten().map(|status| status::status(py, &status)).transpose()
+        if promptly && self.ask(py, |database| database.is_attached())? {
+            return self.inquiries.status(py, self.get(py)?);
+        }
+        let status = self.inquire(py, quorate::Database::cluster_status)?;
+        status.map(|status| status::status(py, &status)).transpose()
     }
 
     /// The health of this node, or of this database alone.

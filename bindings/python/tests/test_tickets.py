@@ -189,7 +189,7 @@ def test_reports_and_listeners_do_not_wait_for_a_stalled_owner(owner: Child) -> 
             with stalled(owner):
                 step = asyncio.ensure_future(anext(changes))
                 await asyncio.sleep(0)
-                assert db.status() is None and db.statistics() == known
+                assert db.statistics() == known
                 health = db.health()
                 assert (health["role"], health["index"]) == ("worker", db.index)
                 assert health["allowed_bytes"] == known["allowed_bytes"]
@@ -201,6 +201,42 @@ def test_reports_and_listeners_do_not_wait_for_a_stalled_owner(owner: Child) -> 
                 await note(db)
             assert (await step).after.text == "a"
             assert until(db.status)["leader"] == 0
+
+    asyncio.run(main())
+
+
+def test_the_last_status_stands_in_while_the_owner_pauses(owner: Child) -> None:
+    async def main() -> None:
+        async with await attach() as db:
+            with stalled(owner):
+                status = db.status()
+                assert status is not None and status["node_id"] == 0
+                problem = status["problems"][0]
+                assert problem["kind"] == "silent" and " s old" in problem["text"]
+                until(lambda: db.statistics() and db.status() is None)
+            until(lambda: (now := db.status()) and now["quorum"] and not now["problems"])
+
+    asyncio.run(main())
+
+
+def test_without_an_owner_a_request_ends_at_its_own_limit(owner: Child) -> None:
+    async def main() -> None:
+        async with await aio.attach("tickets", wait=LIMIT, timeout=0.9) as db:
+            owner.kill()
+            until(lambda: (status := db.guest_status()) and status["problem"])
+            tx = db.blocking.transaction()
+            tx.Note.insert(text="a")
+            requests: list[Awaitable[Any]] = [
+                db.commit(tx, limit=0.05),
+                db.call("note", "a", limit=0.05),
+            ]
+            limited = asyncio.gather(*requests, return_exceptions=True)
+            await asyncio.sleep(0)
+            with pytest.raises(quorate.NoQuorumError):
+                await db.call("note", "a")
+            # A timeout is the clock. It is over before the second that a node has for its answer.
+            ended = await asyncio.wait_for(limited, 0.05)
+            assert all(isinstance(error, quorate.NoQuorumError) for error in ended)
 
     asyncio.run(main())
 

@@ -198,8 +198,9 @@ class Database:
         return self.blocking.index
 
     def status(self) -> Status | None:
-        """The cluster's state as this node sees it; None without a cluster. A worker also returns
-        None if its owner does not answer within a tenth of a second."""
+        """The cluster's state as this node sees it; None without a cluster. If the owner of a
+        worker does not answer within a tenth of a second, this is its last answer, with the problem
+        ``silent``. It is None once the owner is gone, or has not answered for two seconds."""
         return self.blocking._native.status(promptly=True)
 
     def health(self) -> Health:
@@ -387,7 +388,9 @@ async def attach(
 
     def attaches() -> _database.Database:
         worker = _database.attach_unless(over.is_set, name, options, schema)
-        worker.statistics()  # the figures to report if the owner stalls later
+        # The answers to report if the owner stalls later.
+        worker.statistics()
+        worker._native.status(promptly=True)
         return worker
 
     try:
