@@ -200,7 +200,7 @@ pub use quorate_cluster::{ConnectionSlot, OwnerSlots, SlotError, SlotRequest, Sl
 #[doc(hidden)]
 pub use quorate_cluster::{LOCK_SERVICE, LeaderLock, LockError, LockHolder, LockStatus};
 #[doc(hidden)]
-pub use quorate_engine::{DISK_IS_FULL, Remedy, Written};
+pub use quorate_engine::{Remedy, Written, message, released_texts};
 #[doc(hidden)]
 pub use {
     quorate_cluster::printable, quorate_engine::MemoryBudget, quorate_engine::MultiplyHasher,

@@ -13,6 +13,7 @@ use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
 use quorate_consensus::NodeId;
+use quorate_engine::message::{Worded, Wording, in_rust};
 use quorate_forks::Sending;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 use rustls::{ClientConnection, StreamOwned};
@@ -41,7 +42,7 @@ const READ_BYTES: usize = 16 << 10;
 #[non_exhaustive]
 pub enum AdminClientError {
     /// The address cannot be parsed.
-    #[error("invalid address {addr:?}: {why}; use host:port, [ipv6]:port or unix:/path")]
+    #[error("{}; use host:port, [ipv6]:port or unix:/path", self.cause_text())]
     Address {
         /// The address given.
         addr: String,
@@ -49,10 +50,10 @@ pub enum AdminClientError {
         why: &'static str,
     },
     /// The TLS parameters cannot work.
-    #[error("{0}; no request was sent")]
+    #[error("{}", self.worded(in_rust))]
     Params(#[from] ParamsError),
     /// The TLS connection failed.
-    #[error("cannot connect to {addr}: {why}; no request was sent")]
+    #[error("{}; no request was sent", self.cause_text())]
     Tls {
         /// The node's address.
         addr: String,
@@ -60,7 +61,7 @@ pub enum AdminClientError {
         why: String,
     },
     /// The address cannot be reached.
-    #[error("cannot connect to {addr}: {source}; check the address, and that the node is running")]
+    #[error("{}; check the address, and that the node is running", self.cause_text())]
     Connect {
         /// The node's address.
         addr: String,
@@ -76,10 +77,7 @@ pub enum AdminClientError {
         reason: RejectReason,
     },
     /// The process at the address is not a node, or speaks another version of the protocol.
-    #[error(
-        "{addr} does not speak Quorate's protocol ({what}); check the address, and whether TLS is \
-         used there"
-    )]
+    #[error("{}; check the address, and whether TLS is used there", self.cause_text())]
     Stranger {
         /// The address that was tried.
         addr: String,
@@ -88,8 +86,8 @@ pub enum AdminClientError {
     },
     /// No answer in time.
     #[error(
-        "no answer from {addr} within {waited_ms} ms; a requested change may still take effect, so \
-         check the status before you retry"
+        "{}; a requested change may still take effect, so check the status before you retry",
+        self.cause_text()
     )]
     TimedOut {
         /// The node's address.
@@ -99,8 +97,8 @@ pub enum AdminClientError {
     },
     /// The connection broke.
     #[error(
-        "the connection to {addr} was lost ({kind}); a requested change may still take effect, so \
-         reconnect and check the status"
+        "{}; a requested change may still take effect, so reconnect and check the status",
+        self.cause_text()
     )]
     Broken {
         /// The node's address.
@@ -108,6 +106,35 @@ pub enum AdminClientError {
         /// The system's error.
         kind: io::ErrorKind,
     },
+}
+
+impl Worded for AdminClientError {
+    fn worded(&self, wording: Wording) -> String {
+        let Self::Params(error) = self else { return self.to_string() };
+        format!("{}; no request was sent", error.worded(wording))
+    }
+}
+
+impl AdminClientError {
+    /// The message without its outcome and its advice.
+    pub(crate) fn cause_text(&self) -> String {
+        match self {
+            Self::Address { addr, why } => format!("invalid address {addr:?}: {why}"),
+            Self::Params(error) => error.to_string(),
+            Self::Tls { addr, why } => format!("cannot connect to {addr}: {why}"),
+            Self::Connect { addr, source } => format!("cannot connect to {addr}: {source}"),
+            Self::Rejected { addr, reason } => {
+                format!("{addr} refused the connection: {}", reason.cause_text())
+            }
+            Self::Stranger { addr, what } => {
+                format!("{addr} does not speak Quorate's protocol ({what})")
+            }
+            Self::TimedOut { addr, waited_ms } => {
+                format!("no answer from {addr} within {waited_ms} ms")
+            }
+            Self::Broken { addr, kind } => format!("the connection to {addr} was lost ({kind})"),
+        }
+    }
 }
 
 /// A connection of an operator's application to one node.

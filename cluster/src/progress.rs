@@ -91,9 +91,7 @@ impl Opening {
     #[doc(hidden)]
     pub fn is_refused(&self) -> bool {
         // A caller whose TLS handshake fails has not said who it is, so only the reason shows that.
-        let has_failed_tls = |waiting: &WaitingFor| {
-            waiting.why.split_once("TLS: ").is_some_and(|(_, why)| why.contains("certificate"))
-        };
+        let has_failed_tls = |waiting: &WaitingFor| waiting.signs.has_bad_certificate;
         let mut members = self.status.iter().flat_map(|status| &status.members);
         members.any(|member| member.refusal.is_some())
             || self.waiting_for.iter().any(has_failed_tls)

@@ -12,7 +12,9 @@ use quorate_schema::bytes::Malformed;
 use quorate_schema::{SchemaDiff, ValueError};
 use thiserror::Error;
 
+use crate::message::{Advice, Message, Worded, Wording, in_rust};
 use crate::names::did_you_mean;
+use crate::released_texts::{Cause, NODE_IS_STOPPED, OVERLOADED, without_outcome};
 use crate::{Handle, Index, TransactionId};
 
 /// Why a database was not opened.
@@ -20,10 +22,7 @@ use crate::{Handle, Index, TransactionId};
 #[non_exhaustive]
 pub enum OpenError {
     /// The system refused the address space for the database's memory limit.
-    #[error(
-        "cannot reserve memory for the database: {problem}. Open it with a smaller \
-         segment_size_bytes"
-    )]
+    #[error("{}", self.worded(in_rust))]
     Memory {
         /// The system's error message.
         problem: String,
@@ -36,6 +35,14 @@ pub enum OpenError {
         /// The rule that the value breaks.
         problem: &'static str,
     },
+}
+
+impl Worded for OpenError {
+    fn worded(&self, wording: Wording) -> String {
+        let Self::Memory { problem } = self else { return self.to_string() };
+        let step = wording(Advice::LowerMemoryLimit);
+        format!("cannot reserve memory for the database: {problem}. {step}")
+    }
 }
 
 /// Why no connection was made.
@@ -89,11 +96,7 @@ pub enum BeginError {
     Stopped,
     /// Transactions that were ended with [`CommitError::SnapshotEnded`] are still open, and keep
     /// too much memory. The database continues to apply commits.
-    #[error(
-        "cannot begin a transaction: old transactions are still open, and the old versions that \
-         they read use too much memory. End those transactions, or reopen with a greater \
-         segment_size_bytes"
-    )]
+    #[error("{}", self.worded(in_rust))]
     OldSnapshots,
     /// A forked child used its parent's shared or attached database.
     #[error(
@@ -102,10 +105,7 @@ pub enum BeginError {
     )]
     Forked,
     /// The database's default freshness could not be had.
-    #[error(
-        "cannot confirm that the data is up to date: {reason}. To use it anyway, ask for local \
-         freshness"
-    )]
+    #[error("{}", self.worded(in_rust))]
     #[non_exhaustive]
     NotFresh {
         /// Why it was not confirmed.
@@ -120,6 +120,23 @@ pub enum BeginError {
         /// Why it was not confirmed.
         reason: String,
     },
+}
+
+impl Worded for BeginError {
+    fn worded(&self, wording: Wording) -> String {
+        match self {
+            Self::OldSnapshots => format!(
+                "cannot begin a transaction: old transactions are still open, and the old versions \
+                 that they read use too much memory. End those transactions, or {}",
+                wording(Advice::RaiseMemoryLimit)
+            ),
+            Self::NotFresh { reason } => format!(
+                "cannot confirm that the data is up to date: {reason}. To use it anyway, {}",
+                wording(Advice::ReadLocally)
+            ),
+            other => other.to_string(),
+        }
+    }
 }
 
 impl BeginError {
@@ -145,25 +162,22 @@ pub enum CommitError {
     /// A concurrent transaction committed first. A transaction that begins after this error sees
     /// that commit, so an immediate retry is useful. (The commit may stay invisible for longer only
     /// if the cluster cannot commit now, or the commit's time limit has passed.)
-    #[error(
-        "not committed: a concurrent transaction changed data that this one used. Retry the \
-         transaction"
-    )]
+    #[error("not committed: {}. Retry the transaction", self.cause())]
     Conflict,
     /// The snapshot is older than the history that is kept to find conflicts: much was committed
     /// since the transaction began, or the data was replaced by a state snapshot or a schema
     /// change.
     #[error(
-        "not committed: the snapshot is too old, because the conflict history only starts at index \
-         {floor} or the data was replaced. Retry, and if this recurs, shorten the transaction or \
-         reopen with a greater history_bytes"
+        "not committed: {}. Retry, and if this recurs, shorten the transaction or reopen with a \
+         greater history_bytes",
+        self.cause()
     )]
     SnapshotTooOld {
         /// The oldest snapshot that could still be certified.
         floor: Index,
     },
     /// The transaction needs more memory than is left. Deleting records frees memory.
-    #[error("{}", no_memory(*used_bytes, *needed_bytes, *allowed_bytes))]
+    #[error("{}", self.worded(in_rust))]
     SegmentFull {
         /// The bytes that records and indexes use now.
         used_bytes: u64,
@@ -175,8 +189,9 @@ pub enum CommitError {
     },
     /// The transaction was open for longer than it may be.
     #[error(
-        "not committed: the transaction was open for more than {limit_ms} ms. Retry with a shorter \
-         transaction, or reopen with a greater transaction_limit_ms"
+        "not committed: {}. Retry with a shorter transaction, or reopen with a greater \
+         transaction_limit_ms",
+        self.cause()
     )]
     Expired {
         /// `transaction_limit_ms`.
@@ -184,17 +199,10 @@ pub enum CommitError {
     },
     /// The transaction was among the oldest when old versions took too much memory. Its reads fail
     /// with this error too; everything that it read before is of its snapshot.
-    #[error(
-        "transaction aborted: it was among the oldest when old versions of records used too much \
-         memory. Roll back and retry. If this recurs, shorten transactions or reopen with a \
-         greater segment_size_bytes"
-    )]
+    #[error("{}", self.worded(in_rust))]
     SnapshotEnded,
     /// The transaction is larger than one write set may be.
-    #[error(
-        "not committed: the transaction has {bytes} bytes, and the limit is {limit_bytes}. Split \
-         it into smaller transactions"
-    )]
+    #[error("not committed: {}. Split it into smaller transactions", self.cause())]
     TooLarge {
         /// Its size, in bytes.
         bytes: u64,
@@ -217,20 +225,11 @@ pub enum CommitError {
         reason: String,
     },
     /// The transaction entered a log, and its outcome was not known in time. It may still commit.
-    #[error(
-        "outcome unknown: transaction {0} may have committed or may still commit, because the disk \
-         or the other nodes did not answer in time. Look up its outcome by its id before you retry"
-    )]
+    #[error("{}. Look up its outcome by its id before you retry", self.cause())]
     InDoubt(TransactionId),
     /// The transaction committed and is visible here, but not on every live node within the time
     /// limit, as [`Acknowledge::AllLive`](crate::Acknowledge::AllLive) asked.
-    #[error(
-        "committed at index {index}{}. Do not run it again",
-        match &missing[..] {
-            [] => ", but a guest or node may not show it yet".to_owned(),
-            _ => format!(" and visible here, but node(s) {missing:?} did not apply it in time"),
-        }
-    )]
+    #[error("{}. Do not run it again", self.cause())]
     NotEverywhere {
         /// Its log index.
         index: Index,
@@ -239,10 +238,7 @@ pub enum CommitError {
     },
     /// A caller asked for the outcome of the transaction before it had one, and the answer was that
     /// it will never commit.
-    #[error(
-        "not committed: transaction {0} was cancelled by a query for its outcome. Retry the \
-         transaction"
-    )]
+    #[error("not committed: {}. Retry the transaction", self.cause())]
     Fenced(TransactionId),
     /// The node that orders the commits could not read the transaction. It entered no log.
     #[error("not committed: {}", without_outcome(reason))]
@@ -251,18 +247,13 @@ pub enum CommitError {
         reason: String,
     },
     /// The node was stopped.
-    #[error("not committed: the node is stopped. Retry on another node, or reopen this one")]
+    #[error("not committed: {}. Retry on another node, or reopen this one", self.cause())]
     Stopped,
     /// The node does not listen yet.
-    #[error(
-        "not committed: the node is still opening or is not listening. Check its status, or start \
-         its event loop"
-    )]
+    #[error("not committed: {}. Check its status, or start its event loop", self.cause())]
     NotListening,
     /// The database is a guest that was opened for reading only.
-    #[error(
-        "not committed: this guest is read-only. Visit the cluster or attach without read_only"
-    )]
+    #[error("not committed: {}. Visit the cluster or attach without read_only", self.cause())]
     ReadOnlyGuest,
     /// The database is a guest whose role does not allow the commit.
     #[error("not committed: {reason}")]
@@ -273,6 +264,53 @@ pub enum CommitError {
 }
 
 impl CommitError {
+    /// The message without "not committed", and without the advice that it adds to a `reason`.
+    #[doc(hidden)]
+    pub fn cause(&self) -> String {
+        match self {
+            Self::Conflict => "a concurrent transaction changed data that this one used".to_owned(),
+            Self::SnapshotTooOld { floor } => format!(
+                "the snapshot is too old, because the conflict history only starts at index \
+                 {floor} or the data was replaced"
+            ),
+            Self::SegmentFull { used_bytes, needed_bytes, allowed_bytes } => {
+                no_memory(*used_bytes, *needed_bytes, *allowed_bytes, in_rust).cause
+            }
+            Self::Expired { limit_ms } => {
+                format!("the transaction was open for more than {limit_ms} ms")
+            }
+            Self::SnapshotEnded => {
+                "transaction aborted: it was among the oldest when old versions of records used \
+                 too much memory"
+                    .to_owned()
+            }
+            Self::TooLarge { bytes, limit_bytes } => {
+                format!("the transaction has {bytes} bytes, and the limit is {limit_bytes}")
+            }
+            Self::NoQuorum { reason } | Self::NotStored { reason } | Self::Denied { reason } => {
+                reason.clone()
+            }
+            Self::InDoubt(id) => format!(
+                "outcome unknown: transaction {id} may have committed or may still commit, because \
+                 the disk or the other nodes did not answer in time"
+            ),
+            Self::NotEverywhere { index, missing } if missing.is_empty() => {
+                format!("committed at index {index}, but a guest or node may not show it yet")
+            }
+            Self::NotEverywhere { index, missing } => format!(
+                "committed at index {index} and visible here, but node(s) {missing:?} did not \
+                 apply it in time"
+            ),
+            Self::Fenced(id) => {
+                format!("transaction {id} was cancelled by a query for its outcome")
+            }
+            Self::Rejected { reason } => without_outcome(reason).to_owned(),
+            Self::Stopped => NODE_IS_STOPPED.to_owned(),
+            Self::NotListening => "the node is still opening or is not listening".to_owned(),
+            Self::ReadOnlyGuest => "this guest is read-only".to_owned(),
+        }
+    }
+
     /// True if the same transaction, run again on a new snapshot, may well commit, and running it
     /// again cannot commit it twice.
     pub fn is_retryable(&self) -> bool {
@@ -282,13 +320,30 @@ impl CommitError {
     /// True for a `NoQuorum` whose cause is that too many commits wait. Nothing was written; pause
     /// before the next try.
     pub fn is_overloaded(&self) -> bool {
-        matches!(self, CommitError::NoQuorum { reason } if reason.starts_with(OVERLOADED))
+        matches!(self, CommitError::NoQuorum { reason } if Cause::of(reason) == Cause::Overloaded)
     }
 
     /// The error for which [`CommitError::is_overloaded`] is true.
     #[doc(hidden)]
     pub fn overloaded(cause: impl std::fmt::Display) -> CommitError {
         CommitError::NoQuorum { reason: format!("{OVERLOADED}{cause}") }
+    }
+}
+
+impl Worded for CommitError {
+    fn worded(&self, wording: Wording) -> String {
+        match *self {
+            Self::SegmentFull { used_bytes, needed_bytes, allowed_bytes } => {
+                let why = no_memory(used_bytes, needed_bytes, allowed_bytes, wording);
+                format!("not committed: {why}")
+            }
+            Self::SnapshotEnded => format!(
+                "{}. Roll back and retry. If this recurs, shorten transactions or {}",
+                self.cause(),
+                wording(Advice::RaiseMemoryLimit)
+            ),
+            _ => self.to_string(),
+        }
     }
 }
 
@@ -499,19 +554,13 @@ impl Error {
     }
 }
 
-/// Marks overload in a reason. Guests of older releases read no other variant, and show this text.
-const OVERLOADED: &str = "the database is overloaded: ";
-
-/// A reason may be the whole message of another commit error, whose outcome is not to be repeated.
-fn without_outcome(message: &str) -> &str {
-    message.strip_prefix("not committed: ").unwrap_or(message)
-}
-
-impl CommitError {
-    /// The message without its outcome and its advice.
-    #[doc(hidden)]
-    pub fn cause(&self) -> String {
-        without_outcome(&self.to_string()).split(". ").next().unwrap_or_default().to_owned()
+impl Worded for Error {
+    fn worded(&self, wording: Wording) -> String {
+        match self {
+            Self::Begin(error) => error.worded(wording),
+            Self::Commit(error) => error.worded(wording),
+            other => other.to_string(),
+        }
     }
 }
 
@@ -525,33 +574,39 @@ fn advice_after_attempts(last: &CommitError) -> &'static str {
 }
 
 /// The message for a transaction without memory. If the segment has room, the system refused.
-fn no_memory(used: u64, needed: u64, allowed: u64) -> String {
+fn no_memory(used: u64, needed: u64, allowed: u64, wording: Wording) -> Message {
+    let raise = wording(Advice::RaiseMemoryLimit);
     if used > allowed && needed > 0 {
-        return format!(
-            "not committed: memory limit exceeded (records use {used} bytes, {allowed} are \
-             allowed). Delete records, close other databases in this process if they share the \
-             default limit, or reopen with a greater segment_size_bytes"
-        );
+        let cause =
+            format!("memory limit exceeded (records use {used} bytes, {allowed} are allowed)");
+        return Message::new(cause).advise(format!(
+            "Delete records, close other databases in this process if they share the default \
+             limit, or {raise}"
+        ));
     }
     if used > allowed {
-        return format!(
-            "not committed: memory limit exceeded by old versions that open transactions still \
-             read ({used} bytes used in total, {allowed} allowed). End long-running transactions, \
-             delete records, or reopen with a greater segment_size_bytes"
+        let cause = format!(
+            "memory limit exceeded by old versions that open transactions still read ({used} bytes \
+             used in total, {allowed} allowed)"
         );
+        return Message::new(cause)
+            .advise(format!("End long-running transactions, delete records, or {raise}"));
     }
     if used.saturating_add(needed) <= allowed {
-        return format!(
-            "not committed: the operating system refused more memory ({used} of {allowed} allowed \
-             bytes are used, {needed} more are needed). Free memory on this machine, raise the \
-             process's limits (ulimit, vm.overcommit_memory), or delete records"
+        let cause = format!(
+            "the operating system refused more memory ({used} of {allowed} allowed bytes are used, \
+             {needed} more are needed)"
+        );
+        return Message::new(cause).advise(
+            "Free memory on this machine, raise the process's limits (ulimit, \
+             vm.overcommit_memory), or delete records",
         );
     }
     let step = if needed > allowed { "Store less" } else { "Delete records" };
-    format!(
-        "not committed: memory limit reached ({used} of {allowed} bytes are used, {needed} more \
-         are needed). {step}, or reopen with a greater segment_size_bytes"
-    )
+    let cause = format!(
+        "memory limit reached ({used} of {allowed} bytes are used, {needed} more are needed)"
+    );
+    Message::new(cause).advise(format!("{step}, or {raise}"))
 }
 
 /// Why a state snapshot was not installed. The database is as it was.
@@ -783,6 +838,14 @@ mod tests {
             "not committed after 3 attempts: a concurrent transaction changed data that this one \
              used. Reduce contention between transactions, or increase transact_attempts"
         );
+    }
+
+    #[test]
+    fn an_interface_words_the_advice_and_leaves_the_cause_alone() {
+        let error = Error::from(BeginError::not_fresh(in_rust(Advice::ReadLocally)));
+        assert_eq!(error.worded(in_rust), error.to_string());
+        let text = error.worded(|advice| format!("{advice:?}"));
+        assert!(text.ends_with("ask for local freshness. To use it anyway, ReadLocally"), "{text}");
     }
 
     #[test]

@@ -40,6 +40,8 @@ mod image;
 mod keys;
 mod lease;
 mod lookup;
+#[doc(hidden)]
+pub mod message;
 mod names;
 mod open_writers;
 mod outcome;
@@ -47,6 +49,8 @@ mod params;
 mod pending;
 #[cfg(feature = "planted-bugs")]
 mod planted;
+#[doc(hidden)]
+pub mod released_texts;
 mod renewal;
 mod reserve;
 mod ring;
@@ -94,7 +98,7 @@ pub use params::DatabaseParams;
 pub use planted::Bug;
 pub use quorate_schema::bytes::Malformed;
 #[doc(hidden)]
-pub use reserve::{DISK_IS_FULL, Remedy, RemedyRule, Written};
+pub use reserve::{Remedy, RemedyRule, Written};
 pub use ring::Ring;
 pub use statistics::{ClassStatistics, Counted, IndexStatistics, Statistics};
 pub use tasks::wake_task;

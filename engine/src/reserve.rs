@@ -16,9 +16,6 @@ use quorate_schema::{ClassId, Dictionary, RecordRef};
 
 use crate::{Database, WriteSet};
 
-/// The first words of the reason why a node refuses all but remedies.
-pub const DISK_IS_FULL: &str = "the disk is full";
-
 /// How much a write is needed, from the least to the most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]

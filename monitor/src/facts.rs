@@ -4,6 +4,7 @@
 use std::io;
 use std::time::Duration;
 
+use quorate::released_texts::{end_of_detail, os_errors};
 use quorate::{
     ClusterStatus, Database, Expiry, NodeHealth, NodeId, Opening, Phase, Problem, ProblemKind,
     Statistics, StorageState, printable,
@@ -113,6 +114,7 @@ impl Absence {
         for waiting in &mut opening.waiting_for {
             clean_address(&mut waiting.addr);
             clean_reason(&mut waiting.why);
+            waiting.signs.must_connect_to.iter_mut().for_each(clean_address);
         }
         opening.status.iter_mut().for_each(clean_status);
         let mut problems = opening.status.as_ref().map_or(Vec::new(), ClusterStatus::problems);
@@ -144,9 +146,7 @@ fn clean_status(status: &mut ClusterStatus) {
 /// a file. Sentences that follow the brackets around it are kept.
 fn clean_reason(reason: &mut String) {
     if let (Some(first), Some(last)) = (reason.find('/'), reason.rfind('/')) {
-        let is_sentence = |at: &usize| reason[*at + ". ".len()..].starts_with(char::is_uppercase);
-        let end = reason[last..].find("). ").map(|at| last + at + 1).filter(is_sentence);
-        let (cause, advice) = reason.split_at(end.unwrap_or(reason.len()));
+        let (cause, advice) = reason.split_at(end_of_detail(reason, last));
         *reason = without_path(cause, first) + advice;
     }
     *reason = printable(reason.trim_start()).into_owned();
@@ -156,7 +156,7 @@ fn clean_reason(reason: &mut String) {
 fn without_path(cause: &str, slash: usize) -> String {
     let before = &cause[..slash];
     let start = before[..before.find([':', '(']).unwrap_or(0)].trim_end();
-    if cause.contains("(os error ") {
+    if os_errors(cause).next().is_some() {
         return format!("{start}: {}", system_words(cause));
     }
     let Some((start, _)) = before.split_once("unix:") else {
@@ -201,8 +201,7 @@ fn clean_address(address: &mut String) {
 
 /// Only the number of a storage error is kept, since its words can name a file.
 fn system_words(reason: &str) -> String {
-    let number = reason.rsplit_once("(os error ").and_then(|(_, rest)| rest.split_once(')'));
-    match number.and_then(|(number, _)| number.parse().ok()) {
+    match os_errors(reason).last() {
         Some(number) => io::Error::from_raw_os_error(number).to_string(),
         None => "the node's log has the reason".to_owned(),
     }

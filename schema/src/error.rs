@@ -15,7 +15,7 @@ use crate::Value;
 #[non_exhaustive]
 pub enum ValueError {
     /// The value is of another type than the field.
-    #[error("{place} is of type {expected} but got {got}; nothing was changed")]
+    #[error("{}; nothing was changed", self.cause_text())]
     WrongType {
         /// The class and field.
         place: String,
@@ -26,8 +26,8 @@ pub enum ValueError {
     },
     /// A field of a record does not fit the application's type for it.
     #[error(
-        "{place} holds {got}, which cannot be read as {expected}; nothing was changed. Make the \
-         application's type match the schema"
+        "{}; nothing was changed. Make the application's type match the schema",
+        self.cause_text()
     )]
     NotInProgram {
         /// The class and field.
@@ -38,7 +38,7 @@ pub enum ValueError {
         got: String,
     },
     /// The number does not fit the type of the field.
-    #[error("{place}: {got} does not fit {expected}; nothing was changed")]
+    #[error("{}; nothing was changed", self.cause_text())]
     OutOfRange {
         /// The class and field.
         place: String,
@@ -48,7 +48,7 @@ pub enum ValueError {
         got: String,
     },
     /// Null for a field that is not nullable.
-    #[error("{place} of type {expected} is not nullable but got null; nothing was changed")]
+    #[error("{}; nothing was changed", self.cause_text())]
     NotNullable {
         /// The class and field.
         place: String,
@@ -56,7 +56,7 @@ pub enum ValueError {
         expected: String,
     },
     /// More bytes than the field, or a record as a whole, can hold.
-    #[error("{place}: {got_bytes} bytes do not fit in {expected}; nothing was changed")]
+    #[error("{}; nothing was changed", self.cause_text())]
     TooLong {
         /// The class and field.
         place: String,
@@ -66,7 +66,7 @@ pub enum ValueError {
         got_bytes: usize,
     },
     /// The wrong number of values for the fields, array elements or key parts.
-    #[error("{place} takes {expected} values but got {got}; nothing was changed")]
+    #[error("{}; nothing was changed", self.cause_text())]
     WrongLength {
         /// The class, field or index.
         place: String,
@@ -76,7 +76,7 @@ pub enum ValueError {
         got: usize,
     },
     /// A number that is not a member of the enum.
-    #[error("{place}: {got} is not a member of enum {expected}; nothing was changed")]
+    #[error("{}; nothing was changed", self.cause_text())]
     UnknownMember {
         /// The class and field.
         place: String,
@@ -86,7 +86,7 @@ pub enum ValueError {
         got: String,
     },
     /// The class has no field with this number or name.
-    #[error("class {class} has no field {field}; nothing was changed")]
+    #[error("{}; nothing was changed", self.cause_text())]
     UnknownField {
         /// The class.
         class: String,
@@ -95,8 +95,9 @@ pub enum ValueError {
     },
     /// A value for an `autoid` field, which only the class's counter fills.
     #[error(
-        "{place} is an autoid, which the database assigns, but got {got}; nothing was changed. \
-         Omit it (or pass 0 or null) on insert, and leave it unchanged on update"
+        "{}; nothing was changed. Omit it (or pass 0 or null) on insert, and leave it unchanged on \
+         update",
+        self.cause_text()
     )]
     AutoidGiven {
         /// The class and field.
@@ -105,13 +106,13 @@ pub enum ValueError {
         got: String,
     },
     /// The value of an `autoid` field of a record that is not committed yet.
-    #[error("{place} has no value until the record is committed. Read it after the commit")]
+    #[error("{}. Read it after the commit", self.cause_text())]
     AutoidUnassigned {
         /// The class and field.
         place: String,
     },
     /// A value that fits its field, but not an index of that field.
-    #[error("{place} does not fit the index {index}: {problem}; nothing was changed")]
+    #[error("{}; nothing was changed", self.cause_text())]
     NotIndexable {
         /// The class and field.
         place: String,
@@ -121,13 +122,54 @@ pub enum ValueError {
         problem: String,
     },
     /// A search that its index cannot answer.
-    #[error("{place}: {problem}; nothing was changed")]
+    #[error("{}; nothing was changed", self.cause_text())]
     WrongSearch {
         /// The class and index.
         place: String,
         /// What is wrong with the search.
         problem: String,
     },
+}
+
+impl ValueError {
+    /// The message without its outcome and its advice.
+    #[doc(hidden)]
+    pub fn cause_text(&self) -> String {
+        match self {
+            Self::WrongType { place, expected, got } => {
+                format!("{place} is of type {expected} but got {got}")
+            }
+            Self::NotInProgram { place, expected, got } => {
+                format!("{place} holds {got}, which cannot be read as {expected}")
+            }
+            Self::OutOfRange { place, expected, got } => {
+                format!("{place}: {got} does not fit {expected}")
+            }
+            Self::NotNullable { place, expected } => {
+                format!("{place} of type {expected} is not nullable but got null")
+            }
+            Self::TooLong { place, expected, got_bytes } => {
+                format!("{place}: {got_bytes} bytes do not fit in {expected}")
+            }
+            Self::WrongLength { place, expected, got } => {
+                format!("{place} takes {expected} values but got {got}")
+            }
+            Self::UnknownMember { place, expected, got } => {
+                format!("{place}: {got} is not a member of enum {expected}")
+            }
+            Self::UnknownField { class, field } => format!("class {class} has no field {field}"),
+            Self::AutoidGiven { place, got } => {
+                format!("{place} is an autoid, which the database assigns, but got {got}")
+            }
+            Self::AutoidUnassigned { place } => {
+                format!("{place} has no value until the record is committed")
+            }
+            Self::NotIndexable { place, index, problem } => {
+                format!("{place} does not fit the index {index}: {problem}")
+            }
+            Self::WrongSearch { place, problem } => format!("{place}: {problem}"),
+        }
+    }
 }
 
 /// Where a value stands while it is encoded: turned into text only when there is an error.

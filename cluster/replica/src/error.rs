@@ -6,6 +6,8 @@
 use std::io;
 
 use quorate_consensus::NodeId;
+use quorate_engine::message::{Advice, Message, Worded, Wording, in_rust};
+use quorate_engine::released_texts::{Cause, PLAIN_TCP};
 use quorate_engine::{CommitError, EvolveError, ImageError, Index, TransactionId};
 use thiserror::Error;
 
@@ -16,13 +18,12 @@ use crate::shortfall::Shortfall;
 
 /// `ClusterParams` that cannot work. Nothing was opened.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error("{}", self.worded(in_rust))]
 #[non_exhaustive]
 pub enum ParamsError {
     /// `nodes` is empty.
-    #[error("ClusterParams.nodes is empty. List every node of the cluster, including this one")]
     NoNodes,
     /// `nodes` is too long.
-    #[error("ClusterParams.nodes has {nodes} nodes but at most {limit} are supported")]
     TooManyNodes {
         /// How many are listed.
         nodes: usize,
@@ -30,10 +31,6 @@ pub enum ParamsError {
         limit: usize,
     },
     /// `node_id` is not a position in `nodes`.
-    #[error(
-        "ClusterParams.node_id is {node_id}, outside the list of {nodes} nodes. Set it to this \
-         node's position in ClusterParams.nodes, counted from 0"
-    )]
     NodeIdOutsideList {
         /// The id given.
         node_id: u32,
@@ -41,10 +38,6 @@ pub enum ParamsError {
         nodes: usize,
     },
     /// An address cannot be parsed.
-    #[error(
-        "ClusterParams.nodes[{node}].addr is {addr:?}: {why}. Use host:port, [ipv6]:port or \
-         unix:/path (with MPI: mpi:/rank, or an empty address)"
-    )]
     MalformedAddress {
         /// The node with this address.
         node: NodeId,
@@ -54,10 +47,6 @@ pub enum ParamsError {
         why: &'static str,
     },
     /// A node's address belongs to another kind of network.
-    #[error(
-        "ClusterParams.nodes[{node}].addr is {addr:?}, which is not valid for the network type \
-         {nw_type:?}"
-    )]
     OtherNetwork {
         /// The node with this address.
         node: NodeId,
@@ -70,10 +59,6 @@ pub enum ParamsError {
     #[error(transparent)]
     Mpi(#[from] MpiError),
     /// Two nodes have the same address.
-    #[error(
-        "ClusterParams.nodes[{second}].addr is {addr:?}, which is already the address of node \
-         {first}"
-    )]
     DuplicateAddress {
         /// The address.
         addr: String,
@@ -83,10 +68,6 @@ pub enum ParamsError {
         second: NodeId,
     },
     /// Plain TCP would leave this machine.
-    #[error(
-        "ClusterParams.nodes[{node}].addr is {addr:?}, beyond loopback, where plain TCP is open to \
-         anyone. Set ClusterParams.tls, or ClusterParams.insecure if the network is trusted"
-    )]
     InsecureAddress {
         /// The node with this address.
         node: NodeId,
@@ -94,7 +75,6 @@ pub enum ParamsError {
         addr: String,
     },
     /// This node cannot use the address given to `with_listen`.
-    #[error("invalid listen address {addr:?}: {why}")]
     Listen {
         /// The address given.
         addr: String,
@@ -102,7 +82,6 @@ pub enum ParamsError {
         why: String,
     },
     /// The TLS parameters cannot work.
-    #[error("TlsParams.{field} is {value:?}: {why}")]
     Tls {
         /// The field.
         field: &'static str,
@@ -112,17 +91,8 @@ pub enum ParamsError {
         why: String,
     },
     /// TLS without certificates, but not `insecure`.
-    #[error(
-        "TlsParams.verify_mode is None, so anyone who can reach the address could join the \
-         cluster. Use the default verify_mode, or set ClusterParams.insecure if the network is \
-         trusted"
-    )]
     Unverified,
     /// A secret is too short, or too long.
-    #[error(
-        "ClusterParams.{field} has {bytes} bytes, but {min} to {max} are needed. Generate one with \
-         `openssl rand -hex 32`"
-    )]
     Secret {
         /// The field.
         field: &'static str,
@@ -134,7 +104,6 @@ pub enum ParamsError {
         max: usize,
     },
     /// The secrets of roles do not fit together.
-    #[error("the secret of the role {role} {why}")]
     RoleSecret {
         /// The role.
         role: UserRole,
@@ -142,13 +111,8 @@ pub enum ParamsError {
         why: String,
     },
     /// All ranks are zero.
-    #[error(
-        "ClusterParams.nodes: every qrank is 0, so no node can vote. Set at least one qrank to 1 \
-         or more"
-    )]
     NoRank,
     /// The ranks add up to too much.
-    #[error("ClusterParams.nodes: the ranks add up to {total}, but the limit is {limit}")]
     RankOverflow {
         /// Their sum.
         total: u64,
@@ -156,7 +120,6 @@ pub enum ParamsError {
         limit: u64,
     },
     /// A number is outside its range.
-    #[error("ClusterParams.{field} is {value}, outside {min} to {max}")]
     OutOfRange {
         /// The field, with its unit.
         field: &'static str,
@@ -168,7 +131,6 @@ pub enum ParamsError {
         max: u64,
     },
     /// Two numbers do not fit together.
-    #[error("ClusterParams.{field} is {value} but must be at least {min}: {why}")]
     Inconsistent {
         /// The field, with its unit.
         field: &'static str,
@@ -180,13 +142,95 @@ pub enum ParamsError {
         why: &'static str,
     },
     /// This node cannot use the address of its arbiter.
-    #[error("invalid arbiter address {addr:?}: {why}")]
     Arbiter {
         /// The address given.
         addr: String,
         /// The mistake in it.
         why: String,
     },
+}
+
+impl Worded for ParamsError {
+    fn worded(&self, wording: Wording) -> String {
+        let name = |field: &str| wording(Advice::ClusterParameter(field));
+        let (list, tls) = (name("nodes"), |field: &str| wording(Advice::TlsParameter(field)));
+        let at = |node: &NodeId, addr: &str| format!("{list}[{node}].addr is {addr:?}");
+        match self {
+            Self::NoNodes => {
+                format!("{list} is empty. List every node of the cluster, including this one")
+            }
+            Self::TooManyNodes { nodes, limit } => {
+                format!("{list} has {nodes} nodes but at most {limit} are supported")
+            }
+            Self::NodeIdOutsideList { node_id, nodes } => format!(
+                "{} is {node_id}, outside the list of {nodes} nodes. Set it to this node's \
+                 position in {list}, counted from 0",
+                name("node_id")
+            ),
+            Self::MalformedAddress { node, addr, why } => format!(
+                "{}: {why}. Use host:port, [ipv6]:port or unix:/path (with MPI: mpi:/rank, or an \
+                 empty address)",
+                at(node, addr)
+            ),
+            Self::OtherNetwork { node, addr, nw_type } => {
+                format!("{}, which is not valid for the network type {nw_type:?}", at(node, addr))
+            }
+            Self::Mpi(error) => error.to_string(),
+            Self::DuplicateAddress { addr, first, second } => {
+                format!("{}, which is already the address of node {first}", at(second, addr))
+            }
+            Self::InsecureAddress { node, addr } => {
+                let (address, step) = (at(node, addr), set_tls(wording));
+                format!("{address}, beyond loopback, where plain TCP is open to anyone. {step}")
+            }
+            Self::Listen { addr, why } => invalid_address("listen", addr, why, wording),
+            Self::Arbiter { addr, why } => invalid_address("arbiter", addr, why, wording),
+            Self::Tls { field, value, why } => format!("{} is {value:?}: {why}", tls(field)),
+            Self::Unverified => format!(
+                "{} is None, so anyone who can reach the address could join the cluster. Use the \
+                 default verify_mode, or set {} if the network is trusted",
+                tls("verify_mode"),
+                name("insecure")
+            ),
+            Self::Secret { field, bytes, min, max } => format!(
+                "{} has {bytes} bytes, but {min} to {max} are needed. Generate one with `openssl \
+                 rand -hex 32`",
+                name(field)
+            ),
+            Self::RoleSecret { role, why } => format!("the secret of the role {role} {why}"),
+            Self::NoRank => format!(
+                "{list}: every qrank is 0, so no node can vote. Set at least one qrank to 1 or more"
+            ),
+            Self::RankOverflow { total, limit } => {
+                format!("{list}: the ranks add up to {total}, but the limit is {limit}")
+            }
+            Self::OutOfRange { field, value, min, max } => {
+                format!("{} is {value}, outside {min} to {max}", name(field))
+            }
+            Self::Inconsistent { field, value, min, why } => {
+                format!("{} is {value} but must be at least {min}: {why}", name(field))
+            }
+        }
+    }
+}
+
+impl ParamsError {
+    /// The `why` of [`Self::Listen`] and [`Self::Arbiter`] for an address that needs TLS.
+    #[doc(hidden)]
+    pub fn plain_tcp(wording: Wording) -> String {
+        format!("{PLAIN_TCP}. {}", set_tls(wording))
+    }
+}
+
+fn invalid_address(kind: &str, addr: &str, why: &str, wording: Wording) -> String {
+    let why =
+        if Cause::of(why) == Cause::PlainTcp { &ParamsError::plain_tcp(wording) } else { why };
+    format!("invalid {kind} address {addr:?}: {why}")
+}
+
+fn set_tls(wording: Wording) -> String {
+    let [tls, insecure] = ["tls", "insecure"].map(Advice::ClusterParameter).map(wording);
+    format!("Set {tls}, or {insecure} if the network is trusted")
 }
 
 /// Why MPI cannot be used. Nothing was opened.
@@ -309,7 +353,7 @@ impl From<CommitError> for OutcomeError {
 #[non_exhaustive]
 pub enum RejectReason {
     /// No common version of the protocol.
-    #[error("the peer supports only protocol versions {min} to {max}; upgrade the older side")]
+    #[error("{}; upgrade the older side", self.cause_text())]
     VersionUnsupported {
         /// The oldest version the other side speaks.
         min: u16,
@@ -318,8 +362,8 @@ pub enum RejectReason {
     },
     /// It belongs to another cluster.
     #[error(
-        "the peer belongs to a different cluster, {cluster_id:032x}; check the addresses, and that \
-         no node uses another cluster's data directory"
+        "{}; check the addresses, and that no node uses another cluster's data directory",
+        self.cause_text()
     )]
     OtherCluster {
         /// The other side's cluster.
@@ -327,8 +371,8 @@ pub enum RejectReason {
     },
     /// It belongs to another epoch of the cluster.
     #[error(
-        "the peer is in a different epoch, {epoch}; the node in the older epoch must get its state \
-         from the newer one"
+        "{}; the node in the older epoch must get its state from the newer one",
+        self.cause_text()
     )]
     OtherEpoch {
         /// The other side's epoch.
@@ -336,8 +380,9 @@ pub enum RejectReason {
     },
     /// It is in another epoch of the same count: the cluster was formed again twice.
     #[error(
-        "the peer is in epoch {epoch}, created by a separate `recover`; keep one side and restart \
-         the other's nodes without their data, which loses their commits"
+        "{}; keep one side and restart the other's nodes without their data, which loses their \
+         commits",
+        self.cause_text()
     )]
     ForkedEpoch {
         /// The other side's epoch.
@@ -345,81 +390,74 @@ pub enum RejectReason {
     },
     /// It was opened with another schema.
     #[error(
-        "the peer has a different schema (digest {digest:032x}); start all nodes with the same \
-         schema, and change it once the cluster is running"
+        "{}; start all nodes with the same schema, and change it once the cluster is running",
+        self.cause_text()
     )]
     OtherDictionary {
         /// The digest of the other side's schema.
         digest: u128,
     },
     /// Another process with the same node id is connected and alive.
-    #[error("another process is already using this node id; stop one of the two")]
+    #[error("{}; stop one of the two", self.cause_text())]
     DuplicateNode,
     /// The node id is not a position in the node list.
-    #[error("the peer's list of {nodes} nodes does not include this node id; check the node lists")]
+    #[error("{}; check the node lists", self.cause_text())]
     UnknownNode {
         /// Length of the other side's list.
         nodes: u32,
     },
     /// The node was removed from the cluster.
-    #[error("the node was removed from the cluster; add it again, and start it with its new id")]
+    #[error("{}; add it again, and start it with its new id", self.cause_text())]
     Removed,
     /// The certificate shown in the handshake is not that of the node id that was claimed.
-    #[error(
-        "the certificate does not match the node id; each node needs its own, with the name \
-         node-<id>.quorate"
-    )]
+    #[error("{}; each node needs its own, with the name node-<id>.quorate", self.cause_text())]
     OtherCertificate,
     /// The caller's certificate has no role that the node knows. A node of a release without roles
     /// knows only the operator's.
     #[error(
-        "the certificate is not an operator's and has no other role that the node supports; create \
-         one with `quorate cert operator` or `quorate cert user`"
+        "{}; create one with `quorate cert operator` or `quorate cert user`",
+        self.cause_text()
     )]
     NoOperator,
     /// The caller's role does not let it be a guest.
     #[error("{0}")]
     Denied(Denied),
     /// The certificate shown was revoked.
-    #[error("the certificate was revoked; ask the cluster's operator for a new one")]
+    #[error("{}; ask the cluster's operator for a new one", self.cause_text())]
     Revoked,
     /// There is no encrypted connection.
-    #[error(
-        "the TLS handshake failed: one side rejects the other's certificate, or only one side uses \
-         TLS; check the logs of both"
-    )]
+    #[error("{}; check the logs of both", self.cause_text())]
     NoTls,
     /// The two sides have no secret in common, and one demands it.
     #[error(
-        "the secret is missing or does not match; set the same secret on every node, and pass it \
-         to commands with --secret-file or QUORATE_SECRET"
+        "{}; set the same secret on every node, and pass it to commands with --secret-file or \
+         QUORATE_SECRET",
+        self.cause_text()
     )]
     NoSecret,
     /// The node lists differ in length.
-    #[error("the peer's list has {nodes} nodes; use the same node list on all nodes")]
+    #[error("{}; use the same node list on all nodes", self.cause_text())]
     NodesDiffer {
         /// Length of the other side's list.
         nodes: u32,
     },
     /// The address leads to another node than the list says.
-    #[error("the address belongs to node {node}; check the addresses in the node lists")]
+    #[error("{}; check the addresses in the node lists", self.cause_text())]
     WrongNode {
         /// The node that was reached, which is the refusing side.
         node: NodeId,
     },
     /// The address leads back to the caller.
-    #[error("the address belongs to this node itself; check the node list")]
+    #[error("{}; check the node list", self.cause_text())]
     SelfConnection,
     /// The node with the higher id connects to the lower; this connection was opened the other way.
-    #[error(
-        "a node may only connect to nodes with a lower id; check that every node has its own id"
-    )]
+    #[error("{}; check that every node has its own id", self.cause_text())]
     WrongDirection,
     /// The refusing side is shutting down.
     #[error("the peer is shutting down")]
     ShuttingDown,
     /// The limit of admin connections is reached, and all of them wait for an answer.
-    #[error("the limit of {limit} admin connections is reached; retry in a moment")]
+    #[error("{}; retry in a moment", self.cause_text())]
     TooManyConnections {
         /// The limit.
         limit: u32,
@@ -427,6 +465,52 @@ pub enum RejectReason {
 }
 
 impl RejectReason {
+    /// The message without its outcome and its advice.
+    #[doc(hidden)]
+    pub fn cause_text(&self) -> String {
+        match self {
+            Self::VersionUnsupported { min, max } => {
+                format!("the peer supports only protocol versions {min} to {max}")
+            }
+            Self::OtherCluster { cluster_id } => {
+                format!("the peer belongs to a different cluster, {cluster_id:032x}")
+            }
+            Self::OtherEpoch { epoch } => format!("the peer is in a different epoch, {epoch}"),
+            Self::ForkedEpoch { epoch } => {
+                format!("the peer is in epoch {epoch}, created by a separate `recover`")
+            }
+            Self::OtherDictionary { digest } => {
+                format!("the peer has a different schema (digest {digest:032x})")
+            }
+            Self::DuplicateNode => "another process is already using this node id".to_owned(),
+            Self::UnknownNode { nodes } => {
+                format!("the peer's list of {nodes} nodes does not include this node id")
+            }
+            Self::Removed => "the node was removed from the cluster".to_owned(),
+            Self::OtherCertificate => "the certificate does not match the node id".to_owned(),
+            Self::NoOperator => {
+                "the certificate is not an operator's and has no other role that the node supports"
+                    .to_owned()
+            }
+            Self::Denied(denied) => denied.cause_text(),
+            Self::Revoked => "the certificate was revoked".to_owned(),
+            Self::NoTls => {
+                "the TLS handshake failed: one side rejects the other's certificate, or only one \
+                 side uses TLS"
+                    .to_owned()
+            }
+            Self::NoSecret => "the secret is missing or does not match".to_owned(),
+            Self::NodesDiffer { nodes } => format!("the peer's list has {nodes} nodes"),
+            Self::WrongNode { node } => format!("the address belongs to node {node}"),
+            Self::SelfConnection => "the address belongs to this node itself".to_owned(),
+            Self::WrongDirection => "a node may only connect to nodes with a lower id".to_owned(),
+            Self::TooManyConnections { limit } => {
+                format!("the limit of {limit} admin connections is reached")
+            }
+            Self::ShuttingDown => self.to_string(),
+        }
+    }
+
     /// True if a retry cannot succeed until an operator changes a configuration.
     pub fn is_final(&self) -> bool {
         match self {
@@ -462,7 +546,7 @@ impl RejectReason {
 #[non_exhaustive]
 pub enum ReloadError {
     /// A file, a secret or an address cannot be used.
-    #[error("{0}. The node keeps its previous {kept}", kept = kept_after(.0))]
+    #[error("{}", self.worded(in_rust))]
     Params(#[from] ParamsError),
     /// The new parameters change something that a running node cannot change.
     #[error(
@@ -475,6 +559,13 @@ pub enum ReloadError {
     /// No thread runs the event loop, or the node has stopped.
     #[error("nothing was changed: the node has stopped, or its event loop is not running")]
     NotListening,
+}
+
+impl Worded for ReloadError {
+    fn worded(&self, wording: Wording) -> String {
+        let Self::Params(error) = self else { return self.to_string() };
+        format!("{}. The node keeps its previous {}", error.worded(wording), kept_after(error))
+    }
 }
 
 fn kept_after(error: &ParamsError) -> &'static str {
@@ -597,11 +688,7 @@ pub enum ClusterError {
     },
     /// The cluster has committed other transactions in the place of some that this node committed.
     /// That requires a lost or rolled-back disk beyond the cases that the cluster can detect.
-    #[error(
-        "this node has stopped: the log of node {leader} contradicts this node's commits up to \
-         index {index}, which may exist only here. Keep this node's data directory, and save them \
-         with a backup before you close the database, or with `quorate backup save FOLDER FILE`"
-    )]
+    #[error("this node {}", contradicted(*leader, *index))]
     Contradicted {
         /// The leader of the other history.
         leader: NodeId,
@@ -650,4 +737,16 @@ impl ClusterError {
     pub fn owner(why: String) -> Self {
         Self::Owner { why }
     }
+}
+
+/// The message of [`ClusterError::Contradicted`] without its subject, which is the node.
+pub(crate) fn contradicted(leader: NodeId, index: Index) -> Message {
+    let cause = format!(
+        "has stopped: the log of node {leader} contradicts this node's commits up to index \
+         {index}, which may exist only here"
+    );
+    Message::new(cause).advise(
+        "Keep this node's data directory, and save them with a backup before you close the \
+         database, or with `quorate backup save FOLDER FILE`",
+    )
 }

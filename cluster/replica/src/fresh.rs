@@ -1,5 +1,6 @@
 //! How fresh a read must be, and why it could not be.
 
+use quorate_engine::released_texts::NODE_IS_STOPPED;
 use quorate_engine::{BeginError, Index};
 use thiserror::Error;
 
@@ -103,7 +104,7 @@ impl FreshError {
             Self::NoQuorum { reason } => reason.to_string(),
             Self::TimedOut { limit_ms, .. } => format!("it was not confirmed within {limit_ms} ms"),
             Self::NotListening => "the event loop is not running".to_owned(),
-            Self::Stopped => "the node is stopped".to_owned(),
+            Self::Stopped => NODE_IS_STOPPED.to_owned(),
             other => other.to_string(),
         }
     }

@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use quorate_consensus::{NodeId, Role};
-use quorate_durable::FILES_ARE_GONE;
-use quorate_engine::{DISK_IS_FULL, Index, Remedy, Statistics, WorkerInfo};
+use quorate_engine::released_texts::{Cause, os_errors};
+use quorate_engine::{Index, Remedy, Statistics, WorkerInfo};
 
 use crate::expiry::Expiry;
 use crate::phase::Phase;
@@ -182,8 +182,7 @@ impl StorageState {
     pub fn is_full(&self) -> bool {
         use std::io::{Error, ErrorKind};
         let Self::Stuck { reason, .. } = self else { return false };
-        let codes = reason.split("(os error ").filter_map(|it| it.split_once(')')?.0.parse().ok());
-        let mut kinds = codes.map(|code| Error::from_raw_os_error(code).kind());
+        let mut kinds = os_errors(reason).map(|code| Error::from_raw_os_error(code).kind());
         kinds.any(|kind| matches!(kind, ErrorKind::StorageFull | ErrorKind::QuotaExceeded))
     }
 
@@ -195,20 +194,13 @@ impl StorageState {
     /// True if it is stuck because its files were deleted.
     #[doc(hidden)]
     pub fn has_lost_files(&self) -> bool {
-        matches!(self, Self::Stuck { reason, .. } if reason.starts_with(FILES_ARE_GONE))
+        matches!(self, Self::Stuck { reason, .. } if Cause::of(reason) == Cause::FilesGone)
     }
 }
 
-/// What follows [`DISK_IS_FULL`] in a report, for each least remedy: a wire format.
-pub(crate) const RESERVE_REPORTS: [(Remedy, &str); 2] = [
-    (Remedy::Drain, ", and its reserve is only for deletes, queue consumers and operators"),
-    (Remedy::Operator, ", and the rest of its reserve is only for operators"),
-];
-
 /// The least remedy for which a disk with this trouble has room; `None` if it stores nothing.
 pub(crate) fn least_remedy(trouble: &str) -> Option<Remedy> {
-    let rest = trouble.strip_prefix(DISK_IS_FULL)?;
-    RESERVE_REPORTS.iter().find(|(_, words)| rest.starts_with(words)).map(|(remedy, _)| *remedy)
+    if let Cause::DiskFull(least) = Cause::of(trouble) { least } else { None }
 }
 
 /// A histogram of durations.

@@ -6,12 +6,11 @@ use std::fmt;
 use std::time::Duration;
 
 use quorate_consensus::NodeId;
-use quorate_durable::FILES_ARE_GONE;
+use quorate_engine::released_texts::{Cause, FILES_ARE_GONE};
 
 use crate::health::{ArbiterStatus, Hindrance, NodeHealth, StorageState};
 use crate::phase::Phase;
 use crate::problem_kind::ProblemKind;
-use crate::reason::{AT_RISK, PAIR_WAITS};
 use crate::status::{ClusterMember, ClusterStatus};
 use crate::text::printable;
 use crate::wall_clock::unix_ms;
@@ -145,20 +144,18 @@ impl ClusterStatus {
         if self.phase == Phase::Ended {
             let node = self.node_id;
             return match self.awaited() {
-                Some(why) => match why.strip_prefix("an operator: this node ") {
-                    Some(rest) => format!("node {node} {rest}"),
-                    None => format!("node {node} has stopped, and is waiting for {why}"),
+                Some(why) => match Cause::of(&why) {
+                    Cause::NeedsOperator(rest) => format!("node {node} {rest}"),
+                    _ => format!("node {node} has stopped, and is waiting for {why}"),
                 },
                 None => format!("node {node} {HAS_STOPPED}"),
             };
         }
-        let at_risk = self.waiting_for.iter().find_map(|(_, why)| why.get(why.find(AT_RISK)?..));
-        if let Some(risk) = at_risk {
-            return format!("node {} cannot commit: {risk}", self.node_id);
-        }
-        let of_pair = self.waiting_for.iter().find_map(|(_, why)| why.strip_prefix(PAIR_WAITS));
-        if let Some(why) = of_pair {
-            return format!("node {} cannot commit:{why}", self.node_id);
+        // A node lists a risk before the reason of its pair.
+        for (_, why) in &self.waiting_for {
+            if let Cause::AtRisk(why) | Cause::PairWaits(why) = Cause::of(why) {
+                return format!("node {} cannot commit: {why}", self.node_id);
+            }
         }
         let is_ready = |member: &&ClusterMember| member.present_health().is_some_and(|it| it.ready);
         let is_stuck = |member: &ClusterMember| member.present_health().is_some_and(is_stuck);

@@ -4,12 +4,8 @@ use std::fmt;
 
 use quorate_consensus::NodeId;
 use quorate_engine::Index;
-
-/// How the text of [`QuorumReason::CommitsAtRisk`] begins, by which a status is known to have it.
-pub(crate) const AT_RISK: &str = "acknowledged commits after log index";
-
-/// The words before the text of [`QuorumReason::Arbiter`] in a status.
-pub(crate) const PAIR_WAITS: &str = "the other node of its pair, as";
+use quorate_engine::message::Message;
+use quorate_engine::released_texts::AT_RISK;
 
 /// Why this node is, or is not, part of a quorum now. The text of a refusal names the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,93 +98,91 @@ pub enum QuorumReason {
 
 impl fmt::Display for QuorumReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.message().fmt(f)
+    }
+}
+
+impl QuorumReason {
+    /// The cause and the advice. A `why` is finished text, and counts as the cause.
+    pub(crate) fn message(&self) -> Message {
         match self {
             Self::NotConnected { missing, connected_rank, total_rank } => {
-                let needed = total_rank / 2 + 1;
-                write!(
-                    f,
-                    "only {connected_rank} of {total_rank} votes {} reachable, and {needed} {} \
-                     needed. Start {} or repair the network, then retry. `quorate status` has \
-                     details",
-                    is_or_are(*connected_rank),
-                    is_or_are(needed),
-                    Nodes(missing)
-                )
+                let (votes, needed) = (reachable(*connected_rank, *total_rank), total_rank / 2 + 1);
+                Message::new(format!("only {votes}, and {needed} {} needed", is_or_are(needed)))
+                    .advise(format!("Start {} or repair the network, then retry", Nodes(missing)))
+                    .advise("`quorate status` has details")
             }
             Self::Connected { connected_rank, total_rank } => {
-                let verb = is_or_are(*connected_rank);
-                write!(f, "{connected_rank} of {total_rank} votes {verb} reachable")
+                Message::new(reachable(*connected_rank, *total_rank))
             }
             Self::NoLeader { term } => {
-                write!(f, "a leader election is in progress (term {term}). Retry in a moment")
+                Message::new(format!("a leader election is in progress (term {term})"))
+                    .advise("Retry in a moment")
             }
-            Self::NoLeaderInReach { missing } => write!(
-                f,
-                "this node cannot reach a leader, and is not connected to {}. Retry, and if this \
-                 persists, start the missing nodes or repair the network",
+            Self::NoLeaderInReach { missing } => Message::new(format!(
+                "this node cannot reach a leader, and is not connected to {}",
                 Nodes(missing)
-            ),
+            ))
+            .advise("Retry, and if this persists, start the missing nodes or repair the network"),
             Self::LeaderAway { leader } => {
-                write!(f, "the leader, node {leader}, is unreachable. Retry in a moment")
+                Message::new(format!("the leader, node {leader}, is unreachable"))
+                    .advise("Retry in a moment")
             }
-            Self::LeaderSilent { leader } => {
-                write!(f, "the leader, node {leader}, did not complete the request in time. Retry")
-            }
-            Self::Disks { troubles } => describe_disks(f, troubles),
+            Self::LeaderSilent { leader } => Message::new(format!(
+                "the leader, node {leader}, did not complete the request in time"
+            ))
+            .advise("Retry"),
+            Self::Disks { troubles } => describe_disks(troubles),
             Self::CommitsAtRisk { damaged, missing, index, recover_at } => {
-                describe_risk(f, damaged, missing, *index, recover_at)
+                describe_risk(damaged, missing, *index, recover_at)
             }
-            Self::Vetoed => f.write_str(
-                "the quorum callback of this node forbids commits. Use another node, or retry when \
-                 the callback allows them",
-            ),
-            Self::NoState => {
-                f.write_str("this node has not joined the cluster yet. Retry when it has joined")
-            }
-            Self::Disputed { index, others } => write!(
-                f,
+            Self::Vetoed => Message::new("the quorum callback of this node forbids commits")
+                .advise("Use another node, or retry when the callback allows them"),
+            Self::NoState => Message::new("this node has not joined the cluster yet")
+                .advise("Retry when it has joined"),
+            Self::Disputed { index, others } => Message::new(format!(
                 "this node's state after log index {index} differs from that of {}, and no quorum \
-                 agrees. Reconnect unreachable nodes. Otherwise stop the nodes that are wrong and \
-                 `recover` from a correct one, which discards their state",
+                 agrees",
                 Nodes(others)
+            ))
+            .advise(
+                "Reconnect unreachable nodes. Otherwise stop the nodes that are wrong and \
+                 `recover` from a correct one, which discards their state",
             ),
-            Self::Guest { why } | Self::Arbiter { why } => f.write_str(why),
-            Self::Full { in_flight } => write!(
-                f,
-                "{in_flight} commits are in progress, which is the limit set by conn_pool_factor. \
-                 Retry later"
-            ),
+            Self::Guest { why } | Self::Arbiter { why } => Message::new(why),
+            Self::Full { in_flight } => Message::new(format!(
+                "{in_flight} commits are in progress, which is the limit set by conn_pool_factor"
+            ))
+            .advise("Retry later"),
         }
     }
+}
+
+fn reachable(connected_rank: u64, total_rank: u64) -> String {
+    format!("{connected_rank} of {total_rank} votes {} reachable", is_or_are(connected_rank))
 }
 
 fn is_or_are(count: u64) -> &'static str {
     if count == 1 { "is" } else { "are" }
 }
 
-fn describe_disks(f: &mut fmt::Formatter<'_>, troubles: &[(NodeId, String)]) -> fmt::Result {
-    for (place, (node, trouble)) in troubles.iter().enumerate() {
-        let and = if place == 0 { "" } else { ", and " };
-        write!(f, "{and}node {node} cannot write to its disk ({trouble})")?;
-    }
-    f.write_str(". Free disk space or repair the disk, and the cluster continues automatically")
+fn describe_disks(troubles: &[(NodeId, String)]) -> Message {
+    let one =
+        |(node, trouble): &(_, _)| format!("node {node} cannot write to its disk ({trouble})");
+    Message::new(troubles.iter().map(one).collect::<Vec<_>>().join(", and "))
+        .advise("Free disk space or repair the disk, and the cluster continues automatically")
 }
 
-fn describe_risk(
-    f: &mut fmt::Formatter<'_>,
-    damaged: &[NodeId],
-    missing: &[NodeId],
-    index: Index,
-    recover_at: &str,
-) -> fmt::Result {
-    write!(f, "{AT_RISK} {index} may be missing: {} may have lost log entries. ", Nodes(damaged))?;
-    if missing.is_empty() {
-        f.write_str("Wait for an election, or upgrade any older node")?;
-    } else {
-        let their = if missing.len() == 1 { "its" } else { "their" };
-        write!(f, "Start {} with {their} own data", Nodes(missing))?;
-    }
-    write!(f, ". To continue and lose those commits, run `quorate recover --from {recover_at}`")
+fn describe_risk(damaged: &[NodeId], missing: &[NodeId], index: Index, from: &str) -> Message {
+    let step = match missing {
+        [] => "Wait for an election, or upgrade any older node".to_owned(),
+        [_] => format!("Start {} with its own data", Nodes(missing)),
+        _ => format!("Start {} with their own data", Nodes(missing)),
+    };
+    let damaged = Nodes(damaged);
+    Message::new(format!("{AT_RISK} {index} may be missing: {damaged} may have lost log entries"))
+        .advise(step)
+        .advise(format!("To continue and lose those commits, run `quorate recover --from {from}`"))
 }
 
 /// A list of nodes for people: "node 1", or "nodes 1, 2 and 3".

@@ -71,16 +71,19 @@ pub struct UnknownRole;
 
 /// A request that the caller's role does not allow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Error)]
-#[error(
-    "the caller has the role {has}, but this needs the role {needs}. Use a certificate or a secret \
-     of that role"
-)]
+#[error("{}. Use a certificate or a secret of that role", self.cause_text())]
 #[non_exhaustive]
 pub struct Denied {
     /// The caller's role.
     pub has: UserRole,
     /// The least role that may make the request.
     pub needs: UserRole,
+}
+
+impl Denied {
+    pub(crate) fn cause_text(self) -> String {
+        format!("the caller has the role {}, but this needs the role {}", self.has, self.needs)
+    }
 }
 
 /// A program that is connected to a node and is not a node itself. All texts are [`printable`].

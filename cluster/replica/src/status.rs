@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_consensus::{NodeId, Role};
 use quorate_engine::Index;
+use quorate_engine::released_texts::Cause;
 
 use crate::counters::Counters;
 use crate::epoch::Epoch;
@@ -12,16 +13,6 @@ use crate::error::RejectReason;
 use crate::event::NodeInfo;
 use crate::health::{GuestInfo, NodeHealth};
 use crate::phase::Phase;
-
-/// The first words of the reason for a peer that is set aside. The released forms of a status have
-/// no field for that.
-pub(crate) const SET_ASIDE: &str = "connected, but";
-
-/// The reason to wait for a node at the cluster's first start. A detail may follow in brackets.
-pub(crate) const NOT_CONNECTED: &str = "not connected";
-
-/// That detail, before this node's address, if the other node must open the connection.
-pub const MUST_CONNECT: &str = "it must connect to ";
 
 /// The status of the cluster, as this node sees it at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,7 +70,7 @@ impl ClusterStatus {
     /// log. [`waiting_for`](Self::waiting_for) has the reason.
     pub fn is_set_aside(&self, member: &ClusterMember) -> bool {
         let mut reasons = self.waiting_for.iter().filter(|(node, _)| *node == member.info.node_id);
-        !member.connected && reasons.any(|(_, why)| why.starts_with(SET_ASIDE))
+        !member.connected && reasons.any(|(_, why)| Cause::of(why) == Cause::SetAside)
     }
 }
 
@@ -148,6 +139,23 @@ pub struct WaitingFor {
     pub addr: String,
     /// Why the node is not ready.
     pub why: String,
+    /// What `why` says, as data.
+    #[doc(hidden)]
+    pub signs: Signs,
+}
+
+/// What is known of a node that `open` waits for.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Signs {
+    /// Nothing shows that the node is running.
+    pub seems_down: bool,
+    /// This node's address, if the other node must connect to it and nothing more is known.
+    pub must_connect_to: Option<String>,
+    /// One side of a TLS handshake has refused the other's certificate.
+    pub has_bad_certificate: bool,
+    /// The reason has a next step of its own.
+    pub has_advice: bool,
 }
 
 impl fmt::Display for WaitingFor {
@@ -157,27 +165,10 @@ impl fmt::Display for WaitingFor {
 }
 
 impl WaitingFor {
+    /// For the runtime, which knows the connections.
     #[doc(hidden)]
-    pub fn new(node: NodeId, addr: String, why: String) -> Self {
-        Self { node, addr, why }
-    }
-
-    /// The detail, if the whole reason is that the node is not connected.
-    fn detail(&self) -> Option<&str> {
-        self.why.strip_prefix(NOT_CONNECTED)?.strip_prefix(" (")?.strip_suffix(')')
-    }
-
-    /// This node's address, if the other node must connect to it and nothing more is known.
-    fn must_connect_to(&self) -> Option<&str> {
-        self.detail()?.strip_prefix(MUST_CONNECT).filter(|rest| !rest.contains("). "))
-    }
-
-    /// Whether nothing shows that the node is running.
-    #[doc(hidden)]
-    pub fn seems_down(&self) -> bool {
-        self.why == NOT_CONNECTED
-            || self.must_connect_to().is_some()
-            || matches!(self.detail(), Some("Connection refused" | "No such file or directory"))
+    pub fn new(node: NodeId, addr: String, why: String, signs: Signs) -> Self {
+        Self { node, addr, why, signs }
     }
 }
 
@@ -196,15 +187,15 @@ pub fn list(waiting_for: &[WaitingFor]) -> String {
         }
     }
     let describe = |(first, names): (&WaitingFor, Vec<String>)| {
-        let each = if names.len() > 1 && !first.seems_down() { "each of " } else { "" };
+        let each = if names.len() > 1 && !first.signs.seems_down { "each of " } else { "" };
         let names = names.join(" and ");
-        match first.must_connect_to() {
+        match &first.signs.must_connect_to {
             Some(own) => format!("{names} to connect to {own}"),
             None => format!("{each}{names}: {}", first.why),
         }
     };
     let parts: Vec<String> = groups.into_iter().map(describe).collect();
-    if !waiting_for.iter().all(WaitingFor::seems_down) {
+    if !waiting_for.iter().all(|it| it.signs.seems_down) {
         return parts.join("; ");
     }
     let they_are = if waiting_for.len() == 1 { "it is" } else { "they are" };
@@ -215,19 +206,18 @@ pub fn list(waiting_for: &[WaitingFor]) -> String {
 mod tests {
     use super::*;
 
-    fn listed(reasons: &[(u32, &str)]) -> String {
-        let waiting = |&(node, why): &(u32, &str)| WaitingFor {
-            node: NodeId(node),
-            addr: format!("h:{node}"),
-            why: why.to_owned(),
+    fn listed(reasons: &[(u32, &(&str, Signs))]) -> String {
+        let waiting = |&(node, (why, signs)): &(u32, &(&str, Signs))| {
+            WaitingFor::new(NodeId(node), format!("h:{node}"), (*why).to_owned(), signs.clone())
         };
         list(&reasons.iter().map(waiting).collect::<Vec<_>>())
     }
 
     #[test]
     fn nodes_that_seem_down_share_their_reason_and_the_advice() {
-        let (silent, refused) =
-            ("not connected (it must connect to own)", "not connected (Connection refused)");
+        let down = Signs { seems_down: true, ..Signs::default() };
+        let silent = &("silent", Signs { must_connect_to: Some("own".into()), ..down.clone() });
+        let refused = &("not connected (Connection refused)", down);
         assert_eq!(
             listed(&[(1, silent)]),
             "node 1 (h:1) to connect to own. Check that it is running"
@@ -246,8 +236,9 @@ mod tests {
     #[test]
     fn other_reasons_are_shown_whole_and_get_no_advice() {
         let failed = "not connected (it must connect to own). The last one failed (TLS)";
+        let [first, last] = &[failed, "a leader"].map(|why| (why, Signs::default()));
         assert_eq!(
-            listed(&[(1, failed), (2, failed), (0, "a leader")]),
+            listed(&[(1, first), (2, first), (0, last)]),
             format!("each of node 1 (h:1) and node 2 (h:2): {failed}; node 0 (h:0): a leader")
         );
     }

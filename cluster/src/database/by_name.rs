@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use quorate_durable::{Durability, Mode};
 use quorate_engine::DatabaseParams;
+use quorate_engine::message::{Advice, Worded, Wording, in_rust};
 use quorate_log::Key;
 
 use super::Options;
@@ -44,6 +45,19 @@ pub struct SettingError {
     pub name: String,
     /// The mistake, and its remedy. It shows no secret and no key.
     pub why: String,
+    /// The cause alone, if the remedy is [`Advice::SetFolder`].
+    needs_folder: Option<&'static str>,
+}
+
+impl Worded for SettingError {
+    fn worded(&self, wording: Wording) -> String {
+        let why = self.needs_folder.map(|cause| set_folder(cause, wording));
+        format!("{}: {}", wording(Advice::Setting(&self.name)), why.as_ref().unwrap_or(&self.why))
+    }
+}
+
+fn set_folder(cause: &str, wording: Wording) -> String {
+    format!("{cause}. {}, or omit this setting", wording(Advice::SetFolder))
 }
 
 /// Settings with their values. A later value replaces an earlier one.
@@ -319,15 +333,13 @@ impl Given {
         }
         let named = self.value(FOLDER).map(|folder| Durability::sync(folder.path()));
         let Some(mut disk) = named.or(before) else {
-            self.expect_no(
-                KEY,
-                "only data on disk is encrypted. Set folder, or omit this setting",
-            )?;
+            let expect_no = |setting, cause| {
+                let checked = self.expect_no(setting, &set_folder(cause, in_rust));
+                checked.map_err(|error| SettingError { needs_folder: Some(cause), ..error })
+            };
+            expect_no(KEY, "only data on disk is encrypted")?;
             for setting in [DURABILITY, CHECKPOINT_BYTES, FIELDS_BY_NAME] {
-                self.expect_no(
-                    setting,
-                    "applies only to data on disk. Set folder, or omit this setting",
-                )?;
+                expect_no(setting, "applies only to data on disk")?;
             }
             return Ok(None);
         };
@@ -382,5 +394,5 @@ pub fn read_secret(file: &Path) -> Result<Vec<u8>, String> {
 
 fn refused(name: &str, why: impl Display) -> SettingError {
     let name: String = name.chars().take(64).collect();
-    SettingError { name: printable(&name).into_owned(), why: why.to_string() }
+    SettingError { name: printable(&name).into_owned(), why: why.to_string(), needs_folder: None }
 }

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use quorate_consensus::NodeId;
 use quorate_durable::{Backup, Durability, DurableError, Keeper, RestoreError};
+use quorate_engine::message::{Advice, Worded, Wording, in_rust};
 use quorate_engine::{Applier, DatabaseParams, Index};
 use quorate_schema::Dictionary;
 use tracing::info;
@@ -168,7 +169,7 @@ pub enum OpenError {
         addr: String,
     },
     /// This node cannot listen at its address.
-    #[error("cannot listen at {addr}, the address of node {node}: {source}")]
+    #[error("{}", self.worded(in_rust))]
     Bind {
         /// This node.
         node: NodeId,
@@ -188,10 +189,7 @@ pub enum OpenError {
         reason: RejectReason,
     },
     /// The cluster was not ready within `connect_timeout_ms`.
-    #[error(
-        "the cluster was not ready within {waited_ms} ms: waiting for {}",
-        advised(waiting_for)
-    )]
+    #[error("{}", self.worded(in_rust))]
     Timeout {
         /// How long open waited.
         waited_ms: u64,
@@ -212,6 +210,28 @@ pub enum OpenError {
         /// How it failed.
         source: io::Error,
     },
+}
+
+impl Worded for OpenError {
+    fn worded(&self, wording: Wording) -> String {
+        match self {
+            Self::Database(error) => error.worded(wording),
+            Self::Params(error) => error.worded(wording),
+            Self::Durable(error) | Self::Restore(RestoreError::Durable(error)) => {
+                error.worded(wording)
+            }
+            Self::Bind { node, addr, source } => {
+                let foreign = source.get_ref().and_then(|it| it.downcast_ref::<ForeignAddress>());
+                let why = foreign.map_or_else(|| source.to_string(), |it| it.worded(wording));
+                format!("cannot listen at {addr}, the address of node {node}: {why}")
+            }
+            Self::Timeout { waited_ms, waiting_for } => format!(
+                "the cluster was not ready within {waited_ms} ms: waiting for {}",
+                advised(waiting_for, wording)
+            ),
+            other => other.to_string(),
+        }
+    }
 }
 
 impl OpenError {
@@ -509,17 +529,34 @@ fn own_address(checked: &Checked) -> (NodeId, String) {
     (NodeId(own), checked.listen().map_or_else(listed, Address::to_string))
 }
 
+/// The node's listed address is not one of this machine's.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", self.worded(in_rust))]
+struct ForeignAddress {
+    error: io::Error,
+    /// The application's own name for the listen address.
+    setting: Option<&'static str>,
+}
+
+impl Worded for ForeignAddress {
+    fn worded(&self, wording: Wording) -> String {
+        format!(
+            "{}. Behind a router or a container's port mapping, listen at the machine's own \
+             address or at 0.0.0.0 ({})",
+            self.error,
+            self.setting.map_or_else(|| wording(Advice::ListenAddress), str::to_owned)
+        )
+    }
+}
+
 fn cannot_bind(checked: &Checked, source: io::Error) -> OpenError {
     let (node, addr) = own_address(checked);
     match source.kind() {
         io::ErrorKind::AddrInUse => OpenError::AddrInUse { node, addr },
         io::ErrorKind::AddrNotAvailable if checked.listen().is_none() => {
-            let text = format!(
-                "{source}. Behind a router or a container's port mapping, listen at the machine's \
-                 own address or at 0.0.0.0 ({})",
-                checked.params().listen_setting
-            );
-            OpenError::Bind { node, addr, source: io::Error::new(source.kind(), text) }
+            let foreign =
+                ForeignAddress { error: source, setting: checked.params().listen_setting };
+            OpenError::Bind { node, addr, source: io::Error::new(foreign.error.kind(), foreign) }
         }
         _ => match source.downcast::<MpiError>() {
             Ok(error) => ParamsError::from(error).into(),
@@ -546,18 +583,15 @@ fn rejected(checked: &Checked, node: NodeId, reason: RejectReason) -> OpenError 
 }
 
 /// The reasons of a timeout, with general advice unless they have their own.
-fn advised(waiting_for: &[WaitingFor]) -> String {
-    let reasons = list(waiting_for);
-    if waiting_for.iter().all(WaitingFor::seems_down) && !waiting_for.is_empty() {
-        return format!("{reasons} with the same list of nodes, or raise connect_timeout_ms");
+fn advised(waiting_for: &[WaitingFor], wording: Wording) -> String {
+    let (reasons, timeout) = (list(waiting_for), wording(Advice::Setting("connect_timeout_ms")));
+    if waiting_for.iter().all(|it| it.signs.seems_down) && !waiting_for.is_empty() {
+        return format!("{reasons} with the same list of nodes, or raise {timeout}");
     }
-    if reasons.contains(". ") {
+    if waiting_for.iter().any(|it| it.signs.has_advice) {
         return reasons;
     }
-    format!(
-        "{reasons}. Check that all nodes are running and call listen() or spawn_listener(), or \
-         raise connect_timeout_ms"
-    )
+    format!("{reasons}. {}, or raise {timeout}", wording(Advice::CheckNodes))
 }
 
 fn not_ready(checked: &Checked, runtime: &Runtime) -> OpenError {

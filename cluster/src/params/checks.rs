@@ -1,6 +1,7 @@
 //! The one place where the parameters of a cluster are validated, and the result, [`Checked`].
 
 use quorate_consensus::NodeId;
+use quorate_engine::message::in_rust;
 
 use super::setting::Target;
 use super::table::SETTINGS;
@@ -123,10 +124,7 @@ impl ClusterParams {
             return Err(refused("it does not match nw_type"));
         }
         if !self.insecure && self.tls.is_none() && !address.is_local() {
-            return Err(refused(
-                "it is beyond loopback, where plain TCP is open to anyone. Set ClusterParams.tls, \
-                 or ClusterParams.insecure if the network is trusted",
-            ));
+            return Err(refused(&ParamsError::plain_tcp(in_rust)));
         }
         Ok(Some(address))
     }
@@ -146,10 +144,7 @@ impl ClusterParams {
             return Err(refused("a node has this address. Use the address of `quorate arbiter`"));
         }
         if !self.insecure && self.tls.is_none() && !address.is_local() {
-            return Err(refused(
-                "it is beyond loopback, where plain TCP is open to anyone. Set ClusterParams.tls, \
-                 or ClusterParams.insecure if the network is trusted",
-            ));
+            return Err(refused(&ParamsError::plain_tcp(in_rust)));
         }
         Ok(())
     }

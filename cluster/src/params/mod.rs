@@ -190,7 +190,7 @@ pub struct ClusterParams {
     /// See [`ClusterParams::with_endless_wait`].
     pub(crate) waits_endlessly: bool,
     /// See [`ClusterParams::with_listen_setting`].
-    pub(crate) listen_setting: &'static str,
+    pub(crate) listen_setting: Option<&'static str>,
     /// The budget that the defaults were taken from.
     budget: MemoryBudget,
 }
@@ -251,7 +251,7 @@ impl ClusterParams {
             link_silence_ms: 0,
             has_program: true,
             waits_endlessly: false,
-            listen_setting: "ClusterParams::with_listen",
+            listen_setting: None,
             budget,
         }
     }
@@ -300,7 +300,7 @@ impl ClusterParams {
     /// Names the setting by which the application's users choose the address to listen at, such as
     /// "the key `listen`". Errors that advise it use these words.
     pub fn with_listen_setting(mut self, words: &'static str) -> Self {
-        self.listen_setting = words;
+        self.listen_setting = Some(words);
         self
     }
 

@@ -146,10 +146,9 @@ impl Runtime {
     pub(super) fn standing(&self) -> Standing {
         let status = self.replica.status();
         let trouble = (!status.ready || !status.quorum).then(|| {
-            // The advice after the first sentence is for the node's operator, not for its guests.
-            let reasons = status.waiting_for.iter().map(|(node, why)| {
-                format!("node {node}: {}", why.split(". ").next().unwrap_or_default())
-            });
+            // The advice is for the node's operator, not for its guests.
+            let reasons = self.replica.reasons_to_wait().into_iter();
+            let reasons = reasons.map(|(node, why)| format!("node {node}: {}", why.cause));
             let state = if status.quorum { "is not up to date" } else { "has no quorum" };
             let reasons = reasons.collect::<Vec<_>>().join("; ");
             let waits = if reasons.is_empty() { "" } else { " and is waiting for " };

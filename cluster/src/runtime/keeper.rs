@@ -15,7 +15,8 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, unbounded};
-use quorate_durable::{FILES_ARE_GONE, Mode, Pace, Pauses};
+use quorate_durable::{Mode, Pace, Pauses};
+use quorate_engine::released_texts::FILES_ARE_GONE;
 use quorate_forks::Thread;
 use quorate_log::LogError;
 use tracing::{error, info, warn};

@@ -13,7 +13,7 @@ impl Runtime {
     pub(crate) fn status(&self) -> ClusterStatus {
         let (status, now) = (self.replica.status(), self.now());
         let health = self.health(&status);
-        let mut waiting_for = status.waiting_for.clone();
+        let mut waiting_for = self.replica.reasons_to_wait();
         waiting_for.extend(self.replica.peers_set_aside());
         let member = |member: &crate::replica::MemberStatus| {
             let transport = self.transport.as_ref();
@@ -29,7 +29,7 @@ impl Runtime {
             Some(described)
         };
         let mut cluster = self.replica.cluster_status(&status, self.stamp);
-        cluster.waiting_for = self.reasons(waiting_for);
+        cluster.waiting_for = self.reasons(waiting_for).map(|it| (it.node, it.why)).collect();
         cluster.members = status.members.iter().filter_map(member).collect();
         cluster.callback_panics = self.delivery.as_ref().map_or(0, Delivery::panics);
         cluster.insecure = self.insecure;

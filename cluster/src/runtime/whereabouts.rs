@@ -10,13 +10,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_consensus::{Body, Identity, NodeId, Ticks};
+use quorate_engine::message::Message;
 use tracing::{info, warn};
 
 use super::{LOG, Runtime};
 use crate::address::Address;
 use crate::event::NodeInfo;
 use crate::replica::Stored;
-use crate::status::{WaitingFor, list};
+use crate::status::{Signs, WaitingFor, list};
 use crate::text::printable;
 use crate::transport::{Place, look_aside, socket_addrs};
 
@@ -54,35 +55,42 @@ impl Runtime {
 
     /// The nodes that keep this node from being ready, each with its address and the reason.
     pub(crate) fn waiting_for(&self) -> Vec<WaitingFor> {
-        let waiting = |(node, why): (NodeId, String)| {
-            let addr = self.node_info(node).map_or(String::new(), |info| info.addr.clone());
-            WaitingFor::new(node, addr, why)
-        };
-        self.reasons(self.replica.status().waiting_for).into_iter().map(waiting).collect()
+        self.reasons(self.replica.reasons_to_wait()).collect()
     }
 
     /// The replica's reasons to wait, with details of connections and transfers. If this node was
     /// opened with another node's folder, that comes first: no waiting helps then.
-    pub(super) fn reasons(&self, waiting_for: Vec<(NodeId, String)>) -> Vec<(NodeId, String)> {
-        let of_folder = self.folder_of.filter(|_| !waiting_for.is_empty()).map(|other| {
-            let why = "Check that `node_id` matches the data directory";
-            (
-                self.own,
-                format!("its own data directory: it was opened with that of node {other}. {why}"),
-            )
+    pub(super) fn reasons(
+        &self,
+        reasons: Vec<(NodeId, Message)>,
+    ) -> impl Iterator<Item = WaitingFor> {
+        let of_folder = self.folder_of.filter(|_| !reasons.is_empty()).map(|other| {
+            let why = format!("its own data directory: it was opened with that of node {other}");
+            (self.own, Message::new(why).advise("Check that `node_id` matches the data directory"))
         });
-        let explain = |(node, why): (NodeId, String)| {
-            let explained = if node == self.own {
-                self.arrived
-                    .map(|(done, total)| format!("{why} ({done} of {total} bytes have arrived)"))
-            } else {
-                let addr = self.node_info(node).map_or(String::new(), |info| info.addr.clone());
-                let trouble = self.transport.as_ref().and_then(|transport| transport.trouble(node));
-                trouble.map(|trouble| with_trouble(&why, &addr, &trouble))
-            };
-            (node, explained.unwrap_or(why))
-        };
-        of_folder.into_iter().chain(waiting_for.into_iter().map(explain)).collect()
+        let reasons = reasons.into_iter().map(|(node, mut why)| {
+            if let Some((done, total)) = self.arrived.filter(|_| node == self.own) {
+                why.cause += &format!(" ({done} of {total} bytes have arrived)");
+            }
+            (node, why)
+        });
+        of_folder.into_iter().chain(reasons).map(|(node, why)| self.with_trouble(node, why))
+    }
+
+    fn with_trouble(&self, node: NodeId, mut why: Message) -> WaitingFor {
+        let addr = self.node_info(node).map_or(String::new(), |info| info.addr.clone());
+        let transport = self.transport.as_ref().filter(|_| node != self.own);
+        let mut signs = Signs::default();
+        match transport.and_then(|transport| transport.trouble(node)) {
+            Some(trouble) => signs = trouble.add_to(&mut why, &addr),
+            None => signs.seems_down = true,
+        }
+        // Any other reason says more than that the node is down, and is shown whole.
+        if !self.replica.lacks_to_form(node) {
+            (signs.seems_down, signs.must_connect_to) = (false, None);
+        }
+        signs.has_advice = !why.advice.is_empty();
+        WaitingFor::new(node, addr, why.into(), signs)
     }
 
     /// Replaces the list of the cluster's nodes.
@@ -183,20 +191,6 @@ fn is_same_place(listed: &str, own: &str) -> bool {
     listed.is_same(&own) || places(&listed).any(|one| places(&own).any(|other| one == other))
 }
 
-/// Puts a connection's trouble in brackets after the first sentence of `why`. The node's listed
-/// address and the number of a system error are left out, and all advice comes last.
-fn with_trouble(why: &str, addr: &str, trouble: &str) -> String {
-    fn first_sentence(text: &str) -> (&str, &str) {
-        text.split_at(text.find(". ").unwrap_or(text.len()))
-    }
-    let trouble =
-        trouble.strip_prefix(addr).and_then(|it| it.strip_prefix(": ")).unwrap_or(trouble);
-    let ((why, advice), (cause, more)) = (first_sentence(why), first_sentence(trouble));
-    let numbered = cause.rsplit_once(" (os error ").filter(|(_, number)| !number.contains(' '));
-    let cause = numbered.map_or(cause, |(words, _)| words);
-    format!("{why} ({cause}){more}{advice}")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -222,16 +216,5 @@ mod tests {
         ] {
             assert!(!is_same_place(listed, own), "{listed} {own}");
         }
-    }
-
-    #[test]
-    fn a_trouble_follows_the_cause_without_nested_brackets() {
-        let refused = "h:0: Connection refused (os error 111)";
-        assert_eq!(with_trouble("down", "h:0", refused), "down (Connection refused)");
-        assert_eq!(with_trouble("down", "name:0", refused), "down (h:0: Connection refused)");
-        assert_eq!(
-            with_trouble("down. Start", "h:0", "old. Upgrade"),
-            "down (old). Upgrade. Start"
-        );
     }
 }

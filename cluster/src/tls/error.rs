@@ -5,27 +5,45 @@
 
 use std::io;
 
+use quorate_engine::message::Message;
+use quorate_engine::released_texts::NOT_VALID_YET;
 use rustls::{CertificateError, Error, InvalidMessage};
 use thiserror::Error as ThisError;
 
 /// Why a TLS session did not begin, or broke.
 #[derive(Debug, ThisError)]
+#[error("{}", self.message())]
 pub(crate) enum TlsError {
     /// The TLS library reported an error.
-    #[error("TLS: {}", told(.0))]
     Session(#[from] Error),
     /// The connection ended before the session began.
-    #[error(
-        "TLS: the other side closed the connection during the handshake. Check that it uses TLS, \
-         and see its log"
-    )]
     CutOff,
     /// The peer keeps sending records without application data.
-    #[error("TLS: the other side sent too many records without data")]
     Wordless,
 }
 
 impl TlsError {
+    pub(crate) fn message(&self) -> Message {
+        let message = match self {
+            Self::Session(error) => explained(error),
+            Self::CutOff => {
+                Message::new("the other side closed the connection during the handshake")
+                    .advise("Check that it uses TLS, and see its log")
+            }
+            Self::Wordless => Message::new("the other side sent too many records without data"),
+        };
+        message.after("TLS: ")
+    }
+
+    /// Whether either side has refused a certificate. An alert usually means that.
+    pub(crate) fn is_about_certificate(&self) -> bool {
+        use Error::{AlertReceived, InvalidCertificate, NoCertificatesPresented};
+        matches!(
+            self,
+            Self::Session(AlertReceived(_) | InvalidCertificate(_) | NoCertificatesPresented)
+        )
+    }
+
     /// Whether an error of a socket is one of TLS.
     pub(crate) fn is(error: &io::Error) -> bool {
         error.get_ref().is_some_and(|inner| inner.is::<TlsError>())
@@ -45,32 +63,40 @@ impl From<TlsError> for io::Error {
 
 /// Explains an error of the TLS library in the cluster's terms.
 pub(crate) fn told(error: &Error) -> String {
+    explained(error).into()
+}
+
+fn explained(error: &Error) -> Message {
     match error {
         Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
-            "the other side does not use TLS. Enable TLS on all nodes or on none".to_owned()
+            Message::new("the other side does not use TLS")
+                .advise("Enable TLS on all nodes or on none")
         }
-        Error::NoCertificatesPresented => "the other side presented no certificate".to_owned(),
+        Error::NoCertificatesPresented => Message::new("the other side presented no certificate"),
         Error::PeerIncompatible(why) => {
-            format!("the two sides have no TLS version or cipher in common ({why:?})")
+            format!("the two sides have no TLS version or cipher in common ({why:?})").into()
         }
-        Error::AlertReceived(alert) => format!(
-            "the other side rejected this side's certificate or TLS parameters ({alert:?}). See \
-             its log"
-        ),
+        Error::AlertReceived(alert) => Message::new(format!(
+            "the other side rejected this side's certificate or TLS parameters ({alert:?})"
+        ))
+        .advise("See its log"),
         Error::InvalidCertificate(error) => match error {
             CertificateError::UnknownIssuer => {
-                "the certificate was not issued by any CA in ca_file_pem".to_owned()
+                Message::new("the certificate was not issued by any CA in ca_file_pem")
             }
             CertificateError::ExpiredContext { time, not_after } => {
                 let hours = time.as_secs().saturating_sub(not_after.as_secs()) / 3_600;
-                format!("the certificate expired {hours} hours ago")
+                format!("the certificate expired {hours} hours ago").into()
             }
             CertificateError::NotValidYetContext { .. } => {
-                "the certificate is not valid yet. Check the system clocks".to_owned()
+                Message::new(format!("the certificate {NOT_VALID_YET}"))
+                    .advise("Check the system clocks")
             }
-            CertificateError::Other(error) => error.to_string(),
-            other => format!("the certificate is invalid: {other}"),
+            CertificateError::Other(error) => {
+                error.0.downcast_ref().cloned().unwrap_or_else(|| error.to_string().into())
+            }
+            other => format!("the certificate is invalid: {other}").into(),
         },
-        other => other.to_string(),
+        other => other.to_string().into(),
     }
 }

@@ -8,6 +8,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use quorate_consensus::NodeId;
+use quorate_engine::message::Message;
+use quorate_engine::released_texts::NOT_VALID_YET;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor, UnixTime};
@@ -147,16 +149,16 @@ impl Authorities {
         same.map(|(_, dates)| *dates)
     }
 
-    /// Why a CA is not valid now; `None` if it is valid. A CA that was renewed with the same key
-    /// appears twice, and is valid if either entry is.
+    /// Why a CA is not valid now, without the subject; `None` if it is valid. A CA that was renewed
+    /// with the same key appears twice, and is valid if either entry is.
     fn outdated(&self, anchor: &TrustAnchor<'_>, now: UnixTime) -> Option<&'static str> {
         let mut dates = self.dates_of(anchor);
         if dates.clone().any(|(begin, end)| (begin..=end).contains(&now)) {
             None
         } else if dates.any(|(_, end)| now > end) {
-            Some("the CA that issued the certificate expired")
+            Some("expired")
         } else {
-            Some("the CA that issued the certificate is not valid yet")
+            Some(NOT_VALID_YET)
         }
     }
 }
@@ -231,7 +233,9 @@ impl Verifier {
             end.verify_for_usage(algorithms, anchors, between, now, usage, None, Some(&is_good));
         match (path, outdated.get()) {
             (Ok(path), _) => Ok(self.validity(&path)),
-            (Err(_), Some(why)) => Err(refusal(why.to_owned())),
+            (Err(_), Some(why)) => {
+                Err(refusal(format!("the CA that issued the certificate {why}")))
+            }
             (Err(error), None) => Err(explained(error)),
         }
     }
@@ -249,9 +253,8 @@ fn in_seconds((begin, end): Dates) -> (u64, u64) {
     (begin.as_secs(), end.as_secs())
 }
 
-fn refusal(why: String) -> Error {
-    let why: Box<dyn std::error::Error + Send + Sync> = why.into();
-    CertificateError::Other(OtherError(Arc::from(why))).into()
+fn refusal(why: impl Into<Message>) -> Error {
+    CertificateError::Other(OtherError(Arc::new(why.into()))).into()
 }
 
 /// Converts a verification error. Kinds that have their own TLS alert are preserved.
@@ -271,10 +274,10 @@ fn explained(error: webpki::Error) -> Error {
         webpki::Error::MaximumPathDepthExceeded => {
             refusal("the chain to the CA is longer than verify_depth allows".to_owned())
         }
-        other => refusal(format!(
-            "{}. Generate a suitable one with `quorate cert node`",
-            no_good(&other)
-        )),
+        other => refusal(
+            Message::new(no_good(&other))
+                .advise("Generate a suitable one with `quorate cert node`"),
+        ),
     }
 }
 

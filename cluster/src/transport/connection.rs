@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use mio::Token;
 use quorate_consensus::{Identity, NodeId, Ticks};
+use quorate_engine::message::Message;
 use quorate_forks::Unshared;
 use quorate_schema::bytes::{Malformed, Reader};
 use thiserror::Error;
@@ -119,7 +120,7 @@ pub(super) enum Ended {
     Io(#[from] io::Error),
     #[error("the other side closed the connection")]
     Closed,
-    #[error("it runs an older release, which cannot read the schema. Upgrade it")]
+    #[error("{}", self.message())]
     Older,
     #[error("invalid frame: {0}")]
     Frame(#[from] FrameError),
@@ -131,7 +132,7 @@ pub(super) enum Ended {
     Misplaced(#[from] Misplaced),
     #[error("a different node answered at this address")]
     OtherNode,
-    #[error("this is the address of an arbiter, not of a node. Remove it from the node list")]
+    #[error("{}", self.message())]
     Arbiter,
     #[error("timed out waiting for the other side")]
     Silence,
@@ -152,6 +153,16 @@ pub(super) enum Ended {
 }
 
 impl Ended {
+    pub(super) fn message(&self) -> Message {
+        match self {
+            Self::Older => Message::new("it runs an older release, which cannot read the schema")
+                .advise("Upgrade it"),
+            Self::Arbiter => Message::new("this is the address of an arbiter, not of a node")
+                .advise("Remove it from the node list"),
+            other => other.to_string().into(),
+        }
+    }
+
     /// True if the other side ended the connection; that arrives as a reset if bytes were unread
     /// there. An end within the handshake of TLS does not count, since wrong settings can cause it.
     pub(super) fn is_hang_up(&self) -> bool {

@@ -10,6 +10,7 @@ use tracing::{debug, info, warn};
 use super::connection::Ended;
 use super::socket::Socket;
 use super::state::{Route, State};
+use super::trouble::Trouble;
 use super::users::why_closed;
 use super::{HANDSHAKE_MS, LinkEvent, Transport};
 use crate::tls::TlsError;
@@ -96,7 +97,7 @@ impl Transport {
         } else if self.now < self.stranger_stays_until {
             return;
         }
-        self.stranger = Some(ended.to_string());
+        self.stranger = Some(Trouble::of_end(ended, None));
     }
 
     /// Closes all connections of a link, and reports that it is down if it was up.
@@ -105,8 +106,8 @@ impl Transport {
         let link = &mut self.links[node.0 as usize];
         let down = link.peer.filter(|_| link.up);
         if down.is_none() {
-            let at = link.dialled.as_ref().map_or(String::new(), |target| format!("{target}: "));
-            link.failure = Some(format!("{at}{ended}"));
+            let target = link.dialled.as_ref().map(ToString::to_string);
+            link.failure = Some(Trouble::of_end(ended, target));
         }
         for token in link.reset(self.now, interval_ms).into_iter().flatten() {
             self.close(token);

@@ -12,10 +12,12 @@ use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
 
 use mio::Token;
 use quorate_consensus::{Identity, Ticks};
+use quorate_engine::released_texts::without_number;
 use quorate_forks::Thread;
 
 use super::nodes::Claim;
 use super::socket::{Target, resolve};
+use super::trouble::Trouble;
 use crate::address::Address;
 use crate::error::RejectReason;
 use crate::replica::{Channel, Provenance};
@@ -81,7 +83,7 @@ pub(super) struct Link {
     /// The address that was dialled last.
     pub(super) dialled: Option<Target>,
     /// How the last attempt failed; forgotten when the link comes up.
-    pub(super) failure: Option<String>,
+    pub(super) failure: Option<Trouble>,
     /// Another process's claim to the node's id.
     pub(super) claim: Claim,
     /// When to dial next, if this side dials and no connection is there.
@@ -243,8 +245,9 @@ impl Link {
                 Some(targets[self.attempts % targets.len()].clone())
             }
             failed => {
-                let why = failed.err().map_or("no address".to_owned(), |error| error.to_string());
-                self.failure = Some(format!("cannot resolve {address}: {why}"));
+                let why = failed.err().map_or("no address".to_owned(), |it| without_number(&it));
+                self.failure =
+                    Some(Trouble::new(format!("cannot resolve {address}: {why}").into()));
                 self.dial_at = now + self.pause_ms;
                 None
             }

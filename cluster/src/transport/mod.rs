@@ -61,6 +61,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod trouble;
 mod unix;
 mod users;
 mod waker;
@@ -231,7 +232,7 @@ pub(crate) struct Transport {
     foreign_call: Option<(NodeId, Ticks)>,
     /// Why the latest accepted connection ended that sent no valid hello or belonged to another
     /// user.
-    stranger: Option<String>,
+    stranger: Option<trouble::Trouble>,
     /// Until then a connection that only hangs up does not replace that reason.
     stranger_stays_until: Ticks,
     scratch: Vec<u8>,

@@ -17,12 +17,12 @@ use tracing::{debug, error, info, warn};
 use super::connection::{Connection, Ended, Heard};
 use super::link::{Link, Place};
 use super::state::State;
+use super::trouble::Trouble;
 use super::{LinkEvent, Transport};
 use crate::epoch::Epoch;
 use crate::error::RejectReason;
 use crate::limits::NODE_IDS_MAX;
 use crate::replica::Provenance;
-use crate::status::MUST_CONNECT;
 use crate::wire::{Card, FrameWriter, Kind};
 
 /// How soon after one claim of a node's id the next is reported, ms.
@@ -109,21 +109,15 @@ impl Transport {
     }
 
     /// Why a node is not connected, as far as this one can tell; `None` if it is.
-    pub(crate) fn trouble(&self, node: NodeId) -> Option<String> {
+    pub(crate) fn trouble(&self, node: NodeId) -> Option<Trouble> {
         let link = self.links.get(node.0 as usize).filter(|link| !link.up)?;
         if link.dials {
             return link.failure.clone();
         }
         let listener = self.listener.to_string();
         let any_host = listener.strip_prefix("0.0.0.0:").or(listener.strip_prefix("[::]:"));
-        let does_not = match any_host {
-            Some(port) => format!("{MUST_CONNECT}this node's port {port}"),
-            None => format!("{MUST_CONNECT}{listener}"),
-        };
-        Some(match &self.stranger {
-            None => does_not,
-            Some(why) => format!("{does_not}. The last unidentified connection failed: {why}"),
-        })
+        let port = any_host.map(|port| format!("this node's port {port}"));
+        Some(Trouble::not_dialled(port.unwrap_or(listener), self.stranger.as_ref()))
     }
 
     /// From now on this node is another incarnation: all links are made anew.

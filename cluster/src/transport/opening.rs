@@ -14,6 +14,7 @@ use super::link::slot;
 use super::room::Caller;
 use super::socket::{Socket, Target};
 use super::state::{Route, State};
+use super::trouble::Trouble;
 use super::users::check_peer;
 use super::{NEVER, Transport};
 use crate::replica::Channel;
@@ -60,7 +61,7 @@ impl Transport {
             return;
         }
         if let Err(error) = self.check_user(&socket) {
-            self.stranger = Some(error.to_string());
+            self.stranger = Some(Trouble::of_io(&error));
             if self.stranger_log.allows(self.now) {
                 warn!(%error, "refused a connection");
             }

@@ -10,6 +10,7 @@ use std::io;
 use std::os::fd::AsFd;
 
 use nix::unistd::{Uid, geteuid};
+use quorate_engine::message::Message;
 
 /// The user id under which a container sees all unmapped users (`kernel.overflowuid`).
 const UNKNOWN: u32 = 65_534;
@@ -63,11 +64,11 @@ fn other_user(user: Uid) -> io::Error {
         ""
     };
     let text = format!(
-        "the other process belongs to user {user}{hint}, and this one to user {}. To connect \
-         different users over a unix socket, use TLS or set `insecure`",
+        "the other process belongs to user {user}{hint}, and this one to user {}",
         geteuid()
     );
-    io::Error::new(io::ErrorKind::PermissionDenied, text)
+    let step = "To connect different users over a unix socket, use TLS or set `insecure`";
+    io::Error::new(io::ErrorKind::PermissionDenied, Message::new(text).advise(step))
 }
 
 /// The user of the process that connected, or that listens, and its id if the system reports it.

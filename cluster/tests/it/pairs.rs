@@ -11,7 +11,7 @@ use quorate_cluster::{
     AdminAnswer, AdminError, AdminRequest, Arbiter, ClusterParams, ClusterStatus, Database, NodeId,
     ParamsError, ProblemKind, TieBreaker,
 };
-use quorate_engine::DISK_IS_FULL;
+use quorate_engine::released_texts::DISK_IS_FULL;
 
 use crate::support::mini::{Machine, Mini, ranks};
 use crate::support::{

@@ -8,7 +8,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
-use quorate::{CallError, CallHandle, CallOptions, CommitError, DISK_IS_FULL, Database};
+use quorate::released_texts::Cause;
+use quorate::{CallError, CallHandle, CallOptions, CommitError, Database};
 
 use crate::options::REQUEST_BYTES_MAX;
 use crate::tree::Rules;
@@ -91,7 +92,7 @@ impl Call {
             }
             // The cluster still takes other writes, so waiting would hold up those that make room.
             Poll::Ready(Err(CallError::NoQuorum { reason }))
-                if reason.starts_with(DISK_IS_FULL) =>
+                if matches!(Cause::of(&reason), Cause::DiskFull(_)) =>
             {
                 return Some(Err(CallError::Commit(CommitError::NotStored { reason })));
             }

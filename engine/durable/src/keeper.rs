@@ -16,6 +16,7 @@ use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use quorate_engine::released_texts::FILES_ARE_GONE;
 use quorate_engine::{
     Acknowledged, Applier, Certified, CommitError, InTurn, Index, Refusal, Remedy, Reservations,
     SchemaChangeError, Tail, TransactionId, Turns, Unwritten,
@@ -34,7 +35,7 @@ use crate::losers::{Loser, Losers};
 use crate::path::{Fate, Path, Waiting, after};
 use crate::renewal::{Renewal, SchemaFile, dictionary_after, entry_of, weight_bytes};
 use crate::trouble::{PATIENCE, Trouble};
-use crate::{Durability, FILES_ARE_GONE, FileWatch, Mode};
+use crate::{Durability, FileWatch, Mode};
 
 /// For so long after its files were deleted, a database may still accept commits.
 const WATCH_EVERY: Duration = Duration::from_millis(100);

@@ -40,6 +40,7 @@ mod trouble;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_engine::message::{Advice, Worded, Wording, in_rust};
 use quorate_engine::{EvolveError, ImageError, OpenError};
 use quorate_log::{Key, LogError, Params};
 use quorate_planted::plant;
@@ -51,7 +52,7 @@ pub use backup::{
 pub use checkpoint::{load_pieces, pieces_of};
 pub use keeper::Keeper;
 pub use keys::{BEFORE_RECOVERY, change_key, check_key, stored_schema};
-pub use losses::{FILES_ARE_GONE, FileWatch, Inspect};
+pub use losses::{FileWatch, Inspect};
 pub use pace::Pace;
 pub use path::Fate;
 #[cfg(feature = "planted-bugs")]
@@ -233,11 +234,7 @@ pub enum DurableError {
     Evolve(#[from] EvolveError),
     /// The application is older than the data directory's schema, which has one of its fields at
     /// another position.
-    #[error(
-        "the data directory's newer schema has {within}.{behind} before {within}.{field}, so \
-         reading by position would return the wrong fields. No data was changed. Use the newer \
-         schema, or Durability::fields_by_name() if the application only accesses fields by name"
-    )]
+    #[error("{}", self.worded(in_rust))]
     #[non_exhaustive]
     FieldMoved {
         /// The class or struct.
@@ -328,6 +325,21 @@ pub enum DurableError {
         /// Why.
         why: String,
     },
+}
+
+impl Worded for DurableError {
+    fn worded(&self, wording: Wording) -> String {
+        match self {
+            Self::Open(error) => error.worded(wording),
+            Self::FieldMoved { within, field, behind } => format!(
+                "the data directory's newer schema has {within}.{behind} before {within}.{field}, \
+                 so reading by position would return the wrong fields. No data was changed. Use \
+                 the newer schema, or {} if the application only accesses fields by name",
+                wording(Advice::FieldsByName)
+            ),
+            other => other.to_string(),
+        }
+    }
 }
 
 impl From<ImageError> for DurableError {

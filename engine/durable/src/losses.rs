@@ -7,9 +7,6 @@ use quorate_log::Disk;
 
 use crate::recovery::{Disks, PARTS};
 
-/// Why a database with deleted files stores nothing.
-pub const FILES_ARE_GONE: &str = "files of its data directory were deleted or replaced";
-
 /// Further checks, for a database that has no other thread to make them.
 pub trait Inspect: Send + Sync {
     /// Logs what it finds.

@@ -8,6 +8,7 @@ use quorate_schema::bytes::{Malformed, Reader};
 use super::Applier;
 use crate::certify::Request;
 use crate::outcome::FENCES_MAX;
+use crate::released_texts::OLDER_NODE;
 use crate::write_set::WriteSet;
 use crate::{
     CommitError, Footprint, Index, Outcome, Refusal, Reservations, Submission, Tail, TransactionId,
@@ -206,7 +207,7 @@ impl Applier {
             return Err(CommitError::Denied { reason });
         }
         if !write_set.counters.is_empty() && !shared.may_send_autoids() {
-            return Err(CommitError::Rejected { reason: crate::transaction::OLDER_NODE.into() });
+            return Err(CommitError::Rejected { reason: OLDER_NODE.into() });
         }
         let mut stamped = None;
         if dictionary.has_expiry() {

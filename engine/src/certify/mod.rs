@@ -54,7 +54,8 @@ pub use turns::Turns;
 
 use thiserror::Error;
 
-use crate::{CommitError, DISK_IS_FULL, Index, Isolation, Outcome};
+use crate::released_texts::DISK_IS_FULL;
+use crate::{CommitError, Index, Isolation, Outcome};
 
 /// Why a transaction may not enter the log. A refused submission leaves no trace.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

@@ -27,6 +27,7 @@ use super::write::Replacement;
 use super::{Pinned, Transaction, kind_of};
 use crate::blocks::{Loan, Owner};
 use crate::digest::membership_point;
+use crate::released_texts::{Cause, OLDER_NODE};
 use crate::write_set::{AUTOID_MAX, Counter, RESERVED_MAX};
 use crate::{Access, CommitError, CommitOptions, Error, Handle, Isolation};
 
@@ -36,10 +37,6 @@ const FILLED_MAX: usize = 1 << 13;
 
 /// How often a reservation is made whose numbers this node does not learn.
 const RESERVATIONS_MAX: usize = 3;
-
-/// Why a cluster cannot have early or given autoids for now.
-pub(crate) const OLDER_NODE: &str = "a node of the cluster runs an older release, which gives out \
-    autoids only at the commit; upgrade all nodes";
 
 /// The state of a transaction that has asked for autoids, or given some.
 #[derive(Debug, Default)]
@@ -322,9 +319,7 @@ impl<'c> Transaction<'c> {
             drop(own); // its snapshot would keep old versions during the wait
             let committed = match submitted.and_then(crate::CommitHandle::wait) {
                 // A guest learns only from this answer that its cluster has an older node.
-                Err(CommitError::Rejected { reason })
-                    if reason == OLDER_NODE || reason.ends_with("of another version") =>
-                {
+                Err(CommitError::Rejected { reason }) if Cause::of(&reason) == Cause::OlderNode => {
                     return Err(refused(class, OLDER_NODE));
                 }
                 // The caller would take this doubt for one about its own transaction.
@@ -449,6 +444,7 @@ fn unique_index(class: &ClassDef) -> Option<(usize, &IndexDef)> {
     class.indexes.iter().enumerate().find(|(_, index)| is_it(index))
 }
 
+/// Advice in `reason` follows a semicolon: see [`crate::released_texts::autoid_cause`].
 fn refused(class: &ClassDef, reason: &str) -> Error {
     Error::AutoidRefused { class: class.name.clone(), reason: reason.to_owned() }
 }

@@ -3,8 +3,9 @@
 use std::borrow::Cow;
 
 use super::handle::Underway;
-use super::{Numbers, OLDER_NODE, Pinned, State, Transaction};
+use super::{Numbers, Pinned, State, Transaction};
 use crate::clock::Age;
+use crate::released_texts::OLDER_NODE;
 use crate::store::Given;
 use crate::workers::{Parcel, hand_over};
 use crate::write_set::{Draft, Kind, Listed, MAX_READS_BYTES, MAX_WRITE_SET_BYTES, stamp};

@@ -63,7 +63,6 @@ use std::sync::Arc;
 use quorate_schema::{ClassDef, Dictionary, IndexDef};
 use quorate_store::Version;
 
-pub(crate) use autoid::OLDER_NODE;
 pub use batch::{Batch, Failed, panic_message};
 pub(crate) use commit::ALONE;
 pub use commit::Committed;

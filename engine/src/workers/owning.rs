@@ -13,8 +13,9 @@ use quorate_schema::bytes::Malformed;
 use super::parcel::{Parcel, encode_given};
 use super::{Life, owners_figures};
 use crate::database::Shared;
+use crate::released_texts::OLDER_NODE;
 use crate::store::Root;
-use crate::transaction::{ALONE, Numbers, OLDER_NODE, Underway};
+use crate::transaction::{ALONE, Numbers, Underway};
 use crate::write_set::{Kind, WriteSet, stamp};
 use crate::writer::{LocalSubmission, Writer};
 use crate::{

@@ -25,6 +25,7 @@ use super::{
 use crate::elements::by_position;
 use crate::expiry::has_rule;
 use crate::keys::key_of;
+use crate::released_texts::OTHER_VERSION;
 use crate::{Index, Isolation, TransactionId};
 
 pub(super) fn decode<'a>(
@@ -76,7 +77,7 @@ pub(super) fn decode<'a>(
         write_set.listed = listed::decode((bytes, &mut from), dictionary, &write_set)?;
     }
     if bytes[0] != version(seen.totals.has_patches, &write_set.counters) {
-        return Err(Malformed { what: "a write set of another version", offset: 0 });
+        return Err(Malformed { what: OTHER_VERSION, offset: 0 });
     }
     if write_set.is_expiry && !is_sweep(dictionary, &write_set) {
         return Err(from.malformed("a sweep that does more than the schema's rules allow"));
@@ -104,7 +105,7 @@ pub(super) fn peek_snapshot(bytes: &[u8]) -> Result<Index, Malformed> {
 
 fn header<'a>(from: &mut Reader<'_>, kind: Kind) -> Result<WriteSet<'a>, Malformed> {
     if !(VERSION..=VERSION_WITH_COUNTERS).contains(&from.u8()?) {
-        return Err(from.malformed("a write set of another version"));
+        return Err(from.malformed(OTHER_VERSION));
     }
     let flags = from.u8()?;
     match (flags & !(EXPIRY | LISTED), kind) {

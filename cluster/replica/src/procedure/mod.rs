@@ -22,6 +22,7 @@ use std::cell::Cell;
 use std::fmt;
 use std::time::Duration;
 
+use quorate_engine::released_texts::Cause;
 use quorate_engine::{CommitError, Error, Index, Transaction, TransactionId};
 
 pub use batch::{BatchContext, CallBatch, Clock, RanBatch};
@@ -311,12 +312,8 @@ pub(crate) const WRITES: &str = "what was written";
 /// The parts of a call that can be too large, by their number in messages and in the log.
 pub const PARTS: [&str; 3] = [ARGUMENTS, ANSWER, WRITES];
 
-/// How the reason of [`CallError::NoQuorum`] begins for a guest's request to a service. Unlike a
-/// call, such a request has no id to look up, and it may have taken effect.
-pub const UNANSWERED: &str = "the request got no answer";
-
 fn outcome_of(reason: &str) -> &'static str {
-    if reason.starts_with(UNANSWERED) { "outcome unknown" } else { "call not committed" }
+    if Cause::of(reason) == Cause::Unanswered { "outcome unknown" } else { "call not committed" }
 }
 
 /// A part's name in a message. The constants are values of a public field, so they cannot change.

@@ -7,10 +7,9 @@
 //! nodes take it for a disk that stores nothing, so they too refuse commits that would need it.
 
 use quorate_consensus::NodeId;
-use quorate_engine::{DISK_IS_FULL, Remedy};
+use quorate_engine::Remedy;
+use quorate_engine::released_texts::{DISK_IS_FULL, RESERVE_REPORTS};
 use quorate_log::Shortage;
-
-use crate::health::RESERVE_REPORTS;
 
 /// The trouble that a node reports while it lacks a part of its reserve.
 pub fn report(shortage: &Shortage) -> String {

@@ -13,6 +13,7 @@
 //! each other by different names.
 
 use quorate_consensus::NodeId;
+use quorate_engine::released_texts::UNCHANGED;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 use thiserror::Error;
 
@@ -105,7 +106,7 @@ pub enum RosterError {
         node: NodeId,
     },
     /// The change would have no effect.
-    #[error("it is so already; nothing to do")]
+    #[error("{UNCHANGED}; nothing to do")]
     Unchanged,
 }
 

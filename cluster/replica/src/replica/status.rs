@@ -1,6 +1,8 @@
 //! A node's status: its view of itself and of its cluster.
 
 use quorate_consensus::{Config, NodeId, Role, Term};
+use quorate_engine::message::Message;
+use quorate_engine::released_texts::{NEEDS_OPERATOR, PAIR_WAITS, SET_ASIDE};
 
 use super::api::{MemberStatus, Status};
 use super::founder::Founding;
@@ -12,8 +14,9 @@ use super::rollback::loss;
 use super::roster::Roster;
 use super::{Replica, Stage};
 use crate::epoch::Epoch;
-use crate::reason::{Nodes, PAIR_WAITS, QuorumReason};
-use crate::status::{ClusterStatus, SET_ASIDE};
+use crate::error::{ClusterError, contradicted};
+use crate::reason::{Nodes, QuorumReason};
+use crate::status::ClusterStatus;
 
 impl Replica {
     /// The replica's part of a cluster's status. The caller adds the members and the rest.
@@ -55,13 +58,7 @@ impl Replica {
         let can_store = member.is_some_and(|member| member.can_store(&self.node));
         let ready = can_store && waiting_for.is_empty();
         // Reported even if the cluster is ready without that disk: an operator has to know.
-        waiting_for.extend(self.node.disk_troubles().map(|(node, trouble)| {
-            (node, format!("its disk, which is not accepting writes: {trouble}"))
-        }));
-        let reserves = self.node.disk_reserves();
-        waiting_for.extend(
-            reserves.map(|(node, report)| (node, format!("free disk space, because {report}"))),
-        );
+        waiting_for.extend(self.waits_for_disks());
         Status {
             phase: self.phase(),
             role: member.map_or(Role::Follower, |member| member.core().role()),
@@ -70,9 +67,29 @@ impl Replica {
             quorum: member.is_some_and(|member| self.has_quorum(member)),
             members: self.member_statuses(member),
             ready,
-            waiting_for,
+            waiting_for: waiting_for.into_iter().map(|(node, why)| (node, why.into())).collect(),
             arbiter: member.and_then(|member| member.arbiter_status(&self.node)),
         }
+    }
+
+    /// [`Status::waiting_for`], with causes and advice apart.
+    pub fn reasons_to_wait(&self) -> Vec<(NodeId, Message)> {
+        let member = if let Stage::Member(member) = &self.stage { Some(&**member) } else { None };
+        self.waiting_for(member).into_iter().chain(self.waits_for_disks()).collect()
+    }
+
+    /// Whether this node waits at the cluster's first start, and has no link to that other node.
+    pub fn lacks_to_form(&self, node: NodeId) -> bool {
+        matches!(self.stage, Stage::Blank(_))
+            && node != self.node_id()
+            && !self.node.links.contains_key(&node)
+    }
+
+    fn waits_for_disks(&self) -> impl Iterator<Item = (NodeId, Message)> {
+        let after = |words| move |(node, report)| (node, Message::new(report).after(words));
+        let troubles =
+            self.node.disk_troubles().map(after("its disk, which is not accepting writes: "));
+        troubles.chain(self.node.disk_reserves().map(after("free disk space, because ")))
     }
 
     /// A quorum by outdated ranks does not count.
@@ -81,14 +98,15 @@ impl Replica {
     }
 
     /// The peers that are connected, but not linked because this node is in question.
-    pub fn peers_set_aside(&self) -> Vec<(NodeId, String)> {
+    pub fn peers_set_aside(&self) -> Vec<(NodeId, Message)> {
         let witness = &self.node.witness;
         let Stage::Member(member) = &self.stage else { return Vec::new() };
         let with_more = loss::peer_with_more(&self.node, member.core());
         let describe = |node| {
-            let more = if with_more == Some(node) { ". That node has the newest log" } else { "" };
             let why = "this node is suspected of data loss and cannot vote yet";
-            (node, format!("{SET_ASIDE} {why}{more}"))
+            let why = Message::new(format!("{SET_ASIDE} {why}"));
+            let has_more = with_more == Some(node);
+            (node, if has_more { why.advise("That node has the newest log") } else { why })
         };
         let nodes = self.node.roster.iter().map(|(node, _)| node);
         nodes
@@ -153,7 +171,7 @@ impl Replica {
     }
 
     /// Why an absent node is waited for, by the newest ranks; none if it is to have no rank.
-    fn why_needed(&self, member: &Member, node: NodeId) -> Option<String> {
+    fn why_needed(&self, member: &Member, node: NodeId) -> Option<Message> {
         let newer = member.newer_ranks(&self.node);
         let config = newer.map_or(member.core().config(), |(_, config)| config);
         let has_rank = |config: &Config, node: NodeId| {
@@ -163,29 +181,30 @@ impl Replica {
         let wanted = self.node.roster.iter().filter(|(_, listed)| listed.rank > 0);
         let out = wanted.map(|(node, _)| node).filter(|node| !has_rank(config, *node));
         let out: Vec<NodeId> = out.collect();
-        let mut why = "not connected, and its vote may be needed".to_owned();
+        let mut why = Message::new("not connected, and its vote may be needed");
         if !has_rank(config, node) {
             // It may have got its rank back in a part of the log that only absent nodes have.
             return self.node.roster.rank(node).is_some_and(|rank| rank > 0).then_some(why);
         }
         if !out.is_empty() {
             let log = newer.map_or(self.node_id(), |(peer, _)| peer);
-            why += &format!(
-                ". It may have the only copy of the last commits: the newest reachable log (on \
+            why = why.advise(format!(
+                "It may have the only copy of the last commits: the newest reachable log (on \
                  node {log}) gives {} no vote, as after `detach`",
                 Nodes(&out)
-            );
+            ));
         }
         // The node with the greater id dials, and no node dials one that was removed.
         if node > self.node_id() && self.node.links.is_empty() {
-            why += ". If it is running, check with `quorate status` there whether this node was \
-                    removed";
+            why = why.advise(
+                "If it is running, check with `quorate status` there whether this node was removed",
+            );
         }
         Some(why)
     }
 
     /// The nodes that keep this blank node from forming a cluster, and why.
-    fn waits_to_form(&self) -> Vec<(NodeId, String)> {
+    fn waits_to_form(&self) -> Vec<(NodeId, Message)> {
         let nodes = self.node.roster.iter().map(|(node, _)| node);
         let founder = match self.node.founding() {
             Founding::NotYet => None,
@@ -193,7 +212,7 @@ impl Replica {
             Founding::By(founder) => Some(founder),
         };
         let reason = |node: NodeId| match self.node.links.get(&node).map(|link| &link.standing) {
-            None => Some(crate::status::NOT_CONNECTED),
+            None => Some("not connected"),
             Some(Some(Standing::Joining { cluster_id: 0 })) => {
                 Some("it is restoring a backup, which needs all nodes to be running and empty")
             }
@@ -207,13 +226,13 @@ impl Replica {
             Some(_) => None,
         };
         let others = nodes.filter(|node| *node != self.node_id());
-        others.filter_map(|node| Some((node, reason(node)?.to_string()))).collect()
+        others.filter_map(|node| Some((node, Message::new(reason(node)?)))).collect()
     }
 
     /// The reason why a joining node waits. Only a leader sends the state, and there is no leader
     /// if too many nodes lost theirs. The ranks come from this node's own list, so this is an
     /// estimate.
-    fn waits_for_state(&self, joining: &Joining) -> String {
+    fn waits_for_state(&self, joining: &Joining) -> Message {
         let with_state = self.node.links.iter().filter_map(|(node, link)| {
             matches!(link.standing, Some(Standing::Member(..))).then_some(*node)
         });
@@ -224,17 +243,17 @@ impl Replica {
         let total: u64 = self.node.roster.iter().map(|(node, _)| rank(&node)).sum();
         let leader = "the cluster's leader to send its state";
         if joining.receiving.is_some() || with_state.is_empty() || 2 * held > total {
-            return leader.to_string();
+            return Message::new(leader);
         }
-        format!(
-            "{leader}. The connected nodes with data ({}) have only {held} of {total} votes. Start \
-             or connect the other nodes, and check the addresses and `quorate status` on each",
+        Message::new(leader).advise(format!(
+            "The connected nodes with data ({}) have only {held} of {total} votes. Start or \
+             connect the other nodes, and check the addresses and `quorate status` on each",
             Nodes(&with_state)
-        )
+        ))
     }
 
     /// The witnesses that this node waits for while its disk is in question.
-    fn waits_for_reports(&self) -> Vec<(NodeId, String)> {
+    fn waits_for_reports(&self) -> Vec<(NodeId, Message)> {
         let why = if !self.node.awaited_voters.is_empty() {
             "this node stopped during the cluster's first start"
         } else {
@@ -244,48 +263,50 @@ impl Replica {
         if silent.is_empty() {
             return vec![(
                 self.node_id(),
-                format!("the other nodes to elect a leader, because {why}"),
+                format!("the other nodes to elect a leader, because {why}").into(),
             )];
         }
-        let reason = format!("it must report its log position, because {why}");
+        let reason = Message::new(format!("it must report its log position, because {why}"));
         let mut reasons: Vec<_> = silent.iter().map(|node| (*node, reason.clone())).collect();
         if let Stage::Member(member) = &self.stage {
             let risk = loss::risk(&self.node, member.core(), vec![self.node_id()], silent);
-            reasons.push((self.node_id(), format!("a decision: {risk}")));
+            reasons.push((self.node_id(), risk.message().after("a decision: ")));
         }
         reasons
     }
 
-    fn waiting_for(&self, member: Option<&Member>) -> Vec<(NodeId, String)> {
+    fn waiting_for(&self, member: Option<&Member>) -> Vec<(NodeId, Message)> {
         let own = self.node_id();
         let mut reasons = Vec::new();
         match &self.stage {
             Stage::Blank(_) if self.node.claim() == Some(Claim::Lost) => {
-                let reason = "a node that has the cluster's data. This node cannot bootstrap a \
-                              cluster: it lost its data, lists removed nodes or has seen a running \
-                              cluster. Start or connect the other nodes";
-                reasons.push((own, reason.to_string()));
+                let reason = Message::new("a node that has the cluster's data").advise(
+                    "This node cannot bootstrap a cluster: it lost its data, lists removed nodes \
+                     or has seen a running cluster. Start or connect the other nodes",
+                );
+                reasons.push((own, reason));
             }
             Stage::Blank(_) => {
                 reasons = self.waits_to_form();
                 if reasons.is_empty() {
                     reasons.push((
                         own,
-                        "the other nodes to agree to bootstrap the cluster".to_string(),
+                        Message::new("the other nodes to agree to bootstrap the cluster"),
                     ));
                 }
             }
             Stage::Joining(joining) if joining.unlisted => {
                 let reason = "an operator to add this node, which is not in the cluster's member \
                               list (`quorate member add`)";
-                reasons.push((own, reason.to_string()));
+                reasons.push((own, Message::new(reason)));
             }
             Stage::Joining(joining) => {
                 reasons.push((own, self.waits_for_state(joining)));
             }
             Stage::Ended => {
-                let reason = self.contradiction.as_ref().map(|why| format!("an operator: {why}"));
-                reasons.extend(reason.map(|reason| (own, reason)));
+                if let Some(ClusterError::Contradicted { leader, index }) = self.contradiction {
+                    reasons.push((own, contradicted(leader, index).after(NEEDS_OPERATOR)));
+                }
             }
             Stage::Member(_) => {}
         }
@@ -294,71 +315,74 @@ impl Replica {
         }
         let Some(member) = member else { return reasons };
         if let Some(risk) = loss::commits_at_risk(&self.node, member.core()) {
-            return vec![(own, format!("a decision: {risk}"))];
+            return vec![(own, risk.message().after("a decision: "))];
         }
         if !self.has_quorum(member) {
             reasons.extend(self.waits_for_quorum(member));
         }
         let joins = "it must receive the new cluster's state and its vote";
-        reasons.extend(self.node.awaited_voters.iter().map(|node| (*node, joins.to_owned())));
+        reasons.extend(self.node.awaited_voters.iter().map(|node| (*node, Message::new(joins))));
         if !self.node.schema_settled {
             let reads = "it must be connected and support the 0.2 features in this node's schema";
             let awaited = self.node.who_may_not_read(&self.node.brought);
-            reasons.extend(awaited.map(|node| (node, reads.to_owned())));
+            reasons.extend(awaited.map(|node| (node, Message::new(reads))));
         }
-        reasons.extend(self.waits_to_arrive(member).map(|reason| (own, reason.to_string())));
+        reasons.extend(self.waits_to_arrive(member).map(|reason| (own, reason)));
         reasons
     }
 
     /// What this member lacks for a quorum.
-    fn waits_for_quorum(&self, member: &Member) -> Vec<(NodeId, String)> {
+    fn waits_for_quorum(&self, member: &Member) -> Vec<(NodeId, Message)> {
         let own = self.node_id();
         let mut reasons = Vec::new();
         let absent = |node: &NodeId| *node != own && !self.node.links.contains_key(node);
         for node in self.node.roster.iter().map(|(node, _)| node).filter(absent) {
             let Some(mut reason) = self.why_needed(member, node) else { continue };
             if self.node.witness.is_aside(node) {
-                reason = format!(
+                reason = Message::new(format!(
                     "{SET_ASIDE} its data directory was copied or restored from an old copy, so it \
-                     cannot vote yet. Start all other nodes"
-                );
+                     cannot vote yet"
+                ))
+                .advise("Start all other nodes");
             }
             reasons.push((node, reason));
         }
         for node in member.without_their_data(&self.node) {
-            let reason = "connected, but without its data, so it cannot vote. Start it or any \
-                          missing nodes with their data. Only if that data is gone, use `recover` \
-                          on this node, losing any commits that this node lacks";
-            reasons.push((node, reason.to_string()));
+            let reason = Message::new(format!("{SET_ASIDE} without its data, so it cannot vote"));
+            let step = "Start it or any missing nodes with their data. Only if that data is gone, \
+                        use `recover` on this node, losing any commits that this node lacks";
+            reasons.push((node, reason.advise(step)));
         }
         let risk = loss::commits_at_risk_aside(&self.node, member.core());
-        reasons.extend(risk.map(|risk| (own, format!("a decision: {risk}"))));
+        reasons.extend(risk.map(|risk| (own, risk.message().after("a decision: "))));
         if let reason @ QuorumReason::Disputed { .. } = member.quorum_reason(&self.node) {
-            reasons.push((own, format!("the nodes to agree on the data: {reason}")));
+            reasons.push((own, reason.message().after("the nodes to agree on the data: ")));
         }
-        if let reason @ QuorumReason::Arbiter { .. } = member.quorum_reason(&self.node) {
-            reasons.push((own, format!("{PAIR_WAITS} {reason}")));
+        if let QuorumReason::Arbiter { .. } = member.quorum_reason(&self.node) {
+            let why = member.why_not_alone(&self.node);
+            reasons.extend(why.map(|why| (own, why.after(PAIR_WAITS))));
         }
         if self.node.vetoed {
-            reasons.push((own, "its quorum callback to allow commits".to_string()));
+            reasons.push((own, Message::new("its quorum callback to allow commits")));
         }
         reasons
     }
 
     /// The steps that this member has yet to take before operators may rely on it.
-    fn waits_to_arrive(&self, member: &Member) -> impl Iterator<Item = &'static str> {
+    fn waits_to_arrive(&self, member: &Member) -> impl Iterator<Item = Message> {
         let node = &self.node;
         let view = member.view(node);
         let wants_rank = member.wants_rank(node);
+        let step = |is_open: bool, what: &str| is_open.then(|| Message::new(what));
         let steps = [
-            (!view.is_current(), "a leader and the latest log entries"),
-            (member.is_overdue(), "a large commit or schema change to finish (it is overdue)"),
-            (node.witness.would_be_doubted(), "its disk to record that the node has caught up"),
-            (!node.schema_settled, member.awaited_schema()),
-            (member.has_returned(node), "the leader to log that this node has rejoined"),
-            (wants_rank, "the leader to restore its vote, the last step of joining"),
-            (!wants_rank && has_less_rank(&view), "the leader to apply its new rank"),
+            step(!view.is_current(), "a leader and the latest log entries"),
+            step(member.is_overdue(), "a large commit or schema change to finish (it is overdue)"),
+            step(node.witness.would_be_doubted(), "its disk to record that the node has caught up"),
+            (!node.schema_settled).then(|| member.awaited_schema()),
+            step(member.has_returned(node), "the leader to log that this node has rejoined"),
+            step(wants_rank, "the leader to restore its vote, the last step of joining"),
+            step(!wants_rank && has_less_rank(&view), "the leader to apply its new rank"),
         ];
-        steps.into_iter().filter_map(|(is_open, reason)| is_open.then_some(reason))
+        steps.into_iter().flatten()
     }
 }

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
+use quorate_engine::released_texts::NODE_IS_STOPPED;
 use quorate_engine::{
     Acknowledge, Acknowledged, CommitError, CommitOptions, CommitTicket, Database, Handover,
     Outcome, Submission, TransactionId,
@@ -164,7 +165,7 @@ impl Commit {
             }
             // The client, unlike its node, may go on elsewhere.
             (Answer::Commit(Err(CommitError::Stopped)), _) => {
-                self.again(no_quorum("the node is stopped"))
+                self.again(no_quorum(NODE_IS_STOPPED))
             }
             (Answer::Commit(Err(error @ CommitError::NotListening)), _) => self.again(error),
             (Answer::Outcome(Ok(Outcome::NotCommitted)), _) => {

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use quorate_engine::message::{Worded, Wording};
 use thiserror::Error;
 
 use crate::client::AdminClientError;
@@ -15,19 +16,13 @@ pub enum GuestError {
     #[error(transparent)]
     Connect(AdminClientError),
     /// The node runs a release without guests.
-    #[error(
-        "the node at {addr} runs a release that does not support guests. Upgrade it, or visit \
-         another node"
-    )]
+    #[error("{}. Upgrade it, or visit another node", self.cause_text())]
     Unsupported {
         /// The node's address.
         addr: String,
     },
     /// The node has reached its limit of guests.
-    #[error(
-        "the node at {addr} accepts no more guests: its max_guests is {limit}. Close another \
-         guest, visit another node, or raise max_guests"
-    )]
+    #[error("{}. Close another guest, visit another node, or raise max_guests", self.cause_text())]
     TooManyGuests {
         /// The node's address.
         addr: String,
@@ -44,7 +39,7 @@ pub enum GuestError {
         why: String,
     },
     /// A chosen class is not in the cluster's schema.
-    #[error("the cluster has no class {name}. Choose from: {}", known.join(", "))]
+    #[error("{}. Choose from: {}", self.cause_text(), known.join(", "))]
     UnknownClass {
         /// The name given.
         name: String,
@@ -52,7 +47,7 @@ pub enum GuestError {
         known: Vec<String>,
     },
     /// The node cannot serve a guest now.
-    #[error("the node at {addr} cannot serve the guest: {why}. Retry, or visit another node")]
+    #[error("{}. Retry, or visit another node", self.cause_text())]
     Unable {
         /// The node's address.
         addr: String,
@@ -69,8 +64,8 @@ pub enum GuestError {
     },
     /// The node did not answer, or no more data came, within the time limit.
     #[error(
-        "cannot load the data from {addr}: nothing received for {waited_ms} ms. Check that the \
-         node's event loop is running, or raise the timeout"
+        "{}. Check that the node's event loop is running, or raise the timeout",
+        self.cause_text()
     )]
     TimedOut {
         /// The node's address.
@@ -94,6 +89,43 @@ pub enum GuestError {
     /// The operating system refused a thread or a file descriptor.
     #[error("cannot start the guest: {0}")]
     Io(#[source] io::Error),
+}
+
+impl GuestError {
+    /// The message without the advice for the caller of `visit`.
+    pub(super) fn cause_text(&self) -> String {
+        match self {
+            Self::Connect(error) => error.cause_text(),
+            Self::Unsupported { addr } => {
+                format!("the node at {addr} runs a release that does not support guests")
+            }
+            Self::TooManyGuests { addr, limit } => {
+                format!("the node at {addr} accepts no more guests: its max_guests is {limit}")
+            }
+            Self::UnknownClass { name, .. } => format!("the cluster has no class {name}"),
+            Self::Unable { addr, why } => {
+                format!("the node at {addr} cannot serve the guest: {why}")
+            }
+            Self::TimedOut { addr, waited_ms } => {
+                format!("cannot load the data from {addr}: nothing received for {waited_ms} ms")
+            }
+            Self::Denied { .. }
+            | Self::Broken { .. }
+            | Self::TooSmall { .. }
+            | Self::Database(_)
+            | Self::Cancelled
+            | Self::Io(_) => self.to_string(),
+        }
+    }
+}
+
+impl Worded for GuestError {
+    fn worded(&self, wording: Wording) -> String {
+        match self {
+            Self::Connect(error) => error.worded(wording),
+            other => other.to_string(),
+        }
+    }
 }
 
 /// The remedy for [`TooSmall`].

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use quorate_engine::released_texts::UNANSWERED;
 use quorate_engine::{CommitError, Index, SchemaChangeError};
 
 use super::calls::Call;
@@ -10,7 +11,7 @@ use super::commits::{Commit, Stage};
 use crate::calls;
 use crate::error::OutcomeError;
 use crate::fresh::FreshError;
-use crate::procedure::{CallError, UNANSWERED};
+use crate::procedure::CallError;
 use crate::reason::QuorumReason;
 use crate::slot::{FreshSlot, OutcomeSlot, Slot};
 use crate::wire::guest::worker::Report;

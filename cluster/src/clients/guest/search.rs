@@ -72,12 +72,7 @@ pub(super) fn round(
                 is_revoked = true;
                 format!("{addr}: the certificate was revoked")
             }
-            // The advice after the cause is meant for the caller of `visit`.
-            Err(error) => {
-                let text = error.to_string();
-                let mut parts = text.split("; ").flat_map(|part| part.split(". "));
-                parts.next().unwrap_or_default().to_owned()
-            }
+            Err(error) => error.cause_text(),
         });
     }
     Err(NotFound { why: failures.join("; "), is_revoked })

@@ -1,6 +1,7 @@
 //! Carries out the decisions of a pair with an arbiter.
 
 use quorate_consensus::{Identity, Ticks};
+use quorate_engine::message::Message;
 
 use super::super::api::NEVER;
 use super::super::message::{PairReport, PeerMessage};
@@ -68,6 +69,10 @@ impl Member {
             return connected;
         }
         self.pairing.has_quorum(&self.view(node), connected)
+    }
+
+    pub(in super::super) fn why_not_alone(&self, node: &Node) -> Option<Message> {
+        self.pairing.why_not_alone(&self.view(node)).filter(|_| !self.has_quorum(node))
     }
 
     pub(in super::super) fn arbiter_status(&self, node: &Node) -> Option<ArbiterStatus> {

@@ -59,8 +59,8 @@ impl Member {
     pub(super) fn reach(&self, node: &Node) -> QuorumReason {
         let lack =
             self.lack_by_newer_ranks(node).or_else(|| loss::commits_at_risk(node, &self.core));
-        let of_pair = self.pairing.why_not_alone(&self.view(node));
-        if let Some(lack) = of_pair.filter(|_| !self.has_quorum(node)).or(lack) {
+        let of_pair = self.why_not_alone(node).map(|why| QuorumReason::Arbiter { why: why.into() });
+        if let Some(lack) = of_pair.or(lack) {
             return lack;
         }
         let config = self.core.config();

@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 
 use quorate_consensus::{Term, Ticks};
+use quorate_engine::message::Message;
 use quorate_engine::{EvolveError, Index};
 use quorate_schema::bytes::Malformed;
 
@@ -143,7 +144,7 @@ impl Member {
         Ok(())
     }
 
-    pub(in super::super) fn awaited_schema(&self) -> &'static str {
+    pub(in super::super) fn awaited_schema(&self) -> Message {
         self.schema_changes.awaited()
     }
 }

@@ -2,6 +2,7 @@
 //! this node does not go on. Must never change the pair.
 
 use quorate_consensus::{NodeId, Ticks};
+use quorate_engine::message::Message;
 
 use super::super::node::Node;
 use super::super::register::Found;
@@ -12,7 +13,6 @@ use super::{
 };
 use crate::health::ArbiterStatus;
 use crate::logging::{info, warn};
-use crate::reason::QuorumReason;
 use crate::rights::AUDIT;
 
 /// A state that passes by itself is shown only once it has lasted this long, ms.
@@ -71,7 +71,7 @@ impl Pairing {
     }
 
     /// The reason for a node of a pair that has no quorum, if it concerns the arbiter.
-    pub(crate) fn why_not_alone(&self, view: &View<'_>) -> Option<QuorumReason> {
+    pub(crate) fn why_not_alone(&self, view: &View<'_>) -> Option<Message> {
         let View { node, core, .. } = *view;
         let register = &node.register;
         let is_involved = core.config().arbiter.is_some() || self.is_held();
@@ -80,26 +80,27 @@ impl Pairing {
         }
         let failure = register.failure.as_deref().unwrap_or("no answer yet");
         let hold = self.hold;
+        let recover = "Only if it is permanently lost, use `recover`, which loses those commits";
         let why = if matches!(register.found, Found::Later(_)) || hold == Some(Hold::Recovered) {
-            "`recover` has run on the other node, so this node's data is outdated. Start that node \
-             or repair the network, so that this node can rejoin"
-                .to_owned()
+            Message::new("`recover` has run on the other node, so this node's data is outdated")
+                .advise("Start that node or repair the network, so that this node can rejoin")
         } else if hold == Some(Hold::Outdated) {
-            "the arbiter shows that the pair has newer commits than this node, whose data \
-             directory may be an old copy. Start the other node. Only if it is permanently lost, \
-             use `recover`, which loses those commits"
-                .to_owned()
+            Message::new(
+                "the arbiter shows that the pair has newer commits than this node, whose data \
+                 directory may be an old copy",
+            )
+            .advise("Start the other node")
+            .advise(recover)
         } else if hold.is_some() {
-            format!(
+            Message::new(format!(
                 "this node ran without the other node before it restarted, and has reached neither \
-                 that node nor the arbiter since ({failure}). Start either of them"
-            )
+                 that node nor the arbiter since ({failure})"
+            ))
+            .advise("Start either of them")
         } else if let Some((winner, _)) = self.shown.alone {
-            format!(
-                "node {winner} continued by itself and may have newer commits. Start it or repair \
-                 the network. Only if it is permanently lost, use `recover`, which loses those \
-                 commits"
-            )
+            Message::new(format!("node {winner} continued by itself and may have newer commits"))
+                .advise("Start it or repair the network")
+                .advise(recover)
         } else {
             let peer =
                 peer(view).filter(|_| !core.connected_quorum() || has_silent_peer(view))?.node;
@@ -116,9 +117,10 @@ impl Pairing {
                      this node lacks",
                 ),
             };
-            format!("node {peer} is not connected, and {cause}. Start node {peer}{step}")
+            Message::new(format!("node {peer} is not connected, and {cause}"))
+                .advise(format!("Start node {peer}{step}"))
         };
-        Some(QuorumReason::Arbiter { why })
+        Some(why)
     }
 
     /// Notes the present state, and logs what has changed.

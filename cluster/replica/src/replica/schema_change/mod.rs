@@ -32,6 +32,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use quorate_consensus::{EntryIndex, Identity, Incarnation, NodeId, Term, Ticks};
+use quorate_engine::message::Message;
 use quorate_engine::{EvolveError, Index, Tail, dictionary_digest};
 use quorate_schema::Dictionary;
 use quorate_schema::bytes::Malformed;
@@ -273,12 +274,13 @@ impl SchemaChanges {
     }
 
     /// The step that this node waits for while its program's schema is not settled, for people.
-    pub(super) fn awaited(&self) -> &'static str {
+    pub(super) fn awaited(&self) -> Message {
         if self.too_large.is_none() {
-            return "the cluster to apply this node's newer schema";
+            return Message::new("the cluster to apply this node's newer schema");
         }
-        "memory: the records would need more under the new schema than segment_size_bytes allows. \
-         Delete records, or raise segment_size_bytes on all nodes"
+        let cause = "memory: the records would need more under the new schema than \
+                     segment_size_bytes allows";
+        Message::new(cause).advise("Delete records, or raise segment_size_bytes on all nodes")
     }
 
     pub(super) fn assert_invariants(&self) {
