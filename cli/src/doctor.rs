@@ -67,7 +67,7 @@ pub(crate) fn run(options: &DoctorOptions) -> u8 {
     let (folder, key) = (&options.folder, key.as_ref());
     let found = match key.map_or_else(|| examine(folder), |key| examine_with_key(folder, key)) {
         Ok(found) => found,
-        Err(error) => return failed(&key::explain(error), options.json),
+        Err(error) => return failed(&key::explain(&error), options.json),
     };
     if found.is_encrypted && key.is_none() {
         output::note(
@@ -79,7 +79,7 @@ pub(crate) fn run(options: &DoctorOptions) -> u8 {
     let salvaged = if options.salvage && is_closed {
         match key.map_or_else(|| salvage(folder), |key| salvage_with_key(folder, key)) {
             Ok(salvaged) => Some(salvaged),
-            Err(error) => return failed(&key::explain(error), options.json),
+            Err(error) => return failed(&key::explain(&error), options.json),
         }
     } else {
         None

@@ -54,42 +54,10 @@ pub(crate) fn status(done: Result<(), Failure>) -> u8 {
     done.map_or_else(|failure| failure.show(), |()| SUCCESS)
 }
 
-/// A message up to its advice, which follows a semicolon or begins a sentence. Text in double
-/// quotes is the user's, and never ends it.
-pub(crate) fn without_advice(message: &str) -> &str {
-    let (mut is_quoted, mut is_escaped) = (false, false);
-    for (at, sign) in message.char_indices() {
-        let next = message[at + sign.len_utf8()..].strip_prefix(' ').filter(|_| !is_quoted);
-        match (sign, next) {
-            _ if is_escaped => is_escaped = false,
-            ('\\', _) => is_escaped = true,
-            ('"', _) => is_quoted = !is_quoted,
-            (';', Some(_)) => return &message[..at],
-            ('.', Some(next)) if next.starts_with(char::is_uppercase) => return &message[..at],
-            _ => {}
-        }
-    }
-    message
-}
-
 /// An error of writing the output.
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Failure {
         let is_closed_pipe = error.kind() == io::ErrorKind::BrokenPipe;
         Failure { is_closed_pipe, ..Failure::new(format!("cannot write the output: {error}")) }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::without_advice;
-
-    #[test]
-    fn advice_is_cut_off_and_quoted_text_is_kept() {
-        for cause in ["no row", r#""St. Louis; \". A"... is not 1.5"#] {
-            for advice in ["", "; pass --fill", ". Pass --fill"] {
-                assert_eq!(without_advice(&format!("{cause}{advice}")), cause);
-            }
-        }
     }
 }

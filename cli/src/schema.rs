@@ -110,7 +110,7 @@ fn read(path: &Path, key: &KeyFile) -> Result<Dictionary, Failure> {
     let text = match sealed_in(path) {
         Some(folder) => {
             let text = key::schema_text(&folder, key.read().map_err(Failure::Key)?.as_ref());
-            Ok(text.map_err(|error| Failure::Key(format!("{name}: {}", key::explain(error))))?)
+            Ok(text.map_err(|error| Failure::Key(format!("{name}: {}", key::explain(&error))))?)
         }
         None => read_text(path),
     };

@@ -370,7 +370,7 @@ fn backup(file: &Path, key_file: &KeyFile) -> Result<Database, Failure> {
     let key = key_file.read().map_err(Failure::new)?;
     let backup = key::read_backup(opened, key.as_ref()).map_err(|error| {
         if matches!(error, RestoreError::KeyNeeded | RestoreError::WrongKey) {
-            return Failure::new(format!("{name}: {}", key::explain(error)));
+            return Failure::new(format!("{name}: {}", key::explain(&error)));
         }
         Failure::new(format!(
             "{name}: {error}\n\
@@ -455,7 +455,7 @@ fn refusal(path: &Path, error: OpenError) -> Failure {
         {
             Failure::new(format!("{error}\n{WHILE_OPEN}"))
         }
-        _ => Failure::new(key::explain(error)),
+        _ => Failure::new(key::explain(&error)),
     }
 }
 

@@ -7,6 +7,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use quorate::forks::Thread;
+use quorate::released_texts::Cause;
 use quorate::{ClusterError, Database, ReloadError};
 use quorate_coordination::{Coordination, Server, TreeOptions};
 use quorate_monitor::Monitor;
@@ -87,7 +88,9 @@ impl Node {
         let plan = loop {
             match (crate::credentials::not_valid_yet(&settings), Plan::new(&settings, program)) {
                 // Time mends this, and a supervisor would not restart after a wrong setting.
-                (Some(early), Err(error)) if error.to_string().contains("not valid yet") => {
+                (Some(early), Err(Error::Setting { why, .. }))
+                    if Cause::of(&why) == Cause::NotValidYet =>
+                {
                     program.startup.wait(&early, None)?;
                 }
                 (_, plan) => break plan?,

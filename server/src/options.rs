@@ -3,6 +3,8 @@
 use std::fs::File;
 use std::io::BufReader;
 
+use quorate::message::{Advice, Worded as _, in_rust};
+use quorate::released_texts::Cause;
 use quorate::settings::{Given, Interface, Setting, Way};
 use quorate::{
     Backup, ClusterParams, DatabaseParams, Dictionary, Durability, DurableError, Key, Options,
@@ -212,11 +214,11 @@ pub(crate) fn explain(settings: &Settings, error: &ParamsError) -> Error {
     let list = list.unwrap_or(NODES);
     let (key, why) = match error {
         ParamsError::InsecureAddress { addr, .. } => (list, format!("{addr} {PLAIN}")),
-        ParamsError::Listen { addr, why } if why.contains("beyond loopback") => {
+        ParamsError::Listen { addr, why } if Cause::of(why) == Cause::PlainTcp => {
             (LISTEN, format!("{addr} {PLAIN}"))
         }
         ParamsError::Listen { addr, why } => (LISTEN, format!("{addr:?}: {why}")),
-        ParamsError::Arbiter { addr, why } if why.contains("beyond loopback") => {
+        ParamsError::Arbiter { addr, why } if Cause::of(why) == Cause::PlainTcp => {
             (ARBITER, format!("{addr} {PLAIN}"))
         }
         ParamsError::Arbiter { addr, why } => (ARBITER, format!("{addr:?}: {why}")),
@@ -238,7 +240,14 @@ pub(crate) fn explain(settings: &Settings, error: &ParamsError) -> Error {
         ParamsError::RoleSecret { role, .. } => {
             return settings.refuse(&format!("{role}_secret_file"), error);
         }
-        other => (SECRET_FILE, other.to_string().replace("ClusterParams.", "")),
+        other => (SECRET_FILE, other.worded(in_settings)),
     };
     settings.refuse(key.name, why)
+}
+
+fn in_settings(advice: Advice<'_>) -> String {
+    match advice {
+        Advice::ClusterParameter(name) => name.into(),
+        other => in_rust(other),
+    }
 }

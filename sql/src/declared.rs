@@ -216,7 +216,7 @@ impl Scratch<'_> {
             let wrong = |why: String| misfit(&format!("the default of {name}"), &why);
             let converted = convert(self.dictionary, &ty, &value).map_err(wrong)?;
             if numeric::is_declared(&column.ty) {
-                numeric::expect_exact(&value, &converted).map_err(wrong)?;
+                numeric::expect_exact(&value, &converted).map_err(|why| wrong(why.into()))?;
             }
             default = Some(Some(converted).filter(can_be_default).ok_or_else(not_constant)?);
         }

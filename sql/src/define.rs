@@ -371,7 +371,7 @@ fn typed(
         told.extend(ty.loss_in_table(&name).filter(|_| declared.is_none()));
         let field = declared.unwrap_or_else(|| field(found));
         if let Some(why) = rounded(&field) {
-            return Err(misfit(&name, &why));
+            return Err(misfit(&name, &why.to_string()));
         }
         let is_numeric = column.declared_type.as_deref().is_some_and(numeric::is_declared);
         if is_numeric && field.ty == Type::Double {

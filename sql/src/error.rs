@@ -3,6 +3,7 @@
 use std::ffi::c_int;
 use std::fmt;
 
+use quorate::message::{Advice, Worded as _, in_rust};
 use quorate::{BeginError, CommitError, ValueError};
 
 /// The note on a refusal of something that SQLite has for its own tables.
@@ -202,11 +203,14 @@ impl From<quorate::Error> for Error {
             Engine::ReadOnlyTransaction | Engine::MixedTransaction { .. } => ErrorKind::Transaction,
             _ => ErrorKind::Engine,
         };
-        let mut message = error.to_string();
-        if matches!(error, Engine::Begin(BeginError::NotFresh { .. })) {
-            message = message.replace("ask for local freshness", "set PRAGMA freshness = local");
-        }
-        Error::new(kind, message).caused_by(error)
+        Error::new(kind, error.worded(in_sql)).caused_by(error)
+    }
+}
+
+fn in_sql(advice: Advice<'_>) -> String {
+    match advice {
+        Advice::ReadLocally => "set PRAGMA freshness = local".into(),
+        other => in_rust(other),
     }
 }
 

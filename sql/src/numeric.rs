@@ -5,6 +5,7 @@
 //! `double` would round is refused.
 
 use quorate::Value;
+use quorate::message::Message;
 use quorate::schema::ClassDef;
 
 use crate::SqlValue;
@@ -73,7 +74,7 @@ pub(crate) fn read(value: SqlValue<'_>) -> SqlValue<'_> {
 /// # Errors
 ///
 /// A sentence without its subject, which is the column.
-pub fn expect_exact(given: &SqlValue<'_>, converted: &Value) -> Result<(), String> {
+pub fn expect_exact(given: &SqlValue<'_>, converted: &Value) -> Result<(), Message> {
     let Value::Double(number) = *converted else { return Ok(()) };
     let shown = match given {
         SqlValue::Integer(whole) if i128::from(*whole) != number as i128 => whole.to_string(),
@@ -82,10 +83,8 @@ pub fn expect_exact(given: &SqlValue<'_>, converted: &Value) -> Result<(), Strin
         }
         _ => return Ok(()),
     };
-    Err(format!(
-        "keeps about 15 digits and would round {shown} to {number:?}. Declare it INTEGER or TEXT, \
-         or round the number"
-    ))
+    let cause = format!("keeps about 15 digits and would round {shown} to {number:?}");
+    Err(Message::new(cause).advise("Declare it INTEGER or TEXT, or round the number"))
 }
 
 /// True if the number, printed with as many digits as the text has, gives the digits of the text.

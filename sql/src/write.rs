@@ -350,7 +350,7 @@ fn value_of(table: &Table, at: usize, argument: Argument<'_>) -> Result<Value, E
     let value = if column.is_text() { argument.with_real_as_text() } else { argument.value() };
     let converted = column.convert(&table.dictionary, &value).map_err(|why| wrong(&why))?;
     if column.is_numeric {
-        crate::numeric::expect_exact(&value, &converted).map_err(|why| wrong(&why))?;
+        crate::numeric::expect_exact(&value, &converted).map_err(|why| wrong(&why.to_string()))?;
     }
     Ok(converted)
 }

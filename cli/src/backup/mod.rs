@@ -46,7 +46,7 @@ pub(crate) fn run(options: &ActionOptions) -> u8 {
             restore(files, keys, into, to.map(Index), params)
         }
     };
-    report::finish(done.map_err(|error| key::explain(error).into()))
+    report::finish(done.map_err(|error| key::explain(&*error).into()))
 }
 
 /// Whether `--attach`, `--node` or its environment variable names a running database.
@@ -139,8 +139,9 @@ fn read_one(
     key: Option<&Key>,
     former: Option<&Key>,
 ) -> Result<Backup<'static>, Box<dyn Error>> {
+    let refused = |error| format!("{}: {}", file.display(), key::explain(&error)).into();
     if file.as_os_str() == "-" && !file.exists() {
-        return key::read_backup(std::io::stdin(), key).map_err(|error| at(file, &error));
+        return key::read_backup(std::io::stdin(), key).map_err(refused);
     }
     let opened = File::open(file).map_err(|error| at(file, &error))?;
     match key::read_backup(opened, key) {
@@ -148,7 +149,7 @@ fn read_one(
         Err(RestoreError::WrongKey) if former.is_some() && file.is_file() => {
             read_one(file, former, None)
         }
-        read => read.map_err(|error| at(file, &error)),
+        read => read.map_err(refused),
     }
 }
 

@@ -7,11 +7,15 @@ use std::error::Error;
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
-use quorate::{Backup, DurableError, Key, KeyError, NewFile, RestoreError};
+use quorate::doctor::DoctorError;
+use quorate::{Backup, DurableError, Key, KeyError, NewFile, OpenError, RestoreError};
 use quorate_server::DATA_KEY_VARIABLE as VARIABLE;
 
 pub(crate) use self::opening::{durability, open_read_only, read_backup, read_node, schema_text};
 use crate::report::{self, Done, at};
+
+/// The option for the key, as messages name it.
+pub(crate) const OPTION: &str = "--key-file FILE";
 
 pub(crate) const HELP: &str = "\
 Examples:
@@ -99,22 +103,26 @@ pub(crate) fn read(file: Option<&Path>) -> Result<Option<Key>, String> {
     })
 }
 
-/// Adds the option to an error that ends by asking for a key. Many types wrap those errors
-/// transparently, so they are known by their text.
-pub(crate) fn naming(option: &str, error: impl ToString) -> String {
-    let text = error.to_string();
-    let asking: [&dyn Error; 4] = [
-        &DurableError::KeyNeeded,
-        &DurableError::WrongKey,
-        &RestoreError::KeyNeeded,
-        &RestoreError::WrongKey,
-    ];
-    let asks = asking.iter().any(|error| text.ends_with(&error.to_string()));
-    if asks { format!("{text} ({option})") } else { text }
+/// The error's message, with the option if it asks for a key.
+pub(crate) fn naming(option: &str, error: &(dyn Error + 'static)) -> String {
+    if asks_for_key(error) { format!("{error} ({option})") } else { error.to_string() }
 }
 
-pub(crate) fn explain(error: impl ToString) -> String {
-    naming("--key-file FILE", error)
+pub(crate) fn explain(error: &(dyn Error + 'static)) -> String {
+    naming(OPTION, error)
+}
+
+/// Transparent variants hide their inner error from `source`, so each is opened here.
+fn asks_for_key(error: &(dyn Error + 'static)) -> bool {
+    match (error.downcast_ref(), error.downcast_ref(), error.downcast_ref()) {
+        (Some(OpenError::Durable(inner)), ..)
+        | (_, Some(RestoreError::Durable(inner)), _)
+        | (.., Some(DoctorError::Folder(inner))) => asks_for_key(inner),
+        (Some(OpenError::Restore(inner)), ..) => asks_for_key(inner),
+        (_, Some(RestoreError::Increment { error, .. }), _) => asks_for_key(&**error),
+        (_, Some(RestoreError::KeyNeeded | RestoreError::WrongKey), _) => true,
+        _ => matches!(error.downcast_ref(), Some(DurableError::KeyNeeded | DurableError::WrongKey)),
+    }
 }
 
 /// Runs `quorate key`.
@@ -149,7 +157,7 @@ fn change(folder: &Path, from: Option<&Path>, to: Option<&Path>) -> Done {
         return Err(format!("there is no database in {name}").into());
     }
     quorate::change_key(folder, from.as_ref(), to.as_ref())
-        .map_err(|error| naming("--from FILE", error))?;
+        .map_err(|error| naming("--from FILE", &error))?;
     Ok(match (from, to) {
         (None, _) => format!("{name} is encrypted; its earlier backups and copies are not"),
         (_, None) => format!("{name} is decrypted; its earlier backups still need the key"),

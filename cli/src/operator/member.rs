@@ -1,15 +1,12 @@
 //! `quorate member`: the nodes of a cluster, listed and changed.
 
-use quorate::{AdminAnswer, AdminRequest, NodeId};
+use quorate::released_texts::Cause;
+use quorate::{AdminAnswer, AdminError, AdminRequest, NodeId};
 use serde::Serialize;
 
 use super::status::{members, table};
-use super::{Failure, Reach, ask_change, ask_status, connect, forced, to_json};
+use super::{Failure, Reach, ask_leader, ask_status, connect, forced, to_json};
 use crate::{SUCCESS, output};
-
-/// How all releases refuse a rank or an address that a node has already. The refusal has no variant
-/// of its own, and a script that runs twice must not fail.
-const UNCHANGED: &str = "it is so already";
 
 /// Options of `quorate member`.
 #[derive(clap::Args, Clone, Debug)]
@@ -104,12 +101,17 @@ fn run(options: &MemberOptions) -> Result<String, Failure> {
         let status = ask_status(&mut client)?;
         return Ok(if json { to_json(&members(&status)) } else { table(&status) });
     };
-    let (node, index) = match ask_change(&mut client, &request, &options.reach) {
-        Ok(AdminAnswer::Changed { index, node }) => (node.0, Some(index.0)),
-        Ok(AdminAnswer::Transferred) => (node, None),
-        Ok(other) => return Err(Failure::unexpected(&other)),
-        Err(failure) if failure.error.starts_with(UNCHANGED) => (node, None),
-        Err(failure) => return Err(failure),
+    let (node, index) = match ask_leader(&mut client, &request, &options.reach)? {
+        AdminAnswer::Changed { index, node } => (node.0, Some(index.0)),
+        AdminAnswer::Transferred => (node, None),
+        // A script may repeat its command.
+        AdminAnswer::Refused(AdminError::Invalid { what })
+            if Cause::of(&what) == Cause::Unchanged =>
+        {
+            (node, None)
+        }
+        AdminAnswer::Refused(error) => return Err(Failure::refused(&error)),
+        other => return Err(Failure::unexpected(&other)),
     };
     let done = done(&options.action);
     Ok(if json { to_json(&Done { done, node, index }) } else { told(&options.action, node) })

@@ -187,18 +187,25 @@ fn ask_change(
     request: &AdminRequest,
     reach: &Reach,
 ) -> Result<AdminAnswer, Failure> {
-    let answer = client.request(request).map_err(|error| Failure::after(&error))?;
-    let AdminAnswer::Refused(error) = answer else { return Ok(answer) };
-    let AdminError::NotLeader { leader: Some(leader) } = error else {
-        return Err(Failure::refused(&error));
-    };
-    let members = ask_status(client)?.members;
-    let Some(member) = members.into_iter().find(|member| member.info.node_id == leader) else {
-        return Err(Failure::refused(&error));
-    };
-    let mut leader = dial(&member.info.addr, reach)?;
-    match leader.request(request).map_err(|error| Failure::after(&error))? {
+    match ask_leader(client, request, reach)? {
         AdminAnswer::Refused(error) => Err(Failure::refused(&error)),
         answer => Ok(answer),
     }
+}
+
+/// As [`ask_change`], but a refusal is an answer.
+fn ask_leader(
+    client: &mut AdminClient,
+    request: &AdminRequest,
+    reach: &Reach,
+) -> Result<AdminAnswer, Failure> {
+    let answer = client.request(request).map_err(|error| Failure::after(&error))?;
+    let AdminAnswer::Refused(AdminError::NotLeader { leader: Some(leader) }) = answer else {
+        return Ok(answer);
+    };
+    let members = ask_status(client)?.members;
+    let Some(member) = members.into_iter().find(|member| member.info.node_id == leader) else {
+        return Ok(answer);
+    };
+    dial(&member.info.addr, reach)?.request(request).map_err(|error| Failure::after(&error))
 }

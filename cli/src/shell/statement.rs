@@ -1,5 +1,6 @@
 //! One statement in the SQL session: its rows for the printer, or its error with a caret.
 
+use quorate::released_texts::autoid_cause;
 use quorate_sql::{Session, SqlValue, StatementKind, TableInfo};
 use unicode_width::UnicodeWidthStr as _;
 
@@ -127,7 +128,7 @@ impl<'d> Sql<'d> {
         match self.run_on_classes(text, printer) {
             Ok(_) => Ok(None),
             Err(Stop::Problem(Problem { cause: Cause::Autoid(reason), .. })) => {
-                Ok(Some(crate::failure::without_advice(&reason).to_owned()))
+                Ok(Some(autoid_cause(&reason).to_owned()))
             }
             Err(stop) => Err(self.explained(stop, text)),
         }

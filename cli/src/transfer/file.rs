@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use indicatif::ProgressBar;
+use quorate::message::Message;
 
 use super::datum::{Datum, cited};
 use super::options::{Format, ImportOptions};
@@ -112,24 +113,21 @@ impl<'o> File<'o> {
     }
 
     /// Checks that the cells of a row stand under the header.
-    pub(super) fn check_width(&self, row: &Row) -> Result<(), String> {
+    pub(super) fn check_width(&self, row: &Row) -> Result<(), Message> {
         let named = self.header.iter().rposition(|name| !name.is_empty());
         let (width, least) = (self.header.len(), named.map_or(self.header.len(), |last| last + 1));
         let is_filled = |at: &usize| !row.cells[*at].text().trim().is_empty();
         if let Some(extra) = (width..row.cells.len()).find(is_filled) {
-            return Err(format!(
-                "{}: {} is beyond the last of the {width} columns. Quote cells that contain the \
-                 separator, or pass --skip-bad-rows",
-                self.place(row.line, extra),
-                cited(&row.cells[extra].text())
-            ));
+            let (place, cell) = (self.place(row.line, extra), cited(&row.cells[extra].text()));
+            let cause = format!("{place}: {cell} is beyond the last of the {width} columns");
+            let step = "Quote cells that contain the separator, or pass --skip-bad-rows";
+            return Err(Message::new(cause).advise(step));
         } else if row.cells.len() < least && !self.options.fill {
-            return Err(format!(
-                "{}: the row has only {} of {least} cells. Pass --fill to treat the missing cells \
-                 as empty, or --skip-bad-rows to skip the row",
-                self.place(row.line, row.cells.len()),
-                row.cells.len()
-            ));
+            let (place, cells) = (self.place(row.line, row.cells.len()), row.cells.len());
+            let cause = format!("{place}: the row has only {cells} of {least} cells");
+            let step = "Pass --fill to treat the missing cells as empty, or --skip-bad-rows to \
+                        skip the row";
+            return Err(Message::new(cause).advise(step));
         }
         Ok(())
     }

@@ -4,6 +4,8 @@
 //! and a failure after that must say which rows stay and where to go on.
 
 use indicatif::ProgressBar;
+use quorate::message::Message;
+use quorate::released_texts::autoid_cause;
 use quorate::schema::{ClassDef, FieldDef, RecordRef, Type};
 use quorate::{
     Access, CommitError, Connection, Database, Dictionary, Error, Handle, Isolation, Transaction,
@@ -123,7 +125,7 @@ impl Load<'_> {
         fields: &Fields<'f>,
         row: &Row,
         key: Option<&Key<'_>>,
-    ) -> Result<Vec<(&'f str, Value)>, String> {
+    ) -> Result<Vec<(&'f str, Value)>, Message> {
         let empty = Datum::Cell { text: String::new(), is_quoted: false };
         let value = |&Bound { target, field, is_exact, is_address }: &Bound<'f>| {
             let datum = row.cells.get(target.column).unwrap_or(&empty);
@@ -140,7 +142,7 @@ impl Load<'_> {
             });
             match value {
                 Ok(value) => Ok((field.name.as_str(), value)),
-                Err(why) => Err(format!("{}: {why}", self.file.place(row.line, target.column))),
+                Err(why) => Err(why.after(self.file.place(row.line, target.column) + ": ")),
             }
         };
         fields.iter().map(value).collect()
@@ -226,12 +228,12 @@ impl Load<'_> {
         plain: &Fields<'t>,
         row: &Row,
         key: Option<&mut Key<'t>>,
-    ) -> Result<Result<Handle, String>, String> {
+    ) -> Result<Result<Handle, BadRow>, String> {
         let values = self.file.check_width(row);
         let mut values =
             match values.and_then(|()| self.values(transaction, plain, row, key.as_deref())) {
                 Ok(values) => values,
-                Err(why) => return Ok(Err(why)),
+                Err(why) => return Ok(Err(why.into())),
             };
         let at_line = |why: &dyn std::fmt::Display| format!("line {}: {why}", row.line);
         let autoid = plain.iter().position(|bound| bound.field.ty == Type::Autoid);
@@ -252,25 +254,45 @@ impl Load<'_> {
                 Ok(Ok(handle))
             }
             Err(Error::UniqueViolation { index, key, .. }) => {
-                Ok(Err(at_line(&format!("duplicate key {key} in the unique index {index}"))))
+                let cause = at_line(&format!("duplicate key {key} in the unique index {index}"));
+                Ok(Err(Message::new(cause).into()))
             }
-            Err(error @ (Error::Value(_) | Error::AutoidRefused { .. })) => {
-                Ok(Err(at_line(&error)))
+            Err(Error::Value(error)) => {
+                Ok(Err(BadRow { cause: at_line(&error.cause_text()), whole: at_line(&error) }))
+            }
+            Err(Error::AutoidRefused { class, reason }) => {
+                let told = |reason: &str| {
+                    at_line(&Error::AutoidRefused { class: class.clone(), reason: reason.into() })
+                };
+                Ok(Err(BadRow { cause: told(autoid_cause(&reason)), whole: told(&reason) }))
             }
             Err(error) => Err(at_line(&error)),
         }
     }
 
-    fn skip(&self, why: String, bar: &ProgressBar, state: &mut State) -> Result<(), String> {
+    fn skip(&self, why: BadRow, bar: &ProgressBar, state: &mut State) -> Result<(), String> {
         if !self.options.skip_bad_rows {
-            return Err(why);
+            return Err(why.whole);
         }
         state.skipped += 1;
         if state.skipped <= NAMED_ROWS {
-            let why = crate::failure::without_advice(&why);
-            bar.suspend(|| output::note(&format!("left out {why}")));
+            bar.suspend(|| output::note(&format!("left out {}", why.cause)));
         }
         Ok(())
+    }
+}
+
+/// Why a row does not fit.
+struct BadRow {
+    /// For a row that is skipped, where advice would mislead.
+    cause: String,
+    /// For a row that stops the import.
+    whole: String,
+}
+
+impl From<Message> for BadRow {
+    fn from(message: Message) -> Self {
+        Self { whole: message.to_string(), cause: message.cause }
     }
 }
 

@@ -271,7 +271,8 @@ pub(super) fn read(
     let (mut rows, mut size, mut last) = (file.rows("reading")?, Size::default(), None);
     while let Some(row) = rows.next()? {
         size = Size { rows: size.rows + 1, bytes: size.bytes + row.bytes() };
-        match file.check_width(&row).and_then(|()| check_size(file, columns, &row)) {
+        let width = file.check_width(&row).map_err(String::from);
+        match width.and_then(|()| check_size(file, columns, &row)) {
             Err(_) if options.skip_bad_rows => continue,
             checked => checked?,
         }

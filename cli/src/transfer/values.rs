@@ -3,6 +3,7 @@
 //! A reference is written as the unique key of its record, because the place of a record means
 //! nothing in another database.
 
+use quorate::message::Message;
 use quorate::schema::{ClassDef, ClassId, FieldDef, IndexDef, IndexPart, Type, calendar};
 use quorate::{Dictionary, Handle, Reference, Transaction, Value};
 use quorate_sql::SqlValue;
@@ -53,7 +54,7 @@ pub(super) fn field_value(
     field: &FieldDef,
     datum: &Datum,
     style: Style,
-) -> Result<Value, String> {
+) -> Result<Value, Message> {
     let is_text = matches!(field.ty, Type::String | Type::Char(_));
     match (datum, &field.default) {
         _ if !is_empty(field, datum) => value(transaction, &field.ty, datum, style),
@@ -64,15 +65,20 @@ pub(super) fn field_value(
         (Datum::Missing, None) if is_text || matches!(field.ty, Type::Vector(_)) => {
             Ok(transaction.dictionary().initial_value(field))
         }
-        _ => Err(format!("{} needs a value: it cannot be null and has no default", field.name)),
+        _ => {
+            Err(format!("{} needs a value: it cannot be null and has no default", field.name)
+                .into())
+        }
     }
 }
 
 /// The value of an IP address; none for a datum that looks like none. Its points never count as
 /// those between thousands.
-pub(super) fn address(field: &FieldDef, datum: &Datum) -> Option<Result<Value, String>> {
+pub(super) fn address(field: &FieldDef, datum: &Datum) -> Option<Result<Value, Message>> {
     let text = datum.text();
-    let wrong = || format!("{} is not an IP address that {} can hold", cited(&text), field.name);
+    let wrong = || {
+        Message::new(format!("{} is not an IP address that {} can hold", cited(&text), field.name))
+    };
     let is_like_one = text.contains(':') || text.matches('.').count() > 1;
     is_like_one.then(|| quorate_sql::address_value(&field.ty, text.trim()).ok_or_else(wrong))
 }
@@ -83,10 +89,10 @@ pub(super) fn exact(
     datum: &Datum,
     style: Style,
     value: Value,
-) -> Result<Value, String> {
+) -> Result<Value, Message> {
     if let Some(plain) = numbers::plain(datum.text().trim(), style.decimal_of(datum)) {
         quorate_sql::expect_exact(&SqlValue::Text(plain.into()), &value)
-            .map_err(|why| format!("{} {why}", field.name))?;
+            .map_err(|why| why.after(format_args!("{} ", field.name)))?;
     }
     Ok(value)
 }
@@ -96,10 +102,10 @@ fn value(
     ty: &Type,
     datum: &Datum,
     style: Style,
-) -> Result<Value, String> {
+) -> Result<Value, Message> {
     let whole_text = datum.text();
     let text = whole_text.trim();
-    let no = |what: &str| format!("{} is not {what}", cited(text));
+    let no = |what: &str| Message::new(format!("{} is not {what}", cited(text)));
     match ty {
         Type::Char(limit) | Type::Binary(Some(limit)) => {
             let is_text = matches!(ty, Type::Char(_));
@@ -111,7 +117,9 @@ fn value(
             )?;
             let length =
                 if let Value::Bytes(bytes) = &any { bytes.len() } else { whole_text.len() };
-            let too_long = || format!("{} has {length} bytes, but only {limit} fit", cited(text));
+            let too_long = || {
+                Message::new(format!("{} has {length} bytes, but only {limit} fit", cited(text)))
+            };
             if length > *limit as usize { Err(too_long()) } else { Ok(any) }
         }
         Type::String => Ok(Value::Text(whole_text.into_owned())),
@@ -161,16 +169,16 @@ fn nested(
     ty: &Type,
     datum: &Datum,
     style: Style,
-) -> Result<Value, String> {
+) -> Result<Value, Message> {
     let style = Style { dates: Reading { order: Order::Ymd, is_chosen: false }, ..style };
     match (ty, datum) {
         (Type::Array(_, count), Datum::List(items)) if items.len() != *count as usize => {
-            Err(format!("the list has {} values, but the field needs {count}", items.len()))
+            Err(format!("the list has {} values, but the field needs {count}", items.len()).into())
         }
         (Type::Vector(item) | Type::Array(item, _), Datum::List(items)) => {
             let one = |datum: &Datum| match (datum, &**item) {
                 (Datum::Null, Type::Ref(_)) => Ok(Value::Null),
-                (Datum::Null, _) => Err("a list cannot hold null".to_owned()),
+                (Datum::Null, _) => Err(Message::new("a list cannot hold null")),
                 _ => value(transaction, item, datum, style),
             };
             items.iter().map(one).collect::<Result<_, _>>().map(Value::List)
@@ -183,15 +191,17 @@ fn nested(
                 let unknown = || format!("the struct has no field {}", cited(key));
                 let at = names::find(&names, key).ok_or_else(unknown)?;
                 if *std::mem::replace(&mut given[at], member) != Datum::Missing {
-                    return Err(format!("two keys map to the struct's field {}", names[at]));
+                    return Err(format!("two keys map to the struct's field {}", names[at]).into());
                 }
             }
             let values = fields.iter().zip(given);
             let values = values.map(|(field, datum)| field_value(transaction, field, datum, style));
             values.collect::<Result<_, _>>().map(Value::Struct)
         }
-        (Type::Struct(_), _) => Err(format!("{} is not a JSON object", cited(&datum.text()))),
-        _ => Err(format!("{} is not a JSON array", cited(&datum.text()))),
+        (Type::Struct(_), _) => {
+            Err(format!("{} is not a JSON object", cited(&datum.text())).into())
+        }
+        _ => Err(format!("{} is not a JSON array", cited(&datum.text())).into()),
     }
 }
 
@@ -204,8 +214,8 @@ fn bytes(text: &str) -> Option<Vec<u8>> {
         .collect()
 }
 
-fn number(ty: &Type, text: &str, decimal: Decimal) -> Result<Value, String> {
-    let no = |what: &str| format!("{} is not {what}", cited(text));
+fn number(ty: &Type, text: &str, decimal: Decimal) -> Result<Value, Message> {
+    let no = |what: &str| Message::new(format!("{} is not {what}", cited(text)));
     let plain = numbers::plain(text, decimal).ok_or_else(|| match decimal {
         _ if !numbers::is_number(text) => no("a number"),
         Decimal::Point => no("a number with a decimal point (see --decimal)"),
@@ -232,8 +242,8 @@ fn number(ty: &Type, text: &str, decimal: Decimal) -> Result<Value, String> {
     }
 }
 
-fn temporal(ty: &Type, text: &str, style: Style) -> Result<Value, String> {
-    let no = |what: &str| format!("{} is not {what}", cited(text));
+fn temporal(ty: &Type, text: &str, style: Style) -> Result<Value, Message> {
+    let no = |what: &str| Message::new(format!("{} is not {what}", cited(text)));
     if *ty == Type::Time {
         return dates::time(text).map(Value::Time).ok_or_else(|| no("a time such as 14:30:00"));
     }
@@ -242,7 +252,7 @@ fn temporal(ty: &Type, text: &str, style: Style) -> Result<Value, String> {
         return Err(match style.dates.is_chosen {
             true => no("a date in the order set by --dates"),
             false if [Order::Dmy, Order::Mdy].into_iter().any(chosen) => {
-                no("an unambiguous date. Pass --dates dmy, mdy or ymd")
+                no("an unambiguous date").advise("Pass --dates dmy, mdy or ymd")
             }
             false => no("a date such as 2024-12-31 or 2024-12-31 14:30:00+01:00"),
         });
@@ -301,20 +311,23 @@ fn referred(
     class: ClassId,
     datum: &Datum,
     style: Style,
-) -> Result<Value, String> {
+) -> Result<Value, Message> {
     let dictionary = transaction.dictionary();
     let class = &dictionary.classes()[class.0 as usize];
     let name = &class.name;
     let index = portable_key(dictionary, class).ok_or_else(|| {
-        format!(
-            "cannot refer to a row of {name}: it has no unique key. Skip the column with --ignore"
-        )
+        Message::new(format!("cannot refer to a row of {name}: it has no unique key"))
+            .advise("Skip the column with --ignore")
     })?;
     let parts = match index.parts.len() {
         1 => vec![datum.clone()],
         count => match structured(datum)? {
             Datum::List(parts) if parts.len() == count => parts,
-            _ => return Err(format!("a key of {name} must be a JSON array of {count} values")),
+            _ => {
+                return Err(
+                    format!("a key of {name} must be a JSON array of {count} values").into()
+                );
+            }
         },
     };
     let style = Style { dates: Reading { order: Order::Ymd, is_chosen: false }, ..style };
@@ -326,7 +339,7 @@ fn referred(
     let key: Vec<Value> = key.collect::<Result<_, _>>()?;
     match transaction.find_record(name, &index.name, &key).map_err(|error| error.to_string())? {
         Some((handle, _)) => Ok(Value::Ref(handle.reference())),
-        None => Err(format!("no row of {name} has the key {}", cited(&datum.text()))),
+        None => Err(format!("no row of {name} has the key {}", cited(&datum.text())).into()),
     }
 }
 

@@ -4,6 +4,12 @@ use std::io;
 
 use quorate::{ClusterError, OpenError};
 use quorate_coordination::ensemble::EnsembleError;
+use quorate_coordination::migration::MigrationError;
+
+use crate::key;
+
+/// A server's setting for its key.
+pub(super) const KEY_PROPERTY: &str = "quorate.dataKeyFile";
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Failure {
@@ -26,7 +32,7 @@ pub(super) enum Failure {
     #[error(transparent)]
     Database(#[from] quorate::Error),
     #[error(transparent)]
-    Migration(#[from] quorate_coordination::migration::MigrationError),
+    Migration(#[from] MigrationError),
     #[error("a server thread has failed. Check the log above, then restart the server")]
     Broken,
     #[error("the server is shutting down")]
@@ -34,6 +40,16 @@ pub(super) enum Failure {
 }
 
 impl Failure {
+    /// The message, with the option if it asks for a key.
+    pub(super) fn naming(&self, option: &str) -> String {
+        match self {
+            Self::Open(error) | Self::Migration(MigrationError::Open(error)) => {
+                key::naming(option, error)
+            }
+            other => other.to_string(),
+        }
+    }
+
     pub(super) fn io(doing: impl Into<String>) -> impl FnOnce(io::Error) -> Self {
         |source| Self::Io { doing: doing.into(), source }
     }

@@ -16,7 +16,7 @@ use quorate::{
 use quorate_coordination::migration::{self, ImportOptions, Report};
 use tracing::info;
 
-use super::failure::{Failure, refuse};
+use super::failure::{Failure, KEY_PROPERTY, refuse};
 use super::folder::{self, IMPORT_FILE};
 use super::settings::{FOLDER, Settings};
 use crate::key::{self, KeyFile};
@@ -166,7 +166,9 @@ impl Export {
         let key = self.key.read().or_else(refuse)?;
         let mut newest: Option<StoppedNode> = None;
         for source in &self.sources {
-            let failed = |error| Failure::Data(format!("{source:?} was not exported: {error}"));
+            let failed = |error: Failure| {
+                Failure::Data(format!("{source:?} was not exported: {}", error.naming(key::OPTION)))
+            };
             let node = match read_source(source, &self.key, key.as_ref(), params.clone())
                 .map_err(failed)?
             {
@@ -321,7 +323,7 @@ fn explain(file: &Path, failure: Failure) -> Failure {
             "this server already has data. To keep that data, delete this file. To replace it, \
              move the directory `quorate` elsewhere on all servers"
         }
-        OpenError::Restore(error) => &error.to_string(),
+        OpenError::Restore(error) => &key::naming(KEY_PROPERTY, error),
         _ => return failure,
     };
     Failure::Data(format!("{file:?} was not used, and no data was changed: {reason}"))

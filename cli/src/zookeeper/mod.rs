@@ -28,7 +28,7 @@ use std::{env, thread};
 use tracing::info;
 
 use self::dialect::Source;
-use self::failure::Failure;
+use self::failure::{Failure, KEY_PROPERTY};
 use self::properties::Properties;
 use self::settings::Settings;
 use self::stop::{POLL, Stop};
@@ -85,9 +85,8 @@ pub(crate) fn run(options: &ZooKeeperOptions) -> u8 {
     match outcome {
         Ok(()) | Err(Failure::Stopped) => SUCCESS,
         Err(failure) => {
-            let option =
-                if options.migration.is_some() { "--key-file FILE" } else { "quorate.dataKeyFile" };
-            log.fail(&format!("quorate zookeeper: {}", key::naming(option, &failure)));
+            let option = if options.migration.is_some() { key::OPTION } else { KEY_PROPERTY };
+            log.fail(&format!("quorate zookeeper: {}", failure.naming(option)));
             if matches!(failure, Failure::Settings(_)) { 2 } else { FAILURE }
         }
     }
