@@ -148,8 +148,8 @@ fn set(db: &Db, arbiter: Option<Arbiter>) -> Answer {
     let cluster = db.database.cluster().ok_or(ClusterError::Alone)?;
     aside(move || {
         cluster.set_arbiter(arbiter).map_err(|error| match error {
-            ReloadError::Params(_) => worded(QUORATE_BAD_OPTION, error),
-            _ => worded(QUORATE_STOPPED, error),
+            ReloadError::Params(_) => worded(QUORATE_BAD_OPTION, &error),
+            _ => worded(QUORATE_STOPPED, &error),
         })
     })?;
     Ok(QUORATE_OK)

@@ -10,13 +10,12 @@ use quorate_coordination::{Coordination, TreeOptions};
 use quorate_server::{Error, Node, Program, Settings, Startup, tree_options};
 
 use crate::database::{Db, Service, not_opened};
-use crate::errors::worded;
 use crate::gate::Gate;
 use crate::options::Plan;
 use crate::results::{Answer, Failure, QUORATE_BAD_OPTION, QUORATE_BAD_SCHEMA};
 
 pub(crate) fn with_tree(schema: &Dictionary) -> Answer<Dictionary> {
-    quorate_coordination::with_tree(schema).map_err(|why| worded(QUORATE_BAD_SCHEMA, why))
+    quorate_coordination::with_tree(schema).map_err(|why| Failure::new(QUORATE_BAD_SCHEMA, why))
 }
 
 /// A leader must serve the tree that its data has, whether or not its program has asked for one.
@@ -68,7 +67,7 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
         match error {
             Error::Open(error) => error.into(),
-            Error::Setting { .. } => worded(QUORATE_BAD_OPTION, error),
+            Error::Setting { .. } => Failure::new(QUORATE_BAD_OPTION, error),
             _ => not_opened(error),
         }
     }

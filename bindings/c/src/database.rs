@@ -13,15 +13,12 @@ use quorate_monitor::MonitorOptions;
 
 use crate::border::{aside, border, panicked};
 use crate::coordination;
-use crate::errors::worded;
 use crate::extension::Registered;
 use crate::gate::{Gate, is_in_callback};
 use crate::objects::{Object, create, making, object};
 use crate::options::{Options, Plan, plan_of};
 use crate::pointers::{file_name, string};
-use crate::results::{
-    Answer, Failure, QUORATE_BAD_SCHEMA, QUORATE_BUSY, QUORATE_NOT_OPENED, QUORATE_OK,
-};
+use crate::results::{Answer, Failure, QUORATE_BAD_SCHEMA, QUORATE_NOT_OPENED, QUORATE_OK};
 
 pub(crate) type Service = Box<dyn Any + Send + Sync>;
 
@@ -92,7 +89,7 @@ impl Db {
 }
 
 pub(crate) fn not_opened(why: impl std::fmt::Display) -> Failure {
-    worded(QUORATE_NOT_OPENED, why)
+    Failure::new(QUORATE_NOT_OPENED, why)
 }
 
 pub(crate) fn parse(schema: &str) -> Answer<Dictionary> {
@@ -210,7 +207,7 @@ pub unsafe extern "C" fn quorate_close(db: *mut Db) -> c_int {
         let db = unsafe { object(db) }?;
         // First, since only an open database can give back a turn to write.
         db.shared()?.files.close();
-        db.shared()?.database.close().map_err(|why| worded(QUORATE_BUSY, why))?;
+        db.shared()?.database.close()?;
         let db = db.close_shared()?;
         db.gate.shut();
         let end = move || {

@@ -1,35 +1,69 @@
 //! Gives the errors of opening and of the services their results, and C's words.
 
 use std::ffi::c_int;
-use std::fmt::Display;
 
+use quorate::message::{Advice, Worded, in_rust};
 use quorate::{
-    AdminClientError, CallError, ClusterError, DurableError, EngineOpenError, FreshError,
-    GuestError, OpenError, OutcomeError,
+    AdminClientError, CallError, CloseError, ClusterError, DurableError, EngineOpenError,
+    FreshError, GuestError, OpenError, OutcomeError,
 };
 
 use crate::results::*;
 
-/// Advice that names Rust's interface, and what it says in C. `tests/tidy/rewording.rs` checks that
-/// the library still has each text.
-const WORDS: &[(&str, &str)] = &[
-    (" and call listen() or spawn_listener()", ""),
-    (". Call spawn_listener(), or listen() in a thread, first", ""),
-    ("Open it with ClusterParams", "Open it with quorate_options_node"),
-    ("drop them first", "call quorate_disconnect or quorate_sql_close first"),
-    ("in use; drop one", "in use. Disconnect one"),
-    ("ClusterParams::with_listen", "the option listen"),
-    ("ClusterParams.", "the option "),
-    ("TlsParams.", "the option "),
-    ("Durability::fields_by_name()", "the option fields_by_name"),
-    ("CallOptions::run_limit", "limit_ms"),
-    (" as Local", " with QUORATE_LOCAL and without quorate_fresh"),
-    ("ask for local freshness", "pass QUORATE_LOCAL"),
-];
+/// The library starts the event loop itself, so there is no step to advise.
+const NOT_LISTENING: &str = "the event loop is not running";
+
+const LOCALLY: &str = "with QUORATE_LOCAL and without quorate_fresh";
 
 #[cold]
-pub(crate) fn worded(code: c_int, why: impl Display) -> Failure {
-    Failure::new(code, WORDS.iter().fold(why.to_string(), |text, (rust, c)| text.replace(rust, c)))
+pub(crate) fn worded(code: c_int, why: &dyn Worded) -> Failure {
+    let failure = Failure::new(code, why.worded(in_c));
+    match code {
+        QUORATE_FULL => failure.or_in_mco(why.worded(in_mco_when_full)),
+        QUORATE_SNAPSHOT_ENDED => failure.or_in_mco(why.worded(in_mco)),
+        _ => failure,
+    }
+}
+
+fn in_c(advice: Advice<'_>) -> String {
+    match advice {
+        Advice::ClusterParameter(name) | Advice::TlsParameter(name) => format!("the option {name}"),
+        Advice::ListenAddress => "the option listen".into(),
+        Advice::FieldsByName => "the option fields_by_name".into(),
+        Advice::CheckNodes => "Check that all nodes are running".into(),
+        Advice::ReadLocally => "pass QUORATE_LOCAL".into(),
+        other => in_rust(other),
+    }
+}
+
+/// `mco.h` derives the memory limit from the devices.
+pub(crate) fn in_mco(advice: Advice<'_>) -> String {
+    const SIZE: &str = "memory device size (on disk: disk_max_database_size)";
+    match advice {
+        Advice::RaiseMemoryLimit => format!("reopen with a greater {SIZE}"),
+        Advice::LowerMemoryLimit => format!("Open it with a smaller {SIZE}"),
+        other => in_rust(other),
+    }
+}
+
+fn in_mco_when_full(advice: Advice<'_>) -> String {
+    match advice {
+        Advice::RaiseMemoryLimit => in_mco(advice) + ". Alternatively, call mco_db_extend_dev",
+        other => in_mco(other),
+    }
+}
+
+impl From<CloseError> for Failure {
+    fn from(error: CloseError) -> Failure {
+        let CloseError::ConnectionsOpen { open } = error else {
+            return Failure::new(QUORATE_BUSY, error);
+        };
+        let text = format!(
+            "{open} connections are still open, so the database stays open: call \
+             quorate_disconnect or quorate_sql_close first"
+        );
+        Failure::new(QUORATE_BUSY, text)
+    }
 }
 
 impl From<OpenError> for Failure {
@@ -47,7 +81,7 @@ impl From<OpenError> for Failure {
             OpenError::Timeout { .. } => QUORATE_NO_QUORUM,
             _ => QUORATE_NOT_OPENED,
         };
-        worded(code, error)
+        worded(code, &error)
     }
 }
 
@@ -61,7 +95,7 @@ impl From<GuestError> for Failure {
             }
             _ => QUORATE_NOT_OPENED,
         };
-        worded(code, error)
+        worded(code, &error)
     }
 }
 
@@ -75,7 +109,14 @@ impl From<ClusterError> for Failure {
             ClusterError::Io { .. } => QUORATE_SYSTEM,
             _ => QUORATE_STOPPED,
         };
-        worded(code, error)
+        match error {
+            ClusterError::Alone => {
+                Failure::new(code, "the database is standalone, and this call needs a cluster")
+                    .advise("Open it with quorate_options_node")
+            }
+            ClusterError::NotListening => Failure::new(code, NOT_LISTENING),
+            other => Failure::new(code, other),
+        }
     }
 }
 
@@ -88,7 +129,17 @@ impl From<FreshError> for Failure {
             FreshError::NotGivenOut { .. } => QUORATE_BAD_VALUE,
             _ => QUORATE_STOPPED,
         };
-        worded(code, error)
+        let why = match error {
+            FreshError::NoQuorum { reason } => format!("{reason}. Possibly stale data can be read"),
+            FreshError::TimedOut { limit_ms, visible } => format!(
+                "it did not arrive within {limit_ms} ms, and this node is at index {visible}. \
+                 Retry, or read possibly stale data"
+            ),
+            FreshError::Stopped => "the node is stopped. Its last state can be read".to_owned(),
+            FreshError::NotListening => return Failure::new(code, NOT_LISTENING),
+            other => return Failure::new(code, other),
+        };
+        Failure::new(code, format_args!("cannot read fresh data: {why} {LOCALLY}"))
     }
 }
 
@@ -98,31 +149,37 @@ impl From<OutcomeError> for Failure {
             OutcomeError::NoQuorum { .. } => QUORATE_NO_QUORUM,
             OutcomeError::Denied => QUORATE_DENIED,
             OutcomeError::NoSuchId(_) => QUORATE_BAD_VALUE,
-            OutcomeError::Stopped | OutcomeError::NotListening => QUORATE_STOPPED,
+            OutcomeError::Stopped => QUORATE_STOPPED,
+            OutcomeError::NotListening => return Failure::new(QUORATE_STOPPED, NOT_LISTENING),
             _ => QUORATE_IN_DOUBT,
         };
-        worded(code, error)
+        Failure::new(code, error)
     }
 }
 
 impl From<CallError> for Failure {
     fn from(error: CallError) -> Failure {
         let code = match &error {
-            CallError::Failed { .. } | CallError::Panicked { .. } => {
-                return Failure::new(QUORATE_PROCEDURE_FAILED, error);
-            }
+            CallError::Failed { .. } | CallError::Panicked { .. } => QUORATE_PROCEDURE_FAILED,
             CallError::UnknownProcedure { .. } => QUORATE_UNKNOWN_NAME,
-            CallError::TimedOut { .. } => QUORATE_TIMED_OUT,
+            CallError::TimedOut { limit_ms } => {
+                let text = format!(
+                    "call not committed: the procedure ran for more than {limit_ms} ms. Do less \
+                     work per call, or raise limit_ms"
+                );
+                return Failure::new(QUORATE_TIMED_OUT, text);
+            }
             CallError::TooLarge { .. } => QUORATE_TOO_LARGE,
             CallError::Conflict => QUORATE_CONFLICT,
             CallError::ResultLost { .. } => QUORATE_REPLY_LOST,
             CallError::InDoubt(_) => QUORATE_IN_DOUBT,
             CallError::NoQuorum { .. } => QUORATE_NO_QUORUM,
-            CallError::Commit(error) => commit_code(error),
-            CallError::Stopped | CallError::NotListening => QUORATE_STOPPED,
+            CallError::Commit(error) => return worded(commit_code(error), error),
+            CallError::Stopped => QUORATE_STOPPED,
+            CallError::NotListening => return Failure::new(QUORATE_STOPPED, NOT_LISTENING),
             CallError::Busy { .. } => QUORATE_BUSY,
             _ => QUORATE_REJECTED,
         };
-        worded(code, error)
+        Failure::new(code, error)
     }
 }

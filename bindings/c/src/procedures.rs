@@ -51,10 +51,7 @@ impl Plan {
                 let closing = || Failure::new(QUORATE_STOPPED, "its database is closing").report();
                 let reply = run(&con, tx, || gate.pass(call).unwrap_or_else(closing));
                 lock(&idle).push(con);
-                // The caller's message says that too.
-                reply.map_err(|why| {
-                    Error::application(why.message().replace("; nothing was changed", ""))
-                })
+                reply.map_err(|why| Error::application(why.message()))
             });
         }
     }

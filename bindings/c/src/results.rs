@@ -123,12 +123,33 @@ pub(crate) type Answer<T = c_int> = Result<T, Failure>;
 
 /// An error's result and message. The box lets an [`Answer`] travel in registers.
 #[derive(Clone, Debug)]
-pub(crate) struct Failure(Box<(c_int, String)>);
+pub(crate) struct Failure(Box<Details>);
+
+#[derive(Clone, Debug)]
+struct Details {
+    code: c_int,
+    message: String,
+    /// The message for callers of `mco.h`, if their advice differs.
+    in_mco: Option<String>,
+}
 
 impl Failure {
     #[cold]
     pub(crate) fn new(code: c_int, message: impl Display) -> Failure {
-        Failure(Box::new((code, message.to_string())))
+        Failure(Box::new(Details { code, message: message.to_string(), in_mco: None }))
+    }
+
+    pub(crate) fn or_in_mco(mut self, message: String) -> Failure {
+        self.0.in_mco = Some(message);
+        self
+    }
+
+    #[cold]
+    pub(crate) fn for_mco(mut self) -> Failure {
+        if let Some(message) = self.0.in_mco.take() {
+            self.0.message = message;
+        }
+        self
     }
 
     #[cold]
@@ -148,11 +169,11 @@ impl Failure {
     }
 
     pub(crate) fn code(&self) -> c_int {
-        self.0.0
+        self.0.code
     }
 
     pub(crate) fn message(&self) -> &str {
-        &self.0.1
+        &self.0.message
     }
 
     /// How many errors this thread has had.
@@ -233,10 +254,12 @@ pub(crate) fn code_of(error: &Error) -> c_int {
 impl From<Error> for Failure {
     #[cold]
     fn from(error: Error) -> Failure {
-        match code_of(&error) {
-            code @ (QUORATE_BUSY | QUORATE_NOT_FRESH) => crate::errors::worded(code, error),
-            code => Failure::new(code, error),
-        }
+        let code = code_of(&error);
+        let Error::Connect(ConnectError::ConnectionLimit { limit }) = error else {
+            return crate::errors::worded(code, &error);
+        };
+        Failure::new(code, format_args!("all {limit} connections are in use"))
+            .advise("Disconnect one, or open the database with a greater max_connections")
     }
 }
 

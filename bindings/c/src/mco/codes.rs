@@ -61,23 +61,8 @@ extern "C" fn quorate_mco_error_set_handler(handler: Option<extern "C" fn(c_int)
 /// Runs the body of a function, and returns its `MCO_RET`.
 #[inline(always)]
 pub(super) fn call(body: impl FnOnce() -> Answer) -> c_int {
-    let result = border(|| body().map_err(with_device_advice));
+    let result = border(|| body().map_err(Failure::for_mco));
     if result < 0 { translated(result) } else { result }
-}
-
-/// The library's advice names `segment_size_bytes`, which `mco.h` derives from the devices.
-#[cold]
-fn with_device_advice(failure: Failure) -> Failure {
-    const SIZE: &str = "memory device size (on disk: disk_max_database_size)";
-    let code = failure.code();
-    if !matches!(code, results::QUORATE_FULL | results::QUORATE_SNAPSHOT_ENDED | E_NOMEM) {
-        return failure;
-    }
-    let reworded = Failure::new(code, failure.message().replace("segment_size_bytes", SIZE));
-    if code == results::QUORATE_FULL && failure.message().contains("segment_size_bytes") {
-        return reworded.advise("Alternatively, call mco_db_extend_dev");
-    }
-    reworded
 }
 
 #[cold]

@@ -90,7 +90,7 @@ fn ask(database: &Database, procedure: &str, bytes: u64, whom: &str) -> Answer {
             "its application does not support this call. Restart it with more memory".into(),
         ),
         Err(other) => {
-            let failure = Failure::from(other);
+            let failure = Failure::from(other).for_mco();
             (failure.code(), failure.message().to_owned())
         }
     };

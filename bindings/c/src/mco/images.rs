@@ -120,9 +120,12 @@ fn not_loaded(error: RestoreError) -> Failure {
                 .advise("Pass a persistent device and the image's cipher_key");
         }
         RestoreError::Schema(_) => (E_LOAD_DICT, error.to_string()),
-        RestoreError::NotEmpty => (E_DISK, error.to_string()),
+        RestoreError::NotEmpty => {
+            let cause = "not loaded: the data directory already contains a database";
+            return Failure::new(E_DISK, cause).advise("Restore into a new directory");
+        }
         RestoreError::Durable(why) => return Failure::new(E_DISK, format!("not loaded: {why}")),
         other => (E_LOAD_DATA, other.to_string()),
     };
-    Failure::new(code, format!("not loaded: {}", why.trim_start_matches("not restored: ")))
+    Failure::new(code, format!("not loaded: {why}"))
 }

@@ -3,6 +3,7 @@
 use std::ffi::{CStr, c_char, c_int};
 use std::path::Path;
 
+use quorate::message::Worded as _;
 use quorate::{
     ClusterError, Database, DatabaseParams, Dictionary, Durability, Key, OpenError, Options,
 };
@@ -19,6 +20,7 @@ use super::node_params::NodeParams;
 use super::runtime_options::has_detached_writes;
 use super::turns::Turns;
 use crate::border::aside;
+use crate::errors::in_mco;
 use crate::pointers::{array, given, null, string, utf8};
 use crate::results::{Answer, Failure};
 
@@ -204,7 +206,7 @@ pub(super) fn not_opened(error: OpenError) -> Failure {
         }
         _ => E_CLUSTER,
     };
-    Failure::new(code, error)
+    Failure::new(code, error.worded(in_mco))
 }
 
 /// Holds the name while `open` runs, and gives it up if that fails.
