@@ -7,10 +7,11 @@ use std::io;
 
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyString, PyType};
+use quorate::message::Worded as _;
 use quorate::{Arbiter, ReloadError, TieBreaker};
 
 use crate::database::Database;
-use crate::errors::{NOT_LISTENING, OrRaise, Raise, error, in_python};
+use crate::errors::{NOT_LISTENING, OrRaise, Raise, error, worded};
 use crate::members::cluster_of;
 use crate::shortcuts::call_unwinding;
 use crate::waiting::{attached, patiently};
@@ -96,7 +97,7 @@ impl Raise for ReloadError {
     fn raise(self, py: Python<'_>) -> PyErr {
         match self {
             ReloadError::NotListening => error(py, "NotListeningError", NOT_LISTENING),
-            _ => error(py, "ParameterError", in_python(&self.to_string())),
+            _ => worded(py, "ParameterError", |wording| self.worded(wording)),
         }
     }
 }

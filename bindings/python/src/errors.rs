@@ -1,7 +1,7 @@
 //! Maps the library's errors to exceptions. The exceptions are defined in `quorate/_errors.py`,
 //! because a class defined in Rust can have only one base.
 //!
-//! The library's advice is reworded here where Python uses another name, or takes the step
+//! The library's advice is worded here where Python uses another name, or takes the step
 //! automatically.
 
 use std::fmt::Display;
@@ -10,29 +10,19 @@ use std::path::Path;
 
 use pyo3::exceptions::PyOSError;
 use pyo3::prelude::*;
+use quorate::message::{Advice, Worded as _, Wording, in_rust};
+use quorate::released_texts::{Cause, without_number};
 use quorate::schema::{SchemaErrors, ValueError};
 use quorate::{
     BackupError, BeginError, CallError, CloseError, ClusterError, CommitError, ConnectError,
-    DurableError, Error, FreshError, OpenError, OutcomeError, RestoreError,
+    DurableError, EngineOpenError, Error, FreshError, OpenError, OutcomeError, RestoreError,
+    ShareError,
 };
 
 /// Mentions `listen()` only for `exdb`, because `quorate.open` starts the listener itself.
 pub(crate) const NOT_LISTENING: &str = "the node is not taking part in its cluster because its \
                                         event loop is not running. With quorate.exdb, call \
                                         `listen()` in a thread first";
-
-/// Advice that names Rust's interface, and what it says in Python. The library's parameter types
-/// are not classes in Python, and `quorate` and `quorate.exdb` name the parameters differently.
-/// `tests/tidy/rewording.rs` checks that the library still has each text.
-const WORDS: &[(&str, &str)] = &[
-    ("ClusterParams::with_", "cluster parameter "),
-    ("ClusterParams.", "cluster parameter "),
-    ("TlsParams.", "TLS parameter "),
-    (" and call listen() or spawn_listener()", " and, with quorate.exdb, call listen()"),
-    ("Durability::fields_by_name()", "fields_by_name=True"),
-    ("Set folder, or omit", "Pass durable, or omit"),
-    ("ask for local freshness", "pass freshness=\"local\""),
-];
 
 /// An exception of `quorate`, by the name of its class.
 pub(crate) fn error(py: Python<'_>, class: &str, message: impl Display) -> PyErr {
@@ -53,6 +43,22 @@ pub(crate) fn detailed<'py>(
         Ok(PyErr::from_value(exception))
     };
     make().unwrap_or_else(|error: PyErr| error)
+}
+
+/// An exception of opening. `quorate.exdb` names the parameters differently, so its message comes
+/// along.
+pub(crate) fn worded(py: Python<'_>, class: &str, message: impl Fn(Wording) -> String) -> PyErr {
+    detailed(py, class, message(in_python), |made| made.setattr("_in_exdb", message(in_exdb)))
+}
+
+/// Tells the package's own code a cause that has no class.
+fn with_cause(py: Python<'_>, error: PyErr, cause: &str) -> PyErr {
+    error.value(py).setattr("_cause", cause).err().unwrap_or(error)
+}
+
+pub(crate) fn no_quorum(py: Python<'_>, reason: &str, message: impl Display) -> PyErr {
+    let made = error(py, "NoQuorumError", message);
+    if Cause::of(reason) == Cause::NodeStopped { with_cause(py, made, "stopped") } else { made }
 }
 
 /// An error that can become a Python exception.
@@ -83,7 +89,7 @@ impl Raise for CommitError {
             CommitError::SegmentFull { .. } => "SegmentFullError",
             CommitError::Expired { .. } | CommitError::SnapshotEnded => "ExpiredError",
             CommitError::NoQuorum { .. } if self.is_overloaded() => "OverloadedError",
-            CommitError::NoQuorum { .. } => "NoQuorumError",
+            CommitError::NoQuorum { reason } => return no_quorum(py, reason, &self),
             CommitError::InDoubt(id) => {
                 let id = id.to_string();
                 return detailed(py, "InDoubtError", &self, |made| {
@@ -116,7 +122,7 @@ impl Raise for BeginError {
             BeginError::Stopped => "StoppedError",
             BeginError::OldSnapshots => "BusyError",
             BeginError::NotFresh { .. } => {
-                return error(py, "NotFreshError", in_python(&self.to_string()));
+                return error(py, "NotFreshError", self.worded(in_python));
             }
             BeginError::TooOld { .. } => "NotFreshError",
             _ => "Error",
@@ -224,7 +230,7 @@ impl Raise for ClusterError {
 impl Raise for OutcomeError {
     fn raise(self, py: Python<'_>) -> PyErr {
         let class = match self {
-            OutcomeError::NoQuorum { .. } => "NoQuorumError",
+            OutcomeError::NoQuorum { ref reason } => return no_quorum(py, reason, &self),
             OutcomeError::Denied => "DeniedError",
             OutcomeError::Stopped => "StoppedError",
             OutcomeError::NotListening => return error(py, "NotListeningError", NOT_LISTENING),
@@ -265,7 +271,7 @@ impl Raise for CallError {
                     made.setattr("index", index.0)
                 });
             }
-            CallError::NoQuorum { .. } => "NoQuorumError",
+            CallError::NoQuorum { ref reason } => return no_quorum(py, reason, &self),
             CallError::Commit(error) => return error.raise(py),
             CallError::Stopped => "StoppedError",
             CallError::NotListening => {
@@ -289,8 +295,9 @@ impl Raise for BackupError {
 
 impl Raise for OpenError {
     fn raise(self, py: Python<'_>) -> PyErr {
+        let made = |class| worded(py, class, |wording| self.worded(wording));
         match self {
-            OpenError::Params(_) => error(py, "ParameterError", in_python(&self.to_string())),
+            OpenError::Params(_) => made("ParameterError"),
             OpenError::Durable(
                 DurableError::WrongKey | DurableError::KeyNeeded | DurableError::NotEncrypted,
             )
@@ -302,20 +309,32 @@ impl Raise for OpenError {
                 refused.set_cause(py, Some(at(folder, source)));
                 refused
             }
-            _ => error(py, "OpenError", in_python(&self.to_string())),
+            OpenError::Share(ShareError::Taken { .. }) => {
+                with_cause(py, made("OpenError"), "taken")
+            }
+            OpenError::Database(EngineOpenError::Memory { .. })
+            | OpenError::Durable(DurableError::Open(EngineOpenError::Memory { .. })) => {
+                with_cause(py, made("OpenError"), "memory")
+            }
+            _ => made("OpenError"),
         }
     }
 }
 
 impl Raise for SchemaErrors {
     fn raise(self, py: Python<'_>) -> PyErr {
-        let first = &self.errors()[0];
-        detailed(py, "SchemaError", self.render_first("schema", 10) + Self::SEE_ALSO, |made| {
-            made.setattr("line", first.line)?;
-            made.setattr("column", first.column)?;
-            made.setattr("hint", first.hint.as_deref())
-        })
+        in_schema(py, &self, "schema")
     }
+}
+
+/// `source` is the name that the places of the errors get.
+pub(crate) fn in_schema(py: Python<'_>, errors: &SchemaErrors, source: &str) -> PyErr {
+    let first = &errors.errors()[0];
+    detailed(py, "SchemaError", errors.render_first(source, 10) + SchemaErrors::SEE_ALSO, |made| {
+        made.setattr("line", first.line)?;
+        made.setattr("column", first.column)?;
+        made.setattr("hint", first.hint.as_deref())
+    })
 }
 
 /// A file system error as Python's `open` raises it: with the class for its errno, and the path.
@@ -323,12 +342,47 @@ pub(crate) fn at(path: &Path, error: &io::Error) -> PyErr {
     let Some(number) = error.raw_os_error() else {
         return io::Error::new(error.kind(), format!("{}: {error}", path.display())).into();
     };
-    let text = error.to_string();
-    let text = text.strip_suffix(&format!(" (os error {number})")).unwrap_or(&text).to_owned();
-    PyOSError::new_err((number, text, path.as_os_str().to_owned()))
+    PyOSError::new_err((number, without_number(error), path.as_os_str().to_owned()))
 }
 
-/// Rewords a message of the library by [`WORDS`].
-pub(crate) fn in_python(message: &str) -> String {
-    WORDS.iter().fold(message.to_owned(), |text, (rust, python)| text.replace(rust, python))
+/// The library's parameter types are not classes in Python.
+fn in_python(advice: Advice<'_>) -> String {
+    match advice {
+        Advice::ClusterParameter(name) => format!("cluster parameter {name}"),
+        Advice::TlsParameter(name) => format!("TLS parameter {name}"),
+        Advice::ListenAddress => "cluster parameter listen".into(),
+        Advice::FieldsByName => "fields_by_name=True".into(),
+        Advice::SetFolder => "Pass durable".into(),
+        Advice::CheckNodes => {
+            "Check that all nodes are running and, with quorate.exdb, call listen()".into()
+        }
+        Advice::ReadLocally => "pass freshness=\"local\"".into(),
+        other => in_rust(other),
+    }
+}
+
+fn in_exdb(advice: Advice<'_>) -> String {
+    match advice {
+        Advice::ClusterParameter("tls") => "nwparams['ssl_params']".into(),
+        Advice::ClusterParameter(name @ ("insecure" | "secret")) => format!("nwparams['{name}']"),
+        Advice::ClusterParameter(name) => in_python(Advice::ClusterParameter(name_in_exdb(name))),
+        Advice::TlsParameter(name) => format!("ssl_params: {}", name_in_exdb(name)),
+        Advice::Setting(name) => name_in_exdb(name).into(),
+        Advice::ListenAddress => "nwparams['listen']".into(),
+        Advice::LowerMemoryLimit => "Raise the process's limits, or lower db_segment_size".into(),
+        other => in_python(other),
+    }
+}
+
+/// Sizes and times are missing, because `quorate.exdb` brings them into range itself.
+fn name_in_exdb(name: &str) -> &str {
+    match name {
+        "connect_timeout_ms" => "connectTimeout",
+        "former_secret" => "formerSecret",
+        "max_cert_list_bytes" => "max_cert_list",
+        "node_id" => "nodeId",
+        "nw_type" => "nwtype",
+        "secret_optional" => "secretOptional",
+        other => other,
+    }
 }

@@ -9,13 +9,14 @@ use std::time::Duration;
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyDict, PyString, PyTuple};
+use quorate::message::{Advice, Worded as _};
 use quorate::settings::table::{
     self, DURABILITY, FIELDS_BY_NAME, FOLDER, MAX_AGE_MS, TIMEOUT_MS, TLS, USER_SECRET, VERIFY_MODE,
 };
 use quorate::settings::{Given, Interface, Kind, Setting, Value, Way};
 use quorate::{ClusterNodeParams, ClusterParams, DatabaseParams, Options, SettingError, UserRole};
 
-use crate::errors::{OrRaise, Raise, error, in_python};
+use crate::errors::{OrRaise, Raise, error, worded};
 use crate::waiting::{PyCanceller, limit_of};
 use crate::{arbiters, callbacks, keys};
 
@@ -111,8 +112,9 @@ pub(crate) fn hidden(name: &str, value: &Bound<'_, PyAny>) -> PyResult<Vec<u8>> 
     let text = value.cast::<PyString>().ok().and_then(|text| text.to_str().ok());
     text.map(|text| text.as_bytes().to_vec()).ok_or_else(|| {
         let kind = value.get_type();
-        let message = format!("{name} must be bytes or a valid UTF-8 string, got {kind}");
-        error(value.py(), "ParameterError", message)
+        refused(value.py(), name, |name| {
+            format!("{name} must be bytes or a valid UTF-8 string, got {kind}")
+        })
     })
 }
 
@@ -151,8 +153,13 @@ impl Place {
 
 impl Raise for SettingError {
     fn raise(self, py: Python<'_>) -> PyErr {
-        error(py, "ParameterError", in_python(&self.to_string()))
+        worded(py, "ParameterError", |wording| self.worded(wording))
     }
+}
+
+/// `message` gets the setting's name in the words of an interface.
+fn refused(py: Python<'_>, name: &str, message: impl Fn(&str) -> String) -> PyErr {
+    worded(py, "ParameterError", |wording| message(&wording(Advice::Setting(name))))
 }
 
 /// Keywords have no order, so two names of one setting are a mistake.
@@ -169,7 +176,7 @@ fn put(
 fn convert(setting: &Setting, name: &str, value: &Bound<'_, PyAny>) -> PyResult<Value> {
     let parse = |text: &str| {
         let parsed = setting.kind.parse(name, text);
-        parsed.map_err(|why| error(value.py(), "ParameterError", format!("{name}: {why}")))
+        parsed.map_err(|why| refused(value.py(), name, |name| format!("{name}: {why}")))
     };
     Ok(match setting.kind {
         Kind::Switch => Value::Switch(take(name, value)?),
@@ -185,9 +192,10 @@ fn convert(setting: &Setting, name: &str, value: &Bound<'_, PyAny>) -> PyResult<
         }
         Kind::Word(words) => {
             let word: String = take(name, value)?;
-            let wrong =
-                format!("invalid {name} {word:?}. The valid values are {}", words.join(", "));
-            parse(&word).map_err(|_| error(value.py(), "ParameterError", wrong))?
+            let wrong = |name: &str| {
+                format!("invalid {name} {word:?}. The valid values are {}", words.join(", "))
+            };
+            parse(&word).map_err(|_| refused(value.py(), name, wrong))?
         }
         Kind::Names | Kind::Addresses => Value::List(take(name, value)?),
         Kind::File | Kind::Files | Kind::Folder => Value::Paths(vec![path(name, value)?]),
@@ -322,7 +330,6 @@ fn take<'py, T: for<'a> FromPyObject<'a, 'py, Error = PyErr>>(
 ) -> PyResult<T> {
     value.extract().map_err(|problem: PyErr| {
         let py = value.py();
-        let message = format!("invalid value {value} for {name}: {}", problem.value(py));
-        error(py, "ParameterError", message)
+        refused(py, name, |name| format!("invalid value {value} for {name}: {}", problem.value(py)))
     })
 }

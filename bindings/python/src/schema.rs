@@ -1,6 +1,7 @@
 //! The `Dictionary` class: a parsed schema.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use pyo3::prelude::*;
@@ -10,7 +11,7 @@ use quorate::schema::{
     Type,
 };
 
-use crate::errors::OrRaise;
+use crate::errors::{OrRaise, in_schema};
 
 /// A database's schema, parsed from schema text.
 #[pyclass(frozen, module = "quorate")]
@@ -24,6 +25,14 @@ impl Dictionary {
     #[new]
     fn new(py: Python<'_>, text: &str) -> PyResult<Dictionary> {
         let schema = Schema::parse(text).or_raise(py)?;
+        Ok(Dictionary { schema: Arc::new(schema), text: text.to_owned() })
+    }
+
+    #[staticmethod]
+    #[pyo3(name = "_of_file")]
+    fn of_file(py: Python<'_>, text: &str, path: PathBuf) -> PyResult<Dictionary> {
+        let refused = move |errors| in_schema(py, &errors, &path.to_string_lossy());
+        let schema = Schema::parse(text).map_err(refused)?;
         Ok(Dictionary { schema: Arc::new(schema), text: text.to_owned() })
     }
 

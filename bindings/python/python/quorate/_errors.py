@@ -14,6 +14,10 @@ class Error(Exception):
     retryable: bool = False
     #: eXtremeDB's number for the error, or 0.
     code: int = 0
+    #: For this package's own decisions: a cause that has no class, such as "run limit".
+    _cause: str | None = None
+    #: The message with the names that ``quorate.exdb`` has for parameters.
+    _in_exdb: str | None = None
 
 
 class SchemaError(Error):
@@ -168,9 +172,6 @@ class NotEverywhereError(CommitError):
 
 class ProcedureError(Error):
     """A procedure raised, took too long, or does not exist. Nothing was written."""
-
-    #: "unknown" or "run limit" if it was not the procedure that raised.
-    _cause: str | None = None
 
 
 class NoObjectError(UsageError, LookupError):

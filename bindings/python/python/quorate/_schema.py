@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 import os
-import re
 import types
 import weakref
 from collections.abc import Iterable, Iterator
@@ -27,9 +26,6 @@ from ._errors import OpenError, ParameterError, SchemaError
 from ._native import Dictionary, Handle, Row
 
 T = TypeVar("T")
-
-#: The place of an error, as messages name it.
-_PLACE = re.compile(r"\[ schema:(\d+:\d+) \]")
 
 #: The classes from which a schema was made. Beside a schema in text, a class's types do not tell
 #: how its values are stored: a ``Decimal`` may be a double there, and a dict a struct.
@@ -92,13 +88,7 @@ def read(given: str | Dictionary | os.PathLike[str]) -> Dictionary:
     if isinstance(given, Dictionary):
         return given
     if isinstance(given, os.PathLike):
-        path = os.fspath(given)
-        text = text_of(given)
-        try:
-            return Dictionary(text)
-        except SchemaError as error:
-            error.args = (_PLACE.sub(lambda place: f"[ {path}:{place[1]} ]", str(error)),)
-            raise
+        return Dictionary._of_file(text_of(given), os.fspath(given))
     if not isinstance(given, str):
         raise TypeError(
             "schema must be schema text, a Path or the result of quorate.schema(...), not "

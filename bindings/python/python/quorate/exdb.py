@@ -64,7 +64,6 @@ from ._exdb.cluster import (
     is_local,
     network_options,
     notifier,
-    reword,
     size_options,
 )
 from ._exdb.constants import (
@@ -353,11 +352,8 @@ def open_database(
         opens = partial(_native.Database.open, dbname, dictionary._native)
         # Objects read by name, and fetched rows have the order of the program's own schema.
         native = open_native(opens, cluster, folder, dict(options, fields_by_name=True))
-    except BaseException as error:
-        if cluster is not None and isinstance(error, ParameterError | OpenError):
-            reword(error)
-        if isinstance(error, OpenError) and chosen.is_shm:
-            opening.reword_sharing(error, dbname)
+    except (OpenError, ParameterError) as error:
+        opening.explain(error, dbname, is_shm=chosen.is_shm)
         raise
     database = Database(dbname, dictionary, *native, db_max_connections)
     database._page_size = mem_page_size or _PAGE_SIZE
@@ -1028,7 +1024,7 @@ class _AttachedConnection(Connection):
             await_answer(self._slot, "echo", _SILENCE)
             self._check()
             # Other workers wait for the next owner then, but this connection cannot.
-            if isinstance(error, NoQuorumError) and "node is stopped" in str(error):
+            if isinstance(error, NoQuorumError) and error._cause == "stopped":
                 raise StoppedError("not committed: the node is stopped") from None
             raise
 

@@ -6,7 +6,7 @@ use pyo3::prelude::*;
 use quorate::SchemaChangeError;
 use quorate_sql::{Error, ErrorKind};
 
-use crate::errors::{Raise, detailed, error};
+use crate::errors::{Raise, detailed, error, no_quorum};
 
 /// An error with the statement that its offset counts in.
 impl Raise for (Error, &str) {
@@ -15,8 +15,8 @@ impl Raise for (Error, &str) {
         let (kind, message) = (failure.kind(), failure.to_string());
         let offset = failure.offset().and_then(|at| Some(statement.get(..at)?.chars().count()));
         match failure.source().and_then(|source| source.downcast_ref()) {
-            Some(SchemaChangeError::Unavailable { .. }) => {
-                return error(py, "NoQuorumError", message);
+            Some(SchemaChangeError::Unavailable { reason }) => {
+                return no_quorum(py, reason, message);
             }
             Some(SchemaChangeError::Denied { .. }) => return error(py, "DeniedError", message),
             Some(SchemaChangeError::InDoubt { .. }) => {

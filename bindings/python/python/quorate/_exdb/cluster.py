@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import ipaddress
-import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from .._errors import Error
 from .._functions import plain
 from .ranges import Range, whole
 from .tls import known, tls_options
@@ -56,22 +54,6 @@ _COMPRESSION_FROM_BYTES = 4096
 #: The library's defaults of the sizes that depend on each other.
 _SEND_BYTES, _WINDOW_BYTES, _PIECE_BYTES = 64 << 20, 1 << 20, 256 << 10
 
-#: The program's word for each name that the library's errors use.
-_WORDS = {
-    **{it.option: name for name, it in (SIZES | _SOCKETS).items()},
-    **{it.option: f"window.{name}" for name, it in _WINDOW.items()},
-    "cluster parameter tls": "nwparams['ssl_params']",
-    "cluster parameter insecure": "nwparams['insecure']",
-    "cluster parameter listen": "nwparams['listen']",
-    "cluster parameter secret": "nwparams['secret']",
-    "TLS parameter": "ssl_params:",
-    "former_secret": "formerSecret",
-    "secret_optional": "secretOptional",
-    "max_cert_list_bytes": "max_cert_list",
-    "node_id": "nodeId",
-    "nw_type": "nwtype",
-}
-
 
 @dataclass(frozen=True)
 class ClusterNodeParams:
@@ -103,12 +85,6 @@ class NodeInfo:
 def copied(nwparams: Mapping[str, Any]) -> dict[str, Any]:
     """A program may fill one dict anew for each node."""
     return {key: dict(it) if isinstance(it, Mapping) else it for key, it in nwparams.items()}
-
-
-def reword(error: Error) -> None:
-    """Puts the program's names of parameters into an error of the library."""
-    names = r"(?<![\w/.-])(" + "|".join(_WORDS) + r")(?![\w/-])"
-    error.args = (re.sub(names, lambda found: _WORDS[found[1]], str(error)), *error.args[1:])
 
 
 def network_options(nwparams: Mapping[str, Any], notes: list[str]) -> dict[str, Any]:

@@ -64,15 +64,16 @@ def folder_of(dbname: str) -> str:
     return f"{dbname}.quorate"
 
 
-def reword_sharing(error: OpenError, dbname: str) -> None:
-    """Gives the next step in this interface's words, if the database could not be shared."""
-    if str(error).startswith("another process"):
+def explain(error: OpenError | ParameterError, dbname: str, *, is_shm: bool) -> None:
+    """Gives an error of the library its message in this interface's words."""
+    if error._cause == "taken":
         error.args = (
             f"another process has {dbname!r} open. Connect to it with exdb.connect({dbname!r})",
         )
-    elif "ulimit -f" in str(error):
-        cause = str(error).partition(". ")[0]
-        error.args = (f"is_shm: {cause}. Raise that limit, or lower db_segment_size",)
+    elif error._in_exdb is not None:
+        # Shared memory has limits of its own, such as ``ulimit -f``.
+        setting = "is_shm: " if is_shm and error._cause == "memory" else ""
+        error.args = (setting + error._in_exdb,)
 
 
 def refuse_server(port: int | None, options: Iterable[str]) -> None:

@@ -163,12 +163,12 @@ class Change:
         if is_cache(name) or is_tool(item) or self._is_helper(name):
             del state[name]
         else:
-            self._refuse(name, flaw)
+            self._refuse(name, flaw, outcome="nothing was changed: ")
 
-    def _refuse(self, name: str, flaw: EncodingError) -> NoReturn:
-        unchanged = "" if "nothing was changed" in str(flaw) else "nothing was changed: "
+    def _refuse(self, name: str, flaw: EncodingError, *, outcome: str = "") -> NoReturn:
+        """The error of a whole record states the outcome itself, and that of a value does not."""
         raise EncodingError(
-            f"{unchanged}{self._shared.name}.{name}: {flaw}. To keep it in each process instead,"
+            f"{outcome}{self._shared.name}.{name}: {flaw}. To keep it in each process instead,"
             f" declare it with @quorate.shared(local=[{name!r}])"
         ) from None
 
