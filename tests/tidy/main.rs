@@ -1,5 +1,5 @@
 //! The house rules that a machine can hold: layering, the files with unsafe code, leftovers, lock
-//! files, documented commands, paths and errors, the texts that the bindings reword.
+//! files, documented commands, paths and errors, matches on the text of messages.
 //!
 //! These checks read the tree as text and report places. They never compile or run the product, and
 //! never repeat a lint of clippy or rustc.
@@ -16,10 +16,10 @@ mod files;
 mod layering;
 mod locks;
 mod manifest;
+mod matching;
 mod modules;
 mod pages;
 mod parts;
-mod rewording;
 mod source;
 mod style;
 mod targets;
@@ -63,6 +63,7 @@ fn check(tree: &Tree) -> Vec<Finding> {
     for file in &tree.files {
         let Some(text) = &file.text else { continue };
         banned::check_leftovers(&file.path, text, &mut findings);
+        findings.extend(matching::check_python(&file.path, text));
         if file.kind == Kind::Rust {
             let source = Source::new(&file.path, text, test_files.contains(&file.path));
             style::check(&source, &mut findings);
@@ -78,7 +79,7 @@ fn check(tree: &Tree) -> Vec<Finding> {
     }
     findings.extend(errors::check(tree, &sources));
     findings.extend(modules::check(&sources));
-    findings.extend(rewording::check(&sources));
+    findings.extend(matching::check(&sources));
     findings.sort();
     findings
 }

@@ -93,6 +93,21 @@ impl Source {
         strings
     }
 
+    /// The words, signs and literals outside tests, each with its first line (from 1).
+    pub(crate) fn tokens(&self) -> Vec<(usize, String)> {
+        let characters: Vec<char> = self.text.chars().collect();
+        let (mut tokens, mut at, mut line) = (Vec::new(), 0, 1);
+        while at < characters.len() {
+            let (part, end) = token(&characters, at);
+            if part != Part::Comment && !characters[at].is_whitespace() && !self.is_test(line) {
+                tokens.push((line, characters[at..end].iter().collect()));
+            }
+            line += characters[at..end].iter().filter(|c| **c == '\n').count();
+            at = end;
+        }
+        tokens
+    }
+
     /// Names declared as `#[cfg(test)] mod name;`.
     pub(crate) fn test_modules(&self) -> Vec<String> {
         let mut names = Vec::new();
