@@ -26,7 +26,7 @@ const REPLICA: Layers = &[
     &["status"],
     &["tolerance"],
     &["admin", "problems"],
-    &["codec"],
+    &["capabilities", "codec"],
     // The state machine, the bytes of its messages, and its disk.
     &["leader_locks", "replica"],
     &["wire"],

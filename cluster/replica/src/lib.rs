@@ -14,6 +14,7 @@
 
 pub mod address;
 pub mod admin;
+mod capabilities;
 pub mod client_id;
 #[doc(hidden)]
 pub mod codec;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use quorate_consensus::{NodeId, Ticks};
+use quorate_consensus::{Identity, Ticks};
 
 use super::Runtime;
 use super::admin::AdminReply;
@@ -16,33 +16,23 @@ use crate::event::ClusterEvent;
 use crate::replica::Input;
 use crate::slot::FreshSlot;
 use crate::transport::LinkEvent;
-use crate::wire::{
-    READS_CLAIMS, READS_LEASES, READS_NEW_WORDS, READS_QUALIFIED_VOTES, READS_TURNS,
-};
 
 impl Runtime {
     /// Handles all events of the links.
     pub(super) fn link_events(&mut self, now: Ticks) {
+        let mut have_links_changed = false;
         while let Some(event) = self.transport().next_event() {
             let input = match event {
                 LinkEvent::Up(peer) => {
-                    self.connected.insert(peer.node);
-                    self.checkups.link_came(peer.node, now);
-                    self.relink_locks(peer.node);
-                    self.ask(now);
-                    self.compare_memory();
-                    self.decide_on_patches();
-                    self.note_release(peer.node);
-                    let provenance = self.transport().provenance(peer.node);
-                    self.status_log.peers.link_up(self.own, peer, provenance);
-                    Input::PeerUp { peer, provenance }
+                    have_links_changed = true;
+                    self.peer_up(now, peer)
                 }
                 LinkEvent::Down(peer) => {
                     self.connected.remove(&peer.node);
                     self.checkups.link_went(peer.node, now);
                     self.relink_locks(peer.node);
                     self.ask(now);
-                    self.decide_on_patches();
+                    have_links_changed = true;
                     Input::PeerDown { peer }
                 }
                 LinkEvent::Admin { token, request } => {
@@ -85,6 +75,22 @@ impl Runtime {
             };
             self.replica.step(now, input, &mut self.outputs);
         }
+        if have_links_changed {
+            self.decide_on_patches();
+        }
+    }
+
+    fn peer_up(&mut self, now: Ticks, peer: Identity) -> Input {
+        self.connected.insert(peer.node);
+        self.checkups.link_came(peer.node, now);
+        self.relink_locks(peer.node);
+        self.ask(now);
+        self.compare_memory();
+        let transport = self.transport();
+        let reads = transport.is_up(peer.node).then(|| transport.reads(peer.node));
+        let provenance = transport.provenance(peer.node);
+        self.status_log.peers.link_up(self.own, peer, provenance);
+        Input::PeerUp { peer, provenance, reads }
     }
 
     /// Takes the commands one by one: if one panics, the commands behind it are still in the queue,
@@ -94,18 +100,6 @@ impl Runtime {
             self.command(now, command);
         }
         self.serve_borrowers(now);
-    }
-
-    /// Tells the replica what the release of a new link's peer can read.
-    fn note_release(&mut self, peer: NodeId) {
-        let reads = self.transport().reads(peer);
-        self.replica.note_release(peer, reads & READS_CLAIMS == 0);
-        self.replica.note_votes_read(peer, reads & READS_QUALIFIED_VOTES != 0);
-        // The link may have ended since, and then tells nothing of the release.
-        let has_ended = !self.transport().is_up(peer);
-        self.replica.note_words(peer, has_ended || reads & READS_NEW_WORDS != 0);
-        self.replica.note_turns(peer, reads & READS_TURNS != 0);
-        self.replica.note_leases(peer, (!has_ended).then_some(reads & READS_LEASES != 0));
     }
 
     fn command(&mut self, now: Ticks, command: Command) {

@@ -148,8 +148,6 @@ pub(crate) struct Runtime {
     /// Calls that asked for the end, and whether for an orderly one.
     ends: Vec<(bool, Arc<EndSlot>)>,
     connected: BTreeSet<NodeId>,
-    /// The nodes that could not read early autoids when they were last connected.
-    older_nodes: BTreeSet<NodeId>,
     question: Question,
     asker: Asker,
     /// When the ticks were 0, by the clock of leases.

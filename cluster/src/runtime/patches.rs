@@ -1,24 +1,13 @@
-//! Which newer forms this node's write sets may take: patches, which carry the changed bytes of a
-//! large record in place of its image, and early autoids.
-//!
-//! The first release cannot read patches, and every node applies every write set. So this node
-//! writes them only while each other node of the list is connected and has said in its handshake
-//! that it reads them. A node that is away may come back as an older release, so it counts as one.
-//!
-//! Early autoids have no older form to fall back on, and must work while a node is away. So they
-//! are refused only while a node of the list lacked the capability in its last handshake.
-//!
-//! An older node can still meet a newer form that was written before it came. It then stops with
-//! `CorruptWindow` before it applies anything of that write set. Without its old folder it gets
-//! the state as an image, which holds whole records.
+//! Passes on what the replica concludes from its peers' releases: to committing threads, whether
+//! write sets may have patches and early autoids, and to the transport, which nodes are too old.
+//! The rules themselves are in `replica::peers`.
 
 use std::sync::atomic::Ordering;
 
 use super::Runtime;
-use crate::wire::{READS_AUTOIDS, READS_PATCHES};
 
 impl Runtime {
-    /// Runs before anything is sent: see `replica::words`.
+    /// Runs before anything is sent: see `replica::schema_features`.
     pub(super) fn keep_older_nodes_out(&mut self) {
         if let Some(transport) = &mut self.transport {
             transport.need_words(self.replica.has_new_words());
@@ -27,20 +16,8 @@ impl Runtime {
 
     /// Called when the node list changes, or a link goes up or down.
     pub(super) fn decide_on_patches(&mut self) {
-        let Some(transport) = &self.transport else { return };
-        let mut others = self.nodes.iter().flatten().filter(|info| info.node_id != self.own);
-        let all_read = others.all(|info| transport.reads(info.node_id) & READS_PATCHES != 0);
-        self.shared.all_read_patches.store(all_read, Ordering::Relaxed);
-        for node in &self.connected {
-            match transport.reads(*node) {
-                0 => {} // its link has just ended
-                reads if reads & READS_AUTOIDS == 0 => drop(self.older_nodes.insert(*node)),
-                _ => drop(self.older_nodes.remove(node)),
-            }
-        }
-        let mut listed = self.nodes.iter().flatten();
-        let has_older = listed.any(|info| self.older_nodes.contains(&info.node_id));
-        self.shared.has_older_node.store(has_older, Ordering::Relaxed);
+        self.shared.all_read_patches.store(self.replica.may_send_patches(), Ordering::Relaxed);
+        self.shared.has_older_node.store(!self.replica.may_send_autoids(), Ordering::Relaxed);
     }
 }
 
@@ -52,8 +29,17 @@ mod tests {
 
     use super::super::pair::Pair;
     use super::*;
-    use crate::replica::ChangeRequest;
-    use crate::wire::READS_NEW_WORDS;
+    use crate::replica::{ChangeRequest, Input};
+    use crate::wire::{READS_AUTOIDS, READS_NEW_WORDS, READS_PATCHES};
+
+    /// Repeats the handshake of node 1 with these capabilities.
+    fn announce(runtime: &mut Runtime, reads: u64) {
+        let members = runtime.replica.core().unwrap().config().identities();
+        let peer = members.into_iter().find(|it| it.node == NodeId(1)).unwrap();
+        let input = Input::PeerUp { peer, provenance: None, reads: Some(reads) };
+        runtime.replica.step(runtime.now(), input, &mut runtime.outputs);
+        runtime.decide_on_patches();
+    }
 
     #[test]
     fn patches_are_sent_only_while_all_nodes_are_connected_and_read_them() {
@@ -61,8 +47,7 @@ mod tests {
         assert!(runtime.shared.may_send_patches());
 
         for (reads, may) in [(!READS_PATCHES, false), (READS_PATCHES, true)] {
-            runtime.transport().pretend_reads(NodeId(1), reads);
-            runtime.decide_on_patches();
+            announce(&mut runtime, reads);
             assert_eq!(runtime.shared.may_send_patches(), may);
         }
 
@@ -74,9 +59,9 @@ mod tests {
     }
 
     #[test]
-    fn a_change_with_new_words_is_refused_beside_an_older_node() {
+    fn a_change_with_newer_schema_features_is_refused_beside_an_older_node() {
         let Pair { own, mut runtime, other: _other, _folder } = Pair::start();
-        runtime.replica.note_words(NodeId(1), false);
+        announce(&mut runtime, !READS_NEW_WORDS);
         let from = own.dictionary();
         let to = from.edit().set_keep("A", Some(("x", 5))).finish().unwrap();
         let request = ChangeRequest::new(dictionary_digest(from), to, None);
@@ -93,8 +78,7 @@ mod tests {
         for (reads, may) in [(!READS_AUTOIDS, false), (READS_AUTOIDS, true)] {
             let Pair { own: _own, mut runtime, other, _folder } = Pair::start();
             assert!(runtime.shared.may_send_autoids());
-            runtime.transport().pretend_reads(NodeId(1), reads);
-            runtime.decide_on_patches();
+            announce(&mut runtime, reads);
             assert_eq!(runtime.shared.may_send_autoids(), may);
 
             drop(other);

@@ -184,7 +184,6 @@ impl Runtime {
             queue_due_at: 0,
             ends: Vec::new(),
             connected: BTreeSet::new(),
-            older_nodes: BTreeSet::new(),
             question: Question::new(params.quorum_callback_limit_ms),
             asker: Asker::new(checked),
             start_ns: lease_clock_ns(),

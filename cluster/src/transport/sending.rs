@@ -15,28 +15,11 @@ use super::state::State;
 use super::{Transport, protocol};
 use crate::codec::Wire;
 use crate::leader_locks::Letter;
-use crate::replica::{Channel, LeaseMessage, PeerMessage};
+use crate::replica::{Channel, PeerMessage};
 use crate::wire::{
-    Card, Checkup, FrameWriter, Kind, LONG_PAYLOAD_BYTES, PAYLOAD_BYTES_MAX, READS_CLAIMS,
-    READS_COMPRESSED, READS_DISKS, READS_HEALTH, READS_LEASES, READS_NEW_WORDS, READS_PAIRS,
-    READS_QUALIFIED_VOTES, READS_WORKING, Stamp, encode_for,
+    Card, Checkup, FrameWriter, Kind, LONG_PAYLOAD_BYTES, PAYLOAD_BYTES_MAX, READS_COMPRESSED,
+    READS_HEALTH, Stamp, encode_for, is_sent_to,
 };
-
-/// The capability without which a peer is not sent this message; 0 if all read it.
-fn capability_for(message: &PeerMessage) -> u64 {
-    match message {
-        PeerMessage::DiskTrouble(_) => READS_DISKS,
-        PeerMessage::Working | PeerMessage::Ranks { .. } => READS_WORKING,
-        PeerMessage::AskClock { .. } => READS_NEW_WORDS,
-        PeerMessage::Stay(_) => crate::wire::READS_QUORUM_CHECKS,
-        PeerMessage::Fitness(_) => READS_CLAIMS,
-        PeerMessage::Diskless => READS_QUALIFIED_VOTES,
-        PeerMessage::Pair(_) => READS_PAIRS,
-        PeerMessage::Lease(LeaseMessage::Ask { .. }) => 0, // others get it as a plain question
-        PeerMessage::Lease(_) => READS_LEASES,
-        _ => 0,
-    }
-}
 
 impl Transport {
     /// Queues a message, if the link to exactly this process is up; else it is lost, as it could be
@@ -51,7 +34,7 @@ impl Transport {
         }
         let Some(token) = way.filter(|_| linked) else { return };
         let connection = &self.connections[&token];
-        if capability_for(message) & !connection.reads != 0 {
+        if !is_sent_to(connection.reads, message) {
             return;
         }
         // While entries still wait here, there is no need to ask whether they have arrived.

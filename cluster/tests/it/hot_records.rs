@@ -5,8 +5,8 @@ use std::thread;
 use std::time::Duration;
 
 use quorate_cluster::replica::{Input, PeerMessage};
+use quorate_cluster::wire::READS_TURNS;
 use quorate_cluster::{Database, Durability, Options};
-use quorate_consensus::NodeId;
 use quorate_engine::{Access, CommitError, CommitOptions, Isolation, Submission, TransactionId};
 use quorate_schema::Value;
 
@@ -164,7 +164,8 @@ fn the_callers_of_an_older_node_wait_in_no_line() {
     let mut mini = with_hot_record();
     let leader = mini.leader().unwrap();
     let [node, _] = others(leader);
-    mini.nodes[leader].replica.note_turns(NodeId(node as u32), false);
+    mini.relink_without(leader, node, READS_TURNS);
+    mini.run(200);
     let [_, second] = line(&mut mini, node);
     assert_eq!(second.answer(&mini), Some(Err(CommitError::Conflict)));
 }

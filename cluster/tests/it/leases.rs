@@ -9,6 +9,7 @@ use crate::support::mini::{Machine, Mini, has_entries, others, ready, settings};
 use quorate_cluster::replica::{
     Input, LEASE_MS, LEASE_WAIT_MS, LeaseMessage, PeerMessage, ReplicaSettings,
 };
+use quorate_cluster::wire::READS_LEASES;
 use quorate_cluster::{AdminAnswer, AdminRequest};
 use quorate_consensus::{Identity, NodeId};
 use quorate_engine::{Acknowledge, CommitError, CommitOptions, Index, Outcome, TransactionId};
@@ -400,10 +401,10 @@ fn a_holder_that_keeps_commits_waiting_loses_its_lease_for_ever_longer() {
 fn no_lease_is_granted_or_renewed_beside_an_older_release() {
     let (mut scene, [leader, holder, older]) = Scene::start(|_| {});
     let set_release = |scene: &mut Scene, knows_leases| {
-        scene.mini.nodes[leader].replica.note_leases(NodeId(older as u32), Some(knows_leases));
+        scene.mini.relink_without(leader, older, if knows_leases { 0 } else { READS_LEASES });
+        scene.cut_off(older); // it may come back as it was
     };
     set_release(&mut scene, false);
-    scene.cut_off(older); // it may come back as it was
     scene.readers = vec![leader, holder];
     scene.pass(2_000);
     assert_eq!(scene.mini.nodes[leader].database.visible_index(), Index(0), "nothing is logged");

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use quorate_cluster::replica::{Input, PeerMessage, ReplicaSettings};
+use quorate_cluster::wire::{READS, READS_CLAIMS};
 use quorate_cluster::{
     AdminAnswer, AdminError, AdminRequest, CallError, CallOptions, ClusterEvent, NodeId,
 };
@@ -146,7 +147,8 @@ fn among_equals_the_lead_stays_even_if_one_end_of_a_link_is_up_first() {
     mini.cut(leader, other);
     // The leader ignores the first messages, as it does while it has doubts about a peer's disk.
     for (this, that) in [(other, leader), (leader, other)] {
-        mini.step(this, Input::PeerUp { peer: mini.nodes[that].identity, provenance: None });
+        let peer = mini.nodes[that].identity;
+        mini.step(this, Input::PeerUp { peer, provenance: None, reads: Some(READS) });
         mini.settle();
     }
     mini.run(3_000);
@@ -214,7 +216,7 @@ fn programs_of_an_earlier_release_join_it_and_get_the_lead() {
         let mut mini = blank(&[bare]);
         // It is the founder if both programs are old, and then has to know the database's name.
         boot(&mut mini, bare, false, "declare database mini;");
-        earlier.iter().for_each(|node| mini.nodes[*node].reads_claims = false);
+        earlier.iter().for_each(|node| mini.nodes[*node].reads &= !READS_CLAIMS);
         form(&mut mini);
         for _ in 0..2 {
             assert_eq!(echo(&mut mini, bare).unwrap(), b"hello", "{bare} beside {earlier:?}");

@@ -10,7 +10,7 @@
 use quorate_consensus::Identity;
 use quorate_replica::replica::{Channel, Input, PeerMessage};
 use quorate_replica::wire::{
-    FrameWriter, Incoming, Kind, Misplaced, PAYLOAD_BYTES_MAX, Stamp, decode, encode,
+    FrameWriter, Incoming, Kind, Misplaced, PAYLOAD_BYTES_MAX, READS, Stamp, decode, encode,
 };
 
 use crate::bugs::Planted;
@@ -215,7 +215,7 @@ impl World {
             self.network.forget(old.link);
             self.step(slot, Input::PeerDown { peer: old.peer })?;
         }
-        self.step(slot, Input::PeerUp { peer: identity, provenance })
+        self.step(slot, Input::PeerUp { peer: identity, provenance, reads: Some(READS) })
     }
 
     /// An end notices that its link broke.

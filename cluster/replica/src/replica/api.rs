@@ -132,6 +132,8 @@ pub enum Input {
         peer: Identity,
         /// The peer's account of the state that it started with, if its release sends one.
         provenance: Option<Provenance>,
+        /// The capabilities in its handshake; `None` if the link ended before they were looked at.
+        reads: Option<u64>,
     },
     /// The link broke. Messages in flight on it may or may not have arrived.
     PeerDown {

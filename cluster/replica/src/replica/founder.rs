@@ -104,7 +104,7 @@ impl Node {
         if first(&|_, claim| claim != self.claim()).is_none() {
             return Founding::Together;
         }
-        let program = first(&|id, claim| claim.is_none() && !self.released.contains(&id));
+        let program = first(&|id, claim| claim.is_none() && self.peers.reads_claims(id));
         program
             .or_else(|| first(&|_, claim| claim.is_some()))
             .map_or(Founding::NotYet, Founding::By)

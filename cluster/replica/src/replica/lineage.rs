@@ -19,8 +19,8 @@
 //!
 //! Classes and fields keep their numbers, because running programs remember them. Nodes of the
 //! first release take part too: the log holds a complete dictionary, which every node applies by
-//! the same rule ([`Lineage::next`]). A dictionary that drops something, or has new words, enters
-//! the log only when all members can read it (`schema_change`, `words`).
+//! the same rule ([`Lineage::next`]). A dictionary that drops something, or has newer features,
+//! enters the log only when all members can read it (`schema_change`, `schema_features`).
 
 use std::sync::Arc;
 

@@ -38,6 +38,7 @@ mod node;
 mod offline;
 mod operator_request;
 mod pair;
+mod peers;
 mod pending;
 mod preparation;
 mod quarantine;
@@ -47,12 +48,12 @@ mod rollback;
 mod roster;
 mod sample;
 mod schema_change;
+mod schema_features;
 mod status;
 mod stored;
 mod verdict;
 mod view;
 mod window;
-mod words;
 
 use std::sync::Arc;
 
@@ -180,26 +181,6 @@ impl Replica {
         self.node.backup
     }
 
-    /// Notes, before an [`Input::PeerUp`], whether the peer is of a release that knows no
-    /// [`Claim`].
-    pub fn note_release(&mut self, peer: NodeId, is_earlier: bool) {
-        self.node.released.remove(&peer);
-        self.node.released.extend(is_earlier.then_some(peer));
-    }
-
-    /// Notes, before an [`Input::PeerUp`], whether the peer reads [`RefusalReason::Queued`].
-    pub fn note_turns(&mut self, peer: NodeId, reads_them: bool) {
-        self.node.without_turns.remove(&peer);
-        self.node.without_turns.extend((!reads_them).then_some(peer));
-    }
-
-    /// Notes, before an [`Input::PeerUp`], whether the peer's release knows read leases. `None` if
-    /// its link has ended before that could be told.
-    pub fn note_leases(&mut self, peer: NodeId, knows_them: Option<bool>) {
-        let known = self.node.knows_leases.entry(peer).or_insert(false);
-        *known = knows_them.unwrap_or(*known);
-    }
-
     /// This node or a worker has had a current reader, so the node keeps a read lease for a while.
     /// It acts on that with the next [`Input::Flush`].
     pub fn want_lease(&mut self, now: Ticks) {
@@ -218,11 +199,6 @@ impl Replica {
     pub fn acknowledged(&self) -> Index {
         let Stage::Member(member) = &self.stage else { return Index(0) };
         member.acknowledged(&self.node)
-    }
-
-    /// Notes, before an [`Input::PeerUp`], whether the peer's release reads qualified votes.
-    pub fn note_votes_read(&mut self, peer: NodeId, reads: bool) {
-        self.node.witness.note_release(peer, !reads);
     }
 
     /// Marks a node that has just started as one that promised to form a cluster before its
@@ -451,8 +427,12 @@ impl Replica {
     fn take(&mut self, input: Input) {
         match input {
             Input::Tick { random } => self.tick(random),
-            Input::PeerUp { peer, provenance } => self.meet(peer, provenance),
+            Input::PeerUp { peer, provenance, reads } => {
+                self.node.peers.up(peer, reads);
+                self.meet(peer, provenance);
+            }
             Input::PeerDown { peer } => {
+                self.node.peers.down(peer);
                 self.node.witness.connection_broke(peer);
                 self.link_broke(peer);
             }
@@ -540,7 +520,6 @@ impl Replica {
             in_step_since: self.node.now,
         };
         self.node.fitness.remove(&peer.node);
-        self.node.knows_leases.entry(peer.node).or_insert(true);
         self.node.links.insert(peer.node, link);
         self.node.event(ClusterEvent::Connected(peer.node));
         self.node.send(peer, PeerMessage::Standing(self.standing()));

@@ -1,6 +1,6 @@
 //! The state that all stages of a replica share: the node's identity, links, engine and outbox.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_consensus::{Identity, NodeId, Ticks};
@@ -14,6 +14,7 @@ use super::holders::Holder;
 use super::lineage::Lineage;
 use super::message::{Fitness, PeerMessage, Standing};
 use super::operator_request::{OperatorRequest, error_of_commit};
+use super::peers::Peers;
 use super::pending::{Pending, RequestKind};
 use super::preparation::Preparations;
 use super::register::Register;
@@ -89,14 +90,7 @@ pub(crate) struct Node {
     pub(super) preparations: Preparations,
     /// At most one link per node.
     pub(super) links: BTreeMap<NodeId, Link>,
-    /// The nodes whose last handshake was that of a release that knows no claims.
-    pub(super) released: BTreeSet<NodeId>,
-    /// The nodes whose last handshake was that of a release without the new words of schemas.
-    pub(super) without_words: BTreeSet<NodeId>,
-    /// The nodes whose last handshake was that of a release whose transactions wait in no line.
-    pub(super) without_turns: BTreeSet<NodeId>,
-    /// Whether the last handshake of each node was that of a release with read leases.
-    pub(super) knows_leases: BTreeMap<NodeId, bool>,
+    pub(super) peers: Peers,
     /// Until when the node keeps a read lease, unless more current readers come.
     pub(super) lease_wanted_until: Ticks,
     /// The fitness that each node reported over its last link.
@@ -173,10 +167,7 @@ impl Node {
             schema_settled: false,
             preparations: Preparations::default(),
             links: BTreeMap::new(),
-            released: BTreeSet::new(),
-            without_words: BTreeSet::new(),
-            without_turns: BTreeSet::new(),
-            knows_leases: BTreeMap::new(),
+            peers: Peers::default(),
             lease_wanted_until: 0,
             fitness: BTreeMap::new(),
             backup: None,

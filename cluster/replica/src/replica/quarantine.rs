@@ -17,6 +17,7 @@ macro_rules! context {
             settings: &$replica.node.settings,
             now: $replica.node.now,
             links: &$replica.node.links,
+            peers: &$replica.node.peers,
             awaited_voters: &$replica.node.awaited_voters,
             core: $replica.stage.member().map(|it| it.core()),
             is_joining: matches!($replica.stage, Stage::Joining(_)),

@@ -46,11 +46,7 @@ impl View<'_> {
     /// A listed node that is, or may be, of a release without leases. It would stop at the first
     /// grant in its log, and so acknowledge nothing that follows.
     pub(super) fn node_without_leases(&self) -> Option<NodeId> {
-        let knows = |id: NodeId| {
-            let unmet = id == self.node.identity().node || self.has_applied_grant;
-            self.node.knows_leases.get(&id).copied().unwrap_or(unmet)
-        };
-        self.node.roster.iter().map(|(id, _)| id).find(|id| !knows(*id))
+        self.node.peer_without_leases(self.has_applied_grant)
     }
 }
 

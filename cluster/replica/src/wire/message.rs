@@ -13,9 +13,9 @@ use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use super::core::decode_members;
 use super::frame::FrameWriter;
-use super::handshake::{
-    READS_CALL_LIMITS, READS_CLAIMS, READS_LEASES, READS_LOSSES, READS_QUALIFIED_VOTES,
-    READS_QUORUM_CHECKS,
+use crate::capabilities::{
+    READS_CALL_LIMITS, READS_CLAIMS, READS_DISKS, READS_LEASES, READS_LOSSES, READS_NEW_WORDS,
+    READS_PAIRS, READS_QUALIFIED_VOTES, READS_QUORUM_CHECKS, READS_WORKING,
 };
 use crate::codec::{Sink, Wire, wire_cases, wire_enum, wire_struct};
 use crate::procedure::CallRequest;
@@ -36,6 +36,29 @@ const TROUBLE_BYTES_MAX: usize = 1024;
 /// Appends a message to a frame.
 pub fn encode(message: &PeerMessage, frame: &mut FrameWriter) {
     message.encode(frame);
+}
+
+/// False for a message that a peer with the capabilities `reads` can read in no form.
+#[inline]
+pub fn is_sent_to(reads: u64, message: &PeerMessage) -> bool {
+    capability_for(message) & !reads == 0
+}
+
+/// The capability without which a peer is not sent this message; 0 if all read it.
+#[inline]
+fn capability_for(message: &PeerMessage) -> u64 {
+    match message {
+        PeerMessage::DiskTrouble(_) => READS_DISKS,
+        PeerMessage::Working | PeerMessage::Ranks { .. } => READS_WORKING,
+        PeerMessage::AskClock { .. } => READS_NEW_WORDS,
+        PeerMessage::Stay(_) => READS_QUORUM_CHECKS,
+        PeerMessage::Fitness(_) => READS_CLAIMS,
+        PeerMessage::Diskless => READS_QUALIFIED_VOTES,
+        PeerMessage::Pair(_) => READS_PAIRS,
+        PeerMessage::Lease(LeaseMessage::Ask { .. }) => 0, // others get it as a plain question
+        PeerMessage::Lease(_) => READS_LEASES,
+        _ => 0,
+    }
 }
 
 /// As [`encode`], for a peer that announced the capabilities `reads` in its handshake.

@@ -18,6 +18,7 @@ mod message;
 mod refusal;
 mod secret;
 
+pub use crate::capabilities::*;
 pub use admin::{
     ADMIN_ANSWER_BYTES_MAX, ADMIN_REQUEST_BYTES_MAX, ADMIN_TEXT_BYTES_MAX, AdminHello,
     AdminWelcome, decode_admin_answer, decode_admin_request, encode_admin_answer,
@@ -29,18 +30,8 @@ pub use frame::{
     FrameError, FrameWriter, HANDSHAKE_BYTES_MAX, HEADER_BYTES, Header, Incoming, Kind, Outgoing,
     PAYLOAD_BYTES_MAX, Part, Stamp, VERSION, VERSION_MIN,
 };
-pub use handshake::READS_LOCKS;
-pub use handshake::READS_QUORUM_CHECKS;
-pub use handshake::VERSION_NEW_WORDS;
-pub use handshake::{
-    Card, Hello, READS, READS_AUTOIDS, READS_CALL_LIMITS, READS_CLAIMS, READS_CLIENT_IDS,
-    READS_CLOCKS, READS_COMPRESSED, READS_DISKS, READS_GUEST_CALLS, READS_GUEST_CHANGES,
-    READS_GUESTS, READS_HEALTH, READS_LOSSES, READS_NEW_WORDS, READS_PATCHES,
-    READS_QUALIFIED_VOTES, READS_ROLES, READS_SECRETS, READS_WORKING, WANTS_BACKUP, Welcome,
-    decode_reject, encode_reject,
-};
-pub use handshake::{READS_GUEST_RENEWALS, READS_LEASES, READS_PAIRS, READS_TURNS};
-pub use message::{decode, encode, encode_for};
+pub use handshake::{Card, Hello, VERSION_NEW_WORDS, Welcome, decode_reject, encode_reject};
+pub use message::{decode, encode, encode_for, is_sent_to};
 pub use refusal::seen_from_here;
 pub use secret::{Offer, PROOFS_MAX, Proof, decode_proofs, encode_proofs};
 

@@ -29,7 +29,7 @@ impl Leading {
         let Leading { tail, reservations, turns, .. } = self;
         let applier = &node.applier;
         let loss = |refusal| verdict::loss(applier, tail, asked, refusal);
-        if node.without_turns.contains(&from.node) {
+        if !node.peers.reads_turns(from.node) {
             return applier.certify_decoded(tail, asked, reservations, node.now).map_err(loss);
         }
         let caller = (from, asked.0.id);

@@ -52,7 +52,7 @@ pub(crate) fn blocked_by(node: &Node, core: &Core) -> Option<Vec<Identity>> {
     let damaged = core.blocked_by()?;
     let is_led = |peer: &Identity| {
         let end = node.links.get(&peer.node).and_then(|link| link.ranks.peers_end());
-        end <= Some(log_end(core)) && !node.witness.is_earlier_release(peer.node)
+        end <= Some(log_end(core)) && node.peers.reads_qualified_votes(peer.node)
     };
     (!core.unwilling_voters().iter().any(is_led)).then_some(damaged)
 }

@@ -70,7 +70,7 @@ mod displaced;
 pub(super) mod loss;
 mod protocol;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use quorate_consensus::{
     Config, EntryIndex, Identity, Incarnation, LogEnd, NodeId, Report, Term, Ticks,
@@ -209,8 +209,6 @@ pub(crate) struct Witness {
     /// The newest account of its log from each peer that is set aside.
     reports: BTreeMap<NodeId, Report>,
     asked_at: Ticks,
-    /// The peers whose release does not read qualified votes.
-    earlier_releases: BTreeSet<NodeId>,
     /// Since when a connected quorum waits for this node's doubt.
     blocking_since: Option<Ticks>,
     /// The node is cleared, but its disk does not yet have all entries that it may have lost.
@@ -249,15 +247,6 @@ impl Witness {
 
     pub(super) fn has_run_before(&self) -> bool {
         self.says.run > 0
-    }
-
-    pub(super) fn note_release(&mut self, peer: NodeId, is_earlier: bool) {
-        self.earlier_releases.remove(&peer);
-        self.earlier_releases.extend(is_earlier.then_some(peer));
-    }
-
-    pub(super) fn is_earlier_release(&self, peer: NodeId) -> bool {
-        self.earlier_releases.contains(&peer)
     }
 
     pub(super) fn reports(&self) -> &BTreeMap<NodeId, Report> {

@@ -12,6 +12,7 @@ use super::super::api::ReplicaSettings;
 use super::super::founder::is_only_voter;
 use super::super::message::{PeerMessage, Standing};
 use super::super::node::Link;
+use super::super::peers::Peers;
 use super::super::roster::Roster;
 use super::{Aside, Memory, Provenance, Testimony, Trust, Witness, displaced};
 use crate::logging::warn;
@@ -34,6 +35,7 @@ pub(crate) struct Context<'a> {
     pub(crate) settings: &'a ReplicaSettings,
     pub(crate) now: Ticks,
     pub(crate) links: &'a BTreeMap<NodeId, Link>,
+    pub(crate) peers: &'a Peers,
     /// The nodes that were to join this founder.
     pub(crate) awaited_voters: &'a [NodeId],
     /// None unless the node is a member.
@@ -433,7 +435,7 @@ impl Witness {
         let mut forgotten = core.forgotten(&self.reports);
         // An earlier release cannot use this node's qualified vote, so its own rule holds.
         if let CoreInput::Forgot { bound, .. } = &mut forgotten
-            && self.aside.keys().any(|peer| self.is_earlier_release(*peer))
+            && self.aside.keys().any(|peer| !context.peers.reads_qualified_votes(*peer))
         {
             *bound = self.reports.values().map(|report| report.end).max().unwrap_or_default();
         }

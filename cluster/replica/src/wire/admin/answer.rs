@@ -5,10 +5,11 @@ use quorate_schema::bytes::{Malformed, Reader, Writer};
 use super::status::{decode_checked, decode_status, encode_checked, encode_status};
 use super::text;
 use crate::admin::{AdminAnswer, AdminError, Recovery};
+use crate::capabilities::{READS, READS_HEALTH, READS_ROLES, READS_SECRETS};
 use crate::codec::{Wire, wire_enum, wire_struct};
 use crate::error::RejectReason;
 use crate::wire::READS_QUORUM_CHECKS;
-use crate::wire::handshake::{READS, READS_HEALTH, READS_ROLES, READS_SECRETS, reject_for};
+use crate::wire::handshake::reject_for;
 
 /// The longest answer, bytes.
 pub const ADMIN_ANSWER_BYTES_MAX: usize = 1 << 20;

@@ -3,10 +3,9 @@
 use quorate_consensus::NodeId;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
+use crate::capabilities::READS;
 use crate::wire::frame::{VERSION, VERSION_MIN};
-use crate::wire::handshake::{
-    READS, decode_more_reads, decode_reads, encode_more_reads, encode_reads,
-};
+use crate::wire::handshake::{decode_more_reads, decode_reads, encode_more_reads, encode_reads};
 use crate::wire::secret::{Offer, decode_offer, encode_offer};
 
 /// First bytes of every [`AdminHello`], "QUORADM1".

@@ -11,6 +11,7 @@ use quorate_cluster::replica::{
     ArbiterAnswer, ArbiterRequest, Input, Output, PeerMessage, ReplicaSettings, Standing,
 };
 use quorate_cluster::storage::Storage;
+use quorate_cluster::wire::READS_CLAIMS;
 use quorate_consensus::{Identity, Message, MessageBody, NodeId, Role, Settings};
 
 pub use node::{Machine, MiniNode};
@@ -223,11 +224,22 @@ impl Mini {
     }
 
     pub fn link(&mut self, a: usize, b: usize) {
+        self.link_without(a, b, 0);
+    }
+
+    /// Connects two nodes anew. To each, the other seems to lack these capabilities.
+    pub fn relink_without(&mut self, a: usize, b: usize, lacking: u64) {
+        self.cut(a, b);
+        self.link_without(a, b, lacking);
+    }
+
+    fn link_without(&mut self, a: usize, b: usize, lacking: u64) {
         for (this, that) in [(a, b), (b, a)] {
-            let peer = self.nodes[that].identity;
-            let is_earlier = !self.nodes[that].reads_claims;
-            self.nodes[this].replica.note_release(peer.node, is_earlier);
-            self.step(this, Input::PeerUp { peer, provenance: None });
+            let MiniNode { identity: peer, reads, .. } = self.nodes[that];
+            self.step(
+                this,
+                Input::PeerUp { peer, provenance: None, reads: Some(reads & !lacking) },
+            );
         }
     }
 
@@ -236,7 +248,8 @@ impl Mini {
         self.cut(a, b);
         for (this, that) in [(a, b), (b, a)] {
             let (peer, provenance) = (self.nodes[that].identity, self.nodes[that].provenance);
-            self.step(this, Input::PeerUp { peer, provenance: Some(provenance) });
+            let reads = Some(self.nodes[that].reads);
+            self.step(this, Input::PeerUp { peer, provenance: Some(provenance), reads });
         }
     }
 
@@ -357,7 +370,7 @@ impl Mini {
             let Some(next) = next else { return };
             let Flying { from, to, message, .. } = self.flying.remove(next).unwrap();
             let message = match message {
-                _ if self.nodes[to].reads_claims => message,
+                _ if self.nodes[to].reads & READS_CLAIMS != 0 => message,
                 PeerMessage::Fitness(_) => continue,
                 PeerMessage::Standing(Standing::Claiming(claim)) => {
                     PeerMessage::Standing(claim.for_earlier_releases())

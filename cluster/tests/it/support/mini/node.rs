@@ -7,6 +7,7 @@ use quorate_cluster::replica::{
     Checkpoint, Job, Memory, Persist, Preparation, Provenance, Replica, ReplicaSettings, origin_of,
 };
 use quorate_cluster::storage::{Past, Storage, StorageParams};
+use quorate_cluster::wire::READS;
 use quorate_cluster::{
     AdminAnswer, CallBatch, CallError, CallResult, ClusterError, ClusterEvent, FreshError,
     NodeInfo, OutcomeError, Procedures,
@@ -101,8 +102,8 @@ pub struct MiniNode {
     pub preparations: (u32, bool),
     /// The results of calls.
     pub called: BTreeMap<TransactionId, Result<CallResult, CallError>>,
-    /// False to be spoken to as a node of a release that knows neither claims nor fitness.
-    pub reads_claims: bool,
+    /// The capabilities in its handshakes.
+    pub reads: u64,
     /// How it ended.
     pub finished: Option<Result<(), ClusterError>>,
     pub(super) next_token: u64,
@@ -179,7 +180,7 @@ impl MiniNode {
             holds_preparations: false,
             preparations: (0, false),
             called: BTreeMap::new(),
-            reads_claims: true,
+            reads: READS,
             finished: None,
             next_token: 0,
         }

@@ -10,15 +10,10 @@ use quorate_schema::Dictionary;
 
 use super::node::Node;
 use super::{Replica, Stage};
+use crate::capabilities::READS_NEW_WORDS;
 use crate::error::ClusterError;
 
 impl Replica {
-    /// Notes, before an [`Input::PeerUp`](super::Input::PeerUp), whether the peer reads the words.
-    pub fn note_words(&mut self, peer: NodeId, reads_them: bool) {
-        self.node.without_words.remove(&peer);
-        self.node.without_words.extend((!reads_them).then_some(peer));
-    }
-
     /// True if the cluster's schema has new words. Before a node is a member it knows only its own.
     pub fn has_new_words(&self) -> bool {
         self.node.lineage.dictionary.has_new_words() && matches!(self.stage, Stage::Member(_))
@@ -31,14 +26,12 @@ impl Node {
         if !wanted.has_new_words() || self.lineage.dictionary.has_new_words() {
             return None;
         }
-        let is_away = |id: &NodeId| *id != self.identity().node && !self.links.contains_key(id);
-        self.older_member().or_else(|| self.roster.iter().map(|(id, _)| id).find(is_away))
+        self.possibly_without(READS_NEW_WORDS)
     }
 
     /// A listed node that is linked, and does not read the words.
     pub(super) fn older_member(&self) -> Option<NodeId> {
-        let is_here = |id: &NodeId| self.links.contains_key(id) && self.roster.get(*id).is_some();
-        self.without_words.iter().copied().find(is_here)
+        self.linked_without(READS_NEW_WORDS)
     }
 
     /// The error of a blank node whose schema cannot begin a cluster with the linked nodes.

@@ -1,0 +1,155 @@
+//! What each peer's release can do, as its handshakes have said.
+//!
+//! Only this module decides what a node counts as while it cannot be asked. The record is not
+//! stored, so after a restart this node has met nobody.
+//!
+//! | capability | a node that is away | never met | why |
+//! | --- | --- | --- | --- |
+//! | patches | lacks it | lacks it | a whole record does as well |
+//! | schema features of 0.2 | lacks it | lacks it | their first use shuts older nodes out |
+//! | leases, pairs | is as it was | lacks it until a grant | they must outlast a node's failure |
+//! | early autoids | is as it was | has it | there is no older form to fall back on |
+//! | claims, turns, qualified votes | is as it was | has it | only connected peers matter |
+//!
+//! A node that comes back as an older release can therefore meet a write set or a grant that it
+//! cannot read. It stops with `CorruptWindow` before it applies any of that.
+//!
+//! A connection may end before the runtime has looked at its handshake. Its last messages are then
+//! answered as those of the oldest release, but the node is not reported as older for that.
+
+use std::collections::BTreeMap;
+
+use quorate_consensus::{Identity, NodeId};
+
+use super::Replica;
+use super::node::Node;
+use crate::capabilities::{
+    READS_AUTOIDS, READS_CLAIMS, READS_LEASES, READS_PATCHES, READS_QUALIFIED_VOTES, READS_TURNS,
+};
+
+/// The capabilities of the nodes that this process has met.
+#[derive(Debug, Default)]
+pub(crate) struct Peers {
+    met: BTreeMap<NodeId, Peer>,
+    /// The capabilities that any connection has lacked. It spares commits the search in `met`.
+    ever_lacked: u64,
+}
+
+#[derive(Debug, Default)]
+struct Peer {
+    /// The capabilities in its last handshake that was seen.
+    reads: Option<u64>,
+    /// `reads` is that of its newest connection.
+    is_current: bool,
+    /// Its connected process. That may have no link yet, while a disk is in question.
+    connected: Option<Identity>,
+}
+
+impl Peers {
+    pub(super) fn up(&mut self, peer: Identity, reads: Option<u64>) {
+        let known = self.met.entry(peer.node).or_default();
+        let is_current = reads.is_some();
+        *known = Peer { reads: reads.or(known.reads), is_current, connected: Some(peer) };
+        self.ever_lacked |= !reads.unwrap_or(0);
+    }
+
+    pub(super) fn down(&mut self, peer: Identity) {
+        if let Some(known) = self.met.get_mut(&peer.node) {
+            known.connected.take_if(|it| *it == peer);
+        }
+    }
+
+    pub(super) fn reads_claims(&self, id: NodeId) -> bool {
+        self.connection_has(id, READS_CLAIMS)
+    }
+
+    pub(super) fn reads_turns(&self, id: NodeId) -> bool {
+        self.connection_has(id, READS_TURNS)
+    }
+
+    pub(super) fn reads_qualified_votes(&self, id: NodeId) -> bool {
+        self.connection_has(id, READS_QUALIFIED_VOTES)
+    }
+
+    fn connection_has(&self, id: NodeId, capability: u64) -> bool {
+        let has = |peer: &Peer| peer.is_current && self.had(id, capability) == Some(true);
+        self.ever_lacked & capability == 0 || self.met.get(&id).is_none_or(has)
+    }
+
+    /// Whether the node had the capability when it last said so; `None` if it never has.
+    fn had(&self, id: NodeId, capability: u64) -> Option<bool> {
+        Some(self.met.get(&id)?.reads? & capability != 0)
+    }
+
+    /// Whether the node has the capability; `None` while it is away.
+    fn has(&self, id: NodeId, capability: u64) -> Option<bool> {
+        let peer = self.met.get(&id).filter(|it| it.is_current && it.connected.is_some())?;
+        Some(peer.reads? & capability != 0)
+    }
+}
+
+impl Replica {
+    /// True if this node's write sets may carry only the changed bytes of a large record.
+    pub fn may_send_patches(&self) -> bool {
+        self.node.others().all(|id| self.node.peers.has(id, READS_PATCHES) == Some(true))
+    }
+
+    /// True if this node's write sets may reserve autoids.
+    pub fn may_send_autoids(&self) -> bool {
+        self.node.last_seen_without(READS_AUTOIDS).is_none()
+    }
+}
+
+impl Node {
+    /// A listed node that is, or may be, of a release without leases. `was_granted`: this process
+    /// has applied a grant, so some leader has seen that all nodes know them.
+    pub(super) fn peer_without_leases(&self, was_granted: bool) -> Option<NodeId> {
+        let knows = |peer: &Peer| peer.reads.is_some_and(|reads| reads & READS_LEASES != 0);
+        self.others().find(|id| !self.peers.met.get(id).map_or(was_granted, knows))
+    }
+
+    /// A listed node that is linked, and lacks the capability.
+    pub(super) fn linked_without(&self, capability: u64) -> Option<NodeId> {
+        let mut linked = self.others().filter(|id| self.links.contains_key(id));
+        linked.find(|id| self.peers.has(*id, capability) == Some(false))
+    }
+
+    /// The same, or else a listed node that is away: it may come back as an older release.
+    pub(super) fn possibly_without(&self, capability: u64) -> Option<NodeId> {
+        let away = || self.others().find(|id| !self.links.contains_key(id));
+        self.linked_without(capability).or_else(away)
+    }
+
+    /// A listed node, connected or not, whose last handshake lacked the capability.
+    pub(super) fn last_seen_without(&self, capability: u64) -> Option<NodeId> {
+        self.others().find(|id| self.peers.had(*id, capability) == Some(false))
+    }
+
+    fn others(&self) -> impl Iterator<Item = NodeId> {
+        self.roster.iter().map(|(id, _)| id).filter(|id| *id != self.identity().node)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_handshake_that_was_not_seen_keeps_the_release_but_allows_no_newer_answer() {
+        let (mut peers, peer) = (Peers::default(), Identity::new(1, 1));
+        let answers = |peers: &Peers| {
+            let id = peer.node;
+            (peers.had(id, READS_TURNS), peers.has(id, READS_TURNS), peers.reads_turns(id))
+        };
+        assert_eq!(answers(&peers), (None, None, true));
+        peers.up(peer, Some(0));
+        assert_eq!(answers(&peers), (Some(false), Some(false), false));
+        peers.up(peer, Some(READS_TURNS));
+        peers.down(Identity::new(1, 2));
+        assert_eq!(answers(&peers), (Some(true), Some(true), true));
+        peers.down(peer);
+        assert_eq!(answers(&peers), (Some(true), None, true));
+        peers.up(peer, None);
+        assert_eq!(answers(&peers), (Some(true), None, false));
+    }
+}
