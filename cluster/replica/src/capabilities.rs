@@ -70,6 +70,10 @@ pub const READS_NEW_WORDS: u64 = 1 << 17;
 /// Capability: the program tells its clock under any schema, and can reset the cluster's time.
 pub const READS_CLOCKS: u64 = 1 << 18;
 
+/// Capability: the program stores the current time for the default `now`, and not the year 2262.
+/// The first release that does so has no flag for it, but is also the first with [`READS_CLOCKS`].
+pub const READS_DEFAULT_NOW: u64 = READS_CLOCKS;
+
 /// Capability: the program reads the votes of a node that may have lost entries. A peer without it
 /// is sent a refusal instead, and is not told that a node has no disk.
 pub const READS_QUALIFIED_VOTES: u64 = 1 << 28;

@@ -62,7 +62,7 @@ impl Runtime {
                 LinkEvent::Message(from, message) => Input::Receive { from, message },
                 LinkEvent::Refused { node, reason, by_us } => {
                     // A node that is too old for the schema must not end this one.
-                    let is_older = self.replica.has_new_words()
+                    let is_older = self.replica.shuts_out_older_nodes()
                         && matches!(reason, RejectReason::VersionUnsupported { .. });
                     if !by_us && reason.is_final() && !is_older {
                         self.rejected = Some((node, reason));

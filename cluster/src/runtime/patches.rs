@@ -10,7 +10,7 @@ impl Runtime {
     /// Runs before anything is sent: see `replica::schema_features`.
     pub(super) fn keep_older_nodes_out(&mut self) {
         if let Some(transport) = &mut self.transport {
-            transport.need_words(self.replica.has_new_words());
+            transport.need_words(self.replica.shuts_out_older_nodes());
         }
     }
 

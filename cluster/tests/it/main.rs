@@ -14,6 +14,7 @@ mod calls;
 mod catching_up;
 mod changed_schemas;
 mod cut_off;
+mod default_now;
 mod departures;
 mod digests;
 mod disks;

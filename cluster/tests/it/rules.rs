@@ -32,7 +32,7 @@ fn in_force(mini: &Mini, node: usize) -> Option<u64> {
 }
 
 /// Restarts a node, and links it to `peers`.
-fn restart(mini: &mut Mini, node: usize, ddl: &str, peers: &[usize]) {
+pub(crate) fn restart(mini: &mut Mini, node: usize, ddl: &str, peers: &[usize]) {
     peers.iter().for_each(|peer| mini.cut(node, *peer));
     let mut settings = settings(node as u32, &RANKS);
     settings.identity.incarnation.0 += 1000 + u128::from(mini.now());

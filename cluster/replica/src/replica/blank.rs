@@ -186,6 +186,10 @@ impl Blank {
             let older = node.unreadable_beginning();
             return Next::Fail(older.unwrap_or(other_dictionary(from, genesis.dictionary)));
         }
+        // An older proposer has no gate, and may be linked to all nodes before this one is.
+        if let Some(error) = node.unreadable_beginning() {
+            return Next::Fail(error);
+        }
         let identity = node.identity();
         let includes_both = [identity, from]
             .iter()

@@ -102,6 +102,7 @@ pub use register::{NoRecord, Record};
 pub use rollback::{Memory, Provenance, Seen, Testimony, Trust};
 pub use roster::{Roster, RosterChange, RosterError, RosterNode};
 pub use schema_change::{ChangeRequest, Progress};
+pub use schema_features::has_default_now;
 pub use stored::{Checkpoint, Persist, Stored, StoredLog};
 
 /// How often a node whose disk has once refused writes repeats whether it does now, ms.
@@ -340,6 +341,7 @@ impl Replica {
             } else {
                 member.settle(&mut self.node, is_turn_over);
                 self.node.note_voters(member.core().committed_config().1);
+                self.node.warn_of_older_nodes();
             }
             if let Some(end) = member.take_end() {
                 self.end(end);
@@ -429,6 +431,7 @@ impl Replica {
             Input::Tick { random } => self.tick(random),
             Input::PeerUp { peer, provenance, reads } => {
                 self.node.peers.up(peer, reads);
+                self.node.compared_schema = None;
                 self.meet(peer, provenance);
             }
             Input::PeerDown { peer } => {

@@ -91,6 +91,8 @@ pub(crate) struct Node {
     /// At most one link per node.
     pub(super) links: BTreeMap<NodeId, Link>,
     pub(super) peers: Peers,
+    /// The digest of the schema that the connected nodes were last compared with.
+    pub(super) compared_schema: Option<u128>,
     /// Until when the node keeps a read lease, unless more current readers come.
     pub(super) lease_wanted_until: Ticks,
     /// The fitness that each node reported over its last link.
@@ -168,6 +170,7 @@ impl Node {
             preparations: Preparations::default(),
             links: BTreeMap::new(),
             peers: Peers::default(),
+            compared_schema: None,
             lease_wanted_until: 0,
             fitness: BTreeMap::new(),
             backup: None,

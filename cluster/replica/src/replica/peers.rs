@@ -9,6 +9,7 @@
 //! | schema features of 0.2 | lacks it | lacks it | their first use shuts older nodes out |
 //! | leases, pairs | is as it was | lacks it until a grant | they must outlast a node's failure |
 //! | early autoids | is as it was | has it | there is no older form to fall back on |
+//! | the default `now` | is as it was | has it, with a warning | programs use it with a node down |
 //! | claims, turns, qualified votes | is as it was | has it | only connected peers matter |
 //!
 //! A node that comes back as an older release can therefore meet a write set or a grant that it
@@ -76,6 +77,11 @@ impl Peers {
         self.ever_lacked & capability == 0 || self.met.get(&id).is_none_or(has)
     }
 
+    /// The connected nodes that lack the capability.
+    pub(super) fn connected_without(&self, capability: u64) -> impl Iterator<Item = NodeId> {
+        self.met.keys().copied().filter(move |id| self.has(*id, capability) == Some(false))
+    }
+
     /// Whether the node had the capability when it last said so; `None` if it never has.
     fn had(&self, id: NodeId, capability: u64) -> Option<bool> {
         Some(self.met.get(&id)?.reads? & capability != 0)
@@ -123,6 +129,11 @@ impl Node {
     /// A listed node, connected or not, whose last handshake lacked the capability.
     pub(super) fn last_seen_without(&self, capability: u64) -> Option<NodeId> {
         self.others().find(|id| self.peers.had(*id, capability) == Some(false))
+    }
+
+    /// The listed nodes whose release this process has never learned.
+    pub(super) fn unmet(&self) -> impl Iterator<Item = NodeId> {
+        self.others().filter(|id| self.peers.met.get(id).is_none_or(|peer| peer.reads.is_none()))
     }
 
     fn others(&self) -> impl Iterator<Item = NodeId> {

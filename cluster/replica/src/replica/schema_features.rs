@@ -1,42 +1,189 @@
-//! The gate for schemas with words that older releases cannot read
-//! ([`Dictionary::has_new_words`]).
+//! The gate for schema features that older releases lack. `peers` knows who lacks them.
 //!
-//! Such a schema begins a cluster, or enters its log, only while every node is linked and has
-//! said in its handshake that it reads them. A node that is away may come back as an older release.
-//! From then on the transport admits no older node, so later changes need not wait for anyone.
+//! **Expiry and derived keys** cannot be read before 0.2. Such a schema begins a cluster, or enters
+//! its log, only while every node is linked and has said that it reads them. From then on the
+//! transport admits no older node, so later changes need not wait for anyone.
+//!
+//! **The default `now`** is read by all releases, but before 0.2.0-2 as a time in 2262. A
+//! field gets it only if no node is known to be that old. Clusters exist that have both such a
+//! field and such a node, and may need its vote. So no node is shut out, a schema from a disk or a
+//! backup is never refused, and the log warns instead.
 
-use quorate_consensus::NodeId;
-use quorate_schema::Dictionary;
+use quorate_consensus::{NodeId, Ticks};
+use quorate_engine::SchemaChangeError;
+use quorate_schema::{ClassId, Dictionary};
 
+use super::message::{Claim, Standing};
 use super::node::Node;
 use super::{Replica, Stage};
-use crate::capabilities::READS_NEW_WORDS;
+use crate::capabilities::{READS_DEFAULT_NOW, READS_NEW_WORDS};
 use crate::error::ClusterError;
+use crate::logging::warn;
+
+/// How long a node that opens with a new default `now` waits to meet the others, ms. Those that
+/// run dial it five times meanwhile, by default.
+const MEETING_MS: Ticks = 1_000;
+
+/// The shortest time between two warnings about a change that waits for an upgrade, ms.
+const WARN_EVERY_MS: Ticks = 10_000;
+
+/// What the gate remembers between steps.
+#[derive(Debug, Default)]
+pub(super) struct SchemaGate {
+    /// Since when this node's program has wanted a new default `now`.
+    wanted_since: Option<Ticks>,
+    next_warning_at: Ticks,
+}
+
+impl SchemaGate {
+    /// Whether a node that opens may ask for the schema that its program needs, or has to wait.
+    ///
+    /// It fails only before its first request: an earlier one may still be logged, and the error
+    /// says that nothing has changed.
+    pub(super) fn may_ask(
+        &mut self,
+        node: &Node,
+        wanted: &Dictionary,
+        is_first: bool,
+    ) -> Result<bool, ClusterError> {
+        let refuse = |older: Option<NodeId>| match older {
+            Some(node) if is_first => Err(ClusterError::OlderMember { node }),
+            _ => Ok(false),
+        };
+        if node.who_may_not_read(wanted).is_some() {
+            return refuse(node.linked_without(READS_NEW_WORDS));
+        }
+        if !node.adds_default_now(wanted) {
+            return Ok(true);
+        }
+        if let Some(older) = node.last_seen_without(READS_DEFAULT_NOW) {
+            self.warn_of_held_change(node, older);
+            return refuse(Some(older));
+        }
+        if is_first && node.unmet().next().is_some() {
+            if node.now < *self.wanted_since.get_or_insert(node.now) + MEETING_MS {
+                return Ok(false);
+            }
+            node.warn_of_unmet_nodes();
+        }
+        Ok(true)
+    }
+
+    /// The leader's own check, since the node that asks may have no gate or fewer links. It cannot
+    /// tell that node its reason, so an absent node holds back no default here.
+    pub(super) fn may_log(&mut self, node: &Node, wanted: &Dictionary) -> bool {
+        let older = node.linked_without(READS_DEFAULT_NOW);
+        if let Some(older) = older.filter(|_| node.adds_default_now(wanted)) {
+            self.warn_of_held_change(node, older);
+            return false;
+        }
+        node.who_may_not_read(wanted).is_none()
+    }
+
+    fn warn_of_held_change(&mut self, node: &Node, id: NodeId) {
+        if node.now >= self.next_warning_at {
+            self.next_warning_at = node.now + WARN_EVERY_MS;
+            warn!(
+                "schema change held back: node {id} runs an older release, which would store the \
+                 year 2262 for DEFAULT CURRENT_TIMESTAMP (`= now`). Upgrade node {id}"
+            );
+        }
+    }
+}
+
+/// True if a field of the schema has the default `now`.
+#[doc(hidden)]
+pub fn has_default_now(dictionary: &Dictionary) -> bool {
+    fields_with_now(dictionary).next().is_some()
+}
 
 impl Replica {
-    /// True if the cluster's schema has new words. Before a node is a member it knows only its own.
-    pub fn has_new_words(&self) -> bool {
+    /// True if the cluster's schema has features of 0.2. Only a member knows that schema.
+    pub fn shuts_out_older_nodes(&self) -> bool {
         self.node.lineage.dictionary.has_new_words() && matches!(self.stage, Stage::Member(_))
     }
 }
 
 impl Node {
-    /// A listed node that keeps the cluster from changing to `wanted`: it is older, or away.
-    pub(super) fn who_may_not_read(&self, wanted: &Dictionary) -> Option<NodeId> {
-        if !wanted.has_new_words() || self.lineage.dictionary.has_new_words() {
-            return None;
-        }
-        self.possibly_without(READS_NEW_WORDS)
-    }
-
-    /// A listed node that is linked, and does not read the words.
-    pub(super) fn older_member(&self) -> Option<NodeId> {
-        self.linked_without(READS_NEW_WORDS)
-    }
-
     /// The error of a blank node whose schema cannot begin a cluster with the linked nodes.
     pub(super) fn unreadable_beginning(&self) -> Option<ClusterError> {
-        let node = self.older_member().filter(|_| self.lineage.dictionary.has_new_words())?;
+        let own = &self.lineage.dictionary;
+        let mut standings = self.links.values().map(|link| &link.standing);
+        let is_restored = self.backup.is_some()
+            || standings.any(|it| matches!(it, Some(Standing::Claiming(Claim::Backup { .. }))));
+        let unable = self.linked_without(READS_NEW_WORDS).filter(|_| own.has_new_words());
+        let mistaken = self.linked_without(READS_DEFAULT_NOW);
+        let node = unable.or(mistaken.filter(|_| !is_restored && has_default_now(own)))?;
         Some(ClusterError::OlderMember { node })
     }
+
+    /// Checks a running program's change before it is sent for the first time.
+    pub(super) fn check_schema_change(&self, wanted: &Dictionary) -> Result<(), SchemaChangeError> {
+        let reason = if let Some(id) = self.who_may_not_read(wanted) {
+            format!(
+                "node {id} is unreachable or runs an older release. Expiry rules and nocase, \
+                 vector, prefix and spatial indexes need 0.2 on every node. Start or upgrade node \
+                 {id}"
+            )
+        } else if !self.adds_default_now(wanted) {
+            return Ok(());
+        } else if let Some(id) = self.last_seen_without(READS_DEFAULT_NOW) {
+            format!(
+                "node {id} runs an older release, which would store the year 2262 for DEFAULT \
+                 CURRENT_TIMESTAMP (`= now`). Upgrade and start node {id}"
+            )
+        } else {
+            self.warn_of_unmet_nodes();
+            return Ok(());
+        };
+        Err(SchemaChangeError::Unavailable { reason })
+    }
+
+    /// Names the nodes that misread the cluster's schema, after a handshake or a schema change.
+    pub(super) fn warn_of_older_nodes(&mut self) {
+        let newest = self.lineage.newest();
+        if self.compared_schema.replace(newest) == Some(newest)
+            || !has_default_now(&self.lineage.dictionary)
+        {
+            return;
+        }
+        for id in self.peers.connected_without(READS_DEFAULT_NOW) {
+            warn!(
+                "node {id} runs an older release, which stores the year 2262 for this schema's \
+                 DEFAULT CURRENT_TIMESTAMP (`= now`). Upgrade node {id} before it inserts records"
+            );
+        }
+    }
+
+    fn warn_of_unmet_nodes(&self) {
+        for id in self.unmet() {
+            warn!(
+                "the release of node {id} is unknown, and an older one would store the year 2262 \
+                 for the new DEFAULT CURRENT_TIMESTAMP (`= now`). Check its version before you \
+                 start it"
+            );
+        }
+    }
+
+    /// A listed node that keeps the cluster from its first feature of 0.2: it is older, or away.
+    pub(super) fn who_may_not_read(&self, wanted: &Dictionary) -> Option<NodeId> {
+        let is_first = wanted.has_new_words() && !self.lineage.dictionary.has_new_words();
+        self.possibly_without(READS_NEW_WORDS).filter(|_| is_first)
+    }
+
+    /// Compares fields by number, since a rename changes their names.
+    fn adds_default_now(&self, wanted: &Dictionary) -> bool {
+        let data = &self.lineage.dictionary;
+        let is_new = |field| !fields_with_now(data).any(|known| known == field);
+        has_default_now(wanted)
+            && wanted.numbered_like(data).is_some_and(|it| fields_with_now(&it).any(is_new))
+    }
+}
+
+/// The class and the position of each field with the default `now`. Structs cannot have one.
+fn fields_with_now(dictionary: &Dictionary) -> impl Iterator<Item = (ClassId, usize)> {
+    dictionary.live_classes().flat_map(|class| {
+        let fields = class.fields.iter().enumerate();
+        fields.filter(|(_, field)| field.defaults_to_now()).map(|(at, _)| (class.id, at))
+    })
 }

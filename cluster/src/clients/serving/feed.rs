@@ -11,6 +11,7 @@ use tracing::warn;
 
 use super::UNSENT_BYTES_MAX;
 use super::visit::Host;
+use crate::replica::has_default_now;
 use crate::transport::Line;
 use crate::wire::guest::FromNode;
 
@@ -86,6 +87,14 @@ impl Feed {
         let tap = host.applier.tap(host.queue_bytes, move || waker.wake_by_ref());
         if tap.dictionary().has_new_words() && !host.knows_words {
             return Err(io::Error::other(TOO_OLD)); // its next visit is told so
+        }
+        // Such a guest gets a new image after each schema change, so it passes here then too.
+        if !host.knows_default_now && has_default_now(tap.dictionary()) {
+            warn!(
+                address = ?host.caller.address,
+                "a guest runs an older release, which stores the year 2262 for this schema's \
+                 DEFAULT CURRENT_TIMESTAMP (`= now`). Upgrade the guest before it inserts records"
+            );
         }
         let tap = self.tap.insert(tap);
         if let Some(classes) = host.readable(tap.dictionary(), self.classes.as_deref()) {

@@ -19,7 +19,9 @@ use crate::clients::Node;
 use crate::rights::{Caller, UserRole};
 use crate::transport::Line;
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Standing, Visit, stored_names};
-use crate::wire::{READS_GUEST_CHANGES, READS_GUEST_RENEWALS, READS_NEW_WORDS, WANTS_BACKUP};
+use crate::wire::{
+    READS_DEFAULT_NOW, READS_GUEST_CHANGES, READS_GUEST_RENEWALS, READS_NEW_WORDS, WANTS_BACKUP,
+};
 
 /// While commits flow the task looks for more after this long, so that the event loop need not wake
 /// it for each.
@@ -53,8 +55,10 @@ pub(super) struct Host {
     pub(super) caller: Caller,
     /// Whether the guest's release reads refusals for lack of rights.
     pub(super) knows_roles: bool,
-    /// Whether it reads schemas with new words.
+    /// Whether it reads the schema features of 0.2.
     pub(super) knows_words: bool,
+    /// Whether it stores the current time for the default `now`.
+    pub(super) knows_default_now: bool,
     /// Whether it converts its copy for a schema change.
     pub(super) knows_renewals: bool,
     pub(super) wants_backup: bool,
@@ -101,6 +105,7 @@ impl Server {
                 caller: arrival.line.caller().clone(),
                 knows_roles: arrival.reads & READS_GUEST_CHANGES != 0,
                 knows_words: arrival.reads & READS_NEW_WORDS != 0,
+                knows_default_now: arrival.reads & READS_DEFAULT_NOW != 0,
                 knows_renewals: arrival.reads & READS_GUEST_RENEWALS != 0,
                 wants_backup: arrival.reads & WANTS_BACKUP != 0,
                 _presence: held,

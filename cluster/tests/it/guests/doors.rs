@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 
 use quorate_cluster::wire::{
-    AdminHello, AdminWelcome, FrameWriter, Incoming, Kind, READS_GUESTS, Stamp, VERSION,
+    AdminHello, AdminWelcome, FrameWriter, Incoming, Kind, READS, READS_DEFAULT_NOW, READS_GUESTS,
+    Stamp, VERSION,
 };
 use quorate_cluster::{
     AdminAnswer, AdminClient, AdminClientError, AdminRequest, Credentials, Database, GuestError,
@@ -16,9 +17,10 @@ use quorate_engine::{
     Access, BeginError, CommitError, CommitOptions, CommitPath, CommitTicket, DatabaseParams,
     Index, Isolation, Submission, TransactionId,
 };
+use quorate_kit::Log;
 use quorate_kit::certificates::Ca;
-use quorate_schema::Value;
 use quorate_schema::bytes::{Reader, Writer};
+use quorate_schema::{Dictionary, Value};
 
 use super::{expect_equal, patient, put_picture, visit};
 use crate::support::{
@@ -145,6 +147,23 @@ fn a_guest_that_talks_nonsense_loses_its_connection_only() {
         stream.read_to_end(&mut Vec::new()).unwrap();
     }
     try_add(&guest, "afterwards", 1).unwrap();
+    cluster.stop();
+}
+
+#[test]
+fn the_log_names_a_guest_that_misreads_the_default_now() {
+    let (log, cluster) = (Log::start_at(tracing::Level::INFO), Cluster::start(&[1]));
+    let guest = visit(&cluster, 0);
+    let ddl = guest.dictionary().to_ddl() + "class Stamped { datetime seen = now; list; };";
+    guest.change_schema(guest.dictionary(), &Dictionary::parse(&ddl).unwrap()).unwrap();
+
+    let stream = TcpStream::connect(&cluster.addresses[0]).unwrap();
+    let reads = (READS | READS_GUESTS) & !READS_DEFAULT_NOW;
+    let hello = AdminHello { reads, ..AdminHello::default() };
+    send(&stream, Kind::AdminHello, 0, |to| hello.encode(to));
+    let welcome = AdminWelcome::decode(&mut Reader::new(&receive(&stream))).unwrap();
+    send(&stream, Kind::Guest, welcome.connection_epoch, |to| to.raw(&[1, 0, 0, 0]));
+    eventually("it is named", || log.count(&["a guest runs an older release", "2262"]) == 1);
     cluster.stop();
 }
 

@@ -41,6 +41,7 @@ use super::job::{Job, Task};
 use super::lineage::{Lineage, Verdict, parse};
 use super::message::RefusalReason;
 use super::node::Node;
+use super::schema_features::SchemaGate;
 use super::view::View;
 use crate::error::ClusterError;
 use crate::logging::warn;
@@ -96,6 +97,7 @@ pub(crate) struct SchemaChanges {
     just_refused: Option<u128>,
     /// The change that this node means to log as leader, once it is prepared.
     plan: Option<Plan>,
+    gate: SchemaGate,
     /// At the leader: the reported dictionaries of programs that need less than the cluster has,
     /// with the time of each report.
     programs: BTreeMap<Identity, (Ticks, Dictionary)>,
@@ -336,10 +338,9 @@ impl SchemaChanges {
         if is_asked || !view.is_current() {
             return None;
         }
-        if node.who_may_not_read(wanted).is_some() {
-            // An earlier request may still be logged, and the error says that nothing has changed.
-            let older = node.older_member().filter(|_| self.asked_behind.is_none());
-            return older.map(|node| Effect::End(ClusterError::OlderMember { node }));
+        let may_ask = self.gate.may_ask(node, wanted, self.asked_behind.is_none());
+        if may_ask != Ok(true) {
+            return may_ask.err().map(Effect::End);
         }
         self.asked_dictionary = Some((term, node.now));
         self.asked_behind.get_or_insert(core.last().0);
@@ -358,7 +359,7 @@ impl SchemaChanges {
         let node = view.node;
         // The requesting node finds the same once it has applied as much, or asks again.
         let Some((_, dictionary)) = node.lineage.next(wanted) else { return };
-        if view.is_disputed || node.who_may_not_read(wanted).is_some() {
+        if view.is_disputed || !self.gate.may_log(node, wanted) {
             return;
         }
         let digest = dictionary_digest(wanted);

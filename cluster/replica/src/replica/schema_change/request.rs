@@ -108,14 +108,9 @@ impl SchemaChanges {
             }));
         }
         if !request.was_sent.swap(true, Ordering::Relaxed)
-            && let Some(id) = node.who_may_not_read(&request.wanted)
+            && let Err(error) = node.check_schema_change(&request.wanted)
         {
-            let reason = format!(
-                "node {id} is unreachable or runs an older release. Expiry rules and nocase, \
-                 vector, prefix and spatial indexes need 0.2 on every node. Start or upgrade node \
-                 {id}"
-            );
-            return Break(Progress::Refused(SchemaChangeError::Unavailable { reason }));
+            return Break(Progress::Refused(error));
         }
         let condition = request.condition.map(|it| format!(" {} {}", it.class.0, it.since.0));
         let (from, condition) = (request.from, condition.unwrap_or_default());
