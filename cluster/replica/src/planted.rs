@@ -73,6 +73,10 @@ pub enum ReplicaBug {
     WinnerNeverHeld,
     /// A register is trusted although it shows an older record than before.
     RestoredArbiterTrusted,
+    /// Read leases are granted although a node's release does not know them.
+    LeaseBesideOlderNode,
+    /// A node of an older release is told that its transaction waits in line.
+    OlderNodeQueued,
 }
 
 /// Faults that a test can plant in a node's storage.

@@ -102,11 +102,15 @@ pub enum Planted {
     WinnerNeverHeld,
     /// A record that is older than the one before it is believed.
     RestoredArbiterTrusted,
+    /// Read leases are granted although a node's release does not know them.
+    LeaseBesideOlderNode,
+    /// A node of an older release is told that its transaction waits in line.
+    OlderNodeQueued,
 }
 
 impl Planted {
     /// All of them, each with the number of seeds within which it must be found.
-    pub const ALL: [(Planted, u64); 49] = [
+    pub const ALL: [(Planted, u64); 51] = [
         (Planted::EarlyCommitWithoutTerm, 2_000),
         (Planted::EarlyCommitWithoutQuorum, 500),
         (Planted::StaleIncarnation, 500),
@@ -156,6 +160,8 @@ impl Planted {
         (Planted::RecoveryBypassesArbiter, 300),
         (Planted::WinnerNeverHeld, 300),
         (Planted::RestoredArbiterTrusted, 300),
+        (Planted::LeaseBesideOlderNode, 100),
+        (Planted::OlderNodeQueued, 100),
     ];
 
     /// Whether it shows only where nodes have disks.
@@ -202,6 +208,7 @@ impl Planted {
                 | Planted::RestartedHolderCounts
                 | Planted::HoldersLostInImage
                 | Planted::RecoveryIgnoresLeases
+                | Planted::LeaseBesideOlderNode
         )
     }
 
@@ -215,6 +222,11 @@ impl Planted {
                 | Planted::WinnerNeverHeld
                 | Planted::RestoredArbiterTrusted
         )
+    }
+
+    /// Whether it shows only beside nodes of older releases.
+    pub fn needs_upgrades(self) -> bool {
+        matches!(self, Planted::LeaseBesideOlderNode | Planted::OlderNodeQueued)
     }
 
     /// The name on the command line.

@@ -41,6 +41,7 @@ mod slowness;
 mod traffic;
 mod transport;
 mod two_faults;
+mod upgrades;
 mod waits;
 mod wall_clocks;
 mod work;

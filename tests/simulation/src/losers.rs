@@ -8,6 +8,7 @@ use quorate_consensus::Term;
 use quorate_engine::{Submission, Tail, TransactionId};
 
 use crate::node::Process;
+use crate::upgrades::Release;
 use crate::world::World;
 
 /// A batch of calls that lost this often may have a reservation: other transactions lose to the
@@ -64,7 +65,8 @@ impl World {
             leader.replica.abandoned_windows() == 0
                 && leader.replica.counters().batches_lost < UNRESERVED_LOSSES
         };
-        if !self.leader_of(slot).is_some_and(is_sure) {
+        // The first release is not told which commit has won.
+        if self.oldest_release() == Release::First || !self.leader_of(slot).is_some_and(is_sure) {
             return Ok(());
         }
         self.report.losers_seen += 1;

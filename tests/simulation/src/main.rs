@@ -49,6 +49,9 @@ struct Arguments {
     /// Run two equal voters with an arbiter.
     #[arg(long)]
     pair: bool,
+    /// Begin with nodes of older releases, and upgrade them.
+    #[arg(long, conflicts_with_all = ["expiry", "indexes", "pair"])]
+    upgrades: bool,
     /// Switch this planted bug on.
     #[arg(long, value_parser = |name: &str| Planted::by_name(name).ok_or("no such planted bug"))]
     bug: Option<Planted>,
@@ -56,8 +59,8 @@ struct Arguments {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let Arguments { trace, disks, expiry, indexes, leases, pair, bug, .. } = arguments;
-    let options = Options { trace, disks, expiry, indexes, leases, pair, bug };
+    let Arguments { trace, disks, expiry, indexes, leases, pair, upgrades, bug, .. } = arguments;
+    let options = Options { trace, disks, expiry, indexes, leases, pair, upgrades, bug };
     let Arguments { seeds, first, replay: seed, planted, digests, .. } = arguments;
     let seeds = first..first.saturating_add(seeds.unwrap_or(0));
     let good = if planted {
@@ -89,10 +92,12 @@ fn many(seeds: std::ops::Range<u64>, options: &Options) -> bool {
     let indexes = if options.indexes { " --indexes" } else { "" };
     let leases = if options.leases { " --leases" } else { "" };
     let pair = if options.pair { " --pair" } else { "" };
+    let upgrades = if options.upgrades { " --upgrades" } else { "" };
     let bug = options.bug.map(|bug| format!(" --bug {}", bug.name())).unwrap_or_default();
     for failure in outcome.failures.iter().take(SHOWN_MAX) {
         let seed = failure.seed;
-        let again = format!("--replay {seed} --trace{disks}{expiry}{indexes}{leases}{pair}{bug}");
+        let again =
+            format!("--replay {seed} --trace{disks}{expiry}{indexes}{leases}{pair}{upgrades}{bug}");
         println!("FAILED {failure}\n       again with its trace: {again}");
     }
     if !outcome.failures.is_empty() && options.bug.is_none() {
@@ -185,7 +190,9 @@ fn find_planted() -> bool {
     std::panic::set_hook(Box::new(|_| {}));
     for (bug, budget) in Planted::ALL {
         let (disks, expiry, pair) = (bug.needs_disks(), bug.needs_expiry(), bug.needs_pair());
-        let options = Options { bug: Some(bug), disks, expiry, pair, ..Options::default() };
+        let upgrades = bug.needs_upgrades();
+        let options =
+            Options { bug: Some(bug), disks, expiry, pair, upgrades, ..Options::default() };
         let found = (1..=budget).find_map(|seed| run(seed, &options).1);
         match found {
             Some(failure) => println!("found    {:26} {failure}", bug.name()),

@@ -268,6 +268,8 @@ fn plant(mut settings: ReplicaSettings, bug: Option<Planted>) -> ReplicaSettings
         Some(Planted::RecoveryBypassesArbiter) => Some(ReplicaBug::RecoveryBypassesArbiter),
         Some(Planted::WinnerNeverHeld) => Some(ReplicaBug::WinnerNeverHeld),
         Some(Planted::RestoredArbiterTrusted) => Some(ReplicaBug::RestoredArbiterTrusted),
+        Some(Planted::LeaseBesideOlderNode) => Some(ReplicaBug::LeaseBesideOlderNode),
+        Some(Planted::OlderNodeQueued) => Some(ReplicaBug::OlderNodeQueued),
         _ => None,
     };
     settings

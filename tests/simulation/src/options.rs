@@ -20,6 +20,8 @@ pub struct Options {
     pub leases: bool,
     /// The cluster is two equal voters with an arbiter.
     pub pair: bool,
+    /// Nodes begin with the capabilities of older releases, and are upgraded.
+    pub upgrades: bool,
     /// A fault in the code under test, which the run should find.
     pub bug: Option<Planted>,
 }

@@ -14,8 +14,7 @@ impl World {
             Output::AskArbiter(request) => self.ask_arbiter(slot, request),
             Output::Send { to, message } => {
                 self.check_sent_once(slot, to, &message)?;
-                self.send(slot, to, &message);
-                Ok(())
+                self.send(slot, to, &message)
             }
             Output::Persist(persist) => self.persist(slot, persist),
             Output::Checkpoint(checkpoint) => self.write_checkpoint(slot, checkpoint),

@@ -132,6 +132,27 @@ pub struct Pairs {
     pub recoveries_refused: u64,
 }
 
+/// Counts of runs with older releases.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Upgrades {
+    /// Nodes that were upgraded among the faults.
+    pub in_storm: u64,
+    /// Nodes that were restarted for their upgrade once the mixed cluster was whole.
+    pub in_turn: u64,
+    /// Messages to older nodes that were checked.
+    pub messages_checked: u64,
+    /// Log entries in those.
+    pub entries_checked: u64,
+    /// Messages that travelled in an older form.
+    pub older_forms: u64,
+    /// Messages that have no older form, and were not sent.
+    pub withheld: u64,
+    /// Changes to a newer schema feature that their own node refused.
+    pub features_refused: u64,
+    /// Those that it passed on to the leader.
+    pub features_allowed: u64,
+}
+
 /// How often each thing that makes schedules hard happened, over one seed or many.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Report {
@@ -281,6 +302,8 @@ pub struct Report {
     pub leases: Leases,
     /// Counts of runs with a pair.
     pub pairs: Pairs,
+    /// Counts of runs with older releases.
+    pub upgrades: Upgrades,
     /// Runs in liveness mode.
     pub liveness: u64,
     /// Changes of the leader that the core saw in liveness mode.
@@ -359,6 +382,7 @@ impl Report {
         let has_disks = options.disks;
         let minimum = |name: &str| match name {
             name if options.pair => Pairs::minimum(name),
+            name if options.upgrades => Upgrades::minimum(name),
             "stored" if has_disks => 10_000,
             "checkpoints" | "power_cuts" | "blackouts" | "came_back_same" if has_disks => 50,
             "damaged" | "came_back_new" | "failed_disks" | "full" if has_disks => 5,
@@ -433,6 +457,7 @@ impl Report {
         };
         fields.extend(self.epochs.fields_mut().into_iter().chain(self.disks.fields_mut()));
         fields.extend(self.leases.fields_mut().into_iter().chain(self.pairs.fields_mut()));
+        fields.extend(self.upgrades.fields_mut());
         fields
     }
 }
@@ -500,6 +525,32 @@ impl Pairs {
             ("failed_at_return", &mut self.failed_at_return),
             ("requests_at_cut", &mut self.requests_at_cut),
             ("recoveries_refused", &mut self.recoveries_refused),
+        ]
+    }
+}
+
+impl Upgrades {
+    /// What a hundred runs with older releases must count. The other runs answer for the rest.
+    fn minimum(name: &str) -> u64 {
+        match name {
+            "acknowledged" | "messages_to_older" | "entries_to_older" => 5_000,
+            "older_forms" | "messages_withheld" => 200,
+            "features_refused" | "leases_begun" => 50,
+            "upgrades_in_storm" | "upgrades_in_turn" | "features_allowed" | "images" => 20,
+            _ => 0,
+        }
+    }
+
+    fn fields_mut(&mut self) -> Vec<(&'static str, &mut u64)> {
+        vec![
+            ("upgrades_in_storm", &mut self.in_storm),
+            ("upgrades_in_turn", &mut self.in_turn),
+            ("messages_to_older", &mut self.messages_checked),
+            ("entries_to_older", &mut self.entries_checked),
+            ("older_forms", &mut self.older_forms),
+            ("messages_withheld", &mut self.withheld),
+            ("features_refused", &mut self.features_refused),
+            ("features_allowed", &mut self.features_allowed),
         ]
     }
 }

@@ -26,6 +26,7 @@ impl World {
         let wait = 1 + self.rng.below(2 * slowly * self.mix.transaction_every_ms);
         self.after(wait, Event::Client { slot, life });
         self.check_progress(slot)?;
+        self.try_newer_features(slot)?;
         let who = (slot as u64, life);
         let is_held = self.rolling.is_on && self.clients_wait();
         let may_call = self.may_call(who);

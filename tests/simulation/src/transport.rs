@@ -10,12 +10,14 @@
 use quorate_consensus::Identity;
 use quorate_replica::replica::{Channel, Input, PeerMessage};
 use quorate_replica::wire::{
-    FrameWriter, Incoming, Kind, Misplaced, PAYLOAD_BYTES_MAX, READS, Stamp, decode, encode,
+    FrameWriter, Incoming, Kind, Misplaced, PAYLOAD_BYTES_MAX, Stamp, decode, encode_for,
+    is_sent_to,
 };
 
 use crate::bugs::Planted;
 use crate::judging::Place;
 use crate::network::{LinkId, Path, Segment};
+use crate::upgrades::Release;
 use crate::world::{Event, World};
 
 /// A link as one of its ends sees it.
@@ -24,6 +26,8 @@ pub(crate) struct End {
     pub(crate) peer: Identity,
     pub(crate) slot: usize,
     pub(crate) link: LinkId,
+    /// The older of the two releases in its handshake.
+    release: Release,
     /// When bytes arrived last.
     heard: u64,
     incoming: [Incoming; 3],
@@ -68,9 +72,9 @@ fn connection_epoch(link: LinkId, channel: Channel) -> u64 {
 }
 
 impl End {
-    fn new(peer: Identity, slot: usize, link: LinkId, now: u64) -> Self {
+    fn new(peer: Identity, slot: usize, link: LinkId, release: Release, now: u64) -> Self {
         let (incoming, tainted) = (Default::default(), [false; 3]);
-        Self { peer, slot, link, heard: now, incoming, tainted }
+        Self { peer, slot, link, release, heard: now, incoming, tainted }
     }
 
     /// Takes bytes in. Returns the messages that they complete, and the first error in them.
@@ -113,10 +117,10 @@ impl End {
     }
 }
 
-/// The frame of a message.
-fn framed(message: &PeerMessage, stamp: Stamp) -> Vec<u8> {
+/// The frame of a message, for a peer with the capabilities `reads`.
+fn framed(reads: u64, message: &PeerMessage, stamp: Stamp) -> Vec<u8> {
     let mut frame = FrameWriter::new();
-    encode(message, &mut frame);
+    encode_for(reads, message, &mut frame);
     let parts = frame.finish(Kind::Message, stamp).expect("messages fit into frames");
     let mut bytes = Vec::with_capacity(parts.iter().map(|part| part.as_slice().len()).sum());
     parts.iter().for_each(|part| bytes.extend_from_slice(part.as_slice()));
@@ -208,14 +212,15 @@ impl World {
 
     fn link_up(&mut self, slot: usize, peer: usize, link: LinkId) -> Result<(), String> {
         let Some(there) = self.nodes[peer].as_ref() else { return Ok(()) };
-        let (identity, provenance) = (there.identity, Some(there.provenance));
+        let (identity, release) = (there.identity, self.release_between(slot, peer));
+        let provenance = (release > Release::First).then_some(there.provenance);
         let (now, node) = (self.now, self.node_of(peer));
         let Some(process) = self.nodes[slot].as_mut() else { return Ok(()) };
-        if let Some(old) = process.up.insert(node, End::new(identity, peer, link, now)) {
+        if let Some(old) = process.up.insert(node, End::new(identity, peer, link, release, now)) {
             self.network.forget(old.link);
             self.step(slot, Input::PeerDown { peer: old.peer })?;
         }
-        self.step(slot, Input::PeerUp { peer: identity, provenance, reads: Some(READS) })
+        self.step(slot, Input::PeerUp { peer: identity, provenance, reads: Some(release.reads()) })
     }
 
     /// An end notices that its link broke.
@@ -253,7 +258,30 @@ impl World {
         self.after(wait, Event::Connect { a, b });
     }
 
-    pub(crate) fn send(&mut self, slot: usize, to: Identity, message: &PeerMessage) {
+    /// Sends a message in the form that the release of its link reads, if there is one.
+    pub(crate) fn send(
+        &mut self,
+        slot: usize,
+        to: Identity,
+        message: &PeerMessage,
+    ) -> Result<(), String> {
+        let end = self.nodes[slot].as_ref().and_then(|it| it.up.get(&(to.node.0 as usize)));
+        let Some(release) = end.map(|end| end.release) else { return Ok(()) };
+        if release == Release::Current {
+            self.transmit(slot, to, message);
+        } else if is_sent_to(release.reads(), message) {
+            let frame = framed(release.reads(), message, Stamp::default());
+            let (_, older) = decode_alone(&frame).ok_or("an older form cannot be decoded")?;
+            self.report.upgrades.older_forms += u64::from(older != *message);
+            self.check_readable(slot, to, &older)?;
+            self.transmit(slot, to, &older);
+        } else {
+            self.report.upgrades.withheld += 1;
+        }
+        Ok(())
+    }
+
+    fn transmit(&mut self, slot: usize, to: Identity, message: &PeerMessage) {
         let Some(process) = &self.nodes[slot] else { return };
         let from = process.identity;
         let Some(end) = process.up.get(&(to.node.0 as usize)) else { return };
@@ -262,7 +290,8 @@ impl World {
         let by_bulk = message.is_acknowledgement() && self.rng.below(2) == 0;
         let channel = if by_bulk { Channel::Bulk } else { message.channel() };
         let connection_epoch = connection_epoch(link, channel);
-        let frame = framed(message, Stamp { connection_epoch, ..process.stamp });
+        let stamp = Stamp { connection_epoch, ..process.stamp };
+        let frame = framed(end.release.reads(), message, stamp);
         self.digest.add(&[self.now, slot as u64, peer as u64], &frame);
         self.note_transfer(slot, peer, message);
         if self.mix.harsh {

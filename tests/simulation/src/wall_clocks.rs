@@ -47,6 +47,9 @@ impl WallClocks {
         if options.expiry || options.bug.is_some() || mix.jump_every_ms > 0 || rng.below(2) == 0 {
             return None;
         }
+        if options.upgrades {
+            return None; // beside older nodes the runtime does not wait for the cluster's time
+        }
         let nodes = mix.ranks.len();
         let first = rng.below(nodes as u64) as usize;
         let wrong = (first..=first + nodes.saturating_sub(3) / 2).map(|it| it % nodes).collect();

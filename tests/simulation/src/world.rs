@@ -37,6 +37,7 @@ use crate::rng::seeded;
 use crate::rolling::Rolling;
 use crate::slowness::Elections;
 use crate::transport::Frame;
+use crate::upgrades::Upgrades;
 use crate::waits::Waits;
 use crate::wall_clocks::WallClocks;
 use crate::work::{Effort, Working};
@@ -91,8 +92,10 @@ pub(crate) struct World {
     pub(crate) leases: Option<Leases>,
     /// The arbiters, in runs with a pair.
     pub(crate) pair: Option<Pair>,
+    /// The releases of the nodes, in runs with older ones.
+    pub(crate) upgrades: Option<Upgrades>,
     /// How often the program was changed so far; none if it stays as it is.
-    releases: Option<usize>,
+    pub(crate) releases: Option<usize>,
     /// Calls are spread over several queues.
     pub(crate) has_queues: bool,
     pub(crate) now: u64,
@@ -151,6 +154,7 @@ impl World {
         }
         let pair = Pair::of(seed, &mut mix, options);
         let leases = Leases::of(seed, &mut mix, options);
+        let upgrades = Upgrades::of(seed, &mut mix, options);
         let count = mix.ranks.len() + ADDED_MAX;
         let operators = Operators::new(&mix.ranks);
         let has_keys = options.disks && seed.is_multiple_of(7) && options.bug.is_none();
@@ -158,6 +162,7 @@ impl World {
             operators,
             leases,
             pair,
+            upgrades,
             wall_clocks: WallClocks::of(seed, &mix, options),
             rng,
             mix,

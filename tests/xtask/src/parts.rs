@@ -285,6 +285,8 @@ pub(crate) const LONG: &[Part] = &[
             Job(Computes, "xtask sim --seeds 50 --pair --disks"),
             Job(Computes, "xtask sim --seeds 120 --expiry"),
             Job(Computes, "xtask sim --seeds 30 --indexes"),
+            Job(Computes, "xtask sim --seeds 100 --upgrades"),
+            Job(Computes, "xtask sim --seeds 30 --upgrades --disks"),
         ],
         ..USUAL
     },

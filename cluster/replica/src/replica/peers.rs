@@ -21,6 +21,7 @@
 use std::collections::BTreeMap;
 
 use quorate_consensus::{Identity, NodeId};
+use quorate_planted::plant;
 
 use super::Replica;
 use super::node::Node;
@@ -110,6 +111,7 @@ impl Node {
     /// A listed node that is, or may be, of a release without leases. `was_granted`: this process
     /// has applied a grant, so some leader has seen that all nodes know them.
     pub(super) fn peer_without_leases(&self, was_granted: bool) -> Option<NodeId> {
+        plant!(self.settings, LeaseBesideOlderNode, return None);
         let knows = |peer: &Peer| peer.reads.is_some_and(|reads| reads & READS_LEASES != 0);
         self.others().find(|id| !self.peers.met.get(id).map_or(was_granted, knows))
     }

@@ -5,6 +5,7 @@
 
 use quorate_replica::replica::{Input, LEASE_WAIT_MS, Output, Phase};
 
+use crate::upgrades::Release;
 use crate::world::{Event, World};
 
 /// How long a replica keeps its lease after the last reader, ms.
@@ -51,6 +52,9 @@ impl World {
         self.after(wait, Event::Reader { slot, life });
         let process = self.nodes[slot].as_ref().filter(|it| !it.ended && !self.is_paused(slot));
         let Some(process) = process else { return Ok(()) };
+        if self.release_at(slot) < Release::Current {
+            return Ok(()); // older releases have no current reads
+        }
         if reports {
             let (token, index) = (REPORTERS + self.report.events, process.database.visible_index());
             return self.step(slot, Input::Acknowledge { token, index });

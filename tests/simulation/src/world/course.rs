@@ -71,6 +71,7 @@ impl World {
             return Err(format!("no operator could recover the cluster: {}", self.describe()));
         }
         self.calm_down();
+        self.finish_upgrades()?;
         self.give_up_lost_disks()?;
         self.become_whole()?;
         self.prove_leases()?;
@@ -155,7 +156,7 @@ impl World {
 
     /// Whether every node is there once with rank and leader, all hold the same, and nothing is
     /// under way.
-    fn is_whole(&self) -> bool {
+    pub(crate) fn is_whole(&self) -> bool {
         let count = self.nodes.len() / 2;
         let listed = |node: &usize| self.operators.lists(*node);
         let gone = |node: usize| self.nodes[node].is_none() && self.nodes[count + node].is_none();

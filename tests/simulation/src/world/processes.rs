@@ -70,6 +70,7 @@ impl World {
         // Later runs of this incarnation number their transactions from here on.
         let new = (u128::from(life) << 96) | ((slot as u128 + 1) << 40);
         self.count_start(slot);
+        self.upgrade_sometimes(slot);
         let keeping = self.open_disk(slot)?;
         let resumed = keeping.as_ref().map(Keeping::past).and_then(Past::resumed);
         let incarnation = resumed.map_or(new, |(before, _)| before);
