@@ -9,9 +9,9 @@ use crate::support::mini::{Machine, Mini, has_entries, others, ready, settings};
 use quorate_cluster::replica::{
     Input, LEASE_MS, LEASE_WAIT_MS, LeaseMessage, PeerMessage, ReplicaSettings,
 };
-use quorate_cluster::wire::READS_LEASES;
+use quorate_cluster::wire::{READS_LEASES, READS_PATCHES};
 use quorate_cluster::{AdminAnswer, AdminRequest};
-use quorate_consensus::{Identity, NodeId};
+use quorate_consensus::{Body, Identity, NodeId};
 use quorate_engine::{Acknowledge, CommitError, CommitOptions, Index, Outcome, TransactionId};
 
 type Tweak = fn(&mut ReplicaSettings);
@@ -413,4 +413,29 @@ fn no_lease_is_granted_or_renewed_beside_an_older_release() {
     set_release(&mut scene, false);
     scene.pass(LEASE_WAIT_MS + 20);
     assert_eq!(scene.mini.nodes[leader].database.visible_index(), Index(4), "both have ended");
+}
+
+/// It would stop at the grant, and of two nodes the other cannot complete the removal alone.
+#[test]
+fn no_lease_is_granted_until_the_removal_of_an_older_node_is_complete() {
+    let mut mini = Mini::start(&[1, 1]);
+    mini.relink_without(0, 1, READS_LEASES | READS_PATCHES);
+    mini.commit_when_ready("old");
+    mini.run(1_000);
+    let leader = mini.leader().unwrap();
+    let older = NodeId(1 - leader as u32);
+    let logged = |mini: &Mini| mini.nodes[leader].replica.core().unwrap().last().0;
+    let is_removed = |mini: &Mini| mini.nodes[leader].replica.roster().unwrap().is_removed(older);
+    mini.delay_ms = 20;
+    mini.operate(leader, AdminRequest::RemoveNode { node: older });
+    mini.run_until("it has left the roster", is_removed);
+    assert!(!mini.nodes[leader].replica.may_send_patches());
+
+    let (before, now) = (logged(&mini), mini.now());
+    mini.nodes[leader].replica.want_lease(now);
+    mini.run_until("the lease is granted", |mini| mini.nodes[leader].lease_until > now);
+    let core = mini.nodes[leader].replica.core().unwrap();
+    let last_config = core.committed_config().0;
+    let early = core.entries_from(before.next()).filter(|entry| entry.index < last_config);
+    assert_eq!(early.filter(|entry| matches!(entry.body, Body::Window { .. })).count(), 0);
 }

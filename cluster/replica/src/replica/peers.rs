@@ -98,7 +98,8 @@ impl Peers {
 impl Replica {
     /// True if this node's write sets may carry only the changed bytes of a large record.
     pub fn may_send_patches(&self) -> bool {
-        self.node.others().all(|id| self.node.peers.has(id, READS_PATCHES) == Some(true))
+        let mut nodes = self.node.others().chain(self.node.being_removed());
+        nodes.all(|id| self.node.peers.has(id, READS_PATCHES) == Some(true))
     }
 
     /// True if this node's write sets may reserve autoids.
@@ -113,7 +114,8 @@ impl Node {
     pub(super) fn peer_without_leases(&self, was_granted: bool) -> Option<NodeId> {
         plant!(self.settings, LeaseBesideOlderNode, return None);
         let knows = |peer: &Peer| peer.reads.is_some_and(|reads| reads & READS_LEASES != 0);
-        self.others().find(|id| !self.peers.met.get(id).map_or(was_granted, knows))
+        let listed = self.others().find(|id| !self.peers.met.get(id).map_or(was_granted, knows));
+        listed.or_else(|| self.last_seen_without(READS_LEASES))
     }
 
     /// A listed node that is linked, and lacks the capability.
@@ -125,17 +127,28 @@ impl Node {
     /// The same, or else a listed node that is away: it may come back as an older release.
     pub(super) fn possibly_without(&self, capability: u64) -> Option<NodeId> {
         let away = || self.others().find(|id| !self.links.contains_key(id));
-        self.linked_without(capability).or_else(away)
+        self.linked_without(capability).or_else(away).or_else(|| self.last_seen_without(capability))
     }
 
-    /// A listed node, connected or not, whose last handshake lacked the capability.
+    /// A node whose last handshake lacked the capability, even if it is away or being removed.
     pub(super) fn last_seen_without(&self, capability: u64) -> Option<NodeId> {
-        self.others().find(|id| self.peers.had(*id, capability) == Some(false))
+        if self.peers.ever_lacked & capability == 0 {
+            return None;
+        }
+        let mut nodes = self.others().chain(self.being_removed());
+        nodes.find(|id| self.peers.had(*id, capability) == Some(false))
     }
 
     /// The listed nodes whose release this process has never learned.
     pub(super) fn unmet(&self) -> impl Iterator<Item = NodeId> {
         self.others().filter(|id| self.peers.met.get(id).is_none_or(|peer| peer.reads.is_none()))
+    }
+
+    /// The nodes that have left the roster but not yet the configuration. They still apply the log,
+    /// and their removal may need their votes.
+    fn being_removed(&self) -> impl Iterator<Item = NodeId> {
+        let told = self.told_nodes.iter().flatten().map(|info| info.node_id);
+        told.filter(|id| *id != self.identity().node && self.roster.is_removed(*id))
     }
 
     fn others(&self) -> impl Iterator<Item = NodeId> {
