@@ -1,6 +1,7 @@
 //! The parts of the replica change only their own state, and return effects for all else.
 //!
-//! Privacy keeps them from the fields of `Member`. This keeps them from changing what they may read.
+//! Privacy keeps them from the fields of `Member`. This keeps them from changing what they may
+//! read.
 
 use crate::Finding;
 use crate::source::Source;

@@ -81,7 +81,8 @@ pub struct NodeHealth {
     pub worker_list: Vec<WorkerInfo>,
     /// Whether its data directory is encrypted; none without one, and from an earlier release.
     pub encrypted: Option<bool>,
-    /// The [fingerprint](quorate_log::Key::fingerprint) of the key that encrypts its data directory.
+    /// The [fingerprint](quorate_log::Key::fingerprint) of the key that encrypts its data
+    /// directory.
     pub key_fingerprint: Option<String>,
     /// The arbiter of its pair; none if neither it nor its cluster has one.
     pub arbiter: Option<ArbiterStatus>,

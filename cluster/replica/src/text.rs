@@ -6,7 +6,8 @@ use std::borrow::Cow;
 /// log. Characters that would begin a new line, change earlier output or hide a part of the text
 /// are escaped, as in `\n` or `\u{1b}`.
 ///
-/// Texts in an [`AdminAnswer`](crate::admin::AdminAnswer) that came over a connection are already escaped.
+/// Texts in an [`AdminAnswer`](crate::admin::AdminAnswer) that came over a connection are already
+/// escaped.
 pub fn printable(text: &str) -> Cow<'_, str> {
     if !text.contains(is_steering) {
         return Cow::Borrowed(text);

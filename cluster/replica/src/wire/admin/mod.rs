@@ -1,8 +1,8 @@
 //! The messages of an admin connection: a hello, an operator's requests, a node's answers.
 //!
 //! Such a connection belongs to no node and to no link. It begins with an [`AdminHello`], answered
-//! with an [`AdminWelcome`] or a [`RejectReason`](crate::error::RejectReason); then requests and answers
-//! alternate.
+//! with an [`AdminWelcome`] or a [`RejectReason`](crate::error::RejectReason); then requests and
+//! answers alternate.
 
 mod answer;
 mod hello;
