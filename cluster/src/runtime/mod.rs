@@ -85,8 +85,8 @@ use revocations::Revocations;
 use status_log::StatusLog;
 use waiting::Waiting;
 use wakeups::arrivals::ArrivalBatcher;
-use wakeups::lease::Lone;
 use wakeups::linger::Linger;
+use wakeups::loop_loan::Lone;
 use worker::Worker;
 
 pub(crate) use schema_change::{expect_programs_kept, unavailable};

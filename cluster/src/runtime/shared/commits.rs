@@ -12,7 +12,7 @@ use quorate_engine::{
 use quorate_forks::locks::MutexGuard;
 
 use super::super::command::Command;
-use super::super::wakeups::lease::LoneTicket;
+use super::super::wakeups::loop_loan::LoneTicket;
 use super::super::worker::STEP_US;
 use super::queue::Queued;
 use super::{Absent, Inbox, Shared, Stage};
@@ -180,7 +180,7 @@ impl Shared {
     ) -> Result<Arc<dyn CommitTicket>, CommitError> {
         let sequence = asked.0.id.sequence;
         match self.hand_in_commit(asked, options, None) {
-            Ok(slot) if self.lease.is_running() => {
+            Ok(slot) if self.loan.is_running() => {
                 let shared = self.itself.upgrade().expect("the caller holds it");
                 Ok(Arc::new(LoneTicket { slot, shared }))
             }

@@ -29,7 +29,7 @@ use quorate_forks::locks::{Condvar, Mutex, MutexGuard};
 use super::admin::AdminReply;
 use super::command::Command;
 use super::wakeups::idle::IdleRuntime;
-use super::wakeups::lease::Lease;
+use super::wakeups::loop_loan::Loan;
 use crate::admin::{AdminAnswer, AdminError};
 use crate::calls::Reply;
 use crate::error::{ClusterError, OutcomeError, ReloadError};
@@ -106,7 +106,7 @@ pub(crate) struct Shared {
     waker: Arc<Waker>,
     /// Holds the runtime while the listener sleeps.
     pub(super) idle: IdleRuntime,
-    pub(super) lease: Lease,
+    pub(super) loan: Loan,
     /// Set on a node with a disk.
     pub(super) checkpoints: OnceLock<Arc<CheckpointSigns>>,
     /// The node's folder has a key.
@@ -114,7 +114,7 @@ pub(crate) struct Shared {
     /// No application runs in this process, so only an operator may stop the node.
     pub(crate) is_served: AtomicBool,
     pub(super) post: OnceLock<Arc<Post>>,
-    /// For the tickets of a client with a lease.
+    /// For the tickets of a client that has the event loop on loan.
     itself: Weak<Self>,
     pub(super) limits: Limits,
     /// All nodes are known to read patches; see [`patches`](super::patches).
@@ -193,7 +193,7 @@ impl Shared {
             is_served: AtomicBool::new(false),
             is_encrypted: AtomicBool::new(false),
             post: OnceLock::new(),
-            lease: Lease::default(),
+            loan: Loan::default(),
             itself: Weak::clone(itself),
             limits,
             all_read_patches: AtomicBool::new(false),
@@ -444,7 +444,7 @@ slot.fill(Err(ReloadError::NotListening));
     }
 
     pub(super) fn wake(&self) {
-        self.lease.recall();
+        self.loan.recall();
         // Waking fails only if the eventfd is broken; the listener's next timer finds the work
         // then.
         let _ = self.waker.wake();

@@ -14,7 +14,7 @@
 //! The price: if the operating system preempts a client in the middle of this, the listener is held
 //! up for as long. It happens only while the node has no other commits under way.
 //!
-//! A client does not read sockets, dial or tick, unless it has a [`lease`](super::lease). If its
+//! A client does not read sockets, dial or tick, unless it has a [`loan`](super::loop_loan). If its
 //! turn creates work that is due before the listener would wake, it wakes the listener. A client
 //! that panics in the replica drops the runtime, as the listener itself would: all clients are
 //! answered, and the listener finds the runtime gone.
@@ -71,7 +71,7 @@ impl Runtime {
     pub(in crate::runtime) fn wait_idle(
         mut self: Box<Self>,
     ) -> Result<(Box<Self>, Result<(), ClusterError>), ClusterError> {
-        if self.may_poll() && self.lone.begins_lease() {
+        if self.may_poll() && self.lone.begins_loan() {
             return self.lend();
         }
         if self.linger() {
@@ -92,15 +92,15 @@ impl Runtime {
         Ok((runtime, waited.map_err(waiting_failed)))
     }
 
-    /// Leaves the sockets to a lone client until its lease ends; see [`lease`](super::lease).
+    /// Leaves the sockets to a lone client until its loan ends; see [`loan`](super::loop_loan).
     fn lend(mut self: Box<Self>) -> Result<(Box<Self>, Result<(), ClusterError>), ClusterError> {
         let shared = Arc::clone(&self.shared);
-        self.begin_lease();
+        self.begin_loan();
         shared.idle.put(self);
-        shared.lease.wait_for_end();
+        shared.loan.wait_for_end();
         let ended_at = Instant::now();
         let mut runtime = shared.idle.take_back().ok_or(ClusterError::Panicked)?;
-        runtime.lone.lease_ended(ended_at, Instant::now());
+        runtime.lone.loan_ended(ended_at, Instant::now());
         let waited = runtime.transport().wait(Some(Duration::ZERO));
         Ok((runtime, waited.map_err(waiting_failed)))
     }

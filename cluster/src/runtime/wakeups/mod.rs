@@ -3,7 +3,7 @@
 //! | module | while | saves |
 //! | --- | --- | --- |
 //! | [`idle`] | one client is at work | waking the listener to send |
-//! | [`lease`] | one client commits again and again | waking the listener and the client |
+//! | [`loop_loan`] | one client commits again and again | waking the listener and the client |
 //! | [`linger`] | commits follow each other closely | the listener's sleep, and small windows |
 //! | [`arrivals`] | a few clients read or call together | a round trip for the first of them |
 //! | `slot::cohort` | many commits are answered together | a system call for each client |
@@ -13,5 +13,5 @@
 
 pub(super) mod arrivals;
 pub(super) mod idle;
-pub(super) mod lease;
 pub(super) mod linger;
+pub(super) mod loop_loan;

@@ -10,9 +10,9 @@
 //! commits without a pause the listener lends the sockets out. The client then does whole turns of
 //! the loop while it waits for its commit, and no thread of this node wakes another.
 //!
-//! The lease ends at once when any other thread needs the listener or the client pauses, and
+//! The loan ends at once when any other thread needs the listener or the client pauses, and
 //! otherwise [`TERM`] after the last answer. No thread watches the sockets between two commits, so
-//! after the last commit of a run other nodes may wait for this long. Leases that serve only a few
+//! after the last commit of a run other nodes may wait for this long. Loans that serve only a few
 //! commits become rare.
 //!
 //! A client polls the sockets without sleeping for [`SPIN`] at most. If answers take longer,
@@ -20,8 +20,8 @@
 //! often.
 //!
 //! A client that loses the processor while it holds the runtime blocks the listener, and with it
-//! the heartbeats. So the listener times its wait for the runtime at the end of a lease. After a
-//! wait of [`LATE`] it grants no lease for a time, which grows to some seconds if that recurs.
+//! the heartbeats. So the listener times its wait for the runtime at the end of a loan. After a
+//! wait of [`LATE`] it grants no loan for a time, which grows to some seconds if that recurs.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -40,14 +40,14 @@ const STREAK: u32 = 8;
 /// The longest time from an answer to the next commit. No thread watches the sockets meanwhile.
 const PAUSE_MAX: Duration = Duration::from_micros(100);
 
-/// How long a lease lasts after the last answer.
+/// How long a loan lasts after the last answer.
 const TERM: Duration = Duration::from_millis(1);
 
-/// A client that keeps the runtime this long after its lease is short of processor time. Its last
+/// A client that keeps the runtime this long after its loan is short of processor time. Its last
 /// wait for the sockets accounts for one term at most.
 const LATE: Duration = TERM.saturating_mul(4);
 
-/// A lease that served fewer commits did not pay.
+/// A loan that served fewer commits did not pay.
 const SERVED_LEAST: u32 = 16;
 
 /// How long a client polls the sockets without sleeping.
@@ -55,7 +55,7 @@ const SPIN: Duration = Duration::from_micros(100);
 
 /// Until when the sockets are lent, if they are.
 #[derive(Debug, Default)]
-pub(in crate::runtime) struct Lease {
+pub(in crate::runtime) struct Loan {
     until: Mutex<Option<Instant>>,
     recalled: Condvar,
 }
@@ -66,9 +66,9 @@ pub(in crate::runtime) struct Lone {
     /// How many lone commits followed each other, and when the last was answered.
     streak: u32,
     answered_at: Option<Instant>,
-    /// How many commits the present lease has served; `None` without a lease.
+    /// How many commits the present loan has served; `None` without a loan.
     served: Option<u32>,
-    leases: Backoff,
+    loans: Backoff,
     spins: Backoff,
     rest: Rest,
 }
@@ -79,7 +79,7 @@ pub(in crate::runtime) struct LoneTicket {
     pub(in crate::runtime) shared: Arc<Shared>,
 }
 
-impl Lease {
+impl Loan {
     fn begin(&self) {
         *self.until.lock() = Some(Instant::now() + TERM);
     }
@@ -88,21 +88,21 @@ impl Lease {
         self.until.lock().is_some()
     }
 
-    /// Prolongs the lease, unless it has ended.
+    /// Prolongs the loan, unless it has ended.
     fn renew(&self, now: Instant) {
         if let Some(until) = &mut *self.until.lock() {
             *until = now + TERM;
         }
     }
 
-    /// Ends the lease, if there is one.
+    /// Ends the loan, if there is one.
     pub(in crate::runtime) fn recall(&self) {
         if self.until.lock().take().is_some() {
             self.recalled.notify_one();
         }
     }
 
-    /// The listener sleeps until the lease has expired or is recalled.
+    /// The listener sleeps until the loan has expired or is recalled.
     pub(in crate::runtime) fn wait_for_end(&self) {
         let mut until = self.until.lock();
         while let Some(end) = until.filter(|end| Instant::now() < *end) {
@@ -126,36 +126,36 @@ impl Lone {
     }
 
     /// True if the listener is to lend the sockets now.
-    pub(in crate::runtime) fn begins_lease(&mut self) -> bool {
+    pub(in crate::runtime) fn begins_loan(&mut self) -> bool {
         if self.streak < STREAK {
             return false;
         }
         self.streak = 1; // a commit that does not follow makes it 0
         let rests = self.answered_at.is_some_and(|now| self.rest.lasts_at(now));
-        self.served = (!rests && self.leases.may_try()).then_some(0);
+        self.served = (!rests && self.loans.may_try()).then_some(0);
         self.served.is_some()
     }
 
-    /// The lease ended at `ended_at`, and the listener has the runtime back `now`.
-    pub(in crate::runtime) fn lease_ended(&mut self, ended_at: Instant, now: Instant) {
+    /// The loan ended at `ended_at`, and the listener has the runtime back `now`.
+    pub(in crate::runtime) fn loan_ended(&mut self, ended_at: Instant, now: Instant) {
         self.rest.waited(ended_at, now, LATE);
         if let Some(served) = self.served.take() {
-            self.leases.tried(served < SERVED_LEAST);
+            self.loans.tried(served < SERVED_LEAST);
             self.streak = 0;
         }
     }
 }
 
 impl Runtime {
-    /// Prepares the lease that [`Lone::begins_lease`] granted. The listener lends the runtime next.
-    pub(in crate::runtime) fn begin_lease(&mut self) {
+    /// Prepares the loan that [`Lone::begins_loan`] granted. The listener lends the runtime next.
+    pub(in crate::runtime) fn begin_loan(&mut self) {
         self.linger.is_on = false;
-        // Before the listener counts as asleep: a thread that wakes it must find the lease.
-        self.shared.lease.begin();
+        // Before the listener counts as asleep: a thread that wakes it must find the loan.
+        self.shared.loan.begin();
         if self.prepare_sleep() == 0 {
-            self.shared.lease.recall();
+            self.shared.loan.recall();
         }
-        // Deadlines are met by the client's turns, or when the lease has expired.
+        // Deadlines are met by the client's turns, or when the loan has expired.
         self.sleeps_until = 1;
     }
 
@@ -164,7 +164,7 @@ impl Runtime {
         let Some(served) = self.lone.served else { return false };
         let spins_until = self.lone.spins.may_try().then(|| Instant::now() + SPIN);
         while !slot.is_filled() {
-            if !self.shared.lease.is_running() || self.finished.is_some() {
+            if !self.shared.loan.is_running() || self.finished.is_some() {
                 return false;
             }
             let spins = spins_until.is_some_and(|until| Instant::now() < until);
@@ -184,7 +184,7 @@ impl Runtime {
             self.lone.spins.tried(now > until);
         }
         self.lone.served = Some(served.saturating_add(1));
-        self.shared.lease.renew(now);
+        self.shared.loan.renew(now);
         self.lone.streak > 0
     }
 }
@@ -214,11 +214,11 @@ impl CommitTicket for LoneTicket {
     fn wait_for(&self, limit: Duration) -> Option<CommitResult> {
         let start = Instant::now();
         if limit >= 2 * TERM {
-            // The lease ends in one term, and the last wait for the sockets in another. The turns
+            // The loan ends in one term, and the last wait for the sockets in another. The turns
             // are not bounded, though: applying a large window can overrun `limit`.
             self.serve();
         } else if !self.slot.is_filled() {
-            self.shared.lease.recall();
+            self.shared.loan.recall();
         }
         CommitTicket::wait_for(&*self.slot, limit.saturating_sub(start.elapsed()))
     }
@@ -242,60 +242,60 @@ mod tests {
     use crate::runtime::pair::Pair;
     use crate::slot::Slot;
 
-    /// How many leases `commits` lone commits get, with this pause before each. No lease is used.
-    fn leases(lone: &mut Lone, commits: u32, pause: Duration) -> usize {
+    /// How many loans `commits` lone commits get, with this pause before each. No loan is used.
+    fn loans(lone: &mut Lone, commits: u32, pause: Duration) -> usize {
         let mut now = Instant::now();
         let mut commit = || {
             now += pause;
             lone.answered(true, now, now);
-            let begins = lone.begins_lease();
-            lone.lease_ended(now, now);
+            let begins = lone.begins_loan();
+            lone.loan_ended(now, now);
             begins
         };
         (0..commits).filter(|_| commit()).count()
     }
 
     #[test]
-    fn only_a_run_of_lone_commits_gets_a_lease_and_unused_leases_become_rare() {
-        assert_eq!(leases(&mut Lone::default(), 1_000, 2 * PAUSE_MAX), 0);
-        assert_eq!(leases(&mut Lone::default(), STREAK, PAUSE_MAX), 0);
-        assert_eq!(leases(&mut Lone::default(), STREAK + 1, PAUSE_MAX), 1);
-        assert!(leases(&mut Lone::default(), 10_000, PAUSE_MAX) < 15);
+    fn only_a_run_of_lone_commits_gets_a_loan_and_unused_loans_become_rare() {
+        assert_eq!(loans(&mut Lone::default(), 1_000, 2 * PAUSE_MAX), 0);
+        assert_eq!(loans(&mut Lone::default(), STREAK, PAUSE_MAX), 0);
+        assert_eq!(loans(&mut Lone::default(), STREAK + 1, PAUSE_MAX), 1);
+        assert!(loans(&mut Lone::default(), 10_000, PAUSE_MAX) < 15);
         let (mut lone, now) = (Lone::default(), Instant::now());
         for (is_lone, took) in [(false, Duration::ZERO), (true, TERM)] {
             (lone.streak, lone.answered_at) = (STREAK, Some(now));
             lone.answered(is_lone, now, now + took);
-            assert!(!lone.begins_lease());
+            assert!(!lone.begins_loan());
         }
     }
 
     #[test]
-    fn a_client_that_blocks_the_listener_gets_no_lease_for_a_growing_time() {
+    fn a_client_that_blocks_the_listener_gets_no_loan_for_a_growing_time() {
         let (mut lone, mut now) = (Lone::default(), Instant::now());
-        let gets_lease = |lone: &mut Lone, at: Instant| {
-            (lone.streak, lone.answered_at, lone.leases) = (STREAK, Some(at), Backoff::default());
-            lone.begins_lease()
+        let gets_loan = |lone: &mut Lone, at: Instant| {
+            (lone.streak, lone.answered_at, lone.loans) = (STREAK, Some(at), Backoff::default());
+            lone.begins_loan()
         };
-        lone.lease_ended(now - 2 * TERM, now);
-        assert!(gets_lease(&mut lone, now), "its last wait for the sockets may take a term");
+        lone.loan_ended(now - 2 * TERM, now);
+        assert!(gets_loan(&mut lone, now), "its last wait for the sockets may take a term");
         for rest_ms in [400, 1_600, 4_000, 4_000] {
-            lone.lease_ended(now - 100 * TERM, now);
+            lone.loan_ended(now - 100 * TERM, now);
             now += Duration::from_millis(rest_ms);
-            assert!(!gets_lease(&mut lone, now - TERM), "before a rest of {rest_ms} ms is over");
-            assert!(gets_lease(&mut lone, now), "after a rest of {rest_ms} ms");
+            assert!(!gets_loan(&mut lone, now - TERM), "before a rest of {rest_ms} ms is over");
+            assert!(gets_loan(&mut lone, now), "after a rest of {rest_ms} ms");
         }
     }
 
     /// Lends the sockets, but not for a limited time: no thread waits for the end.
     fn lend(mut runtime: Box<Runtime>) {
         runtime.lone = Lone { streak: STREAK, ..Lone::default() };
-        assert!(runtime.lone.begins_lease());
-        runtime.begin_lease();
+        assert!(runtime.lone.begins_loan());
+        runtime.begin_loan();
         Arc::clone(&runtime.shared).idle.put(runtime);
     }
 
     #[test]
-    fn a_client_with_a_lease_hears_the_other_node_itself() {
+    fn a_client_with_a_loan_hears_the_other_node_itself() {
         let Pair { own, mut runtime, other: _other, _folder } = Pair::start();
         let shared = Arc::clone(&runtime.shared);
         let insert = || {
@@ -303,16 +303,16 @@ mod tests {
             let values = [("x", Value::Unsigned(1))];
             connection.transact(Isolation::Snapshot, |tx| tx.insert_values("A", &values)).unwrap();
         };
-        // A turn can bring work that ends the lease early. Then this thread goes on as listener.
+        // A turn can bring work that ends the loan early. Then this thread goes on as listener.
         for _ in 0..100 {
             lend(runtime);
             runtime = thread::scope(|scope| {
                 let client = scope.spawn(insert);
-                while shared.lease.is_running() && !client.is_finished() {
+                while shared.loan.is_running() && !client.is_finished() {
                     thread::sleep(TERM);
                 }
                 let mut runtime = shared.idle.take_back().unwrap();
-                shared.lease.recall();
+                shared.loan.recall();
                 while !client.is_finished() {
                     runtime.turn(runtime.now() + 1).unwrap();
                 }
@@ -326,21 +326,21 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_ends_when_no_client_will_watch_the_sockets_or_the_listener_is_wanted() {
+    fn a_loan_ends_when_no_client_will_watch_the_sockets_or_the_listener_is_wanted() {
         let Pair { own: _own, runtime, other: _other, _folder } = Pair::start();
         let shared = Arc::clone(&runtime.shared);
-        shared.lease.begin();
-        shared.lease.wait_for_end();
-        assert!(!shared.lease.is_running(), "it expired");
+        shared.loan.begin();
+        shared.loan.wait_for_end();
+        assert!(!shared.loan.is_running(), "it expired");
 
-        shared.lease.begin();
+        shared.loan.begin();
         let ticket = LoneTicket { slot: Slot::new(), shared: Arc::clone(&shared) };
         assert_eq!(ticket.try_wait(), None);
-        assert!(!shared.lease.is_running(), "this client does not block");
+        assert!(!shared.loan.is_running(), "this client does not block");
 
         lend(runtime);
         shared.tell(Command::Status(Slot::new()));
-        assert!(!shared.lease.is_running(), "another thread has a command");
+        assert!(!shared.loan.is_running(), "another thread has a command");
         drop(shared.idle.take_back());
     }
 }
