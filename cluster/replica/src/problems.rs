@@ -262,12 +262,12 @@ impl ClusterStatus {
             let health = other.present_health().filter(|health| health.ready && is_settled);
             other.info.node_id != own && health.is_some_and(|it| !it.unreachable.contains(&node))
         };
-        let witness = self.members.iter().find(reaches).filter(|_| member.joined);
+        let rollback = self.members.iter().find(reaches).filter(|_| member.joined);
         if let Some(advice) = self.expiry_that_bars(member) {
-            let kind = witness.map_or(ProblemKind::Down, |_| ProblemKind::Unreachable);
+            let kind = rollback.map_or(ProblemKind::Down, |_| ProblemKind::Unreachable);
             return (kind, format!("node {node} at {addr} is not connected{why}: {advice}"));
         }
-        match witness {
+        match rollback {
             Some(other) => {
                 let text = format!(
                     "node {own} has no connection to node {node} at {addr}{why}, although node {} \

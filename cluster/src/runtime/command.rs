@@ -66,7 +66,7 @@ pub(super) enum Command {
     Arbiter(u64, Result<Vec<u8>, String>),
     /// Everything that the replica gave to be stored is on disk, up to this sequence.
     Persisted { sequence: u64 },
-    /// The newest memory of the replica is on disk, and does not put the node in question.
+    /// The newest memory of the replica is on disk, and does not make the node suspect.
     EndOfDoubt,
     /// It is time for a checkpoint.
     CheckpointDue,

@@ -14,7 +14,7 @@ impl Runtime {
         let (status, now) = (self.replica.status(), self.now());
         let health = self.health(&status);
         let mut waiting_for = self.replica.reasons_to_wait();
-        waiting_for.extend(self.replica.peers_set_aside());
+        waiting_for.extend(self.replica.peers_in_quarantine());
         let member = |member: &crate::replica::MemberStatus| {
             let transport = self.transport.as_ref();
             let mut described = ClusterMember::unknown(self.node_info(member.node)?.clone());

@@ -93,7 +93,7 @@ fn a_power_cut_in_async_mode_is_not_forgotten_by_a_change_to_sync() {
     assert!(!has_leader_within(&mut mini, 10_000), "neither has the acknowledged commit");
 }
 
-/// The question was sent on an earlier connection, by a peer that is no longer in question.
+/// The question was sent on an earlier connection, by a peer that is no longer suspect.
 #[test]
 fn a_late_question_about_a_disk_does_not_keep_a_new_node_from_its_leader() {
     let disks = machines(3);

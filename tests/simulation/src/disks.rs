@@ -94,7 +94,7 @@ impl Machine {
     }
 
     /// Rolls the disks back to an earlier copy.
-    pub(crate) fn be_put_back(&mut self, earlier: Machine) {
+    pub(crate) fn roll_back(&mut self, earlier: Machine) {
         *self = Machine { boots: self.boots, ..earlier };
     }
 
@@ -273,7 +273,7 @@ impl World {
     }
 
     /// The replica wants its memory stored. The end of a doubt takes time, like other writes. Any
-    /// other memory is stored at once, because `put_back` counts on the witnesses' records.
+    /// other memory is stored at once, because `roll_back` counts on the peers' records.
     pub(crate) fn remember(&mut self, slot: usize, memory: Memory) -> Result<(), String> {
         let process = self.nodes[slot].as_mut().ok_or("a dead node remembers")?;
         let keeping = process.keeping.as_mut().ok_or("a node without a disk remembers")?;

@@ -35,8 +35,8 @@ pub(crate) enum Fault {
     Operator,
     /// The power is cut everywhere.
     Blackout,
-    /// A disk is copied, or put back as it was.
-    PutBack,
+    /// A disk is copied, or rolled back as it was.
+    RollBack,
     /// The newest write of a log is damaged.
     DamagedEnd,
     /// A disk gives no answer.
@@ -60,7 +60,7 @@ impl Fault {
         Fault::Jump,
         Fault::Operator,
         Fault::Blackout,
-        Fault::PutBack,
+        Fault::RollBack,
         Fault::DamagedEnd,
         Fault::Hang,
         Fault::LoneLink,
@@ -86,7 +86,7 @@ impl World {
             Fault::Jump => self.mix.jump_every_ms,
             Fault::Operator => self.mix.operate_every_ms,
             Fault::Blackout => self.mix.blackout_every_ms,
-            Fault::PutBack => self.mix.put_back_every_ms,
+            Fault::RollBack => self.mix.roll_back_every_ms,
             Fault::DamagedEnd => self.mix.damaged_end_every_ms,
             Fault::Hang => self.mix.hang_every_ms,
             Fault::LoneLink => self.mix.lone_link_every_ms,
@@ -110,7 +110,7 @@ impl World {
             Fault::Jump => self.jump(),
             Fault::Operator => self.operate()?,
             Fault::Blackout => self.cut_power(),
-            Fault::PutBack => self.copy_or_put_back(),
+            Fault::RollBack => self.copy_or_roll_back(),
             Fault::DamagedEnd => self.damage_end(),
             Fault::Hang => self.hang(),
             Fault::LoneLink => self.break_one_link(),
@@ -176,9 +176,9 @@ impl World {
     fn is_quorum_without(&self, victim: usize) -> bool {
         // A leaving node may be gone at any moment, with the entries that it holds.
         let stays = |process: &Process| process.replica.phase() == Phase::Member;
-        // A node whose disk was put back may have lost entries. A node that cannot tell
+        // A node whose disk was rolled back may have lost entries. A node that cannot tell
         // whether that happened has to assume it.
-        let holds = |slot: usize| slot != victim && !self.copies.needs_witnesses(slot);
+        let holds = |slot: usize| slot != victim && !self.copies.needs_peers(slot);
         let others = self.nodes.iter().enumerate().filter(|(slot, _)| holds(*slot));
         let others: Vec<&Process> = others.filter_map(|(_, process)| process.as_ref()).collect();
         // Only one of two processes under one id can be reached, and both may be needed, at the

@@ -123,8 +123,8 @@ pub struct Mix {
     pub narrow_every_ms: u64,
     /// Mean time between power cuts that strike every node; 0 for none.
     pub blackout_every_ms: u64,
-    /// Mean time between disks that are copied or put back; 0 for never.
-    pub put_back_every_ms: u64,
+    /// Mean time between disks that are copied or rolled back; 0 for never.
+    pub roll_back_every_ms: u64,
     /// Mean time between two logs whose newest write is damaged, ms; 0 for never.
     pub damaged_end_every_ms: u64,
     /// Nodes without a disk, by bit.
@@ -221,7 +221,7 @@ impl Mix {
             narrow_every_ms: 0,
             accept_loss_after_ms: 0,
             blackout_every_ms: 0,
-            put_back_every_ms: 0,
+            roll_back_every_ms: 0,
             damaged_end_every_ms: 0,
             diskless: 0,
             bare: 0,
@@ -303,7 +303,7 @@ impl Mix {
         self.blackout_every_ms = if rng.below(3) == 0 { 0 } else { rng.between(500, 4_000) };
         self.diskless = if rng.below(4) == 0 { rng.below(1 << 7) } else { 0 };
         self.disk_trouble = *rng.pick(&[0, 0, 1_000, 20_000]);
-        self.put_back_every_ms = if rng.below(3) == 0 { 0 } else { rng.between(100, 800) };
+        self.roll_back_every_ms = if rng.below(3) == 0 { 0 } else { rng.between(100, 800) };
         self.damaged_end_every_ms = if rng.below(3) == 0 { 0 } else { rng.between(100, 1_500) };
         self.slow_sync_ms = *rng.pick(&[0, 0, 0, 0, 0, 0, 0, 0, 0, 30, 150, 500]);
         self.hang_every_ms = if rng.below(3) == 0 { rng.between(500, 3_000) } else { 0 };

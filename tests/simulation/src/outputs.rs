@@ -96,7 +96,7 @@ impl World {
         let process = self.nodes[slot].as_mut().ok_or("a dead node says something")?;
         match output {
             Output::Remember(memory) => {
-                if memory.is_in_question {
+                if memory.is_suspect {
                     self.copies.note_caught(slot);
                 }
                 return self.remember(slot, memory);
@@ -104,10 +104,10 @@ impl World {
             Output::Provenance(provenance) => {
                 process.provenance = provenance;
                 let is_cut = process.replica.core().is_some_and(|core| core.bound().is_some());
-                if provenance.trust == Trust::InQuestion || is_cut {
+                if provenance.trust == Trust::Suspect || is_cut {
                     let keeping = process.keeping.as_mut();
                     keeping.into_iter().for_each(|it| it.doubt(process.identity.incarnation));
-                    self.report.disks.in_question += 1;
+                    self.report.disks.suspect += 1;
                     self.copies.note_unsure(slot);
                 }
             }

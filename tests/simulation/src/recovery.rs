@@ -155,7 +155,7 @@ impl World {
                 self.after(ASK_AGAIN_MS, Event::Recover);
                 return Ok(());
             }
-            // The survivor is in question, and knows of a node with a newer log.
+            // The survivor is suspect, and knows of a node with a newer log.
             AdminAnswer::Refused(AdminError::Invalid { .. }) if !is_apart => {
                 let end = |slot: usize| {
                     let (last, last_term) = self.nodes[slot].as_ref()?.replica.core()?.last();

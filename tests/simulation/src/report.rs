@@ -38,7 +38,7 @@ pub struct Disks {
     /// Runs in which a quorum waited for a lost disk, until its operator accepted the loss.
     pub losses_accepted: u64,
     /// Nodes that doubted their disk.
-    pub in_question: u64,
+    pub suspect: u64,
     /// Nodes that came back between their promise to form the cluster and their first state.
     pub came_back_promised: u64,
     /// Nodes that came back as the same incarnation, as a new one with old state, and with nothing.
@@ -47,10 +47,10 @@ pub struct Disks {
     pub came_back_new: u64,
     /// See [`Disks::came_back_same`].
     pub came_back_bare: u64,
-    /// Disks that were put back to an earlier state.
-    pub put_back: u64,
-    /// Disks put back without a trace in their files.
-    pub put_back_unseen: u64,
+    /// Disks that were rolled back to an earlier state.
+    pub roll_back: u64,
+    /// Disks rolled back without a trace in their files.
+    pub roll_back_unseen: u64,
 }
 
 /// Counts of lost majorities and their recoveries.
@@ -388,8 +388,8 @@ impl Report {
             "damaged" | "came_back_new" | "failed_disks" | "full" if has_disks => 5,
             "slow_syncs" | "hangs" if has_disks => 20,
             "came_back_bare" if has_disks => 1,
-            "put_back" | "damaged_ends" | "in_question" if has_disks => 20,
-            "put_back_unseen" | "came_back_at_once" if has_disks => 2,
+            "roll_back" | "damaged_ends" | "suspect" if has_disks => 20,
+            "roll_back_unseen" | "came_back_at_once" if has_disks => 2,
             "waited_for_commits" if has_disks => 1,
             // Runs with disks switch these faults off: see `Mix::give_disks`.
             name if has_disks && NOT_WITH_DISKS.contains(&name) => 0,
@@ -572,13 +572,13 @@ impl Disks {
             ("came_back_at_once", &mut self.came_back_at_once),
             ("waited_for_commits", &mut self.waited_for_commits),
             ("losses_accepted", &mut self.losses_accepted),
-            ("in_question", &mut self.in_question),
+            ("suspect", &mut self.suspect),
             ("came_back_promised", &mut self.came_back_promised),
             ("came_back_same", &mut self.came_back_same),
             ("came_back_new", &mut self.came_back_new),
             ("came_back_bare", &mut self.came_back_bare),
-            ("put_back", &mut self.put_back),
-            ("put_back_unseen", &mut self.put_back_unseen),
+            ("roll_back", &mut self.roll_back),
+            ("roll_back_unseen", &mut self.roll_back_unseen),
         ]
     }
 }

@@ -103,7 +103,7 @@ impl Replica {
             self.node.event(ClusterEvent::Disconnected(peer));
         }
         self.node.await_voters(Vec::new());
-        let says = self.node.witness.reset();
+        let says = self.node.rollback.reset();
         self.node.output(Output::Provenance(says));
         self.node.output(Output::Reborn { identity });
     }
@@ -114,8 +114,8 @@ impl Replica {
         if self.node.ending != Ending::No {
             return Err(AdminError::Stopped);
         }
-        // A node in question cannot use its quorum, even if its own rank alone is one.
-        if member.has_quorum(&self.node) && !self.node.witness.is_in_question() {
+        // A suspect cannot use its quorum, even if its own rank alone is one.
+        if member.has_quorum(&self.node) && !self.node.rollback.is_suspect() {
             let lacks = member.lack_by_newer_ranks(&self.node).is_some();
             let Some((peer, _)) = member.newer_ranks(&self.node).filter(|_| lacks) else {
                 return Err(AdminError::StillQuorum);

@@ -10,7 +10,7 @@ use quorate_engine::{Index, TransactionId};
 
 use super::holders::Holders;
 use super::lineage::Lineage;
-use super::rollback::Testimony;
+use super::rollback::DiskReport;
 use super::roster::{Roster, RosterChange, RosterError};
 use crate::epoch::Epoch;
 use crate::procedure::CallRequest;
@@ -140,7 +140,7 @@ pub enum PeerMessage {
     /// Asks whether the sender ever had more than its disk has now. See [`Trust`](super::Trust).
     AskDisk,
     /// The answer to [`PeerMessage::AskDisk`], or an unsolicited notice that the receiver had more.
-    Disk(Testimony),
+    Disk(DiskReport),
     /// Everything up to this entry is committed and stored at the sender: on its disk, or wherever
     /// else it keeps its log.
     Holds {

@@ -74,7 +74,7 @@ use blank::{Blank, Next};
 use joining::Joining;
 use member::{Beginning, Member};
 use node::{Ending, Link, Node};
-use rollback::Witness;
+use rollback::Rollback;
 use sample::sample;
 
 pub use crate::counters::Counters;
@@ -99,7 +99,7 @@ pub use message::{
 };
 pub use preparation::{Preparation, Prepared};
 pub use register::{NoRecord, Record};
-pub use rollback::{Memory, Provenance, Seen, Testimony, Trust};
+pub use rollback::{DiskReport, Memory, Provenance, Seen, Trust};
 pub use roster::{Roster, RosterChange, RosterError, RosterNode};
 pub use schema_change::{ChangeRequest, Progress};
 pub use schema_features::has_default_now;
@@ -208,7 +208,7 @@ impl Replica {
     pub fn with_promise(mut self, run: u32) -> Self {
         assert!(matches!(self.stage, Stage::Blank(_)), "a node with state has kept its promise");
         let (end, memory) = (EntryIndex(0), Memory::default());
-        self.node.witness = Witness::restored(&self.node.settings, run, end, memory);
+        self.node.rollback = Rollback::restored(&self.node.settings, run, end, memory);
         self.come_back();
         self
     }
@@ -276,7 +276,7 @@ impl Replica {
         let mut replica = Self::new(settings, applier, dictionary, cluster_id_seed, now);
         let Stored { last, head, log, run, memory } = stored;
         let end = log.entries.last().map_or(last, |entry| entry.index);
-        replica.node.witness = Witness::restored(&replica.node.settings, run, end, memory);
+        replica.node.rollback = Rollback::restored(&replica.node.settings, run, end, memory);
         let ImageHead {
             last_term,
             config,
@@ -372,7 +372,7 @@ impl Replica {
             Stage::Ended => api::NEVER,
             Stage::Joining(joining) => joining.next_request(),
             Stage::Member(member) => {
-                let question = self.node.witness.deadline().unwrap_or(api::NEVER);
+                let question = self.node.rollback.deadline().unwrap_or(api::NEVER);
                 member.next_wakeup(&self.node).min(question).min(self.node.disk_due_at)
             }
         }
@@ -441,7 +441,7 @@ impl Replica {
             }
             Input::PeerDown { peer } => {
                 self.node.peers.down(peer);
-                self.node.witness.connection_broke(peer);
+                self.node.rollback.connection_broke(peer);
                 self.link_broke(peer);
             }
             Input::Receive { from, message } => self.receive(from, message),
@@ -706,7 +706,7 @@ impl Replica {
 
     fn veto(&mut self, on: bool) {
         self.node.vetoed = on;
-        let held_back = self.node.witness.is_in_question();
+        let held_back = self.node.rollback.is_suspect();
         if let Stage::Member(member) = &mut self.stage {
             member.veto(&mut self.node, on || held_back);
         }
@@ -767,7 +767,7 @@ impl Replica {
             return;
         }
         debug_assert_eq!(node.ending, Ending::No, "a node without state ends at once");
-        debug_assert!(!node.witness.is_in_question(), "a node without state is in question");
+        debug_assert!(!node.rollback.is_suspect(), "a node without state is in question");
         for output in sample(node.outbox()) {
             let is_core = matches!(output, Output::Send { message: PeerMessage::Core(_), .. });
             debug_assert!(was_member || !is_core, "a node without state sent {output:?}");

@@ -18,7 +18,7 @@ use super::peers::Peers;
 use super::pending::{Pending, RequestKind};
 use super::preparation::Preparations;
 use super::register::Register;
-use super::rollback::{Provenance, Witness};
+use super::rollback::{Provenance, Rollback};
 use super::roster::Roster;
 use super::sample::sample;
 #[cfg(doc)]
@@ -106,7 +106,7 @@ pub(crate) struct Node {
     pub(super) founded_at: Ticks,
     /// It begins no cluster for now; see [`Replica::delay_forming`](super::Replica::delay_forming).
     pub(super) delays_forming: bool,
-    pub(super) witness: Witness,
+    pub(super) rollback: Rollback,
     pub(super) register: Register,
     /// See [`Replica::await_verdict`](super::Replica::await_verdict).
     pub(super) awaits_verdict: bool,
@@ -158,7 +158,7 @@ impl Node {
         let listed = settings.ranks.iter().zip(addresses);
         let roster = Roster::new(listed.map(|(rank, addr)| (addr.unwrap_or_default(), *rank)));
         let roster = roster.without(|id| settings.addresses.get(id).is_some_and(String::is_empty));
-        let witness = Witness::new(&settings);
+        let rollback = Rollback::new(&settings);
         Self {
             roster,
             epoch: Epoch::default(),
@@ -178,7 +178,7 @@ impl Node {
             founds_alone: false,
             founded_at: 0,
             delays_forming: false,
-            witness,
+            rollback,
             register: Register::default(),
             awaits_verdict: false,
             pending: Pending::default(),
@@ -440,7 +440,7 @@ impl Node {
 
     pub(super) fn assert_invariants(&self) {
         self.pending.assert_invariants();
-        self.witness.assert_invariants(self);
+        self.rollback.assert_invariants(self);
         let (persisted, persisting) = (self.persisted, self.persisting);
         debug_assert!(persisted <= persisting, "write {persisted} is stored, of {persisting}");
         if !self.settings.is_durable {
@@ -449,8 +449,11 @@ impl Node {
         for (&id, link) in sample(&self.links) {
             debug_assert_eq!(id, link.identity.node, "a link is filed under another node");
             debug_assert_ne!(id, self.identity().node, "a node is linked to itself");
-            debug_assert!(!self.witness.is_aside(id), "node {id} is both linked and set aside");
-            debug_assert!(!self.witness.is_in_question(), "a node in question is linked to {id}");
+            debug_assert!(
+                !self.rollback.is_quarantined(id),
+                "node {id} is both linked and set aside"
+            );
+            debug_assert!(!self.rollback.is_suspect(), "a node in question is linked to {id}");
         }
     }
 }

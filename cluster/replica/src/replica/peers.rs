@@ -43,7 +43,7 @@ struct Peer {
     reads: Option<u64>,
     /// `reads` is that of its newest connection.
     is_current: bool,
-    /// Its connected process. That may have no link yet, while a disk is in question.
+    /// Its connected process. That may have no link yet, while a disk is suspect.
     connected: Option<Identity>,
 }
 

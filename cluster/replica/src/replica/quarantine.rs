@@ -5,7 +5,7 @@ use quorate_consensus::{Identity, NodeId};
 
 use super::api::Output;
 use super::message::PeerMessage;
-use super::rollback::{Context, Effect, Provenance, Trust, testimony};
+use super::rollback::{Context, Effect, Provenance, Trust, disk_report};
 use super::{Replica, Stage};
 use crate::logging::{info, warn};
 
@@ -29,15 +29,15 @@ macro_rules! context {
 }
 
 impl Replica {
-    /// The newest [`Output::Remember`] is on disk, and does not put this node in question. A
+    /// The newest [`Output::Remember`] is on disk, and does not make this node suspect. A
     /// cleared node is not ready before that.
     pub fn end_of_doubt_is_stored(&mut self) {
-        self.node.witness.end_of_doubt_is_stored();
+        self.node.rollback.end_of_doubt_is_stored();
     }
 
     /// Starts a node that restored its state from its disk.
     pub(super) fn come_back(&mut self) {
-        let effects = self.node.witness.start(&context!(self));
+        let effects = self.node.rollback.start(&context!(self));
         self.obey_rollback(effects);
     }
 
@@ -47,7 +47,7 @@ impl Replica {
         if let Some(old) = self.node.links.get(&peer.node).map(|link| link.identity) {
             self.link_broke(old);
         }
-        let effects = self.node.witness.meet(&context!(self), peer, says);
+        let effects = self.node.rollback.meet(&context!(self), peer, says);
         self.obey_rollback(effects);
     }
 
@@ -61,33 +61,33 @@ impl Replica {
         if !is_of_disks && self.node.is_linked(from) {
             return false;
         }
-        let effects = self.node.witness.receive(&context!(self), from, message);
+        let effects = self.node.rollback.receive(&context!(self), from, message);
         self.obey_rollback(effects);
         true
     }
 
     pub(super) fn attend_rollback(&mut self) {
-        let effects = self.node.witness.attend(&context!(self));
+        let effects = self.node.rollback.attend(&context!(self));
         if !effects.is_empty() {
             self.obey_rollback(effects);
         }
     }
 
     pub(super) fn unheard_peers(&self) -> Vec<NodeId> {
-        self.node.witness.unheard_peers(&context!(self))
+        self.node.rollback.unheard_peers(&context!(self))
     }
 
     pub(super) fn remember(&mut self) {
         let node = &mut self.node;
-        if let Some(memory) = node.witness.take_memory(&node.settings, &node.roster, node.now) {
+        if let Some(memory) = node.rollback.take_memory(&node.settings, &node.roster, node.now) {
             node.output(Output::Remember(memory));
         }
     }
 
-    /// Clears this node: nothing that it may lack can do harm. Does nothing unless it is in
-    /// question.
+    /// Clears this node: nothing that it may lack can do harm. Does nothing unless it is
+    /// suspect.
     pub(super) fn be_cleared(&mut self) {
-        if !self.node.witness.is_in_question() {
+        if !self.node.rollback.is_suspect() {
             return;
         }
         info!("this node is taking part again, and is fetching any log entries that it lacks");
@@ -126,9 +126,9 @@ impl Replica {
     }
 
     fn report_log(&mut self, peer: Identity) {
-        debug_assert!(self.node.witness.is_aside(peer.node), "a report for linked {peer:?}");
+        debug_assert!(self.node.rollback.is_quarantined(peer.node), "a report for linked {peer:?}");
         let message = match self.core() {
-            Some(core) => PeerMessage::Disk(testimony(core)),
+            Some(core) => PeerMessage::Disk(disk_report(core)),
             None => PeerMessage::Standing(self.standing()), // it says that there is no log
         };
         self.node.output(Output::send(peer, message));
@@ -166,7 +166,7 @@ impl Replica {
     /// Changes this node's trust, and reconnects to all peers with the new provenance.
     fn trust(&mut self, trust: Trust) {
         self.break_links();
-        let says = self.node.witness.set_trust(trust);
+        let says = self.node.rollback.set_trust(trust);
         self.remember();
         self.node.output(Output::Provenance(says));
         self.node.output(Output::Relink);
@@ -177,6 +177,6 @@ impl Replica {
         let peers: Vec<Identity> = self.node.links.values().map(|link| link.identity).collect();
         peers.into_iter().for_each(|peer| self.link_broke(peer));
         debug_assert!(self.node.links.is_empty(), "links are left: {:?}", self.node.links);
-        self.node.witness.all_connections_broke();
+        self.node.rollback.all_connections_broke();
     }
 }

@@ -97,9 +97,9 @@ impl Replica {
         member.may_commit(&self.node) && member.lack_by_newer_ranks(&self.node).is_none()
     }
 
-    /// The peers that are connected, but not linked because this node is in question.
-    pub fn peers_set_aside(&self) -> Vec<(NodeId, Message)> {
-        let witness = &self.node.witness;
+    /// The peers that are connected, but not linked because this node is suspect.
+    pub fn peers_in_quarantine(&self) -> Vec<(NodeId, Message)> {
+        let rollback = &self.node.rollback;
         let Stage::Member(member) = &self.stage else { return Vec::new() };
         let with_more = loss::peer_with_more(&self.node, member.core());
         let describe = |node| {
@@ -110,7 +110,7 @@ impl Replica {
         };
         let nodes = self.node.roster.iter().map(|(node, _)| node);
         nodes
-            .filter(|node| witness.is_in_question() && witness.is_aside(*node))
+            .filter(|node| rollback.is_suspect() && rollback.is_quarantined(*node))
             .map(describe)
             .collect()
     }
@@ -252,7 +252,7 @@ impl Replica {
         ))
     }
 
-    /// The witnesses that this node waits for while its disk is in question.
+    /// The peers that this node waits for while its disk is suspect.
     fn waits_for_reports(&self) -> Vec<(NodeId, Message)> {
         let why = if !self.node.awaited_voters.is_empty() {
             "this node stopped during the cluster's first start"
@@ -310,7 +310,7 @@ impl Replica {
             }
             Stage::Member(_) => {}
         }
-        if self.node.witness.is_in_question() {
+        if self.node.rollback.is_suspect() {
             return self.waits_for_reports();
         }
         let Some(member) = member else { return reasons };
@@ -338,7 +338,7 @@ impl Replica {
         let absent = |node: &NodeId| *node != own && !self.node.links.contains_key(node);
         for node in self.node.roster.iter().map(|(node, _)| node).filter(absent) {
             let Some(mut reason) = self.why_needed(member, node) else { continue };
-            if self.node.witness.is_aside(node) {
+            if self.node.rollback.is_quarantined(node) {
                 reason = Message::new(format!(
                     "{SET_ASIDE} its data directory was copied or restored from an old copy, so it \
                      cannot vote yet"
@@ -353,7 +353,7 @@ impl Replica {
                         use `recover` on this node, losing any commits that this node lacks";
             reasons.push((node, reason.advise(step)));
         }
-        let risk = loss::commits_at_risk_aside(&self.node, member.core());
+        let risk = loss::commits_at_risk_in_quarantine(&self.node, member.core());
         reasons.extend(risk.map(|risk| (own, risk.message().after("a decision: "))));
         if let reason @ QuorumReason::Disputed { .. } = member.quorum_reason(&self.node) {
             reasons.push((own, reason.message().after("the nodes to agree on the data: ")));
@@ -377,7 +377,10 @@ impl Replica {
         let steps = [
             step(!view.is_current(), "a leader and the latest log entries"),
             step(member.is_overdue(), "a large commit or schema change to finish (it is overdue)"),
-            step(node.witness.would_be_doubted(), "its disk to record that the node has caught up"),
+            step(
+                node.rollback.would_be_doubted(),
+                "its disk to record that the node has caught up",
+            ),
             (!node.schema_settled).then(|| member.awaited_schema()),
             step(member.has_returned(node), "the leader to log that this node has rejoined"),
             step(wants_rank, "the leader to restore its vote, the last step of joining"),

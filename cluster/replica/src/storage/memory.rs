@@ -1,19 +1,19 @@
-//! The file beside a node's log that holds the node's memory, as a witness, of the other nodes and
+//! The file beside a node's log that holds the node's memory of the other nodes and
 //! of itself (see [`Trust`](crate::replica::Trust)).
 //!
 //! ```text
-//!   place 16 | crc32c of the rest 4 | version 1 | incarnation 16 | in question 1 | count 4 |
+//!   place 16 | crc32c of the rest 4 | version 1 | incarnation 16 | suspect 1 | count 4 |
 //!     per node: node 4, incarnation 16, run 4, tag 4, held 8, came back with less 1
 //!   if the log was cut: term 8 | index 8
 //! ```
 //!
-//! *In question* is 0, 1, or 2 if the log was only cut. Term and index are the end of the newest
+//! *Suspect* is 0, 1, or 2 if the log was only cut. Term and index are the end of the newest
 //! log that the node may have had. Earlier releases did not store them.
 //!
 //! Each process writes the file anew, and its *place* reveals a copy (see `placed`).
 //!
-//! A file that cannot be read may have said that the node is in question, or may be a copy. So the
-//! node is in question then.
+//! A file that cannot be read may have said that the node is suspect, or may be a copy. So the
+//! node is suspect then.
 
 use std::io;
 
@@ -34,7 +34,7 @@ const CUT: u8 = 2;
 /// The size of one node's record, bytes.
 const SEEN_BYTES: usize = 4 + 16 + 4 + 4 + 8 + 1;
 
-/// The memory of this incarnation. It is in question if the file says so, is a copy, or cannot
+/// The memory of this incarnation. It is suspect if the file says so, is a copy, or cannot
 /// be decoded.
 ///
 /// # Errors
@@ -52,10 +52,10 @@ pub(super) fn read(disk: &dyn Disk, incarnation: u128) -> io::Result<Memory> {
                  suspected of data loss"
             );
             let incarnation = Incarnation(incarnation);
-            return Ok(Memory { incarnation, is_in_question: true, ..Memory::default() });
+            return Ok(Memory { incarnation, is_suspect: true, ..Memory::default() });
         }
     };
-    memory.is_in_question |= is_copy;
+    memory.is_suspect |= is_copy;
     if memory.incarnation.0 != incarnation {
         memory.end_doubts();
     }
@@ -75,8 +75,8 @@ fn encode(memory: &Memory) -> Vec<u8> {
     let mut writer = Writer::new();
     writer.u8(VERSION);
     writer.u128(memory.incarnation.0);
-    let cut_from = memory.cut_from.filter(|_| !memory.is_in_question);
-    writer.u8(if cut_from.is_some() { CUT } else { u8::from(memory.is_in_question) });
+    let cut_from = memory.cut_from.filter(|_| !memory.is_suspect);
+    writer.u8(if cut_from.is_some() { CUT } else { u8::from(memory.is_suspect) });
     writer.u32(memory.seen.len() as u32);
     for (node, seen) in &memory.seen {
         writer.u32(node.0);
@@ -100,8 +100,8 @@ fn decode(bytes: &[u8]) -> Result<Memory, Malformed> {
     }
     let incarnation = Incarnation(reader.u128()?);
     let doubt = reader.u8()?;
-    let is_in_question = doubt != 0 && doubt != CUT;
-    let mut memory = Memory { incarnation, is_in_question, ..Memory::default() };
+    let is_suspect = doubt != 0 && doubt != CUT;
+    let mut memory = Memory { incarnation, is_suspect, ..Memory::default() };
     for _ in 0..reader.count(SEEN_BYTES)? {
         let node = NodeId(reader.u32()?);
         let seen = Seen {
@@ -153,7 +153,7 @@ mod tests {
         drop(Folder::open(&there).unwrap());
         fs::copy(here.join(NAME), there.join(NAME)).unwrap();
         let copy = Folder::open(&there).unwrap();
-        let doubted = Memory { is_in_question: true, ..memory.clone() };
+        let doubted = Memory { is_suspect: true, ..memory.clone() };
         assert_eq!(read(&copy, 5).unwrap(), doubted);
         assert_eq!(read(&copy, 6).unwrap(), memory, "of another incarnation");
         // The next write records the copy's own place, and the node's memory at that time.
@@ -178,22 +178,22 @@ mod tests {
     }
 
     #[test]
-    fn any_damage_puts_the_node_in_question() {
+    fn any_damage_makes_the_node_suspect() {
         let place = tempfile::tempdir().unwrap();
         let (folder, path) = (Folder::open(place.path()).unwrap(), place.path().join(NAME));
         write(&folder, &Memory { incarnation: Incarnation(5), ..Memory::default() }).unwrap();
-        assert!(!read(&folder, 5).unwrap().is_in_question);
+        assert!(!read(&folder, 5).unwrap().is_suspect);
         let whole = fs::read(&path).unwrap();
         for at in 0..whole.len() {
             fs::write(&path, &whole[..at]).unwrap();
-            assert!(read(&folder, 5).unwrap().is_in_question, "cut to {at} bytes");
+            assert!(read(&folder, 5).unwrap().is_suspect, "cut to {at} bytes");
         }
         // The first 16 bytes are the place; file systems differ in how much of it they check.
         for at in 16..whole.len() {
             let mut damaged = whole.clone();
             damaged[at] ^= 1;
             fs::write(&path, damaged).unwrap();
-            assert!(read(&folder, 5).unwrap().is_in_question, "a bit of byte {at}");
+            assert!(read(&folder, 5).unwrap().is_suspect, "a bit of byte {at}");
         }
     }
 }

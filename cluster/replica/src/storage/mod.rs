@@ -85,7 +85,7 @@ pub enum Past {
         run: u32,
     },
     /// The node is the same as before. If its disk may lack something that it promised, its
-    /// [`Memory`] puts it in question.
+    /// [`Memory`] makes it suspect.
     Same {
         /// Its incarnation.
         incarnation: u128,
@@ -341,16 +341,15 @@ impl Storage {
     pub fn remember(&mut self, memory: Memory) {
         // Until the new incarnation's state is stored, the disk holds the previous incarnation's.
         let is_stored = memory.incarnation.0 == self.life.incarnation;
-        let &Memory { is_in_question, cut_from, .. } =
-            if is_stored { &memory } else { &self.memory };
-        self.memory = Memory { is_in_question, cut_from, ..memory };
+        let &Memory { is_suspect, cut_from, .. } = if is_stored { &memory } else { &self.memory };
+        self.memory = Memory { is_suspect, cut_from, ..memory };
         self.is_memory_new = true;
         if self.life.generation > 0 {
             self.store_memory();
         }
     }
 
-    /// True once for each memory that is on disk and does not put this node in question. The
+    /// True once for each memory that is on disk and does not make this node suspect. The
     /// caller then tells the replica: see [`Replica::end_of_doubt_is_stored`].
     ///
     /// [`Replica::end_of_doubt_is_stored`]: crate::replica::Replica::end_of_doubt_is_stored

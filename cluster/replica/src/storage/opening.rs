@@ -188,7 +188,7 @@ impl Storage {
         match self.past {
             Past::None => self.life.incarnation = incarnation,
             Past::Promised { run, .. } => {
-                // Witnesses take a run number that they have seen before for an old disk.
+                // Peers take a run number that they have seen before for an old disk.
                 (self.life.incarnation, self.life.run) = (incarnation, run);
                 promise::write(&*self.disk, incarnation, run)?;
             }

@@ -174,7 +174,7 @@ impl Welcome {
 wire_struct!(Card { identity, nonce, cluster_id, epoch, node_count });
 wire_struct!(Provenance { run, tag, end, trust });
 wire_enum!(Channel, "no such channel", { 0 => Control, 1 => Bulk, 2 => State });
-wire_enum!(Trust, "no such trust", { 0 => Plain, 1 => InQuestion, 2 => Cleared });
+wire_enum!(Trust, "no such trust", { 0 => Plain, 1 => Suspect, 2 => Cleared });
 
 wire_enum!(RejectReason, "no such reason", {
     1 => VersionUnsupported { min, max },

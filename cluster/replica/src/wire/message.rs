@@ -20,9 +20,9 @@ use crate::capabilities::{
 use crate::codec::{Sink, Wire, wire_cases, wire_enum, wire_struct};
 use crate::procedure::CallRequest;
 use crate::replica::{
-    Claim, DeclineReason, Fitness, Genesis, Holders, ImageHead, ImageId, ImagePiece, LeaseMessage,
-    Lineage, PairReport, PeerMessage, RefusalReason, Request, Roster, RosterChange, RosterError,
-    Standing, Testimony,
+    Claim, DeclineReason, DiskReport, Fitness, Genesis, Holders, ImageHead, ImageId, ImagePiece,
+    LeaseMessage, Lineage, PairReport, PeerMessage, RefusalReason, Request, Roster, RosterChange,
+    RosterError, Standing,
 };
 use crate::shortfall::Shortfall;
 
@@ -147,7 +147,7 @@ wire_enum!(PeerMessage, "no such message", {
     44 => AskClock { asked_at },
     45 => Clock { asked_at, unix_ns },
     50 => AskDisk,
-    51 => Disk(testimony),
+    51 => Disk(disk_report),
     52 => Holds { entry },
     55 => Diskless,
     70 => Working,
@@ -214,7 +214,7 @@ wire_enum!(RefusalReason, "no such reason to refuse", {
     20 => Queued,
 });
 
-wire_cases!(Testimony, "no such testimony", {
+wire_cases!(DiskReport, "no such testimony", {
     1 () => [Self::HadMore],
     2 () => [Self::Replaced],
     3 (last, last_term, term, config)

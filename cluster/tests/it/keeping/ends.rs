@@ -419,7 +419,8 @@ fn a_node_whose_commit_is_contradicted_stops_and_keeps_it() {
     [0, 1].into_iter().for_each(|node| mini.cut(node, 2));
     mini.run(2_000);
     let index = mini.commit(1, "acknowledged");
-    // The whole disk goes back while its only witness is away, which no node can notice.
+    // The whole disk goes back while the only peer that knows more is away, which no node can
+    // notice.
     restart(&mut mini, 0, &mut earlier);
     assert!(is_ready_within(&mut mini, &[0, 2], 10_000));
     mini.commit(2, "later");
@@ -446,13 +447,13 @@ fn a_contradicted_node_says_so_and_leaves_its_folder_alone_from_then_on() {
     let disks = Disks::new(3);
     disks.open_all(&[0, 1, 2]).into_iter().for_each(Node::kill);
     let copied = disks.folder.path().join("copied");
-    crate::put_back::copy(&disks.path(0), &copied);
+    crate::roll_back::copy(&disks.path(0), &copied);
     let nodes = disks.open_all(&[0, 1]);
     add(&mut nodes[1].db.connect().unwrap(), "lost", 1).unwrap();
     add(&mut nodes[1].db.connect().unwrap(), "lost", 1).unwrap();
     nodes.into_iter().for_each(Node::kill);
-    crate::put_back::put_back_unseen(&disks, &copied, 0);
-    fs::remove_file(disks.path(1).join("log/seen")).unwrap(); // node 1 is no witness
+    crate::roll_back::roll_back_unseen(&disks, &copied, 0);
+    fs::remove_file(disks.path(1).join("log/seen")).unwrap(); // node 1 has no record
     raise_term(&disks.path(2));
     let nodes = disks.open_all(&[0, 2]);
     add(&mut nodes[0].db.connect().unwrap(), "later", 1).unwrap();

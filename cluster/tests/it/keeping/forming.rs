@@ -134,7 +134,7 @@ fn running_and_promised() -> (Mini, Machine) {
 }
 
 #[test]
-fn a_disk_that_is_put_back_to_its_promise_joins_as_a_new_incarnation() {
+fn a_disk_that_is_rolled_back_to_its_promise_joins_as_a_new_incarnation() {
     let (mut mini, promised) = running_and_promised();
     assert!(is_ready_within(&mut mini, &[0, 1, 2], 20_000));
     mini.run(2_000); // the others learn how much it holds
@@ -153,7 +153,7 @@ fn a_copy_of_a_promise_does_not_count() {
 }
 
 #[test]
-fn a_process_that_ended_before_the_forming_puts_no_founder_in_question() {
+fn a_process_that_ended_before_the_forming_makes_no_founder_suspect() {
     let (ranks, disks) = ([1, 1, 1], machines(3));
     let mut mini = Mini::open(&ranks, &disks, true);
     mini.meet(1, 2);

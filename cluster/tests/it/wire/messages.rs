@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use quorate_cluster::replica::{
-    Claim, DeclineReason, Fitness, Genesis, Holder, Holders, ImageHead, ImageId, ImagePiece,
-    LeaseMessage, PairReport, PeerMessage, Provenance, RefusalReason, Request, Roster,
-    RosterChange, RosterError, Standing, Testimony, Trust,
+    Claim, DeclineReason, DiskReport, Fitness, Genesis, Holder, Holders, ImageHead, ImageId,
+    ImagePiece, LeaseMessage, PairReport, PeerMessage, Provenance, RefusalReason, Request, Roster,
+    RosterChange, RosterError, Standing, Trust,
 };
 use quorate_cluster::wire::Card;
 use quorate_cluster::{CallRequest, Epoch, RejectReason};
@@ -289,18 +289,18 @@ pub(crate) fn message() -> impl Strategy<Value = PeerMessage> {
             .prop_map(|(last, term, config)| PeerMessage::Ranks { last, term, config }),
         1 => fitness().prop_map(PeerMessage::Fitness),
         1 => Just(PeerMessage::AskDisk),
-        1 => testimony().prop_map(PeerMessage::Disk),
+        1 => disk_report().prop_map(PeerMessage::Disk),
         1 => entry_index().prop_map(|entry| PeerMessage::Holds { entry }),
     ]
 }
 
-fn testimony() -> impl Strategy<Value = Testimony> {
+fn disk_report() -> impl Strategy<Value = DiskReport> {
     prop_oneof![
-        Just(Testimony::HadMore),
-        Just(Testimony::Replaced),
+        Just(DiskReport::HadMore),
+        Just(DiskReport::Replaced),
         (entry_index(), term(), term(), any::<bool>(), config()).prop_map(
             |(last, last_term, term, is_led, config)| {
-                Testimony::Log { last, last_term, term, is_led, config }
+                DiskReport::Log { last, last_term, term, is_led, config }
             }
         ),
     ]
@@ -308,7 +308,7 @@ fn testimony() -> impl Strategy<Value = Testimony> {
 
 /// A node's provenance; the first release sends none.
 pub(crate) fn provenance() -> impl Strategy<Value = Option<Provenance>> {
-    let trust = prop::sample::select(vec![Trust::Plain, Trust::InQuestion, Trust::Cleared]);
+    let trust = prop::sample::select(vec![Trust::Plain, Trust::Suspect, Trust::Cleared]);
     let said = (any::<u32>(), any::<u32>(), entry_index(), trust);
     prop::option::of(said.prop_map(|(run, tag, end, trust)| Provenance { run, tag, end, trust }))
 }

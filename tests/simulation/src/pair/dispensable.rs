@@ -47,7 +47,7 @@ impl World {
                 && other.replica.roster().is_none_or(|it| it == roster)
         };
         let mut ways = self.pair().ways.iter().enumerate();
-        !self.copies.needs_witnesses(slot)
+        !self.copies.needs_peers(slot)
             && !self.pair().bereft.contains(&slot)
             && core.bound().is_none()
             && stays_pair(core, roster)

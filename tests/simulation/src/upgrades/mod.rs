@@ -61,7 +61,7 @@ impl Upgrades {
         }
         if oldest == First {
             // It cannot be asked what another node's disk has lost.
-            (mix.put_back_every_ms, mix.damaged_end_every_ms) = (0, 0);
+            (mix.roll_back_every_ms, mix.damaged_end_every_ms) = (0, 0);
         }
         Some(Self { rng, releases, oldest })
     }

@@ -74,7 +74,7 @@ impl World {
         let keeping = self.open_disk(slot)?;
         let resumed = keeping.as_ref().map(Keeping::past).and_then(Past::resumed);
         let incarnation = resumed.map_or(new, |(before, _)| before);
-        let is_same = resumed.is_some() && !self.copies.is_put_back(slot);
+        let is_same = resumed.is_some() && !self.copies.is_rolled_back(slot);
         let identity = Identity::new(self.node_of(slot) as u32, incarnation);
         let seed = u128::from(self.rng.bits());
         let rate = self.mix.clock_rate(&mut self.rng);

@@ -14,7 +14,7 @@ impl Member {
     }
 
     pub(in super::super) fn disk_was_restored(&mut self, node: &mut Node, forgotten: CoreInput) {
-        self.core.keep_newest(node.witness.reports());
+        self.core.keep_newest(node.rollback.reports());
         self.drive(node, forgotten);
     }
 

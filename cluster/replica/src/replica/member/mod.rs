@@ -212,7 +212,7 @@ impl Member {
         // A process before this one may have led any term until now.
         let last_led = if is_new { Term(0) } else { hard.term };
         // The others may have gone on since an earlier process promised to form the cluster.
-        let is_late = last == EntryIndex(0) && node.witness.has_run_before();
+        let is_late = last == EntryIndex(0) && node.rollback.has_run_before();
         let has_arrived = is_origin && !is_late;
         plant!(node.settings, ReadyTooEarly, has_arrived = true);
         let start = Start { hard, last, last_term, config: config.clone(), entries, commit };

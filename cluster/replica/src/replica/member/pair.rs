@@ -52,7 +52,7 @@ impl Member {
 
     pub(in super::super) fn look_at_hold(&mut self, node: &mut Node) {
         if self.pairing.look_at_hold(&view!(self, node)) {
-            self.veto(node, node.vetoed || node.witness.is_in_question());
+            self.veto(node, node.vetoed || node.rollback.is_suspect());
         }
     }
 

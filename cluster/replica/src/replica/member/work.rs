@@ -124,7 +124,7 @@ impl Member {
         }
         let is_overdue = node.applier.time_of_work().is_some_and(|time| node.now >= time.end);
         if std::mem::replace(&mut self.work.is_overdue, is_overdue) != is_overdue {
-            self.veto(node, node.vetoed || node.witness.is_in_question());
+            self.veto(node, node.vetoed || node.rollback.is_suspect());
         }
     }
 

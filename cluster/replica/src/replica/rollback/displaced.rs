@@ -1,4 +1,4 @@
-//! A witness's records of voters whose place another incarnation of their node has taken.
+//! A peer's records of voters whose place another incarnation of their node has taken.
 //!
 //! A node has one record, which the newest incarnation overwrites. So the voter's record is kept
 //! apart first, and its disk is judged by that record if it returns. These records stand among the
@@ -7,7 +7,7 @@
 
 use quorate_consensus::{EntryIndex, Identity, Incarnation, NodeId, Term};
 
-use super::{Context, Provenance, Seen, Witness, run_after_catching_up};
+use super::{Context, Provenance, Rollback, Seen, run_after_catching_up};
 use crate::logging::warn;
 
 /// The bits of a node's two keys. It has two voters while one incarnation replaces another.
@@ -31,7 +31,7 @@ fn unmet(incarnation: Incarnation) -> Seen {
     Seen { incarnation, run: 0, tag: 0, held: EntryIndex(0), is_older: false }
 }
 
-impl Witness {
+impl Rollback {
     fn displaced_key(&self, who: Identity) -> Option<NodeId> {
         let is_own = |seen: &Seen| seen.incarnation == who.incarnation;
         keys_of(who.node).into_iter().find(|key| self.seen.get(key).is_some_and(is_own))
@@ -133,14 +133,16 @@ mod tests {
     #[test]
     fn both_voters_of_a_node_are_kept_and_a_former_one_gives_way() {
         let [first, second, third] = [1, 2, 3].map(|incarnation| Identity::new(7, incarnation));
-        let mut witness = Witness::default();
-        witness.displace(&[first, second], Term(1));
-        assert!(witness.displaced_key(first).is_some() && witness.displaced_key(second).is_some());
-        witness.displace(&[second, third], Term(1));
-        assert!(witness.seen.keys().all(|key| node_of(*key) == NodeId(7)));
-        assert_eq!(witness.take_displaced(first), None);
+        let mut rollback = Rollback::default();
+        rollback.displace(&[first, second], Term(1));
+        assert!(
+            rollback.displaced_key(first).is_some() && rollback.displaced_key(second).is_some()
+        );
+        rollback.displace(&[second, third], Term(1));
+        assert!(rollback.seen.keys().all(|key| node_of(*key) == NodeId(7)));
+        assert_eq!(rollback.take_displaced(first), None);
         for voter in [second, third] {
-            let kept = witness.take_displaced(voter).map(|seen| seen.incarnation);
+            let kept = rollback.take_displaced(voter).map(|seen| seen.incarnation);
             assert_eq!(kept, Some(voter.incarnation));
         }
     }

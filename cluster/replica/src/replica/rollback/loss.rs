@@ -25,7 +25,7 @@ pub(crate) fn excused(node: &Node, core: &Core) -> BTreeSet<Identity> {
         let (running, trust, is_diskless) = match node.links.get(&member.node) {
             Some(link) => (link.identity, link.provenance.map(|it| it.trust), link.is_diskless),
             None if member.node != node.identity().node => return false,
-            None => (node.identity(), Some(node.witness.trust()), false),
+            None => (node.identity(), Some(node.rollback.trust()), false),
         };
         let is_restored = trust == Some(Trust::Cleared);
         running != *member && (config.rank_of(*member) == 0 || is_diskless || is_restored)
@@ -63,11 +63,11 @@ pub(crate) fn commits_at_risk(node: &Node, core: &Core) -> Option<QuorumReason> 
     Some(risk(node, core, damaged, awaited_members(node, core)))
 }
 
-/// The same if this node would have a quorum with the peers whose disks are in question.
-pub(crate) fn commits_at_risk_aside(node: &Node, core: &Core) -> Option<QuorumReason> {
-    let is_aside = |who: &Identity| node.witness.is_aside(who.node);
-    let is_here = |who| who == node.identity() || node.is_linked(who) || is_aside(&who);
-    let damaged = core.config().identities().into_iter().filter(is_aside);
+/// The same if this node would have a quorum with the peers whose disks are suspect.
+pub(crate) fn commits_at_risk_in_quarantine(node: &Node, core: &Core) -> Option<QuorumReason> {
+    let is_quarantined = |who: &Identity| node.rollback.is_quarantined(who.node);
+    let is_here = |who| who == node.identity() || node.is_linked(who) || is_quarantined(&who);
+    let damaged = core.config().identities().into_iter().filter(is_quarantined);
     let is_blocked = !core.connected_quorum() && core.config().is_quorum(is_here);
     is_blocked.then(|| {
         risk(node, core, damaged.map(|who| who.node).collect(), awaited_members(node, core))
@@ -89,7 +89,7 @@ pub(crate) fn risk(
 fn awaited_members(node: &Node, core: &Core) -> Vec<NodeId> {
     let excused = excused(node, core);
     let is_here = |who: &Identity| {
-        *who == node.identity() || node.is_linked(*who) || node.witness.is_aside(who.node)
+        *who == node.identity() || node.is_linked(*who) || node.rollback.is_quarantined(who.node)
     };
     let members = core.deciding_config().identities().into_iter();
     let awaited = members.filter(|who| !is_here(who) && !excused.contains(who));
@@ -101,7 +101,7 @@ fn linked_ends(node: &Node) -> impl Iterator<Item = (LogEnd, NodeId)> {
     node.links.iter().filter_map(|(id, link)| Some((link.ranks.peers_end()?, *id)))
 }
 
-/// The ends that peers have reported while they or this node are in question.
+/// The ends that peers have reported while they or this node are suspect.
 fn reported_ends(node: &Node) -> impl Iterator<Item = (LogEnd, NodeId)> {
-    node.witness.reports.iter().map(|(id, report)| (report.end, *id))
+    node.rollback.reports.iter().map(|(id, report)| (report.end, *id))
 }

@@ -81,7 +81,7 @@ use super::api::ReplicaSettings;
 use super::node::Node;
 use super::sample::sample;
 
-pub(super) use protocol::{Context, Effect, testimony};
+pub(super) use protocol::{Context, Effect, disk_report};
 
 /// A node's account, in each handshake, of the state that it started with.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -103,12 +103,12 @@ pub enum Trust {
     #[default]
     Plain,
     /// It is unknown. The node takes no part until that is resolved.
-    InQuestion,
-    /// It was in question, and nothing that it may lack can do harm.
+    Suspect,
+    /// It was suspect, and nothing that it may lack can do harm.
     Cleared,
 }
 
-/// A witness's record of the newest incarnation of another node.
+/// A peer's record of the newest incarnation of another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen {
     /// Which incarnation.
@@ -128,8 +128,8 @@ pub struct Seen {
 pub struct Memory {
     /// The node's incarnation.
     pub incarnation: Incarnation,
-    /// This node is in question.
-    pub is_in_question: bool,
+    /// This node is suspect.
+    pub is_suspect: bool,
     /// Its log ended in a broken write, and may have reached this far.
     pub cut_from: Option<LogEnd>,
     /// Its records of other nodes. Under its own id, `run` is the number of runs that it skipped.
@@ -140,19 +140,19 @@ pub struct Memory {
 impl Memory {
     /// Whether the node may lack something that it promised.
     pub fn has_doubt(&self) -> bool {
-        self.is_in_question || self.cut_from.is_some()
+        self.is_suspect || self.cut_from.is_some()
     }
 
     /// For a new incarnation, which has promised nothing.
     pub(crate) fn end_doubts(&mut self) {
-        self.is_in_question = false;
+        self.is_suspect = false;
         self.cut_from = None;
     }
 }
 
-/// A witness's answer to a node in question. That node sends a `Log` too.
+/// A peer's answer to a suspect. That node sends a `Log` too.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Testimony {
+pub enum DiskReport {
     /// The receiver once had more than it reports now. Sent unsolicited.
     HadMore,
     /// The sender leads and does not need the receiver's vote. The receiver must join as a new
@@ -177,9 +177,9 @@ pub enum Testimony {
 /// alone do not get there: the node stores the doubt as soon as it learns of it.
 const RUNS_AHEAD: u32 = 1 << 10;
 
-/// A connected peer that is not linked, because one of the two nodes is in question.
+/// A connected peer that is not linked, because one of the two nodes is suspect.
 #[derive(Clone, Copy, Debug)]
-struct Aside {
+struct Quarantined {
     identity: Identity,
     /// `None` if the peer's release sends no provenance.
     says: Option<Provenance>,
@@ -189,7 +189,7 @@ struct Aside {
     is_stateless: bool,
 }
 
-impl Aside {
+impl Quarantined {
     fn new(identity: Identity, says: Option<Provenance>) -> Self {
         Self { identity, says, told_at: None, is_stateless: false }
     }
@@ -197,7 +197,7 @@ impl Aside {
 
 /// A node's records of its peers' disks, and its doubts about its own.
 #[derive(Debug, Default)]
-pub(crate) struct Witness {
+pub(crate) struct Rollback {
     says: Provenance,
     /// See [`Memory::cut_from`].
     cut_from: Option<LogEnd>,
@@ -205,22 +205,22 @@ pub(crate) struct Witness {
     /// The records have changed since they were stored.
     is_unstored: bool,
     stored_at: Ticks,
-    aside: BTreeMap<NodeId, Aside>,
-    /// The newest account of its log from each peer that is set aside.
+    quarantined: BTreeMap<NodeId, Quarantined>,
+    /// The newest account of its log from each peer that is in quarantine.
     reports: BTreeMap<NodeId, Report>,
     asked_at: Ticks,
     /// Since when a connected quorum waits for this node's doubt.
     blocking_since: Option<Ticks>,
     /// The node is cleared, but its disk does not yet have all entries that it may have lost.
     is_catching_up: bool,
-    /// The node has caught up, but the memory on its disk may still say that it is in question.
+    /// The node has caught up, but the memory on its disk may still say that it is suspect.
     is_doubt_on_disk: bool,
     /// The entry in this node's last `Holds` message; `holds_at` is when it was sent.
     holds: EntryIndex,
     holds_at: Ticks,
 }
 
-impl Witness {
+impl Rollback {
     /// A node without a past.
     pub(super) fn new(settings: &ReplicaSettings) -> Self {
         let says = Provenance { tag: settings.run, ..Provenance::default() };
@@ -234,11 +234,11 @@ impl Witness {
         end: EntryIndex,
         memory: Memory,
     ) -> Self {
-        let is_in_question = memory.is_in_question;
-        plant!(settings, OlderDiskAccepted, is_in_question = false);
-        let trust = if is_in_question { Trust::InQuestion } else { Trust::Plain };
+        let is_suspect = memory.is_suspect;
+        plant!(settings, OlderDiskAccepted, is_suspect = false);
+        let trust = if is_suspect { Trust::Suspect } else { Trust::Plain };
         let run = run.saturating_add(skipped_runs(&memory.seen, settings.identity));
-        // It answers for the entries that were cut, so a witness that saw them need not object.
+        // It answers for the entries that were cut, so a peer that saw them need not object.
         let Memory { cut_from, seen, .. } = memory;
         let known = cut_from.map(|(_, index)| index).filter(|index| *index != EntryIndex::UNKNOWN);
         let says = Provenance { run, tag: settings.run, end: end.max(known.unwrap_or(end)), trust };
@@ -257,8 +257,8 @@ impl Witness {
         self.says.trust
     }
 
-    pub(super) fn is_in_question(&self) -> bool {
-        self.says.trust == Trust::InQuestion
+    pub(super) fn is_suspect(&self) -> bool {
+        self.says.trust == Trust::Suspect
     }
 
     /// Whether the node takes part, but would doubt its disk again after a restart.
@@ -266,9 +266,9 @@ impl Witness {
         self.is_catching_up || self.cut_from.is_some() || self.is_doubt_on_disk
     }
 
-    /// Whether this node is connected but set aside, because a disk is in question.
-    pub(super) fn is_aside(&self, node: NodeId) -> bool {
-        self.aside.contains_key(&node)
+    /// Whether this node is connected but in quarantine, because a disk is suspect.
+    pub(super) fn is_quarantined(&self, node: NodeId) -> bool {
+        self.quarantined.contains_key(&node)
     }
 
     /// Whether this peer once had more than it reports now, even if it is cleared.
@@ -282,7 +282,7 @@ impl Witness {
 
     /// Records the provenance of a peer that takes part.
     fn note(&mut self, peer: Identity, says: &Provenance) {
-        debug_assert_ne!(says.trust, Trust::InQuestion, "{peer:?} takes part while in question");
+        debug_assert_ne!(says.trust, Trust::Suspect, "{peer:?} takes part while in question");
         let &Provenance { run, tag, end, trust } = says;
         let before = self.seen.get(&peer.node);
         let before = before.filter(|seen| seen.incarnation == peer.incarnation);
@@ -309,14 +309,20 @@ impl Witness {
 
     pub(super) fn assert_invariants(&self, node: &Node) {
         let Provenance { trust, end, .. } = self.says;
-        debug_assert!(self.reports.keys().all(|id| self.is_aside(*id)), "a linked peer's report");
+        debug_assert!(
+            self.reports.keys().all(|id| self.is_quarantined(*id)),
+            "a linked peer's report"
+        );
         debug_assert!(
             !self.is_catching_up || trust == Trust::Cleared,
             "catching up while {trust:?}"
         );
         debug_assert!(self.holds <= end, "reported {:?}, but handshakes say {end:?}", self.holds);
-        for (&id, aside) in sample(&self.aside) {
-            debug_assert_eq!(id, aside.identity.node, "a peer is set aside under another node");
+        for (&id, quarantined) in sample(&self.quarantined) {
+            debug_assert_eq!(
+                id, quarantined.identity.node,
+                "a peer is set aside under another node"
+            );
             debug_assert_ne!(id, node.identity().node, "a node set itself aside");
         }
     }
@@ -329,7 +335,7 @@ fn skipped_runs(seen: &BTreeMap<NodeId, Seen>, own: Identity) -> u32 {
 
 /// The run number from which a node continues once it has caught up in this term.
 ///
-/// Witnesses may know higher runs than the disk does, also runs behind an earlier skip. The term
+/// Peers may know higher runs than the disk does, also runs behind an earlier skip. The term
 /// gets the node past those: unlike the disk, it did not go back.
 fn run_after_catching_up(run: u32, term: Term) -> u32 {
     // Half of the numbers are left for later runs.

@@ -14,10 +14,10 @@ use super::super::message::{PeerMessage, Standing};
 use super::super::node::Link;
 use super::super::peers::Peers;
 use super::super::roster::Roster;
-use super::{Aside, Memory, Provenance, Testimony, Trust, Witness, displaced};
+use super::{DiskReport, Memory, Provenance, Quarantined, Rollback, Trust, displaced};
 use crate::logging::warn;
 
-/// How often a node in question asks, ms.
+/// How often a suspect asks, ms.
 const ASK_EVERY_MS: Ticks = 50;
 
 /// The shortest interval between two `Holds` messages of a node, ms.
@@ -52,9 +52,9 @@ pub(crate) struct Context<'a> {
 pub(crate) enum Effect {
     /// Send this on the peer's connection, even if that is no link.
     Send(Identity, PeerMessage),
-    /// Send the [`testimony`] of this node, or its standing if it has no log.
+    /// Send the [`disk_report`] of this node, or its standing if it has no log.
     Report(Identity),
-    /// Store [`Witness::take_memory`].
+    /// Store [`Rollback::take_memory`].
     Remember,
     /// Say this in the handshakes from now on.
     Announce(Provenance),
@@ -64,7 +64,7 @@ pub(crate) enum Effect {
     Unlink(Identity),
     /// Drop all connections, and connect again.
     Relink,
-    /// The same with [`Witness::set_trust`] in between.
+    /// The same with [`Rollback::set_trust`] in between.
     Trust(Trust),
     /// Keep this node from leading.
     HoldBack,
@@ -86,17 +86,17 @@ impl Context<'_> {
     }
 }
 
-impl Witness {
+impl Rollback {
     /// Starts a node that restored its state from its disk.
     pub(crate) fn start(&mut self, context: &Context<'_>) -> Vec<Effect> {
         self.adopt_stored_records(context);
         let is_founding = !context.awaited_voters.is_empty();
         if is_founding {
-            self.says.trust = Trust::InQuestion;
+            self.says.trust = Trust::Suspect;
         }
         let mut out = Vec::from_iter(self.cut_from.map(Effect::LogWasCut));
         out.push(Effect::Announce(self.says));
-        if self.is_in_question() {
+        if self.is_suspect() {
             let why = if is_founding {
                 "stopped during the cluster's first start"
             } else {
@@ -113,7 +113,7 @@ impl Witness {
     }
 
     /// A peer has connected, with its provenance if its release sends one. The connection becomes a
-    /// link, unless one of the two nodes is in question.
+    /// link, unless one of the two nodes is suspect.
     pub(crate) fn meet(
         &mut self,
         context: &Context<'_>,
@@ -123,25 +123,25 @@ impl Witness {
         if let Some(says) = says {
             self.look_for_old_disk(context, peer, &says);
         }
-        self.aside.remove(&peer.node);
+        self.quarantined.remove(&peer.node);
         self.reports.remove(&peer.node);
         let uncleared = says.filter(|says| says.trust != Trust::Cleared);
         let had_more = uncleared.is_some_and(|says| self.had_more(peer, &says));
         plant!(context.settings, OlderDiskAccepted, had_more = false);
-        let is_in_question = says.is_some_and(|says| says.trust == Trust::InQuestion);
-        if !had_more && !is_in_question && !self.is_in_question() {
+        let is_suspect = says.is_some_and(|says| says.trust == Trust::Suspect);
+        if !had_more && !is_suspect && !self.is_suspect() {
             if let Some(says) = says {
                 self.make_room_for(context, peer);
                 self.note(peer, &says);
             }
             return vec![Effect::Link(peer, says), Effect::Remember];
         }
-        self.aside.insert(peer.node, Aside::new(peer, says));
+        self.quarantined.insert(peer.node, Quarantined::new(peer, says));
         let mut out = Vec::new();
         if had_more {
             self.accuse(peer, context.now, &mut out);
         }
-        if self.is_in_question() && says.is_some() {
+        if self.is_suspect() && says.is_some() {
             out.extend(ask(peer));
         }
         out
@@ -155,23 +155,28 @@ impl Witness {
         message: &PeerMessage,
     ) -> Vec<Effect> {
         let (link, mut out) = (context.link(from), Vec::new());
-        let aside = self.aside.get(&from.node).filter(|aside| aside.identity == from).copied();
+        let quarantined = self
+            .quarantined
+            .get(&from.node)
+            .filter(|quarantined| quarantined.identity == from)
+            .copied();
         match message {
-            _ if link.is_none() && aside.is_none() => {} // late, from an old connection
+            _ if link.is_none() && quarantined.is_none() => {} // late, from an old connection
             PeerMessage::AskDisk => {
                 // The peer may have become a suspect after it connected.
                 if let Some(link) = link {
-                    let says =
-                        link.provenance.map(|it| Provenance { trust: Trust::InQuestion, ..it });
-                    self.aside.insert(from.node, Aside::new(from, says));
+                    let says = link.provenance.map(|it| Provenance { trust: Trust::Suspect, ..it });
+                    self.quarantined.insert(from.node, Quarantined::new(from, says));
                     out.push(Effect::Unlink(from));
                 }
                 out.push(Effect::Report(from));
             }
-            PeerMessage::Disk(testimony) if context.core.is_some() => {
-                self.hear_testimony(context, from, testimony, &mut out);
+            PeerMessage::Disk(disk_report) if context.core.is_some() => {
+                self.hear_disk_report(context, from, disk_report, &mut out);
             }
-            PeerMessage::Disk(testimony) => out.extend(self.hear_without_state(from, testimony)),
+            PeerMessage::Disk(disk_report) => {
+                out.extend(self.hear_without_state(from, disk_report))
+            }
             PeerMessage::Holds { entry } => {
                 let seen = self.seen.get_mut(&from.node);
                 let seen = seen.filter(|seen| seen.incarnation == from.incarnation);
@@ -182,19 +187,21 @@ impl Witness {
             }
             PeerMessage::Standing(
                 Standing::Blank | Standing::Claiming(_) | Standing::Joining { .. },
-            ) if self.is_in_question() => {
-                self.aside.entry(from.node).and_modify(|aside| aside.is_stateless = true);
+            ) if self.is_suspect() => {
+                self.quarantined
+                    .entry(from.node)
+                    .and_modify(|quarantined| quarantined.is_stateless = true);
                 self.look_at_reports(context, &mut out);
             }
-            // The peer treats this connection as a link: it missed that it is in question, or it
+            // The peer treats this connection as a link: it missed that it is suspect, or it
             // asked before it was cleared.
-            _ => match aside.and_then(|aside| aside.told_at) {
+            _ => match quarantined.and_then(|quarantined| quarantined.told_at) {
                 Some(told_at) if context.now >= told_at + ASK_EVERY_MS => {
                     self.accuse(from, context.now, &mut out);
                 }
-                None if self.is_in_question() => {}
+                None if self.is_suspect() => {}
                 None if context.core.is_some() => out.push(Effect::Report(from)),
-                // Only a testimony makes the peer reconnect, and a node without state has none.
+                // Only a report makes the peer reconnect, and a node without state has none.
                 None => out.push(Effect::Relink),
                 Some(_) => {}
             },
@@ -205,11 +212,12 @@ impl Witness {
     /// Periodic work: asks the peers, or reports how much of the log this node holds.
     pub(crate) fn attend(&mut self, context: &Context<'_>) -> Vec<Effect> {
         let (now, mut out) = (context.now, Vec::new());
-        if self.is_in_question() {
+        if self.is_suspect() {
             if now >= self.asked_at + ASK_EVERY_MS {
                 self.asked_at = now;
-                let peers = self.aside.values().filter(|aside| aside.says.is_some());
-                out.extend(peers.flat_map(|aside| ask(aside.identity)));
+                let peers =
+                    self.quarantined.values().filter(|quarantined| quarantined.says.is_some());
+                out.extend(peers.flat_map(|quarantined| ask(quarantined.identity)));
                 self.look_at_reports(context, &mut out);
             }
         } else if let Some(core) = context.core {
@@ -228,19 +236,20 @@ impl Witness {
     /// When [`Self::attend`] must run next. A `Holds` report can wait until the node wakes for
     /// another reason.
     pub(crate) fn deadline(&self) -> Option<Ticks> {
-        self.is_in_question().then_some(self.asked_at + ASK_EVERY_MS)
+        self.is_suspect().then_some(self.asked_at + ASK_EVERY_MS)
     }
 
     /// Forgets a broken connection that was not a link.
     pub(crate) fn connection_broke(&mut self, peer: Identity) {
-        if self.aside.get(&peer.node).is_some_and(|aside| aside.identity == peer) {
-            self.aside.remove(&peer.node);
+        if self.quarantined.get(&peer.node).is_some_and(|quarantined| quarantined.identity == peer)
+        {
+            self.quarantined.remove(&peer.node);
             self.reports.remove(&peer.node);
         }
     }
 
     pub(crate) fn all_connections_broke(&mut self) {
-        self.aside.clear();
+        self.quarantined.clear();
         self.reports.clear();
     }
 
@@ -277,7 +286,7 @@ impl Witness {
         seen.extend([displaced::mark_of(settings.identity)]);
         Some(Memory {
             incarnation: settings.identity.incarnation,
-            is_in_question: self.is_in_question() || self.is_catching_up,
+            is_suspect: self.is_suspect() || self.is_catching_up,
             cut_from: self.cut_from,
             seen,
         })
@@ -287,7 +296,7 @@ impl Witness {
         self.is_doubt_on_disk = false;
     }
 
-    /// The nodes that this node still has to hear while it is in question.
+    /// The nodes that this node still has to hear while it is suspect.
     pub(crate) fn unheard_peers(&self, context: &Context<'_>) -> Vec<NodeId> {
         let Some(core) = context.core else { return Vec::new() };
         let config = core.newest_config(&self.reports);
@@ -300,7 +309,7 @@ impl Witness {
         let members = members.map(|who| (who.node, config.rank_of(who)));
         // The first release cannot be asked. A voter without state may just lack its disk.
         let is_excused = |(node, rank): &(NodeId, u32)| {
-            self.aside.get(node).is_some_and(|it| {
+            self.quarantined.get(node).is_some_and(|it| {
                 it.says.is_none() || it.is_stateless && (*rank == 0 || joiners.contains(node))
             })
         };
@@ -351,11 +360,11 @@ impl Witness {
 
     /// Tells a peer that it had more.
     fn accuse(&mut self, peer: Identity, now: Ticks, out: &mut Vec<Effect>) {
-        debug_assert!(self.is_aside(peer.node), "accused {peer:?} takes part");
+        debug_assert!(self.is_quarantined(peer.node), "accused {peer:?} takes part");
         let mut run = 0;
-        if let Some(aside) = self.aside.get_mut(&peer.node) {
-            aside.told_at = Some(now);
-            run = aside.says.map_or(0, |says| says.run);
+        if let Some(quarantined) = self.quarantined.get_mut(&peer.node) {
+            quarantined.told_at = Some(now);
+            run = quarantined.says.map_or(0, |says| says.run);
         }
         if let Some(seen) = self.seen.get_mut(&peer.node) {
             if !seen.is_older {
@@ -369,46 +378,46 @@ impl Witness {
             self.is_unstored |= !seen.is_older || seen.run < run;
             (seen.is_older, seen.run) = (true, seen.run.max(run));
         }
-        out.push(Effect::Send(peer, PeerMessage::Disk(Testimony::HadMore)));
+        out.push(Effect::Send(peer, PeerMessage::Disk(DiskReport::HadMore)));
         out.push(Effect::Remember);
     }
 
-    fn hear_testimony(
+    fn hear_disk_report(
         &mut self,
         context: &Context<'_>,
         from: Identity,
-        testimony: &Testimony,
+        disk_report: &DiskReport,
         out: &mut Vec<Effect>,
     ) {
         let is_linked = context.link(from).is_some();
-        match (testimony, self.says.trust) {
+        match (disk_report, self.says.trust) {
             // This node has since received everything that it lacked. The peer may have been down
             // for long, and may no longer be a member: its old record must not stop the cluster.
-            (Testimony::HadMore, Trust::Plain) if context.has_arrived => {
+            (DiskReport::HadMore, Trust::Plain) if context.has_arrived => {
                 out.push(Effect::Trust(Trust::Cleared));
             }
-            (Testimony::HadMore, Trust::Plain) => {
+            (DiskReport::HadMore, Trust::Plain) => {
                 warn!(
                     node = from.node.0,
                     "a peer's record shows that this node was restored from an old copy, so it \
                      cannot vote yet. Start all other nodes"
                 );
-                out.extend([Effect::Trust(Trust::InQuestion), Effect::HoldBack]);
+                out.extend([Effect::Trust(Trust::Suspect), Effect::HoldBack]);
             }
-            (Testimony::Replaced, Trust::InQuestion) => {
+            (DiskReport::Replaced, Trust::Suspect) => {
                 warn!(
                     "the cluster continued without this node, which now replaces its state with \
                      the cluster's"
                 );
                 out.push(Effect::Rejoin);
             }
-            (&Testimony::Log { last, last_term, term, ref config, .. }, _) if !is_linked => {
+            (&DiskReport::Log { last, last_term, term, ref config, .. }, _) if !is_linked => {
                 let report = Report { end: (last_term, last), term, config: config.clone() };
                 self.reports.insert(from.node, report);
                 self.look_at_reports(context, out);
             }
             // The question is resolved, but the sender does not know that and has dropped the link.
-            (Testimony::Log { .. } | Testimony::Replaced, _) if is_linked => {
+            (DiskReport::Log { .. } | DiskReport::Replaced, _) if is_linked => {
                 out.push(Effect::Relink);
             }
             _ => {}
@@ -417,8 +426,8 @@ impl Witness {
 
     /// A node that kept its identity for a promise may have had a state under it, if its disk was
     /// rolled back to that moment. It has nothing to lose, so it becomes a new incarnation.
-    fn hear_without_state(&self, from: Identity, testimony: &Testimony) -> Option<Effect> {
-        if *testimony != Testimony::HadMore || !self.has_run_before() {
+    fn hear_without_state(&self, from: Identity, disk_report: &DiskReport) -> Option<Effect> {
+        if *disk_report != DiskReport::HadMore || !self.has_run_before() {
             return None;
         }
         warn!(
@@ -431,15 +440,16 @@ impl Witness {
 
     /// Clears this node once every member has answered.
     fn look_at_reports(&mut self, context: &Context<'_>, out: &mut Vec<Effect>) {
-        let Some(core) = context.core.filter(|_| self.is_in_question()) else { return };
+        let Some(core) = context.core.filter(|_| self.is_suspect()) else { return };
         let mut forgotten = core.forgotten(&self.reports);
         // An earlier release cannot use this node's qualified vote, so its own rule holds.
         if let CoreInput::Forgot { bound, .. } = &mut forgotten
-            && self.aside.keys().any(|peer| !context.peers.reads_qualified_votes(*peer))
+            && self.quarantined.keys().any(|peer| !context.peers.reads_qualified_votes(*peer))
         {
             *bound = self.reports.values().map(|report| report.end).max().unwrap_or_default();
         }
-        let has_log = |node| self.aside.get(&node).is_some_and(|it: &Aside| !it.is_stateless);
+        let has_log =
+            |node| self.quarantined.get(&node).is_some_and(|it: &Quarantined| !it.is_stateless);
         let is_here = |who: Identity| who == core.identity() || has_log(who.node);
         let is_blocking = core.newest_config(&self.reports).is_quorum(is_here);
         let is_complete = self.unheard_peers(context).is_empty();
@@ -458,12 +468,12 @@ impl Witness {
 }
 
 /// A member's answer to a suspect.
-pub(crate) fn testimony(core: &Core) -> Testimony {
+pub(crate) fn disk_report(core: &Core) -> DiskReport {
     if core.has_committed_in_term() && core.has_storing_quorum() {
-        return Testimony::Replaced;
+        return DiskReport::Replaced;
     }
     let Report { end: (last_term, last), term, config } = core.report();
-    Testimony::Log { last, last_term, term, is_led: core.leader().is_some(), config }
+    DiskReport::Log { last, last_term, term, is_led: core.leader().is_some(), config }
 }
 
 /// A suspect reports too, so that both know whose log is newer if it comes to `recover`.

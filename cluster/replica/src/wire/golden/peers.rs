@@ -15,9 +15,9 @@ use crate::epoch::Epoch;
 use crate::error::RejectReason;
 use crate::procedure::CallRequest;
 use crate::replica::{
-    Channel, DeclineReason, Genesis, ImageHead, ImageId, ImagePiece, Lineage, PairReport,
-    PeerMessage, Provenance, RefusalReason, Request, Roster, RosterChange, RosterError, Standing,
-    Testimony, Trust,
+    Channel, DeclineReason, DiskReport, Genesis, ImageHead, ImageId, ImagePiece, Lineage,
+    PairReport, PeerMessage, Provenance, RefusalReason, Request, Roster, RosterChange, RosterError,
+    Standing, Trust,
 };
 use crate::wire::{self, Card, FrameWriter, Hello, Incoming, Kind, Offer, Stamp, Welcome};
 
@@ -171,8 +171,13 @@ fn piece(number: u64) -> PeerMessage {
 
 fn others() -> Vec<PeerMessage> {
     let (entry, term) = (EntryIndex(1), Term(2));
-    let log =
-        |is_led| Testimony::Log { last: entry, last_term: Term(3), term, is_led, config: config() };
+    let log = |is_led| DiskReport::Log {
+        last: entry,
+        last_term: Term(3),
+        term,
+        is_led,
+        config: config(),
+    };
     vec![
         PeerMessage::Standing(Standing::Blank),
         PeerMessage::Standing(Standing::Member(genesis(), EPOCH)),
@@ -203,8 +208,8 @@ fn others() -> Vec<PeerMessage> {
         PeerMessage::DiskTrouble(None),
         PeerMessage::DiskTrouble(Some("full".into())),
         PeerMessage::AskDisk,
-        PeerMessage::Disk(Testimony::HadMore),
-        PeerMessage::Disk(Testimony::Replaced),
+        PeerMessage::Disk(DiskReport::HadMore),
+        PeerMessage::Disk(DiskReport::Replaced),
         PeerMessage::Disk(log(false)),
         PeerMessage::Disk(log(true)),
         PeerMessage::Holds { entry },
@@ -242,7 +247,7 @@ fn add_handshakes(lines: &mut Lines) {
     let variants = [
         (Channel::Control, None, None, 0),
         (Channel::Control, None, provenance(Trust::Plain), 0),
-        (Channel::Bulk, offer(false), provenance(Trust::InQuestion), 13),
+        (Channel::Bulk, offer(false), provenance(Trust::Suspect), 13),
         (Channel::State, offer(true), provenance(Trust::Cleared), 13),
     ];
     let hellos = variants.map(|(channel, offer, provenance, segment_bytes)| Hello {

@@ -1,5 +1,5 @@
-//! Folders that are put back to an earlier state: commits that the node acknowledged since are not
-//! lost, and no transaction gets the id of another.
+//! Folders that are rolled back to an earlier state: commits that the node acknowledged since are
+//! not lost, and no transaction gets the id of another.
 
 use std::fs;
 use std::path::Path;
@@ -29,13 +29,13 @@ pub(crate) fn copy(from: &Path, to: &Path) {
     }
 }
 
-fn put_back(disks: &Disks, copied: &Path, node: u32) {
+fn roll_back(disks: &Disks, copied: &Path, node: u32) {
     copy(copied, &disks.path(node));
 }
 
 /// Restores a folder like an image of the whole disk: nothing shows that the files were replaced.
-pub(crate) fn put_back_unseen(disks: &Disks, copied: &Path, node: u32) {
-    put_back(disks, copied, node);
+pub(crate) fn roll_back_unseen(disks: &Disks, copied: &Path, node: u32) {
+    roll_back(disks, copied, node);
     fs::remove_file(disks.path(node).join("log/seen")).unwrap();
 }
 
@@ -67,9 +67,9 @@ fn ran(count: u32, later: &[u32]) -> (Disks, std::path::PathBuf) {
 }
 
 #[test]
-fn a_node_that_was_put_back_waits_for_nodes_that_may_know_more() {
+fn a_node_that_was_rolled_back_waits_for_nodes_that_may_know_more() {
     let (disks, copied) = ran(3, &[1, 2]);
-    put_back(&disks, &copied, 2);
+    roll_back(&disks, &copied, 2);
     // Node 0 was away: these two cannot know which commits were acknowledged.
     let open = |id: u32| {
         let params = params(&disks.addresses, &[1; 3], id).with_connect(1_500, 50);
@@ -89,10 +89,10 @@ fn a_node_that_was_put_back_waits_for_nodes_that_may_know_more() {
 }
 
 #[test]
-fn a_node_that_was_put_back_takes_the_state_of_the_others() {
-    for put_back in [put_back, put_back_unseen] {
+fn a_node_that_was_rolled_back_takes_the_state_of_the_others() {
+    for roll_back in [roll_back, roll_back_unseen] {
         let (disks, copied) = ran(3, &[0, 1, 2]);
-        put_back(&disks, &copied, 2);
+        roll_back(&disks, &copied, 2);
         let mut nodes = disks.open_all(&[0, 1, 2]);
         all_have(&nodes, "late");
         // It counts again.
@@ -104,10 +104,10 @@ fn a_node_that_was_put_back_takes_the_state_of_the_others() {
 }
 
 #[test]
-fn one_of_two_nodes_that_was_put_back_catches_up() {
-    for put_back in [put_back, put_back_unseen] {
+fn one_of_two_nodes_that_was_rolled_back_catches_up() {
+    for roll_back in [roll_back, roll_back_unseen] {
         let (disks, copied) = ran(2, &[0, 1]);
-        put_back(&disks, &copied, 1);
+        roll_back(&disks, &copied, 1);
         let nodes = disks.open_all(&[0, 1]);
         all_have(&nodes, "late");
         add_some(&nodes[1], "afterwards");
@@ -160,7 +160,7 @@ fn a_copied_folder_of_any_rank_can_be_all_that_is_left() {
 
 /// The node's old list of members names an incarnation of the other node that is gone.
 #[test]
-fn a_node_that_was_put_back_asks_the_current_incarnations() {
+fn a_node_that_was_rolled_back_asks_the_current_incarnations() {
     let (disks, ranks) = (Disks::new(2), [2, 1]);
     let open = |id| open(&disks.path(id), params(&disks.addresses, &ranks, id)).unwrap();
     let open_both = || {
@@ -177,7 +177,7 @@ fn a_node_that_was_put_back_asks_the_current_incarnations() {
     add_some(&nodes[0], "late");
     all_have(&nodes, "late");
     nodes.into_iter().for_each(Node::kill);
-    put_back(&disks, &copied, 0);
+    roll_back(&disks, &copied, 0);
     let nodes = open_both();
     all_have(&nodes, "late");
     add_some(&nodes[0], "afterwards");
@@ -199,10 +199,10 @@ fn a_cluster_does_not_stop_for_the_memory_of_an_old_disk() {
         fs::remove_dir_all(disks.path(id)).unwrap();
         run();
     }
-    put_back_unseen(&disks, &second, 2);
+    roll_back_unseen(&disks, &second, 2);
     let mut nodes = disks.open_all(&[0, 1, 2]);
     nodes.remove(1).kill();
-    put_back(&disks, &first, 1);
+    roll_back(&disks, &first, 1);
     nodes.push(disks.open(1).unwrap());
     add_some(&nodes[1], "afterwards");
     all_have(&nodes, "afterwards");
@@ -222,7 +222,7 @@ fn commit(node: &Node, names: &str, times: usize) -> Vec<(TransactionId, Index)>
 }
 
 #[test]
-fn transactions_of_a_node_that_was_put_back_have_ids_of_their_own() {
+fn transactions_of_a_node_that_was_rolled_back_have_ids_of_their_own() {
     let disks = Disks::new(3);
     disks.open_all(&[0, 1, 2]).into_iter().for_each(Node::kill);
     let copied = disks.folder.path().join("copied");
@@ -230,8 +230,8 @@ fn transactions_of_a_node_that_was_put_back_have_ids_of_their_own() {
     let nodes = disks.open_all(&[0, 1, 2]);
     let lost = commit(&nodes[2], "before", 6);
     nodes.into_iter().for_each(Node::kill);
-    for put_back in [put_back, put_back_unseen] {
-        put_back(&disks, &copied, 2);
+    for roll_back in [roll_back, roll_back_unseen] {
+        roll_back(&disks, &copied, 2);
         let nodes = disks.open_all(&[0, 1, 2]);
         let own = commit(&nodes[2], &format!("after {:?}", nodes[2].db.visible_index()), 6);
         for (id, index) in &own {
@@ -248,7 +248,7 @@ fn transactions_of_a_node_that_was_put_back_have_ids_of_their_own() {
 }
 
 /// Three replicas that tell each other of their disks, with a leader.
-fn witnesses() -> (Mini, Vec<Machine>) {
+fn peers() -> (Mini, Vec<Machine>) {
     let machines: Vec<Machine> = (0..3).map(|_| Machine::default()).collect();
     let mut mini = Mini::open(&[1; 3], &machines, true);
     meet(&mut mini, &ALL);
@@ -302,7 +302,7 @@ fn assert_the_commit_survives(mini: &mut Mini) {
 
 #[test]
 fn damage_to_the_file_seen_does_not_end_the_doubt_about_a_disk() {
-    let (mut mini, machines) = witnesses();
+    let (mut mini, machines) = peers();
     let copied = snapshot(&machines[0]);
     copied.log.copy_files();
     commit_without_node_2(&mut mini);
@@ -312,10 +312,10 @@ fn damage_to_the_file_seen_does_not_end_the_doubt_about_a_disk() {
     assert_the_commit_survives(&mut mini);
 }
 
-/// Node 0 is put back unseen, behind two runs that the others met. Both tell it so and answer its
-/// questions. It is cleared when this returns, and has no connections.
-fn cleared_after_a_put_back(is_disk_slow: bool) -> (Mini, Machine) {
-    let (mut mini, machines) = witnesses();
+/// Node 0 is rolled back unseen, behind two runs that the others met. Both tell it so and answer
+/// its questions. It is cleared when this returns, and has no connections.
+fn cleared_after_a_rollback(is_disk_slow: bool) -> (Mini, Machine) {
+    let (mut mini, machines) = peers();
     let copied = snapshot(&machines[0]);
     for _ in 0..2 {
         restart(&mut mini, &machines[0]);
@@ -324,7 +324,7 @@ fn cleared_after_a_put_back(is_disk_slow: bool) -> (Mini, Machine) {
     commit_without_node_2(&mut mini);
     restart(&mut mini, &copied);
     mini.nodes[0].stalled = is_disk_slow;
-    for trust in [Trust::InQuestion, Trust::Cleared] {
+    for trust in [Trust::Suspect, Trust::Cleared] {
         [1, 2].into_iter().for_each(|other| mini.meet(0, other));
         mini.run_until("node 0 hears the others", |mini| mini.nodes[0].provenance.trust == trust);
     }
@@ -334,8 +334,8 @@ fn cleared_after_a_put_back(is_disk_slow: bool) -> (Mini, Machine) {
 }
 
 #[test]
-fn a_node_that_caught_up_counts_for_a_witness_that_did_not_see_it_catch_up() {
-    let (mut mini, disk) = cleared_after_a_put_back(false);
+fn a_node_that_caught_up_counts_for_a_peer_that_did_not_see_it_catch_up() {
+    let (mut mini, disk) = cleared_after_a_rollback(false);
     meet(&mut mini, &[(0, 1), (1, 2)]);
     mini.commit_when_ready("caught up");
     // Node 1 is lost, and node 0 is restarted.
@@ -347,11 +347,11 @@ fn a_node_that_caught_up_counts_for_a_witness_that_did_not_see_it_catch_up() {
     assert!(mini.nodes[0].knows("late"));
 }
 
-/// Node 0 catches up on a slow disk. Operators rely on a ready node, so it must not be in question
+/// Node 0 catches up on a slow disk. Operators rely on a ready node, so it must not be suspect
 /// again when it is restarted.
 #[test]
-fn a_node_that_was_put_back_counts_from_the_moment_it_is_ready() {
-    let (mut mini, disk) = cleared_after_a_put_back(false);
+fn a_node_that_was_rolled_back_counts_from_the_moment_it_is_ready() {
+    let (mut mini, disk) = cleared_after_a_rollback(false);
     mini.nodes[0].stalled = true;
     meet(&mut mini, &ALL);
     for round in 0.. {
@@ -371,8 +371,8 @@ fn a_node_that_was_put_back_counts_from_the_moment_it_is_ready() {
 }
 
 #[test]
-fn witnesses_doubt_a_node_that_was_killed_before_it_stored_its_own_doubt() {
-    let (mut mini, disk) = cleared_after_a_put_back(true);
+fn peers_doubt_a_node_that_was_killed_before_it_stored_its_own_doubt() {
+    let (mut mini, disk) = cleared_after_a_rollback(true);
     meet(&mut mini, &[(0, 2)]);
     restart(&mut mini, &disk);
     assert_the_commit_survives(&mut mini);
@@ -393,7 +393,7 @@ fn restart_node_2(mini: &mut Mini, machine: &Machine) {
 
 #[test]
 fn a_node_is_doubted_when_its_old_disk_takes_the_place_of_a_new_one() {
-    let (mut mini, machines) = witnesses();
+    let (mut mini, machines) = peers();
     let copied = snapshot(&machines[0]);
     commit_without_node_2(&mut mini);
     come_with_an_empty_disk(&mut mini, 777);
@@ -402,8 +402,8 @@ fn a_node_is_doubted_when_its_old_disk_takes_the_place_of_a_new_one() {
 }
 
 #[test]
-fn the_doubt_about_an_old_disk_outlasts_a_second_new_one_and_a_restart_of_the_witness() {
-    let (mut mini, machines) = witnesses();
+fn the_doubt_about_an_old_disk_outlasts_a_second_new_one_and_a_restart_of_the_peer() {
+    let (mut mini, machines) = peers();
     let copied = snapshot(&machines[0]);
     commit_without_node_2(&mut mini);
     come_with_an_empty_disk(&mut mini, 777);
@@ -415,7 +415,7 @@ fn the_doubt_about_an_old_disk_outlasts_a_second_new_one_and_a_restart_of_the_wi
 
 #[test]
 fn an_old_disk_is_doubted_though_it_had_caught_up_before_it_was_swapped() {
-    let (mut mini, machines) = witnesses();
+    let (mut mini, machines) = peers();
     mini.cut(1, 2);
     come_with_an_empty_disk(&mut mini, 777);
     restart(&mut mini, &machines[0]);
@@ -432,8 +432,8 @@ fn an_old_disk_is_doubted_though_it_had_caught_up_before_it_was_swapped() {
 }
 
 #[test]
-fn an_old_disk_is_doubted_by_a_witness_that_met_the_new_one_before_its_upgrade() {
-    let (mut mini, machines) = witnesses();
+fn an_old_disk_is_doubted_by_a_peer_that_met_the_new_one_before_its_upgrade() {
+    let (mut mini, machines) = peers();
     let copied = snapshot(&machines[0]);
     commit_without_node_2(&mut mini);
     // Earlier releases stored only the record of the new incarnation.
@@ -448,8 +448,8 @@ fn an_old_disk_is_doubted_by_a_witness_that_met_the_new_one_before_its_upgrade()
 }
 
 #[test]
-fn an_old_disk_that_caught_up_counts_for_a_witness_that_remembers_only_the_new_one() {
-    let (mut mini, machines) = witnesses();
+fn an_old_disk_that_caught_up_counts_for_a_peer_that_remembers_only_the_new_one() {
+    let (mut mini, machines) = peers();
     commit_without_node_2(&mut mini);
     come_with_an_empty_disk(&mut mini, 777);
     machines[2].log.limit_files(Some(0)); // `seen` stays as it is now
@@ -503,7 +503,7 @@ fn assert_node_1_trusts(mini: &mut Mini, node: usize, machine: &Machine) {
 }
 
 #[test]
-fn a_node_that_was_rebuilt_is_not_doubted_by_a_witness_that_was_away() {
+fn a_node_that_was_rebuilt_is_not_doubted_by_a_peer_that_was_away() {
     for by_image in [false, true] {
         let (mut mini, machines) = rebuilt_without_node_1(by_image);
         meet(&mut mini, &[(1, 2)]);
@@ -527,17 +527,17 @@ fn assert_trust_after_a_full_disk(by_image: bool) {
 }
 
 #[test]
-fn a_witness_with_a_full_disk_trusts_a_new_voter_that_it_knows_from_an_entry() {
+fn a_peer_with_a_full_disk_trusts_a_new_voter_that_it_knows_from_an_entry() {
     assert_trust_after_a_full_disk(false);
 }
 
 #[test]
-fn a_witness_with_a_full_disk_trusts_a_new_voter_that_it_knows_from_an_image() {
+fn a_peer_with_a_full_disk_trusts_a_new_voter_that_it_knows_from_an_image() {
     assert_trust_after_a_full_disk(true);
 }
 
 #[test]
-fn a_witness_that_had_only_promised_trusts_a_first_voter_that_it_has_not_met() {
+fn a_peer_that_had_only_promised_trusts_a_first_voter_that_it_has_not_met() {
     let machines: Vec<Machine> = (0..3).map(|_| Machine::default()).collect();
     let mut mini = Mini::open(&RANKS, &machines, true);
     mini.hold(|_, _, message| matches!(message, PeerMessage::Promised { .. }));
