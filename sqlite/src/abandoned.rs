@@ -34,8 +34,8 @@ impl Abandoned {
         Ok(())
     }
 
-    /// Deletes each standing ticket behind which a process without the lock waits, and so spares
-    /// that process the wait for its eviction.
+    /// Deletes each standing ticket behind which a process without the leader's lock waits, and so
+    /// spares that process the wait for its eviction.
     ///
     /// # Errors
     ///

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use quorate::Index;
 
-/// After a process without the lock has written, the others leave no ticket standing for so long.
-/// That process would have to wait out its silence.
+/// After a process without the leader's lock has written, the others leave no ticket standing for
+/// so long. That process would have to wait out its silence.
 pub(crate) const MIXED: Duration = Duration::from_secs(300);
 
 /// The default stands for no baton.

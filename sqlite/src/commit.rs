@@ -2,11 +2,12 @@
 //!
 //! The engine's transactions begin only here, so SQLite's may take any time. Each of them checks
 //! that the writer still has its ticket and that the file is as the writer found it. So it can
-//! simply run again after a conflict, which only a clerk or a schema change causes.
+//! simply run again after a conflict, which only a keepalive thread or a schema change causes.
 //!
-//! A transaction may also have read attached files without their turn. If such a file has changed
-//! since, it commits with a warning, as plain SQLite in WAL mode commits it. No refusal would suit:
-//! only an I/O error makes SQLite drop its changed pages, and no retry loop expects one.
+//! A transaction may also have read attached files without their write lock. If such a file has
+//! changed since, it commits with a warning, as plain SQLite in WAL mode commits it. No refusal
+//! would suit: only an I/O error makes SQLite drop its changed pages, and no retry loop expects
+//! one.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +15,7 @@ use quorate::{Access, CommitError, Freshness, Isolation, Outcome, Transaction, T
 
 use crate::classes::{self, Head, Page};
 use crate::file::File;
-use crate::turn::Held;
+use crate::write_lock::Held;
 use crate::{Error, stamps};
 
 const READ_FILE_OVERTAKEN: &str = "committing a transaction although an attached file that it read \
@@ -34,13 +35,13 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// The newest record of the file on this node.
 pub(crate) fn newest(file: &mut File) -> Result<Head, Error> {
     let tx = file.connection.begin(Access::ReadOnly, Isolation::Snapshot)?;
-    Ok(file.view.indexes.head(&tx, &file.turn.name)?)
+    Ok(file.view.indexes.head(&tx, &file.write_lock.name)?)
 }
 
 /// The same for a new writer; none if its ticket is gone.
 pub(crate) fn newest_for(file: &mut File, held: &Held) -> Result<Option<Head>, Error> {
     let tx = file.connection.begin(Access::ReadOnly, Isolation::Snapshot)?;
-    let (indexes, name) = (&file.view.indexes, &file.turn.name);
+    let (indexes, name) = (&file.view.indexes, &file.write_lock.name);
     let ticket = indexes.ticket(&tx, name, held.writer)?.map(|ticket| ticket.number);
     let head = indexes.head(&tx, name)?;
     Ok((held.ticket.is_none() || held.ticket == ticket).then_some(head))
@@ -100,8 +101,8 @@ fn store(files: &mut [&mut File]) -> Result<(), Error> {
         }
         match (found.handle, file.has_changes()) {
             (None, false) => Ok(()),
-            (_, false) => found.store(tx, &file.turn.name),
-            (handle, true) => Head { handle, ..file.head }.store(tx, &file.turn.name),
+            (_, false) => found.store(tx, &file.write_lock.name),
+            (handle, true) => Head { handle, ..file.head }.store(tx, &file.write_lock.name),
         }
     })
 }
@@ -114,7 +115,7 @@ fn confirm(file: &mut File) -> Result<(), Error> {
         if began.elapsed() > PATIENCE {
             return Err(error.into());
         }
-        file.turn.pause(PAUSE)?;
+        file.write_lock.pause(PAUSE)?;
     }
     (newest(file)?.stamp == file.base.stamp).then_some(()).ok_or(Error::Evicted)
 }
@@ -122,7 +123,7 @@ fn confirm(file: &mut File) -> Result<(), Error> {
 /// Moves the written pages into the database, where no other connection reads them yet.
 pub(crate) fn stage(file: &mut File) -> Result<(), Error> {
     // Only a ticket keeps other writers from deleting staged pages.
-    if file.turn.needs_ticket && file.ticket().is_none() {
+    if file.write_lock.needs_ticket && file.ticket().is_none() {
         let text = "cannot write: the database is full. Delete fewer rows per transaction, or \
                     reopen the database with a greater segment_size_bytes";
         return Err(Error::Full(text.into()));
@@ -138,7 +139,7 @@ pub(crate) fn stage(file: &mut File) -> Result<(), Error> {
             for (number, page) in &pages {
                 file.view.indexes.write(tx, &file.head, (*number, page), true)?;
             }
-            Head { id: file.head.id, is_untidy: true, ..found }.store(tx, &file.turn.name)
+            Head { id: file.head.id, is_untidy: true, ..found }.store(tx, &file.write_lock.name)
         });
         if let Err(error) = staged.and_then(|()| file.pin_again()) {
             file.dirty.extend(pages);
@@ -157,7 +158,9 @@ pub(crate) fn sweep(file: &mut File) -> Result<(), Error> {
             next = file.view.indexes.sweep(tx, &found, from, DELETES_MAX)?;
             match found.handle {
                 Some(handle) if found.bytes == 0 && next.is_none() => tx.delete(handle),
-                Some(_) => Head { is_untidy: next.is_some(), ..found }.store(tx, &file.turn.name),
+                Some(_) => {
+                    Head { is_untidy: next.is_some(), ..found }.store(tx, &file.write_lock.name)
+                }
                 None => Ok(()),
             }
         });
@@ -181,7 +184,8 @@ fn transact(
     mut write: impl FnMut(&Transaction<'_>, &File, Head) -> Result<(), quorate::Error>,
 ) -> Result<(), Error> {
     let read: Vec<_> = files.iter().flat_map(|file| &file.read_beside).collect();
-    // A clerk cannot fence the writer of a file without a record, so that reads its ticket.
+    // A keepalive thread cannot fence the writer of a file without a record, so that reads its
+    // ticket.
     let is_new = files.iter().any(|file| file.base.bytes == 0);
     let isolation =
         if is_new || !read.is_empty() { Isolation::Serializable } else { Isolation::Snapshot };
@@ -219,26 +223,26 @@ fn transact(
         if !is_passing || since.get_or_insert_with(Instant::now).elapsed() > PATIENCE {
             return result;
         }
-        files[0].turn.pause(PAUSE)?;
+        files[0].write_lock.pause(PAUSE)?;
     }
 }
 
-/// The stored record of a file; none if its writer has lost the turn.
+/// The stored record of a file; none if its writer has lost the write lock.
 fn found(tx: &Transaction<'_>, file: &File) -> Result<Option<Head>, quorate::Error> {
-    let (indexes, turn) = (&file.view.indexes, &file.turn);
-    let has_turn = match &file.held {
+    let (indexes, write_lock) = (&file.view.indexes, &file.write_lock);
+    let has_write_lock = match &file.held {
         Some(Held { writer, ticket: Some(own), .. }) => {
-            indexes.ticket(tx, &turn.name, *writer)?.is_some_and(|it| it.number == *own)
+            indexes.ticket(tx, &write_lock.name, *writer)?.is_some_and(|it| it.number == *own)
         }
-        Some(Held { writer, .. }) if turn.needs_ticket => {
-            indexes.queue(tx, &turn.name)?.iter().all(|it| it.writer == *writer)
+        Some(Held { writer, .. }) if write_lock.needs_ticket => {
+            indexes.queue(tx, &write_lock.name)?.iter().all(|it| it.writer == *writer)
         }
-        _ => !turn.needs_ticket,
+        _ => !write_lock.needs_ticket,
     };
-    if !has_turn {
+    if !has_write_lock {
         return Ok(None);
     }
-    Ok(Some(indexes.head(tx, &turn.name)?).filter(|head| head.stamp == file.base.stamp))
+    Ok(Some(indexes.head(tx, &write_lock.name)?).filter(|head| head.stamp == file.base.stamp))
 }
 
 fn resolve(file: &File, id: TransactionId) -> Result<(), Error> {
@@ -248,7 +252,7 @@ fn resolve(file: &File, id: TransactionId) -> Result<(), Error> {
             Ok(Outcome::Committed(index)) => return await_visible(file, index),
             Ok(Outcome::NotCommitted) => return Err(Error::InDoubt.without_doubt()),
             Err(_) | Ok(Outcome::Unknown) if began.elapsed() < PATIENCE => {
-                file.turn.pause(PAUSE).map_err(|_| Error::InDoubt)?;
+                file.write_lock.pause(PAUSE).map_err(|_| Error::InDoubt)?;
             }
             _ => return Err(Error::InDoubt),
         }

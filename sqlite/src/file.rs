@@ -9,8 +9,8 @@ use quorate::{CommitError, Connection, Database, FreshError, MemoryBudget};
 use crate::classes::{Head, PAGE_BYTES, Page, pieces};
 use crate::reads::{OwnCommits, Reads};
 use crate::stamps::joint_commits;
-use crate::turn::{Held, Turn, Waiter};
 use crate::view::View;
+use crate::write_lock::{Held, Waiter, WriteLock};
 use crate::{Error, commit};
 
 /// The start of every SQLite file that is not encrypted.
@@ -33,12 +33,12 @@ const COOKIE: std::ops::Range<usize> = 40..44;
 /// Far more changes of the schema than a restore takes back.
 const COOKIE_STEP: u32 = 1_000_003;
 
-/// Waits a while for the turn. Returns false when the program's `busy_timeout` is over.
+/// Waits a while for the write lock. Returns false when the program's `busy_timeout` is over.
 pub(crate) type Patience<'p> = &'p mut dyn FnMut(&Arc<Waiter>) -> bool;
 
 pub(crate) struct File {
     pub(crate) database: Database,
-    pub(crate) turn: Arc<Turn>,
+    pub(crate) write_lock: Arc<WriteLock>,
     pub(crate) view: View,
     /// For commits, beside the view's.
     pub(crate) connection: Connection,
@@ -83,17 +83,17 @@ pub(crate) struct File {
 impl File {
     pub(crate) fn new(
         database: Database,
-        turn: Arc<Turn>,
+        write_lock: Arc<WriteLock>,
         reads: Reads,
         own_commits: Arc<OwnCommits>,
     ) -> Result<File, Error> {
         let (mut view, connection) = (View::new(&database)?, database.connect_internal()?);
-        let base = view.pin(&database, &turn.name)?;
+        let base = view.pin(&database, &write_lock.name)?;
         view.unpin();
-        turn.state.lock().users += 1;
+        write_lock.state.lock().users += 1;
         Ok(File {
             database,
-            turn,
+            write_lock,
             view,
             connection,
             base,
@@ -147,7 +147,7 @@ impl File {
     /// Pins the newest state here, if the other files are unchanged in it, and else their snapshot.
     /// A writer needs the newest, and has it unless that could show half a commit.
     fn pin_beside(&mut self, others: &mut [&mut File]) -> Result<Head, Error> {
-        let newest = self.view.pin(&self.database, &self.turn.name)?;
+        let newest = self.view.pin(&self.database, &self.write_lock.name)?;
         if self.agrees_with(others, |stamp| stamp)? {
             for other in others.iter_mut().filter(|other| other.held.is_none()) {
                 other.view.share(&self.view);
@@ -157,8 +157,8 @@ impl File {
         }
         if self.held.is_some() {
             for other in others {
-                let own_then = other.view.head(&self.turn.name)?.stamp;
-                let other_now = self.view.head(&other.turn.name)?.stamp;
+                let own_then = other.view.head(&self.write_lock.name)?.stamp;
+                let other_now = self.view.head(&other.write_lock.name)?.stamp;
                 if joint_commits(own_then) != joint_commits(newest.stamp)
                     && joint_commits(other_now) != joint_commits(other.base.stamp)
                 {
@@ -170,7 +170,7 @@ impl File {
         for other in others.iter() {
             self.view.share(other.after_commit.as_ref().unwrap_or(&other.view));
             if self.agrees_with(others, joint_commits)? {
-                return self.view.head(&self.turn.name);
+                return self.view.head(&self.write_lock.name);
             }
         }
         Err(Error::Outdated)
@@ -179,7 +179,7 @@ impl File {
     /// True if this part of the others' stamps is the same in this file's snapshot.
     fn agrees_with(&mut self, others: &[&mut File], part: fn(u64) -> u64) -> Result<bool, Error> {
         for other in others {
-            if part(self.view.head(&other.turn.name)?.stamp) != part(other.base.stamp) {
+            if part(self.view.head(&other.write_lock.name)?.stamp) != part(other.base.stamp) {
                 return Ok(false);
             }
         }
@@ -225,20 +225,20 @@ impl File {
         Ok(())
     }
 
-    /// Waits for the turn before [`File::begin`], so that the transaction cannot be outdated.
-    pub(crate) fn await_turn(&mut self, patience: Patience<'_>) -> Result<(), Error> {
-        self.take_turn(true, patience).map(drop)
+    /// Waits for the write lock before [`File::begin`], so that the transaction cannot be outdated.
+    pub(crate) fn await_write_lock(&mut self, patience: Patience<'_>) -> Result<(), Error> {
+        self.take_write_lock(true, patience).map(drop)
     }
 
     /// Lets the transaction write. Does not wait for another transaction, whose commit would make
     /// this one outdated.
     pub(crate) fn reserve(&mut self, patience: Patience<'_>) -> Result<(), Error> {
         if self.held.is_none() {
-            // Asking for the turn would be in vain, and would hold up the other writers.
+            // Asking for the write lock would be in vain, and would hold up the other writers.
             if commit::newest(self)?.stamp != self.base.stamp {
                 return Err(Error::Outdated);
             }
-            let newest = self.take_turn(false, patience)?;
+            let newest = self.take_write_lock(false, patience)?;
             if newest.stamp != self.base.stamp {
                 self.expect_retry();
                 self.held.take().into_iter().for_each(Held::unused);
@@ -253,9 +253,9 @@ impl File {
     }
 
     /// Returns the newest record of the file.
-    fn take_turn(&mut self, waits: bool, patience: Patience<'_>) -> Result<Head, Error> {
+    fn take_write_lock(&mut self, waits: bool, patience: Patience<'_>) -> Result<Head, Error> {
         // A program's own busy handler shows only by its retries, and must not lose its place.
-        let mut waiter = Arc::new(self.turn.join(&self.database, waits || self.refusals > 1));
+        let mut waiter = Arc::new(self.write_lock.join(&self.database, waits || self.refusals > 1));
         loop {
             match waiter.take() {
                 Ok(held) => {
@@ -264,7 +264,7 @@ impl File {
                         return Ok(newest);
                     }
                     held.void();
-                    waiter = Arc::new(self.turn.join(&self.database, true));
+                    waiter = Arc::new(self.write_lock.join(&self.database, true));
                 }
                 Err(Error::Busy) if !waits => {
                     self.expect_retry();
@@ -276,9 +276,10 @@ impl File {
         }
     }
 
-    /// A program's own busy handler sleeps for an unknown time, so the turn is kept ever longer.
+    /// A program's own busy handler sleeps for an unknown time, so the write lock is kept ever
+    /// longer.
     fn expect_retry(&mut self) {
-        self.turn.keep_for(Duration::from_millis(4 << self.refusals.min(6)));
+        self.write_lock.keep_for(Duration::from_millis(4 << self.refusals.min(6)));
         self.refusals = self.refusals.saturating_add(1);
     }
 
@@ -294,7 +295,7 @@ impl File {
         !self.dirty.is_empty() || self.has_staged() || self.head.bytes != self.base.bytes
     }
 
-    /// Drops all that is not committed, and gives the turn back. The snapshot stays.
+    /// Drops all that is not committed, and gives the write lock back. The snapshot stays.
     pub(crate) fn end_writing(&mut self) {
         self.read_beside.clear();
         if self.has_changes() {
@@ -318,7 +319,7 @@ impl File {
 
     /// Moves to the newest snapshot, if the file is still as the transaction knows it.
     pub(crate) fn pin_again(&mut self) -> Result<(), Error> {
-        let name = &self.turn.name;
+        let name = &self.write_lock.name;
         let staging = self.held.as_ref().filter(|_| self.has_staged());
         let mut check = || {
             if self.view.pin(&self.database, name)?.stamp != self.base.stamp {
@@ -421,6 +422,6 @@ fn shift_cookie(header: &mut [u8], shift: u32) {
 impl Drop for File {
     fn drop(&mut self) {
         self.held = None;
-        self.turn.leave();
+        self.write_lock.leave();
     }
 }

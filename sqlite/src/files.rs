@@ -12,12 +12,12 @@ use crate::classes::{self, Head, Indexes};
 use crate::file::File;
 use crate::reads::{OwnCommits, Reads, catch_up};
 use crate::together::{Connections, Siblings};
-use crate::turn::Turn;
+use crate::write_lock::WriteLock;
 use crate::{Error, Library, abandoned, commit};
 
 const NAME_BYTES_MAX: usize = 255;
 
-/// All handles of one database must share its turns.
+/// All handles of one database must share its write locks.
 static ALL: Mutex<Vec<(u32, Weak<Shared>)>> = Mutex::new(Vec::new());
 
 /// The SQLite files of a database. Cheap to clone.
@@ -39,7 +39,7 @@ struct Shared {
 
 struct State {
     database: Database,
-    turns: BTreeMap<String, Weak<Turn>>,
+    write_locks: BTreeMap<String, Weak<WriteLock>>,
     open: Vec<Weak<Slot>>,
     connections: Connections,
 }
@@ -70,7 +70,7 @@ impl Files {
         }
         let state = State {
             database: database.clone(),
-            turns: BTreeMap::new(),
+            write_locks: BTreeMap::new(),
             open: Vec::new(),
             connections: Connections::new(),
         };
@@ -176,7 +176,7 @@ impl Files {
     /// [`Error::Missing`], [`Error::Busy`], and the errors of a commit.
     pub fn remove(&self, name: &str, timeout: Duration) -> Result<(), Error> {
         self.write_locked(name, timeout, |file| {
-            file.turn.state.lock().is_expected = false;
+            file.write_lock.state.lock().is_expected = false;
             file.truncate(0)?;
             commit::commit(&mut [file])
         })
@@ -194,7 +194,7 @@ impl Files {
         head.handle.ok_or_else(|| Error::Missing(name.to_owned()))?;
         let mut slot = slot.lock();
         let file = slot.as_mut().ok_or(Error::Closed)?;
-        file.await_turn(&mut |waiter| {
+        file.await_write_lock(&mut |waiter| {
             waiter.sleep(timeout.min(Duration::from_millis(100)));
             began.elapsed() < timeout
         })?;
@@ -210,11 +210,12 @@ impl Files {
     /// are in progress.
     pub fn close(&self) {
         let state = self.expect_own().ok().and_then(|()| self.0.state.lock().take());
-        let Some(State { turns, open, .. }) = state else { return };
-        let turns: Vec<Arc<Turn>> = turns.values().filter_map(Weak::upgrade).collect();
-        turns.iter().for_each(|turn| turn.close());
+        let Some(State { write_locks, open, .. }) = state else { return };
+        let write_locks: Vec<Arc<WriteLock>> =
+            write_locks.values().filter_map(Weak::upgrade).collect();
+        write_locks.iter().for_each(|write_lock| write_lock.close());
         open.iter().filter_map(Weak::upgrade).for_each(|slot| drop(slot.lock().take()));
-        turns.iter().for_each(|turn| turn.await_clerk());
+        write_locks.iter().for_each(|write_lock| write_lock.await_keepalive());
     }
 
     pub(crate) fn is_same(&self, other: &Files) -> bool {
@@ -247,7 +248,7 @@ impl Files {
     ) -> Result<Arc<Slot>, Error> {
         let (slot, head) = self.open_slot(name, may_create, reads)?;
         let is_expected = slot.lock().as_ref().is_some_and(|file| {
-            let mut state = file.turn.state.lock();
+            let mut state = file.write_lock.state.lock();
             state.is_expected |= may_create;
             state.is_expected
         });
@@ -277,18 +278,18 @@ impl Files {
             return Err(Error::Missing(name.to_owned()));
         }
         let mut guard = self.0.state.lock();
-        let State { turns, open, connections, .. } = guard.as_mut().ok_or(Error::Closed)?;
+        let State { write_locks, open, connections, .. } = guard.as_mut().ok_or(Error::Closed)?;
         // Pruning only before the list grows keeps the cost of opening constant.
         if open.len() == open.capacity() {
-            turns.retain(|_, turn| turn.strong_count() > 0);
+            write_locks.retain(|_, write_lock| write_lock.strong_count() > 0);
             open.retain(|slot| slot.strong_count() > 0);
             connections.retain(|_, siblings| siblings.strong_count() > 0);
             open.reserve(open.len());
         }
-        let known = turns.get(name).and_then(Weak::upgrade);
-        let turn = known.map_or_else(|| Turn::new(&database, name).map(Arc::new), Ok)?;
-        turns.insert(name.to_owned(), Arc::downgrade(&turn));
-        let file = File::new(database, turn, reads, Arc::clone(&self.0.own_commits))?;
+        let known = write_locks.get(name).and_then(Weak::upgrade);
+        let write_lock = known.map_or_else(|| WriteLock::new(&database, name).map(Arc::new), Ok)?;
+        write_locks.insert(name.to_owned(), Arc::downgrade(&write_lock));
+        let file = File::new(database, write_lock, reads, Arc::clone(&self.0.own_commits))?;
         let head = file.base;
         let slot = Arc::new(Mutex::new(Some(file)));
         open.push(Arc::downgrade(&slot));
@@ -297,11 +298,12 @@ impl Files {
 }
 
 impl Shared {
-    /// As [`Turn::release`], for all files.
+    /// As [`WriteLock::release`], for all files.
     fn release(&self) -> bool {
         let Some(state) = self.state.try_lock() else { return true };
-        let turns = state.iter().flat_map(|state| state.turns.values()).filter_map(Weak::upgrade);
-        turns.filter(|turn| turn.release()).count() > 0
+        let write_locks =
+            state.iter().flat_map(|state| state.write_locks.values()).filter_map(Weak::upgrade);
+        write_locks.filter(|write_lock| write_lock.release()).count() > 0
     }
 }
 

@@ -19,9 +19,9 @@
 //! # The way of a transaction
 //!
 //! SQLite calls `vfs` to open a file, and `methods` for all else. Of its `locks`, the shared one
-//! pins a `view` that is as fresh as `reads` demands. The reserved one takes the file's `turn`,
-//! which the `clerk` gets from the leader. `file` collects the written pages, and `commit` stores
-//! them in the `classes`.
+//! pins a `view` that is as fresh as `reads` demands. The reserved one takes the file's
+//! `write_lock`, which the `keepalive` gets from the leader. `file` collects the written pages, and
+//! `commit` stores them in the `classes`.
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guides/sqlite.md")]
@@ -30,7 +30,6 @@ mod manual {}
 mod abandoned;
 mod baton;
 mod classes;
-mod clerk;
 mod commit;
 mod error;
 mod file;
@@ -39,6 +38,7 @@ mod folder;
 mod holder;
 mod journal;
 mod journal_mode;
+mod keepalive;
 mod library;
 mod locks;
 mod methods;
@@ -48,9 +48,9 @@ mod stamps;
 mod tables;
 mod tickets;
 mod together;
-mod turn;
 mod vfs;
 mod view;
+mod write_lock;
 
 #[doc(hidden)]
 pub use abandoned::Abandoned;

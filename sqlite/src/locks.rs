@@ -3,9 +3,9 @@
 //! A writer takes the shared lock, reads the header, and only then asks for the reserved lock. If
 //! it waited there, its snapshot would be outdated by the writer before it. So it is refused. If
 //! the program has a `busy_timeout`, SQLite unlocks, calls [`sleep`], and asks for the shared lock
-//! again. That call shows that a writer is coming, which then waits for its turn *before* it takes
-//! a snapshot. Meanwhile it calls SQLite's busy handler, which counts the time, and whose sleeps
-//! end as soon as the turn has come.
+//! again. That call shows that a writer is coming, which then waits for its write lock *before* it
+//! takes a snapshot. Meanwhile it calls SQLite's busy handler, which counts the time, and whose
+//! sleeps end as soon as the write lock has come.
 
 use std::cell::{Cell, RefCell};
 use std::ffi::c_int;
@@ -21,7 +21,7 @@ use crate::file::File;
 use crate::files::Slot;
 use crate::holder::Holder;
 use crate::journal_mode::Switch;
-use crate::turn::Waiter;
+use crate::write_lock::Waiter;
 use crate::{Error, Files, Folder, Library, together};
 
 /// The offset and length of the read by which SQLite checks its cache after the shared lock.
@@ -119,7 +119,7 @@ impl Link {
 
     fn refused_by(&self) -> Option<Holder> {
         let slot = self.slot.try_lock()?;
-        slot.as_ref()?.turn.state.lock().refused_by.clone()
+        slot.as_ref()?.write_lock.state.lock().refused_by.clone()
     }
 
     /// Joins the other files of SQLite's connection at this address.
@@ -241,7 +241,7 @@ impl Main {
         if self.lock == ffi::SQLITE_LOCK_NONE {
             self.is_cache_valid = self.link.with(|file| {
                 if is_writer {
-                    file.await_turn(&mut patience)?;
+                    file.await_write_lock(&mut patience)?;
                 } else {
                     self.link.note_doubt(file.confirm()?);
                 }

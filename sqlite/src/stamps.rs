@@ -1,5 +1,5 @@
 //! The stamp of a file's last commit. A *joint* commit is one that wrote another file too, or read
-//! one without its turn.
+//! one without its write lock.
 //!
 //! | bits | |
 //! | --- | --- |

@@ -1,7 +1,7 @@
 //! The stored queue of a file's writers, which fences them, and which older releases use alone.
 //!
-//! A ticket is an ordinary record, and the oldest one has the turn. A process sees its ticket come
-//! first only after all commits of the earlier ones.
+//! A ticket is an ordinary record, and the oldest one has the write lock. A process sees its ticket
+//! come first only after all commits of the earlier ones.
 //!
 //! While there are several tickets, each process counts up the beats of its own, and deletes an
 //! earlier ticket that stood still for [`SILENT_BEATS`] of them. So no clocks are compared, and a
@@ -20,7 +20,8 @@ use crate::classes::{Indexes, TICKET, Ticket};
 const BEAT: Duration = Duration::from_millis(500);
 const SILENT_BEATS: u64 = 6;
 
-/// How long a new waiter waits for the answer that the file is in use. Most get the turn sooner.
+/// How long a new waiter waits for the answer that the file is in use. Most get the write lock
+/// sooner.
 pub(crate) const ANSWER: Duration = Duration::from_millis(20);
 
 /// A commit of a process that changes the queue.
@@ -66,7 +67,7 @@ impl Beats {
         }
     }
 
-    /// The commit that is due while the process has the turn and others wait.
+    /// The commit that is due while the process has the write lock and others wait.
     pub(crate) fn hold(&mut self, is_in_use: bool, queue: &[Ticket]) -> Option<Change> {
         let answered = queue[0].answered;
         let last = queue[queue.len() - 1].number;

@@ -77,7 +77,7 @@ pub(crate) fn synced(link: &Arc<Link>, super_journal: Option<&[u8]>) -> Result<(
     let read = link.siblings().into_iter().filter_map(|sibling| {
         let slot = sibling.slot.try_lock()?;
         let file = slot.as_ref().filter(|it| it.is_in_transaction && it.held.is_none())?;
-        Some((file.turn.name.to_string(), file.base.stamp))
+        Some((file.write_lock.name.to_string(), file.base.stamp))
     });
     let read = read.collect();
     link.with(|file| {

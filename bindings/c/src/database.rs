@@ -205,7 +205,7 @@ pub unsafe extern "C" fn quorate_close(db: *mut Db) -> c_int {
     border(|| {
         // SAFETY: the rules.
         let db = unsafe { object(db) }?;
-        // First, since only an open database can give back a turn to write.
+        // First, since only an open database can give back a write lock.
         db.shared()?.files.close();
         db.shared()?.database.close()?;
         let db = db.close_shared()?;

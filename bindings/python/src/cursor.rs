@@ -20,7 +20,7 @@ use crate::search::Search;
 use crate::shortcuts::Exclusive;
 use crate::transaction::{Transaction, in_use};
 use crate::values;
-use crate::waiting::give_turn;
+use crate::waiting::yield_gil;
 
 /// How many records are copied to columns before other threads may run.
 const MANY: usize = 1 << 12;
@@ -438,7 +438,7 @@ impl Rows {
     fn read_on(&self, py: Python<'_>) -> PyResult<Option<Found>> {
         let (transaction, most) = (self.transaction.get(), self.batch.load(Ordering::Relaxed));
         if most == AT_ONCE && self.began.get().is_some() {
-            give_turn(py)?;
+            yield_gil(py)?;
         }
         // Taken during the read: if two threads read ahead at once, one would lose its records.
         let mut ahead = self.ahead.take(py).ok_or_else(|| in_use(py))?;
@@ -481,7 +481,7 @@ impl Rows {
         }
         let mut walk = || {
             let taken = self.walk(py, MANY, |_, record| batches.push(&record.view()))?;
-            give_turn(py).map(|()| taken == MANY)
+            yield_gil(py).map(|()| taken == MANY)
         };
         match &self.source {
             Source::Nowhere => {}

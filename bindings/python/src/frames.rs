@@ -34,7 +34,7 @@ use quorate::forks::floats::narrow;
 use quorate::schema::{ClassDef, Dictionary, Reference, Type};
 
 use crate::errors::error;
-use crate::waiting::give_turn;
+use crate::waiting::yield_gil;
 
 const NS_PER_DAY: i128 = 86_400 * 1_000_000_000;
 
@@ -75,7 +75,7 @@ pub(crate) fn load(
                 })?;
             }
             count += insert(&names, &mut values.chunks(names.len().max(1)))?;
-            give_turn(py)?;
+            yield_gil(py)?;
         }
     }
     Ok(count)

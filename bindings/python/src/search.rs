@@ -11,7 +11,7 @@ use crate::cursor::was_there;
 use crate::errors::OrRaise;
 use crate::row::Row;
 use crate::transaction::Transaction;
-use crate::waiting::give_turn;
+use crate::waiting::yield_gil;
 
 /// How many neighbours are found before other threads may run.
 const AT_ONCE: usize = 256;
@@ -65,7 +65,7 @@ impl Neighbours {
         let transaction = self.transaction.get();
         while let left @ 1.. = self.left.load(Relaxed) {
             if left % AT_ONCE == 0 {
-                give_turn(py)?;
+                yield_gil(py)?;
             }
             // It never reads ahead: a serializable transaction would depend on a wider circle.
             let mut next = None;

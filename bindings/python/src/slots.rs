@@ -29,7 +29,7 @@ pub(crate) struct Slot {
     bells: Bells,
     /// True if the owner has chosen `mursiw`, or is a C program.
     #[pyo3(get)]
-    takes_turns: bool,
+    has_write_lock: bool,
 }
 
 /// A value that a forked child can neither use nor drop.
@@ -42,8 +42,8 @@ struct OfProcess<T> {
 #[pymethods]
 impl SlotTable {
     #[new]
-    fn new(limit: usize, takes_turns: bool) -> Self {
-        Self(OfProcess::new(quorate::SlotTable::new(limit, takes_turns)))
+    fn new(limit: usize, has_write_lock: bool) -> Self {
+        Self(OfProcess::new(quorate::SlotTable::new(limit, has_write_lock)))
     }
 
     /// A slot for a connection of this process.
@@ -139,7 +139,7 @@ impl Slot {
     fn new(slot: quorate::ConnectionSlot, welcome: &Welcome) -> Self {
         let bells = Bells::default();
         slot.wake_at_answers(bells.waker());
-        Self { inner: OfProcess::new(slot), bells, takes_turns: welcome.has_write_lock }
+        Self { inner: OfProcess::new(slot), bells, has_write_lock: welcome.has_write_lock }
     }
 }
 

@@ -20,7 +20,7 @@ use crate::search::{self, Neighbours, Search};
 use crate::shortcuts::{Keywords, own_attribute};
 use crate::transaction::{Transaction, in_use};
 use crate::values;
-use crate::waiting::give_turn;
+use crate::waiting::yield_gil;
 
 /// How many rows are converted, inserted or looked up at once: few enough that they stay in the
 /// processor's cache, and other threads need not wait long.
@@ -149,7 +149,7 @@ impl Table {
             values::push_key(schema, index, &key?, &mut values)?;
             wanted.push(start..values.len());
             if wanted.len() % AT_ONCE == 0 {
-                give_turn(py)?;
+                yield_gil(py)?;
             }
         }
         let transaction = self.transaction.get();
@@ -165,7 +165,7 @@ impl Table {
             for found in transaction.inside(py, find)?.or_raise(py)? {
                 rows.push(self.row(py, found)?);
             }
-            give_turn(py)?;
+            yield_gil(py)?;
         }
         PyList::new(py, rows)
     }
@@ -498,7 +498,7 @@ impl Table {
             for (number, (handle, record)) in tx.scan(&class.name).or_raise(py)?.enumerate() {
                 take(handle, &record);
                 if number % SCANNED_AT_ONCE == 0 {
-                    give_turn(py)?;
+                    yield_gil(py)?;
                 }
             }
             Ok(())
@@ -570,7 +570,7 @@ impl Table {
                         packed.pack(&mut values[packed_to..]);
                         packed_to = values.len();
                     }
-                    give_turn(py)?;
+                    yield_gil(py)?;
                 }
             }
             for places in places.chunks(AT_ONCE) {
@@ -581,7 +581,7 @@ impl Table {
                     |tx: &quorate::Transaction<'_>| tx.insert_many(&class.name, &names, rows);
                 count += self.transaction.get().inside(py, insert)?.or_raise(py)?.len();
                 values[all].fill_with(|| Value::Null);
-                give_turn(py)?;
+                yield_gil(py)?;
             }
             if let Some(end) = end {
                 return end.map(|()| count);

@@ -129,7 +129,7 @@ pub(crate) fn until_cancelled<T: Send + 'static>(
 ///
 /// # Errors
 /// A signal handler's exception, such as `KeyboardInterrupt`.
-pub(crate) fn give_turn(py: Python<'_>) -> PyResult<()> {
+pub(crate) fn yield_gil(py: Python<'_>) -> PyResult<()> {
     static NOTHING: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
     let nothing = NOTHING
         .get_or_try_init(py, || Ok::<_, PyErr>(py.eval(c"lambda: None", None, None)?.unbind()))?;

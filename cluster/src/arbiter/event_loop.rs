@@ -1,5 +1,5 @@
 //! The thread that owns all of an arbiter's sockets. It answers reads itself, and hands swaps to
-//! the writer. It never waits for the disk, and no connection keeps it for more than a turn.
+//! the writer. It never waits for the disk, and no connection keeps it for more than an iteration.
 //!
 //! Connections that are not admitted have a limit of their own. When it is reached, the address
 //! with the most of them loses its oldest. So a flood neither displaces a node nor keeps one out.
@@ -33,8 +33,8 @@ pub(super) const WAKER: Token = Token(1);
 const TICK: Duration = Duration::from_millis(if cfg!(test) { 20 } else { 1_000 });
 
 /// How many connections are accepted, and how often one is read, before the others get their turn.
-const ACCEPTS_PER_TURN: usize = 16;
-const READS_PER_TURN: usize = 4;
+const ACCEPTS_PER_ITERATION: usize = 16;
+const READS_PER_ITERATION: usize = 4;
 
 const READ_BYTES: usize = 4_096;
 
@@ -131,7 +131,7 @@ impl EventLoop {
     }
 
     fn accept(&mut self) {
-        for _ in 0..ACCEPTS_PER_TURN.min(self.limits.strangers) {
+        for _ in 0..ACCEPTS_PER_ITERATION.min(self.limits.strangers) {
             match self.port.accept() {
                 Ok((stream, from)) => {
                     let whence = stream.whence();
@@ -171,9 +171,9 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Reads and writes a connection for one turn.
+    /// Reads and writes a connection for one iteration.
     fn serve(&mut self, token: Token, scratch: &mut [u8]) -> io::Result<()> {
-        for _ in 0..READS_PER_TURN {
+        for _ in 0..READS_PER_ITERATION {
             let Some(connection) = self.connections.get_mut(&token) else { return Ok(()) };
             connection.flush()?;
             if !connection.read(scratch)? {

@@ -3,8 +3,8 @@
 //! A call runs in its caller's thread, unless that thread must not wait for the disk: then the
 //! queue's thread runs all waiting calls as one transaction, which takes one sync.
 //!
-//! Each queue has a *turn*. A transaction that holds it exclusively from begin to commit cannot
-//! conflict with the queue's other calls. Blocking calls first try with a shared turn, so that
+//! Each queue has a *lock*. A transaction that holds it exclusively from begin to commit cannot
+//! conflict with the queue's other calls. Blocking calls first try with a shared lock, so that
 //! unrelated ones run side by side and share syncs too.
 
 use std::cell::Cell;
@@ -52,7 +52,7 @@ pub(crate) struct Alone {
 struct Queue {
     id: QueueId,
     procedures: Arc<Procedures>,
-    turn: RwLock<()>,
+    lock: RwLock<()>,
 }
 
 /// The answers of the calls that ran, and the result of their commit.
@@ -110,7 +110,7 @@ impl Alone {
     fn admit(&self, request: CallRequest) -> (Arc<Queue>, Call) {
         let id = self.procedures.queue_of(&request);
         let queue = Arc::clone(self.queues.lock().entry(id).or_insert_with(|| {
-            Arc::new(Queue { id, procedures: Arc::clone(&self.procedures), turn: RwLock::new(()) })
+            Arc::new(Queue { id, procedures: Arc::clone(&self.procedures), lock: RwLock::new(()) })
         }));
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed) + 1;
         (queue, (TransactionId { origin: 0, sequence }, Arc::new(request)))
@@ -151,9 +151,9 @@ impl Queue {
     }
 
     /// One attempt, concurrent with other calls. Here and below, a procedure that calls another
-    /// takes no turn, since it would wait for itself.
+    /// takes no lock, since it would wait for itself.
     fn try_shared(&self, connection: &mut Connection, calls: &[Call]) -> Ran {
-        let _turn = (!IS_INSIDE.get()).then(|| self.turn.read());
+        let _guard = (!IS_INSIDE.get()).then(|| self.lock.read());
         match connection.begin(Access::ReadWrite, Isolation::Serializable) {
             Ok(tx) => {
                 let answers = self.run(&tx, calls);
@@ -164,7 +164,7 @@ impl Queue {
     }
 
     fn commit(&self, connection: &mut Connection, calls: &[Call]) -> Ran {
-        let _turn = (!IS_INSIDE.get()).then(|| self.turn.write());
+        let _guard = (!IS_INSIDE.get()).then(|| self.lock.write());
         let mut answers = Vec::new();
         let committed = connection.transact_committed(Isolation::Serializable, |tx| {
             answers = self.run(tx, calls);

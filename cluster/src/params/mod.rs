@@ -407,7 +407,8 @@ impl ClusterParams {
         self
     }
 
-    /// Per connection, the most bytes that may wait to be sent, and the bytes read in one turn.
+    /// Per connection, the most bytes that may wait to be sent, and the bytes read in one
+    /// iteration.
     pub fn with_cluster_buffers(mut self, send_bytes: u64, recv_bytes: u64) -> Self {
         self.cluster_send_buf_bytes = send_bytes;
         self.cluster_recv_buf_bytes = recv_bytes;

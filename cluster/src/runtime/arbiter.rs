@@ -45,7 +45,7 @@ impl Asker {
         if let Some(requests) = self.requests.take() {
             return Ok(self.requests.insert(requests));
         }
-        // A request of this turn may be from before the arbiter was dropped.
+        // A request of this iteration may be from before the arbiter was dropped.
         let way = match self.arbiter.as_ref().ok_or(std::io::ErrorKind::NotFound)? {
             Arbiter::Address(at) => Way::Server(Box::new(ArbiterClient::new(at, &self.checked))),
             Arbiter::TieBreaker(register) => Way::Program(Arc::clone(register)),

@@ -94,7 +94,7 @@ mod tests {
     fn a_long_schema_change_is_progress() {
         let mut deadline = Deadline::new(0, 300);
         deadline.note(10, headway(0, 0));
-        // The turn that applied the schema change took this long.
+        // The iteration that applied the schema change took this long.
         deadline.note(2_900, headway(0, 0).map(|before| Headway { dictionaries: 1, ..before }));
         assert_eq!(deadline.at(), 3_200);
     }

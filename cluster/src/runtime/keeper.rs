@@ -211,7 +211,7 @@ impl Keeping {
         let _guard = Guard(Arc::clone(&self.shared));
         self.storage.keep_reserve();
         let failure = loop {
-            match self.turn(jobs) {
+            match self.iterate(jobs) {
                 Ok(Next::GoOn) => {}
                 Ok(Next::End(ending)) => break self.close(ending).err(),
                 Err(error) => break Some(error),
@@ -228,7 +228,7 @@ impl Keeping {
         self.storage.close(ending)
     }
 
-    fn turn(&mut self, jobs: &Receiver<Job>) -> Result<Next, LogError> {
+    fn iterate(&mut self, jobs: &Receiver<Job>) -> Result<Next, LogError> {
         if Instant::now() >= self.measure_at {
             self.watch.measure_room();
             self.measure_at = Instant::now() + MEASURE_EVERY;
@@ -271,7 +271,7 @@ impl Keeping {
             self.set_aside_for = None;
             self.inspector.inspect();
         }
-        // Before any `Persisted` of this turn, which may cause a newer memory.
+        // Before any `Persisted` of this iteration, which may cause a newer memory.
         if self.storage.take_end_of_doubt() {
             self.shared.tell(Command::EndOfDoubt);
         }

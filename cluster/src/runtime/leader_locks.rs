@@ -181,7 +181,7 @@ mod tests {
             let mut lock = LeaderLock::new(&own, "A", "key");
             lock.request(Duration::ZERO);
             while lock.poll(Waker::noop()).is_err() || *lock.status() == LockStatus::Waiting(None) {
-                runtime.turn(runtime.now() + 10).unwrap();
+                runtime.iterate(runtime.now() + 10).unwrap();
             }
             assert_eq!(*lock.status(), end);
         }

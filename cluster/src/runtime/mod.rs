@@ -6,16 +6,17 @@
 //!   clock ----> ticks -----+                      +--> events --> delivery thread
 //! ```
 //!
-//! One *turn* of the loop waits for events, feeds all of them to the replica, carries out the
+//! One *iteration* of the loop waits for events, feeds all of them to the replica, carries out the
 //! replica's outputs, and writes. Frames leave before clients are answered, because other nodes
 //! wait for them. The loop decides nothing; it reads the clock for the replica, which has none.
 //!
 //! The thread that runs the loop owns the [`Runtime`]. When the runtime goes, because the loop
 //! returned or panicked or the database was dropped, its sockets close and every call that waits is
-//! answered. While the loop waits for sockets, a client can do a part of a turn; see [`wakeups`].
+//! answered. While the loop waits for sockets, a client can do a part of an iteration; see
+//! [`wakeups`].
 //!
-//! The steps of a turn live in modules of their own: [`inputs`] feeds the replica, [`outputs`]
-//! carries out its outputs, and [`waiting`] answers the clients.
+//! The steps of an iteration live in modules of their own: [`inputs`] feeds the replica,
+//! [`outputs`] carries out its outputs, and [`waiting`] answers the clients.
 
 mod admin;
 mod arbiter;
@@ -202,7 +203,7 @@ impl Runtime {
                 break Err(error);
             }
             if runtime.may_poll() {
-                runtime.linger.begin_turn(runtime.replica.counters().applied, Instant::now());
+                runtime.linger.begin_iteration(runtime.replica.counters().applied, Instant::now());
             }
             runtime.work();
             if let Some(result) = runtime.finished.take() {
@@ -241,8 +242,8 @@ impl Runtime {
         !self.connected.is_empty() && !self.transport().has_mpi()
     }
 
-    /// One turn of the loop; waits at most until `deadline`.
-    fn turn(&mut self, deadline: Ticks) -> Result<(), ClusterError> {
+    /// One iteration of the loop; waits at most until `deadline`.
+    fn iterate(&mut self, deadline: Ticks) -> Result<(), ClusterError> {
         let next = self.prepare_sleep().min(deadline);
         let timeout = self.timeout(next);
         self.transport().wait(timeout).map_err(waiting_failed)?;
@@ -250,7 +251,7 @@ impl Runtime {
         Ok(())
     }
 
-    /// The work of a turn, once the wait for sockets is over.
+    /// The work of an iteration, once the wait for sockets is over.
     fn work(&mut self) {
         self.shared.take_commands(&mut self.commands);
         let now = self.receive();
@@ -285,7 +286,7 @@ impl Runtime {
 
     /// Returns when the loop has work even without events; 0 for at once. Unless it is 0, the
     /// listener counts as asleep from here on: a thread that brings a command must wake the
-    /// listener, or run the turn for it.
+    /// listener, or run the iteration for it.
     fn prepare_sleep(&mut self) -> Ticks {
         let busy = self.is_filling() || !self.shared.fall_asleep();
         let transport = self.transport.as_ref().expect("there until the runtime goes");

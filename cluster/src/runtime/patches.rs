@@ -53,7 +53,7 @@ mod tests {
 
         drop(other);
         while !runtime.connected.is_empty() {
-            runtime.turn(runtime.now() + 10).unwrap();
+            runtime.iterate(runtime.now() + 10).unwrap();
         }
         assert!(!runtime.shared.may_send_patches(), "it may come back as an older release");
     }
@@ -83,7 +83,7 @@ mod tests {
 
             drop(other);
             while !runtime.connected.is_empty() {
-                runtime.turn(runtime.now() + 10).unwrap();
+                runtime.iterate(runtime.now() + 10).unwrap();
             }
             assert_eq!(runtime.shared.may_send_autoids(), may, "an absent node counts as it was");
         }

@@ -2,9 +2,9 @@
 //! and backups carry them.
 //!
 //! Records are only ever added, with rising numbers, and the newest about a subject counts. So the
-//! listener tells by one lookup whether the list has changed. It looks before the frames of a turn
-//! leave: a node that reports a revocation as applied enforces it already. Closing connections is
-//! the transport's job.
+//! listener tells by one lookup whether the list has changed. It looks before the frames of an
+//! iteration leave: a node that reports a revocation as applied enforces it already. Closing
+//! connections is the transport's job.
 //!
 //! Records of the kind `issuer` limit the `serial` record that follows them to those CAs. Released
 //! nodes skip them, and so refuse that serial number from every CA: too much, but never too little.

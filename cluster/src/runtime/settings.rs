@@ -66,7 +66,7 @@ pub(crate) fn bind(
         alive_ms: params.election_timeout_ms,
         send_limit_bytes: size(params.cluster_send_buf_bytes),
         send_burst_bytes: size(params.send_burst_bytes()),
-        turn_bytes: size(params.cluster_recv_buf_bytes),
+        iteration_bytes: size(params.cluster_recv_buf_bytes),
         compress_from_bytes: params.compression_from_bytes.map(size),
         traces_messages: params.debug_output,
         random: birth.random,

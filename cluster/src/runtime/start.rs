@@ -240,7 +240,7 @@ impl Runtime {
             let at = deadline.at();
             let look = canceller.map_or(at, |_| at.min(self.now() + CANCELLED_MS));
             let due = [linked_by, unknown_until, forms_at].into_iter().flatten();
-            self.turn(due.fold(look.min(patience.speaks_at), Ticks::min))?;
+            self.iterate(due.fold(look.min(patience.speaks_at), Ticks::min))?;
             if let Some(result) = self.finished.take() {
                 let error = result.err().unwrap_or(ClusterError::Ended);
                 self.end(Err(error.clone())); // the disk records the reason

@@ -1,8 +1,8 @@
 //! Logs changes in the node's consensus status: role, term, leader, members, images.
 //!
-//! The replica is pure and traces nothing; the runtime inspects it after each turn and logs the
-//! changes. Nothing here is logged per transaction: the levels above `debug` stay quiet while all
-//! is well. Operators get a short account under the target of `audit`, developers every step.
+//! The replica is pure and traces nothing; the runtime inspects it after each iteration and logs
+//! the changes. Nothing here is logged per transaction: the levels above `debug` stay quiet while
+//! all is well. Operators get a short account under the target of `audit`, developers every step.
 
 use std::collections::BTreeMap;
 

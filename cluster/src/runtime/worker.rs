@@ -20,7 +20,7 @@ use super::{LOG, Runtime};
 use crate::replica::{Job, Worked};
 use crate::slot::Slot;
 
-/// The most work of one step of the replica, us. A turn takes a few such steps at most, which
+/// The most work of one step of the replica, us. An iteration takes a few such steps at most, which
 /// leaves room for a machine that is ten times as slow as estimated.
 pub(super) const STEP_US: u64 = 10_000;
 

@@ -82,8 +82,8 @@ fn replace(folder: &Path, draft: &Path, error: io::Error) -> io::Result<String> 
         return Err(error);
     }
     // One process at a time: the next process finds this one's secret.
-    let turn = Flock::lock(File::open(folder)?, FlockArg::LockExclusive);
-    let _turn = turn.map_err(|(_, error)| error)?;
+    let lock = Flock::lock(File::open(folder)?, FlockArg::LockExclusive);
+    let _guard = lock.map_err(|(_, error)| error)?;
     read(folder).or_else(|_| {
         fs::rename(draft, folder.join(FILE))?;
         read(folder)

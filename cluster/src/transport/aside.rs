@@ -123,7 +123,7 @@ impl Sealing {
 }
 
 impl Transport {
-    /// Gives a turn to the connections whose long messages are ready.
+    /// Serves the connections whose long messages are ready.
     pub(super) fn collect_aside(&mut self) {
         for (token, connection) in self.connections.iter_mut().filter(|it| it.1.has_work_aside()) {
             if connection.sealing.running.as_ref().is_some_and(Aside::is_done) {

@@ -106,7 +106,7 @@ impl Received {
 pub(super) enum Heard {
     /// All whole frames were handled.
     All,
-    /// The turn is over; there may be more.
+    /// The iteration is over; there may be more.
     Part,
     /// The connection must not be read now: it has ended or is still connecting, its link is not up
     /// yet, a long message is being decoded, or an operator has to wait for an answer.
@@ -204,7 +204,7 @@ impl Connection {
         (self.socket, self.incoming, self.outgoing)
     }
 
-    /// Reads once into `scratch` and buffers the bytes. Returns their cost against the turn's
+    /// Reads once into `scratch` and buffers the bytes. Returns their cost against the iteration's
     /// budget, or `Ok(0)` if nothing is available.
     pub(super) fn read(&mut self, scratch: &mut [u8], now: Ticks) -> Result<usize, Ended> {
         loop {
@@ -308,8 +308,8 @@ impl Connection {
         Ok(Some(received))
     }
 
-    /// Writes as much of the queue as the socket takes, for one turn. True if the turn ended first,
-    /// so that no readiness event will announce the rest.
+    /// Writes as much of the queue as the socket takes, for one iteration. True if the iteration
+    /// ended first, so that no readiness event will announce the rest.
     pub(super) fn write(&mut self, now: Ticks) -> Result<bool, Ended> {
         let mut written = 0;
         while !self.outgoing.is_empty() {
@@ -353,7 +353,7 @@ impl Connection {
         }
     }
 
-    /// For a finishing connection: sends the queue and discards input, for one turn of `left`
+    /// For a finishing connection: sends the queue and discards input, for one iteration of `left`
     /// bytes.
     pub(super) fn discard(
         &mut self,

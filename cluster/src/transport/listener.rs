@@ -27,8 +27,8 @@ use super::waker::Waker;
 use crate::address::Address;
 use crate::replica::Channel;
 
-/// The accept backlog. The connections of a flood between two turns of the loop must leave room for
-/// nodes, which would otherwise retry only a second later.
+/// The accept backlog. The connections of a flood between two iterations of the loop must leave
+/// room for nodes, which would otherwise retry only a second later.
 pub(super) const BACKLOG: i32 = 1_024;
 
 /// Accepts the connections of other nodes and of operators.

@@ -149,9 +149,9 @@ pub(crate) struct TransportSettings {
     pub(crate) send_limit_bytes: usize,
     /// The same limit while it reads.
     pub(crate) send_burst_bytes: usize,
-    /// A connection's budget for one turn: both for bytes read and for decompressed payload
+    /// A connection's budget for one iteration: both for bytes read and for decompressed payload
     /// handled.
-    pub(crate) turn_bytes: usize,
+    pub(crate) iteration_bytes: usize,
     /// Messages of at least this size are compressed, except control messages; `None` for never.
     pub(crate) compress_from_bytes: Option<usize>,
     /// Whether every message is traced; see [`protocol`].
@@ -216,11 +216,11 @@ pub(crate) struct Transport {
     /// Another process that claims this node's own id.
     own_claim: Claim,
     next_token: usize,
-    /// Connections with more to read than their turn allowed.
+    /// Connections with more to read than one iteration allowed.
     unread: VecDeque<Token>,
     /// Connections with queued frames whose socket has not reported that it is full.
     unsent: Vec<Token>,
-    /// Connections with more to write than their turn allowed.
+    /// Connections with more to write than one iteration allowed.
     unwritten: Vec<Token>,
     /// When to accept next: now if a connection waits, later if accepting failed for lack of
     /// resources.
@@ -284,7 +284,7 @@ impl Transport {
             foreign_call: None,
             stranger: None,
             stranger_stays_until: 0,
-            scratch: vec![0; settings.turn_bytes.min(1 << 18)],
+            scratch: vec![0; settings.iteration_bytes.min(1 << 18)],
             events: VecDeque::new(),
             posts: posts::Posts::new(&waker),
             now: 0,
@@ -341,12 +341,12 @@ impl Transport {
     pub(crate) fn receive(&mut self, now: Ticks) {
         self.now = now;
         let mut readable: Vec<Token> = Vec::new();
-        let mut take_turn = |token| {
+        let mut mark_readable = |token| {
             if !readable.contains(&token) {
-                readable.push(token); // one turn per connection
+                readable.push(token); // one iteration per connection
             }
         };
-        self.unread.drain(..).for_each(&mut take_turn);
+        self.unread.drain(..).for_each(&mut mark_readable);
         let mut writable = std::mem::take(&mut self.unwritten);
         let mut poller = self.take_poller();
         for Ready { token, is_writable, is_ending } in poller.ready() {
@@ -361,7 +361,7 @@ impl Transport {
                     if let Some(connection) = ending {
                         connection.is_ending = true;
                     }
-                    take_turn(token);
+                    mark_readable(token);
                 }
             }
         }

@@ -310,15 +310,15 @@ impl Transport {
 
     /// The other side closed one connection of a link in an orderly way. Its earlier messages on
     /// the link's other connections have arrived, and are still handled. Returns `Part` if that
-    /// needs another turn.
+    /// needs another iteration.
     pub(super) fn read_last_words(&mut self, closed: Token) -> Heard {
         let route = self.connections.get(&closed).and_then(|connection| connection.state.route());
         let link = route.map(|route| &self.links[route.node.0 as usize]);
         let Some(link) = link.filter(|link| link.up) else { return Heard::All };
         let mut all = Heard::All;
         for token in link.tokens.into_iter().flatten().filter(|token| *token != closed) {
-            let turn_bytes = self.settings.turn_bytes;
-            let (mut left, mut payload_left) = (turn_bytes, turn_bytes);
+            let iteration_bytes = self.settings.iteration_bytes;
+            let (mut left, mut payload_left) = (iteration_bytes, iteration_bytes);
             let mut heard = self.take_apart(token, &mut payload_left);
             while heard == Heard::All && left > 0 {
                 let connection = self.connections.get_mut(&token).expect("alive, as just seen");
@@ -340,7 +340,7 @@ impl Transport {
     pub(super) fn part(&mut self, token: Token) {
         let Some(connection) = self.connections.get_mut(&token) else { return };
         self.unwritten.retain(|other| *other != token); // `unread` gives it its turns from now on
-        match connection.discard(&mut self.scratch, self.settings.turn_bytes, self.now) {
+        match connection.discard(&mut self.scratch, self.settings.iteration_bytes, self.now) {
             Ok(Heard::Part) => self.unread.push_back(token),
             Ok(_) => {}
             Err(ended) => {

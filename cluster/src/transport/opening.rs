@@ -23,16 +23,16 @@ use crate::wire::{FrameWriter, Hello, Kind};
 
 /// How many connections are accepted before the open ones get their turn. A caller that sends its
 /// hello at once is read before enough later callers arrive to displace it.
-const ACCEPTS_A_TURN: usize = 16;
+const ACCEPTS_AN_ITERATION: usize = 16;
 
 /// How long to wait after accepting failed, ms.
 const ACCEPT_PAUSE_MS: Ticks = 100;
 
 impl Transport {
-    /// Accepts waiting connections, for one turn.
+    /// Accepts waiting connections, for one iteration.
     pub(super) fn accept(&mut self) {
         self.accept_at = NEVER;
-        for _ in 0..ACCEPTS_A_TURN {
+        for _ in 0..ACCEPTS_AN_ITERATION {
             match self.listener.accept() {
                 Ok((socket, from)) => {
                     let caller = self.caller(from);

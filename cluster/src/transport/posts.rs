@@ -32,7 +32,7 @@ pub(super) const LETTER: u8 = 2;
 #[derive(Debug)]
 pub(crate) struct Posts {
     waker: Arc<Waker>,
-    /// Spares most turns of the listener the lock.
+    /// Spares most iterations of the listener the lock.
     has_unsent: AtomicBool,
     unsent: Mutex<BTreeMap<(NodeId, String), Vec<u8>>>,
     /// Only the topics that this node's program has asked for.

@@ -1,6 +1,6 @@
 //! Frames in: connections are read in turns, and each frame goes to the part that handles it.
 //!
-//! No connection is read for longer than its turn, so a busy peer never keeps the others waiting.
+//! No connection is read for longer than its share, so a busy peer never keeps the others waiting.
 
 use mio::Token;
 use tracing::warn;
@@ -12,12 +12,14 @@ use super::{LinkEvent, Transport, protocol};
 use crate::wire::{Card, Stamp};
 
 impl Transport {
-    /// Reads a connection for one turn. Bytes of an earlier turn may still wait to be decoded.
+    /// Reads a connection for one iteration. Bytes of an earlier iteration may still wait to be
+    /// decoded.
     pub(super) fn read(&mut self, token: Token) {
         if self.connections.get(&token).is_some_and(|c| matches!(c.state, State::Parting)) {
             return self.part(token);
         }
-        let (mut left, mut payload_left) = (self.settings.turn_bytes, self.settings.turn_bytes);
+        let (mut left, mut payload_left) =
+            (self.settings.iteration_bytes, self.settings.iteration_bytes);
         let mut drained = false;
         loop {
             let heard = self.take_apart(token, &mut payload_left);
@@ -37,7 +39,7 @@ impl Transport {
                 }
                 Err(Ended::Closed) => {
                     if self.read_last_words(token) == Heard::Part {
-                        self.unread.push_back(token); // the next turn finds it closed again
+                        self.unread.push_back(token); // the next iteration finds it closed again
                         return;
                     }
                     return self.end(token, &Ended::Closed);
@@ -47,10 +49,10 @@ impl Transport {
         }
     }
 
-    /// Handles received frames until their payloads have used up `left`, the turn's budget. The
-    /// number of bytes read is no bound, because a few compressed bytes can be a long payload. The
-    /// accepting side may send on a link before the dialling side has seen all its welcomes; those
-    /// messages wait until the link is up here too.
+    /// Handles received frames until their payloads have used up `left`, the iteration's budget.
+    /// The number of bytes read is no bound, because a few compressed bytes can be a long payload.
+    /// The accepting side may send on a link before the dialling side has seen all its welcomes;
+    /// those messages wait until the link is up here too.
     pub(super) fn take_apart(&mut self, token: Token, left: &mut usize) -> Heard {
         let ours = self.stamp_of(0);
         loop {

@@ -121,7 +121,7 @@ impl Transport {
         true
     }
 
-    /// True if nothing waits on this connection but frames queued in this turn.
+    /// True if nothing waits on this connection but frames queued in this iteration.
     pub(super) fn is_taken_by_socket(&self, token: Token) -> bool {
         let Connection { outgoing, sealing, .. } = &self.connections[&token];
         sealing.is_empty() && (outgoing.is_empty() || self.unsent.contains(&token))

@@ -150,8 +150,8 @@ impl Socket {
         }
     }
 
-    /// The cost of a read of `count` bytes against a turn's budget. With TLS, all received bytes
-    /// count.
+    /// The cost of a read of `count` bytes against an iteration's budget. With TLS, all received
+    /// bytes count.
     pub(super) fn cost_bytes(&mut self, count: usize) -> usize {
         if let Socket::Tls(tls) = self { tls.arrived_bytes().max(count) } else { count }
     }

@@ -23,10 +23,10 @@ use crate::replica::{Channel, Standing};
 use crate::runtime::{Birth, bind};
 
 /// How many turns a test waits for an expected event.
-const TURNS_MAX: usize = 3_000;
+const ITERATIONS_MAX: usize = 3_000;
 
-/// Enough turns for anything that could happen, connection attempts above all.
-const TURNS_LONG: usize = 100;
+/// Enough iterations for anything that could happen, connection attempts above all.
+const ITERATIONS_LONG: usize = 100;
 
 const STEP_MS: Ticks = 10;
 
@@ -89,7 +89,7 @@ impl Net {
             alive_ms: 300,
             send_limit_bytes: 1 << 20,
             send_burst_bytes: 1 << 20,
-            turn_bytes: 1 << 16,
+            iteration_bytes: 1 << 16,
             compress_from_bytes: None,
             traces_messages: false,
             random: nonce as u64,
@@ -108,13 +108,13 @@ impl Net {
         self.ends.len() - 1
     }
 
-    fn turn(&mut self) {
+    fn iterate(&mut self) {
         let all: Vec<usize> = (0..self.ends.len()).collect();
-        self.turn_of(&all);
+        self.iteration_of(&all);
     }
 
-    /// Runs one turn of the given transports; the others stand still.
-    fn turn_of(&mut self, ends: &[usize]) {
+    /// Runs one iteration of the given transports; the others stand still.
+    fn iteration_of(&mut self, ends: &[usize]) {
         self.now += STEP_MS;
         for end in ends {
             let End { transport, events, .. } = &mut self.ends[*end];
@@ -126,16 +126,16 @@ impl Net {
         }
     }
 
-    fn turns(&mut self, count: usize) {
-        (0..count).for_each(|_| self.turn());
+    fn iterations(&mut self, count: usize) {
+        (0..count).for_each(|_| self.iterate());
     }
 
     fn until(&mut self, what: &str, is_true: impl Fn(&[End]) -> bool) {
-        for _ in 0..TURNS_MAX {
+        for _ in 0..ITERATIONS_MAX {
             if is_true(&self.ends) {
                 return;
             }
-            self.turn();
+            self.iterate();
         }
         let events: Vec<_> = self.ends.iter().map(|end| &end.events).collect();
         panic!("in vain: {what}; {events:?}");
@@ -264,7 +264,7 @@ fn a_member_that_was_away_links_to_one_that_was_added_meanwhile() {
     net.set_nodes(added, &[Some("a"), Some("b"), Some("c")]);
     net.until_linked(away, added);
     net.set_nodes(away, &[Some("a"), Some("b"), Some("c")]);
-    net.turns(TURNS_LONG);
+    net.iterations(ITERATIONS_LONG);
     assert_eq!(net.ends[away].downs() + net.ends[added].downs(), 0);
 }
 
@@ -277,7 +277,7 @@ fn a_link_outlives_a_change_of_address_and_the_next_one_goes_to_the_new() {
         net.stamp(end, 7, 0, 0);
         net.set_nodes(end, &[Some("new"), Some("b")]);
     }
-    net.turns(TURNS_LONG);
+    net.iterations(ITERATIONS_LONG);
     assert_eq!(net.ends[one].downs(), 0);
     // The node restarts at the new address, and the other node dials it there.
     let gone = net.ends.remove(zero);
@@ -298,7 +298,7 @@ fn a_closed_link_ends_though_a_forked_process_has_copies_of_its_sockets() {
             gone.transport.process = 0;
         }
         drop(gone);
-        net.turns(TURNS_LONG);
+        net.iterations(ITERATIONS_LONG);
         assert_eq!(net.ends[0].downs(), usize::from(!is_closed_by_child));
     }
     let mut net = Net::new();
@@ -306,7 +306,7 @@ fn a_closed_link_ends_though_a_forked_process_has_copies_of_its_sockets() {
     net.until_linked(one, zero);
     let _copies = net.ends[zero].copies();
     net.ends[zero].transport.break_link(NodeId(1), &Ended::Closed);
-    (0..TURNS_LONG).for_each(|_| net.turn_of(&[one]));
+    (0..ITERATIONS_LONG).for_each(|_| net.iteration_of(&[one]));
     assert_eq!(net.ends[one].downs(), 1, "one that broke ends, too");
 }
 
@@ -314,7 +314,7 @@ fn a_closed_link_ends_though_a_forked_process_has_copies_of_its_sockets() {
 fn an_unreachable_address_is_dropped_at_once_for_the_new_one() {
     let mut net = Net::new();
     let one = net.open(1, 11, &["nowhere", "b"]);
-    net.turns(TURNS_LONG);
+    net.iterations(ITERATIONS_LONG);
     let zero = net.open(0, 10, &["a", "b"]);
     net.stamp(one, 7, 0, 0);
     net.set_nodes(one, &[Some("a"), Some("b")]);
@@ -349,7 +349,7 @@ fn a_removed_node_gets_the_last_messages_and_is_refused_from_then_on() {
         })
     });
     net.until("a refusal", |ends| ends[2].refusal(1) == Some(RejectReason::Removed));
-    net.turns(TURNS_LONG);
+    net.iterations(ITERATIONS_LONG);
     assert!(net.ends[one].link(0).unwrap().is_idle() && net.ends[one].link(2).unwrap().is_idle());
     assert!(net.ends[zero].is_linked(&net.ends[two]), "the others are none of its business");
     assert_eq!(net.ends[one].transport.connections.len(), 0, "and nothing is left of them");
@@ -364,7 +364,7 @@ fn the_lower_epoch_is_refused_and_learns_of_the_higher_in_either_direction() {
         net.stamp(one, 7, dialler, 6);
         let (lower, higher) = if dialled < dialler { (zero, one) } else { (one, zero) };
         net.until("it learns", |ends| !ends[lower].newer_epochs().is_empty());
-        net.turns(TURNS_LONG);
+        net.iterations(ITERATIONS_LONG);
         let told = net.ends[lower].newer_epochs();
         assert!(told.iter().all(|told| *told == (higher as u32, 2)), "{told:?}");
         assert_eq!(net.ends[higher].newer_epochs(), []);
@@ -385,7 +385,7 @@ fn forked_epochs_never_link_and_both_sides_are_told() {
     net.until("refusals", |ends| {
         ends[0].refusal(1) == forked(6) && ends[1].refusal(0) == forked(5)
     });
-    net.turns(TURNS_LONG);
+    net.iterations(ITERATIONS_LONG);
     assert!(!net.ends[zero].is_linked(&net.ends[one]));
     assert!(net.ends.iter().all(|end| end.newer_epochs().is_empty()));
 }
@@ -397,7 +397,7 @@ fn a_new_epoch_ends_the_links_of_the_old() {
     net.until_linked(zero, one);
     net.stamp(zero, 7, 0, 0);
     net.stamp(one, 7, 0, 0);
-    net.turns(TURNS_LONG);
+    net.iterations(ITERATIONS_LONG);
     assert_eq!(net.ends[one].downs(), 0, "to join a cluster ends no link");
     net.stamp(zero, 7, 1, 99);
     net.until("it learns", |ends| ends[1].newer_epochs().contains(&(0, 1)));
@@ -413,7 +413,7 @@ fn a_second_process_under_a_connected_id_is_refused_and_reported_at_both_ends() 
     net.until_linked(zero, one);
     let other = net.open(1, 66, &["a", "elsewhere"]);
     net.until("both hear", |ends| ends[0].duplicates() == [1] && ends[1].duplicates() == [1]);
-    net.turns(TURNS_LONG);
+    net.iterations(ITERATIONS_LONG);
     assert_eq!(net.ends[other].refusal(0), Some(RejectReason::DuplicateNode));
     assert_eq!((net.ends[zero].downs(), net.ends[one].downs()), (0, 0));
     let times = [zero, one].map(|end| net.ends[end].duplicates().len());
@@ -432,7 +432,7 @@ fn a_second_process_under_the_own_id_is_kept_out_and_reported() {
     let other = net.open(1, 67, &["a", "b"]);
     net.ends[other].transport.settings.card.identity.node = NodeId(0);
     net.until("it hears", |ends| ends[0].duplicates() == [0]);
-    net.turns(TURNS_LONG);
+    net.iterations(ITERATIONS_LONG);
     assert_eq!(net.ends[zero].duplicates(), [0]);
     assert_eq!(net.ends[other].refusal(0), Some(RejectReason::DuplicateNode));
 }
@@ -442,7 +442,7 @@ fn last_messages_arrive_although_another_connection_of_the_link_closes_first() {
     let mut net = Net::new();
     let (zero, one) = (net.open(0, 10, &["a", "b"]), net.open(1, 11, &["a", "b"]));
     net.until_linked(zero, one);
-    net.turns(TURNS_LONG);
+    net.iterations(ITERATIONS_LONG);
     let to = net.ends[zero].identity;
     let tokens = net.ends[one].link(0).unwrap().tokens;
     let transport = &mut net.ends[one].transport;
@@ -501,11 +501,11 @@ fn acknowledgements_use_the_bulk_connection_unless_other_data_is_in_flight_on_it
     assert_eq!(answers_on(&mut net, &heartbeat), Channel::Control);
     net.ends[one].transport.send(leader, &window_of(100_000)); // which the socket takes at once
     assert_eq!(answers_on(&mut net, &window), Channel::Control, "a slow line still carries it");
-    net.turns(TURNS_LONG);
+    net.iterations(ITERATIONS_LONG);
     assert_eq!(answers_on(&mut net, &window), Channel::Bulk);
     // A window that the socket does not take, as the other side reads nothing for long.
     net.ends[one].transport.send(leader, &window_of(500_000));
-    (0..TURNS_LONG).for_each(|_| net.turn_of(&[one]));
+    (0..ITERATIONS_LONG).for_each(|_| net.iteration_of(&[one]));
     let transport = &mut net.ends[one].transport;
     assert!(transport.links[0].acknowledges_by_bulk(net.now), "by the clock it is through");
     let bulk = transport.links[0].tokens[slot(Channel::Bulk)].unwrap();
@@ -516,14 +516,14 @@ fn acknowledgements_use_the_bulk_connection_unless_other_data_is_in_flight_on_it
 }
 
 #[test]
-fn the_input_of_a_closing_connection_is_discarded_turn_by_turn() {
+fn the_input_of_a_closing_connection_is_discarded_iteration_by_iteration() {
     let (mut peer, accepted) = UnixStream::pair().unwrap();
     accepted.set_nonblocking(true).unwrap();
     let socket = Socket::Unix(mio::net::UnixStream::from_std(accepted));
     let mut connection = Connection::new(Token(FIRST_CONNECTION), socket, State::Parting, 0);
     peer.write_all(&[0; 10_000]).unwrap();
-    let mut turn = || connection.discard(&mut [0; 1_000], 4_000, 0).unwrap();
-    assert_eq!([turn(), turn(), turn()], [Heard::Part, Heard::Part, Heard::All]);
+    let mut iteration = || connection.discard(&mut [0; 1_000], 4_000, 0).unwrap();
+    assert_eq!([iteration(), iteration(), iteration()], [Heard::Part, Heard::Part, Heard::All]);
 }
 
 #[test]

@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn tls_records_without_data_count_against_the_turn() {
+    fn tls_records_without_data_count_against_the_iteration() {
         let (mut node, mut peer, mut stream) = greeted();
         (0..20).for_each(|_| peer.refresh_traffic_keys().unwrap());
         peer.writer().write_all(b"x").unwrap();

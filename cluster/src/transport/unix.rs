@@ -87,7 +87,7 @@ pub(super) fn bind(path: &Path) -> io::Result<FileListener> {
     if !folder.is_dir() {
         return Err(explain(io::ErrorKind::NotFound, format!("no directory {}", folder.display())));
     }
-    let _turn = lock(folder);
+    let _guard = lock(folder);
     remove_left_behind(path)?;
     let (unshared, raw) = unshared(|| RawSocket::new(Domain::UNIX, Type::STREAM, None))?;
     raw.set_nonblocking(true)?;

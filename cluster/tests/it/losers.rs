@@ -42,7 +42,7 @@ fn a_conflict_is_told_where_the_winner_shows() {
 }
 
 #[test]
-fn a_loser_in_the_winners_turn_is_answered_at_the_end_of_that_turn() {
+fn a_loser_in_the_winners_iteration_is_answered_at_the_end_of_that_iteration() {
     let mut mini = Mini::start(&[1]);
     let late = mini.prepare(0, "a");
     let id = late.id;

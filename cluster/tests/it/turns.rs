@@ -5,7 +5,7 @@ use quorate_cluster::replica::Input;
 use quorate_engine::{Acknowledge, CommitOptions};
 
 #[test]
-fn commits_of_one_turn_share_a_window() {
+fn commits_of_one_iteration_share_a_window() {
     let mut mini = Mini::start(&[1, 1, 1]);
     let leader = mini.leader().unwrap();
     let windows = |mini: &Mini| mini.nodes[leader].replica.counters().windows;
@@ -18,7 +18,7 @@ fn commits_of_one_turn_share_a_window() {
 }
 
 #[test]
-fn a_single_node_quorum_has_committed_when_the_turn_is_over() {
+fn a_single_node_quorum_has_committed_when_the_iteration_is_over() {
     let mut mini = Mini::start(&[1]);
     let options = CommitOptions::default().acknowledge(Acknowledge::AllLive);
     let everywhere = mini.submit_with(0, "everywhere", options);

@@ -172,7 +172,7 @@ fn an_impatient_writer_evicts_no_waiter() {
     };
     std::thread::sleep(Duration::from_secs(1)); // a slow waiter may change its ticket at first
     until(|| tickets().len() == 2);
-    let (before, _keeps_the_clerk) = (tickets(), connect(cluster.db(2)));
+    let (before, _keeps_the_keepalive) = (tickets(), connect(cluster.db(2)));
     for _ in 0..20 {
         let impatient = connect(cluster.db(2));
         impatient.busy_timeout(Duration::ZERO).unwrap();

@@ -48,7 +48,7 @@ pub(crate) enum Event {
     Arrive { path: Path },
     Frame(Frame),
     Wake { slot: usize, life: u64 },
-    TurnOver { slot: usize, life: u64 },
+    IterationOver { slot: usize, life: u64 },
     Client { slot: usize, life: u64 },
     Reader { slot: usize, life: u64 },
     Expire { slot: usize, life: u64 },
@@ -279,13 +279,13 @@ impl World {
             Event::Leave { slot, life } if self.lives[slot] == life => {
                 self.step(slot, Input::Detach)?;
             }
-            Event::TurnOver { slot, life } if self.lives[slot] == life => {
+            Event::IterationOver { slot, life } if self.lives[slot] == life => {
                 self.feed(slot, Input::Flush)?;
             }
             Event::Break { .. }
             | Event::Allow { .. }
             | Event::Leave { .. }
-            | Event::TurnOver { .. } => {}
+            | Event::IterationOver { .. } => {}
             Event::Gone { slot, life } => self.gone(slot, life),
             Event::Resume { slot } => self.connect_from(slot, 0..self.nodes.len()),
             Event::EndDouble { slot } if self.calm => self.resolve_double(slot),

@@ -13,7 +13,7 @@ use super::codes::{E_INSTANCE_DUPLICATE, E_NOINSTANCE, E_OPENED_SESSIONS, S_OK, 
 use super::detached::{self, Detached};
 use super::events::Events;
 use super::sessions::Session;
-use super::turns::Turns;
+use super::write_lock::WriteLock;
 use crate::border::aside;
 use crate::objects::object;
 use crate::pointers::{Out, string};
@@ -38,7 +38,7 @@ pub(super) struct Instance {
     /// The segment's size after the last extension by this process; 0 before the first.
     pub(super) extended_to_bytes: AtomicU64,
     sessions: Mutex<usize>,
-    pub(super) turns: Turns,
+    pub(super) write_lock: WriteLock,
     pub(super) events: Events,
     pub(super) node: Mutex<Option<Arc<Node>>>,
 }
@@ -47,7 +47,7 @@ impl Instance {
     /// Takes the name.
     pub(super) fn enter(
         name: &str,
-        turns: Turns,
+        write_lock: WriteLock,
         database: Option<Database>,
     ) -> Answer<Arc<Instance>> {
         let mut all = ALL.lock();
@@ -63,7 +63,7 @@ impl Instance {
             detached: RwLock::new(None),
             extended_to_bytes: AtomicU64::new(0),
             sessions: Mutex::new(0),
-            turns,
+            write_lock,
             events: Events::default(),
             node: Mutex::new(None),
         });
@@ -88,7 +88,7 @@ impl Instance {
                 format_args!("`{name}` is not open here, and attaching to it failed: {why}"),
             )
         })?;
-        let entered = Instance::enter(name, Turns::at_owner(&database)?, Some(database));
+        let entered = Instance::enter(name, WriteLock::at_owner(&database)?, Some(database));
         entered.or_else(|why| Instance::named(name).ok_or(why))
     }
 
@@ -112,9 +112,9 @@ impl Instance {
         };
     }
 
-    /// True for the copy of a detached node: any other standalone database has turns.
+    /// True for the copy of a detached node: any other standalone database has a write lock.
     pub(super) fn is_copy(&self, database: &Database) -> bool {
-        database.is_private() && !self.turns.are_taken
+        database.is_private() && !self.write_lock.is_used
     }
 
     fn not_open(&self) -> Failure {
@@ -135,7 +135,7 @@ impl Instance {
         }
         aside(|| {
             if let Ok(database) = self.database() {
-                self.turns.flush();
+                self.write_lock.flush();
                 database.close().map_err(|why| refused(E_OPENED_SESSIONS, why))?;
             }
             *self.database.lock() = None;

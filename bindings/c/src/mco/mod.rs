@@ -26,5 +26,5 @@ mod runtime_options;
 mod sessions;
 mod streams;
 mod transactions;
-mod turns;
+mod write_lock;
 mod writes;

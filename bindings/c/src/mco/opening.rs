@@ -18,7 +18,7 @@ use super::growth;
 use super::instances::Instance;
 use super::node_params::NodeParams;
 use super::runtime_options::has_detached_writes;
-use super::turns::Turns;
+use super::write_lock::WriteLock;
 use crate::border::aside;
 use crate::errors::in_mco;
 use crate::pointers::{array, given, null, string, utf8};
@@ -210,8 +210,12 @@ pub(super) fn not_opened(error: OpenError) -> Failure {
 }
 
 /// Holds the name while `open` runs, and gives it up if that fails.
-fn opening(name: &str, takes_turns: bool, open: impl FnOnce(&Instance) -> Answer + Send) -> Answer {
-    let instance = Instance::enter(name, Turns::new(takes_turns), None)?;
+fn opening(
+    name: &str,
+    has_write_lock: bool,
+    open: impl FnOnce(&Instance) -> Answer + Send,
+) -> Answer {
+    let instance = Instance::enter(name, WriteLock::new(has_write_lock), None)?;
     aside(|| open(&instance)).inspect_err(|_| instance.leave())
 }
 
@@ -224,7 +228,7 @@ pub(super) fn open_standalone(
     plan.options.database.transaction_limit_ms = 0;
     opening(name, true, |instance| {
         let database = plan.open(instance, |schema, options| {
-            open(schema, options).inspect(|database| instance.turns.offer(database))
+            open(schema, options).inspect(|database| instance.write_lock.offer(database))
         })?;
         *instance.database.lock() = Some(database);
         Ok(S_OK)

@@ -41,7 +41,7 @@ pub(super) struct Session {
     count: usize,
     /// The `MCO_TRANS_TYPE` of the open transaction.
     pub(super) kind: i32,
-    pub(super) has_turn: bool,
+    pub(super) holds_write_lock: bool,
     /// The number of event handlers that are running inside of each other.
     pub(super) handlers: u32,
     pub(super) catalog: Catalog,
@@ -114,7 +114,7 @@ impl Session {
             first: u64::MAX,
             count: 0,
             kind: 0,
-            has_turn: false,
+            holds_write_lock: false,
             handlers: 0,
             catalog: Catalog::default(),
             work: None,
@@ -169,14 +169,14 @@ impl Session {
             self.reconnect()?;
         }
         if access == Access::ReadWrite {
-            self.has_turn = self.instance.turns.take()?;
+            self.holds_write_lock = self.instance.write_lock.take()?;
         }
         // SAFETY: nothing borrows an idle seat, and it outlives the transaction.
         let Seat { connection, tx } = unsafe { self.seat.as_mut() };
         let tx: Tx = match connection.as_mut().expect("it is connected").begin(access, isolation) {
             Ok(begun) => tx.write(begun),
             Err(error) => {
-                self.pass_turn();
+                self.pass_write_lock();
                 return Err(Error::from(error).into());
             }
         };
@@ -203,10 +203,10 @@ impl Session {
             // SAFETY: `begin` has written it, and nothing refers to it any more.
             unsafe { (*self.seat.as_ptr()).tx.assume_init_drop() };
         }
-        self.pass_turn();
+        self.pass_write_lock();
     }
 
-    /// Takes the open transaction out for its commit. The caller passes the turn on.
+    /// Takes the open transaction out for its commit. The caller passes the write lock on.
     pub(super) fn end(&mut self) -> Transaction<'_> {
         assert!(self.leave(), "no transaction is open");
         // SAFETY: as in `discard`.
@@ -246,9 +246,9 @@ impl Session {
     }
 
     #[inline(always)]
-    pub(super) fn pass_turn(&mut self) {
-        if std::mem::take(&mut self.has_turn) {
-            self.instance.turns.pass();
+    pub(super) fn pass_write_lock(&mut self) {
+        if std::mem::take(&mut self.holds_write_lock) {
+            self.instance.write_lock.pass();
         }
     }
 

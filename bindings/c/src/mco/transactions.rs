@@ -40,8 +40,8 @@ unsafe extern "C" fn quorate_mco_trans_start_ex(
             let access = if kind == READ_ONLY { Access::ReadOnly } else { Access::ReadWrite };
             let level = if level == 0 { session.level } else { level };
             // Writers that take turns are serial anyway.
-            let is_certified =
-                (level == SERIALIZABLE || kind == EXCLUSIVE) && !session.instance.turns.are_taken;
+            let is_certified = (level == SERIALIZABLE || kind == EXCLUSIVE)
+                && !session.instance.write_lock.is_used;
             let isolation =
                 if is_certified { Isolation::Serializable } else { Isolation::Snapshot };
             t.set(session.begin(access, isolation)?);
@@ -177,13 +177,13 @@ unsafe extern "C" fn quorate_mco_trans_upgrade(t: Trans) -> c_int {
         t.session(|session| {
             session.expect_sound()?;
             if session.tx(t)?.access() == Access::ReadOnly {
-                session.has_turn = session
+                session.holds_write_lock = session
                     .instance
-                    .turns
+                    .write_lock
                     .take()
                     .map_err(|_| failed("the write lock cannot be acquired"))?;
-                if session.has_turn && !session.tx(t)?.is_newest() {
-                    session.pass_turn();
+                if session.holds_write_lock && !session.tx(t)?.is_newest() {
+                    session.pass_write_lock();
                     return Err(failed("another transaction has committed since this one began"));
                 }
                 if !session.upgrade() {

@@ -95,7 +95,7 @@ from ._exdb.dictionary import Class, Index, index_of, read_schema, refuse_files
 from ._exdb.ranges import whole
 from ._exdb.scan import Scan
 from ._exdb.statements import Lent, SqlTransaction, with_naive_times
-from ._exdb.turns import Turns, await_answer, changes
+from ._exdb.waits import WriteLock, await_answer, changes
 from ._native import BaseConnection, BaseCursor, BaseObject, Slot
 from ._statements import Description, Fetched, Parameters, Statements
 
@@ -358,7 +358,7 @@ def open_database(
     database = Database(dbname, dictionary, *native, db_max_connections)
     database._page_size = mem_page_size or _PAGE_SIZE
     database._folder = None if folder is None else Path(folder).absolute()
-    database._connections = _native.SlotTable(db_max_connections, chosen.takes_turns)
+    database._connections = _native.SlotTable(db_max_connections, chosen.has_write_lock)
     database._options = options if cluster is None and folder is None else None
     try:
         database._take(*native)
@@ -402,7 +402,7 @@ class Database:
         self._native = native
         self._callbacks = callbacks
         self._connections = _native.SlotTable(max_connections, False)
-        self._turns = Turns()
+        self._write_lock = WriteLock()
         self._lock = threading.Lock()
         self._page_size = _PAGE_SIZE
         #: The database's folder, if it is durable.
@@ -478,7 +478,7 @@ class _Attached(Database):
         self._attachment, self._slot, schema = attachments.join(name, self)
         dictionary = Dictionary(_native.Dictionary(schema), False)
         super().__init__(name, dictionary, self._attachment.native, Callbacks({}), 1)
-        self._turns, self._is_open = self._attachment.turns, True
+        self._write_lock, self._is_open = self._attachment.write_lock, True
 
     def connect(self) -> Connection:
         if not self._is_open:
@@ -540,7 +540,7 @@ class Connection(BaseConnection):
         #: The events that a thread waits for now.
         self._awaited: set[str] = set()
         self._slot = database._new_slot()
-        self._takes_turns = self._slot.takes_turns
+        self._has_write_lock = self._slot.has_write_lock
 
     def startTransaction(self, type: int = MCO_READ_WRITE, priority: int = 0) -> None:
         """Begins a transaction. There are no priorities: readers never wait. Writers are checked
@@ -548,7 +548,7 @@ class Connection(BaseConnection):
         ``MCO_READ_ONLY`` may write."""
         del priority
         may_write = type != MCO_READ_ONLY
-        is_free = self._is_open and not (may_write and self._takes_turns)
+        is_free = self._is_open and not (may_write and self._has_write_lock)
         if is_free and self._begin(self.database._native, may_write):
             self._may_write = may_write
             return
@@ -559,10 +559,10 @@ class Connection(BaseConnection):
             self.rollback()  # the program never began it
         self._may_write = may_write
         try:
-            self._take_turn(may_write)
+            self._take_write_lock(may_write)
             self._tx = self.database._native.begin(may_write)
         except BaseException:
-            self._end_turn()
+            self._release_write_lock()
             raise
 
     def commit(self) -> None:
@@ -580,8 +580,8 @@ class Connection(BaseConnection):
             raise
         finally:
             self._shared = None
-            if self._takes_turns:
-                self._end_turn()
+            if self._has_write_lock:
+                self._release_write_lock()
 
     def rollback(self) -> None:
         """Ends the transaction and discards its writes."""
@@ -591,8 +591,8 @@ class Connection(BaseConnection):
                 return
         self._conflict = None
         self._discard()
-        if self._takes_turns:
-            self._end_turn()
+        if self._has_write_lock:
+            self._release_write_lock()
 
     def new(self, className: str | Class) -> Object:
         """A new record. Its insert is deferred so that fields can be assigned first: until the next
@@ -857,13 +857,13 @@ class Connection(BaseConnection):
             record = committed.get(row)
         return record is None or shown != _shown(record, name)
 
-    def _take_turn(self, may_write: bool) -> None:
-        if may_write and self._takes_turns:
-            self.database._turns.take(self._slot)
+    def _take_write_lock(self, may_write: bool) -> None:
+        if may_write and self._has_write_lock:
+            self.database._write_lock.take(self._slot)
             self._check()
 
-    def _end_turn(self) -> None:
-        self.database._turns.give_up(self._slot)
+    def _release_write_lock(self) -> None:
+        self.database._write_lock.give_up(self._slot)
 
     def _records(self, cls: Class, index: Index | None = None) -> int:
         self._check()
@@ -903,7 +903,7 @@ class Connection(BaseConnection):
                 # The transaction has neither read nor written, so replacing it has no effect.
                 self._tx = None
                 tx.rollback()
-            self._take_turn(tx is None)  # else it has the turn already, if it needs one
+            self._take_write_lock(tx is None)  # else it has the write lock already, if it needs one
             self._sql = SqlTransaction(statements, tx is None or self._may_write, tx is None)
             self._shared = _Shared()
         if kind == "schema" and not self._sql.may_write:
@@ -940,7 +940,7 @@ class Connection(BaseConnection):
         try:
             transaction.statements.end(statement)
         finally:
-            self._end_turn()
+            self._release_write_lock()
         return True
 
     def _choice(self, name: str | Class, idx: str | Index | None) -> tuple[Class, Any, bool]:
@@ -967,7 +967,7 @@ class _AttachedConnection(Connection):
     def __init__(self, database: _Attached) -> None:
         super().__init__(database)
         self._counted, self._slot = self._slot, database._slot
-        self._takes_turns = self._slot.takes_turns
+        self._has_write_lock = self._slot.has_write_lock
         self._check_always()
 
     def commit(self) -> None:

@@ -27,7 +27,7 @@ use super::{Columns, FITS, reference_fields};
 use crate::errors::error;
 use crate::sql::HeldRows;
 use crate::values::Handle;
-use crate::waiting::give_turn;
+use crate::waiting::yield_gil;
 
 /// After so many values other threads have their turn.
 const VALUES_PER_TURN: usize = 1 << 14;
@@ -175,7 +175,7 @@ impl<'py> Values<'_, 'py> {
             };
             see(Some(&*value).filter(|value| !value.is_none()))?;
             if (number + 1) % VALUES_PER_TURN == 0 {
-                give_turn(item.py())?;
+                yield_gil(item.py())?;
             }
         }
         Ok(())

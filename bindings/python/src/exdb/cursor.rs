@@ -319,7 +319,7 @@ impl Stride {
             || !tx.get().is_open()
             || !tx.get().database.get().process.is_this()
         {
-            crate::waiting::give_turn(py)?;
+            crate::waiting::yield_gil(py)?;
             let from = cursor.position();
             cursor.read_ahead(py, &mut self.ahead, (self.steps * 4).clamp(4, AT_ONCE))?;
             (self.from, self.steps) = (from, 0);

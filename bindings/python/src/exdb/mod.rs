@@ -214,7 +214,7 @@ impl BaseConnection {
             self.insert(&first, is_dropped)?;
             count += 1;
             if count.is_multiple_of(256) {
-                crate::waiting::give_turn(py)?;
+                crate::waiting::yield_gil(py)?;
             }
         }
         Ok(())

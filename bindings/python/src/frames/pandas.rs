@@ -13,7 +13,7 @@ use quorate::schema::{ClassDef, Dictionary, Type};
 use super::{AT_ONCE, Frame, Insert, checked, expect_distinct, set_text};
 use crate::errors::error;
 use crate::values::from_python;
-use crate::waiting::give_turn;
+use crate::waiting::yield_gil;
 
 /// numpy's `NaT`.
 const NO_MOMENT: i64 = i64::MIN;
@@ -95,7 +95,7 @@ pub(super) fn load(
                 count += insert(&names, &mut (0..done).map(|row| &values[row * width..][..width]))?;
             }
             read?;
-            give_turn(py)?;
+            yield_gil(py)?;
         }
     }
     Ok(count)

@@ -13,7 +13,7 @@ use quorate_sql::Batch;
 use super::session::{SqlSession, in_use, misuse};
 use super::shape::Shape;
 use super::values::{Given, LastId, Outcome, rows_per_turn};
-use crate::waiting::give_turn;
+use crate::waiting::yield_gil;
 
 /// The rows that `execute` makes at once, and the most of a later batch.
 const FIRST_ROWS: usize = 16;
@@ -121,7 +121,7 @@ impl SqlCursor {
                 let Some(row) = fetched.next(py, count.is_none())? else { break };
                 rows.append(row)?;
                 if taken % turn == 0 {
-                    give_turn(py)?;
+                    yield_gil(py)?;
                 }
             }
             Ok(rows)

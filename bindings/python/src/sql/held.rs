@@ -18,7 +18,7 @@ use quorate_sql::{Batch, Series, SqlValue, Values, to_value};
 
 use super::shape::Shape;
 use super::values::rows_per_turn;
-use crate::waiting::give_turn;
+use crate::waiting::yield_gil;
 
 /// Fewer rows become Python's at once.
 const ROWS_MIN: usize = 2000;
@@ -104,7 +104,7 @@ impl HeldRows {
         for row in 0..self.batch.rows().min(count) {
             list.append(item(row)?)?;
             if (row + 1).is_multiple_of(turn) {
-                give_turn(py)?;
+                yield_gil(py)?;
             }
         }
         Ok(list)

@@ -19,7 +19,7 @@ use crate::database::Database;
 use crate::errors::{OrRaise, error};
 use crate::freshness;
 use crate::transaction::Transaction;
-use crate::waiting::{briefly, give_turn, let_go};
+use crate::waiting::{briefly, let_go, yield_gil};
 
 /// `executemany` copies so many rows, or bytes, before it runs them.
 const CHUNK_ROWS: usize = 512;
@@ -161,7 +161,7 @@ impl SqlSession {
                 changes += self.execute(py, statement, given?, 0)?.0.changes.unwrap_or(0);
             }
             if step % CHUNK_ROWS == CHUNK_ROWS - 1 {
-                give_turn(py)?;
+                yield_gil(py)?;
             }
         }
         Ok(changes + self.run_chunk(py, statement, &chunk)?)

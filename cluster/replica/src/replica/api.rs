@@ -286,7 +286,7 @@ pub enum Output {
     /// [`Input::Ran`]. Batches of one queue must run in the order of their numbers.
     Run(CallBatch),
     /// Run this job concurrently with other work, and answer with [`Input::Worked`] in a later
-    /// turn. One job runs at a time, and none before [`take_jobs`](super::Replica::take_jobs).
+    /// iteration. One job runs at a time, and none before [`take_jobs`](super::Replica::take_jobs).
     Work(Job),
     /// Prepare a schema change concurrently with other work, in place of any earlier preparation,
     /// and answer with [`Input::Prepared`].

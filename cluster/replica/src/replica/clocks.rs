@@ -114,8 +114,8 @@ impl Exchange {
 }
 
 impl Replica {
-    /// True if the driver has to call [`Replica::compare_clocks`] in this turn. Otherwise twice a
-    /// second is enough.
+    /// True if the driver has to call [`Replica::compare_clocks`] in this iteration. Otherwise
+    /// twice a second is enough.
     #[inline]
     pub fn needs_clock(&self) -> bool {
         self.node.has_clock_news || self.node.lineage.dictionary.has_expiry()

@@ -2,9 +2,9 @@
 //!
 //! The thread that steps the replica also sends the heartbeats, so it must not work for long, nor
 //! wait for the engine's lock. Work that takes longer than a limit becomes a [`Job`](super::Job)
-//! for another thread, and so does the rest of a turn that has done that much in small steps. Until
-//! the job is done the engine is *lent*: the replica takes part in consensus as always, and knows
-//! its state only as it was when the job began.
+//! for another thread, and so does the rest of an iteration that has done that much in small steps.
+//! Until the job is done the engine is *lent*: the replica takes part in consensus as always, and
+//! knows its state only as it was when the job began.
 //!
 //! Invariant: the replica does not use a lent engine. Debug builds and the simulator assert it.
 
@@ -26,7 +26,7 @@ pub(super) struct Engine {
     loan: Option<Loan>,
     /// The most work of one step, us; no limit if the driver takes no jobs.
     limit_us: u64,
-    /// The work of this turn so far, us.
+    /// The work of this iteration so far, us.
     spent_us: u64,
 }
 
@@ -82,17 +82,17 @@ impl Engine {
         effort_us > self.limit_us
     }
 
-    /// Whether the turn has done enough work, and should end.
+    /// Whether the iteration has done enough work, and should end.
     pub(super) fn needs_rest(&self) -> bool {
         self.spent_us > self.limit_us
     }
 
-    /// Counts work of this turn.
+    /// Counts work of this iteration.
     pub(super) fn spend(&mut self, effort_us: u64) {
         self.spent_us = self.spent_us.saturating_add(effort_us);
     }
 
-    pub(super) fn end_turn(&mut self) {
+    pub(super) fn end_iteration(&mut self) {
         self.spent_us = 0;
     }
 
@@ -106,7 +106,7 @@ impl Engine {
 
     pub(super) fn take_back(&mut self) {
         assert!(self.loan.take().is_some(), "an engine that was not lent comes back");
-        self.end_turn();
+        self.end_iteration();
     }
 }
 

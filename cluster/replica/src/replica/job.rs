@@ -26,7 +26,7 @@ pub struct Job {
 
 #[derive(Clone, Debug)]
 pub(super) enum Task {
-    /// Nothing: the turn has to end.
+    /// Nothing: the iteration has to end.
     Rest,
     /// Applies the transaction or batch at this position of a window.
     Apply { index: Index, payload: Payload, position: usize },
@@ -73,7 +73,7 @@ impl Job {
         Self { task: Box::new(Task::Rest), effort_us: None }
     }
 
-    /// True if there is nothing to do: the driver only has to end its turn before it answers.
+    /// True if there is nothing to do: the driver only has to end its iteration before it answers.
     pub fn is_rest(&self) -> bool {
         self.effort_us.is_none()
     }

@@ -319,8 +319,8 @@ impl Replica {
         }
         self.node.now = self.node.now.max(now);
         let was_member = matches!(self.stage, Stage::Member(_));
-        let is_turn_over = matches!(input, Input::Flush);
-        // Most steps are of this kind. They leave the rest of the work to the end of the turn.
+        let is_iteration_over = matches!(input, Input::Flush);
+        // Most steps are of this kind. They leave the rest of the work to the end of the iteration.
         let is_commit = matches!(
             input,
             Input::Submit(..) | Input::Receive { message: PeerMessage::Submit { .. }, .. }
@@ -339,7 +339,7 @@ impl Replica {
             if is_commit {
                 member.settle_commit(&mut self.node);
             } else {
-                member.settle(&mut self.node, is_turn_over);
+                member.settle(&mut self.node, is_iteration_over);
                 self.node.note_voters(member.core().committed_config().1);
                 self.node.warn_of_older_nodes();
             }
@@ -347,8 +347,8 @@ impl Replica {
                 self.end(end);
             }
         }
-        if is_turn_over {
-            self.node.applier.end_turn();
+        if is_iteration_over {
+            self.node.applier.end_iteration();
         }
         self.assert_invariants(was_member);
         self.node.drain(out);

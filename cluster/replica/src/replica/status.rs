@@ -127,8 +127,8 @@ impl Replica {
         matches!(&self.stage, Stage::Member(member) if member.has_short_window())
     }
 
-    /// While this is on, the end of a turn does not close a short window. The driver has to turn it
-    /// off within a moment, and then end a turn.
+    /// While this is on, the end of an iteration does not close a short window. The driver has to
+    /// turn it off within a moment, and then end an iteration.
     pub fn keep_window_open(&mut self, is_kept: bool) {
         self.node.keeps_window_open = is_kept;
     }

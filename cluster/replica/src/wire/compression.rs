@@ -7,8 +7,8 @@
 //! A payload that does not shrink is sent uncompressed. The receiver accepts the claimed length
 //! only if it is within the payload limit and within the most that LZ4 can expand the block to.
 //! Only then does it allocate, and the block must fill the buffer exactly. So a compressed frame
-//! never costs the receiver more than a plain frame may, and the transport charges a turn with the
-//! uncompressed length.
+//! never costs the receiver more than a plain frame may, and the transport charges an iteration
+//! with the uncompressed length.
 
 use super::frame::FrameError;
 

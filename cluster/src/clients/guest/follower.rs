@@ -161,7 +161,7 @@ impl Follower {
         }
     }
 
-    /// One turn with the node. True if more may have arrived.
+    /// One step with the node. True if more may have arrived.
     fn talk(&mut self) -> io::Result<bool> {
         let Some(mut line) = self.line.take() else { return Ok(false) };
         let read = line.read();

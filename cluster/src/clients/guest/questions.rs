@@ -5,7 +5,7 @@
 //!                 ^---------' the connection is lost, or the node needs another request
 //! ```
 //!
-//! Every question is answered once, at its deadline at the latest. Only commits are queued: a turn
+//! Every question is answered once, at its deadline at the latest. Only commits are queued: a step
 //! looks at all other questions, and so their number must stay small.
 
 use std::collections::{BTreeMap, VecDeque};

@@ -13,7 +13,7 @@ use quorate_forks::locks::Mutex;
 use super::pool::{Context, Next, Pool, Task};
 
 /// After this long the checker lets the channels send what it has decided.
-const TURN: Duration = Duration::from_micros(500);
+const SLICE: Duration = Duration::from_micros(500);
 
 /// A channel is not read while several of its commits wait here with more bytes than this.
 const WAITING_BYTES_MAX: usize = 16 << 20;
@@ -21,11 +21,11 @@ const WAITING_BYTES_MAX: usize = 16 << 20;
 type Check = Box<dyn FnOnce() + Send>;
 
 /// The clients that have commits waiting, in the order of their turns.
-type Turns = Mutex<VecDeque<Arc<Backlog>>>;
+type Ready = Mutex<VecDeque<Arc<Backlog>>>;
 
 /// The way to the checker.
 pub(super) struct Checker {
-    turns: Arc<Turns>,
+    ready: Arc<Ready>,
     waker: Waker,
 }
 
@@ -36,7 +36,7 @@ pub(super) struct Backlog {
     client: Waker,
 }
 
-/// Invariant: while `commits` is not 0, the backlog is in the turns or has its turn.
+/// Invariant: while `commits` is not 0, the backlog is among the ready ones or being checked.
 #[derive(Default)]
 struct State {
     waiting: VecDeque<(usize, Check)>,
@@ -45,17 +45,17 @@ struct State {
     bytes: usize,
 }
 
-struct Checking(Arc<Turns>);
+struct Checking(Arc<Ready>);
 
 impl Checker {
     pub(super) fn start(pool: &Pool) -> Self {
-        let turns = Arc::<Turns>::default();
+        let ready = Arc::<Ready>::default();
         let mut waker = Waker::noop().clone();
         pool.add(|own| {
             waker = own;
-            Checking(Arc::clone(&turns))
+            Checking(Arc::clone(&ready))
         });
-        Self { turns, waker }
+        Self { ready, waker }
     }
 
     /// Queues the check of a commit with this many bytes.
@@ -70,7 +70,7 @@ impl Checker {
         state.commits += 1;
         state.bytes += bytes;
         if state.commits == 1 {
-            self.turns.lock().push_back(Arc::clone(backlog));
+            self.ready.lock().push_back(Arc::clone(backlog));
             self.waker.wake_by_ref();
         }
     }
@@ -106,7 +106,7 @@ impl Backlog {
 }
 
 impl Task for Checking {
-    fn turn(&mut self, _: &Context<'_>) -> Next {
+    fn step(&mut self, _: &Context<'_>) -> Next {
         let start = Instant::now();
         loop {
             let Some(backlog) = self.0.lock().pop_front() else {
@@ -115,7 +115,7 @@ impl Task for Checking {
             if backlog.check_one() {
                 self.0.lock().push_back(backlog);
             }
-            if start.elapsed() >= TURN {
+            if start.elapsed() >= SLICE {
                 return Next::Again;
             }
         }

@@ -16,7 +16,7 @@ use crate::transport::Line;
 use crate::wire::guest::FromNode;
 
 /// The most items that are taken from the tap before the guest's messages are read again.
-pub(super) const TAKES_A_TURN: usize = 4096;
+pub(super) const TAKES_A_STEP: usize = 4096;
 
 /// The pause before a guest that fell behind gets its next image.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -40,7 +40,7 @@ impl Feed {
     /// Queues the tap's items, as far as there is room; returns how many it took.
     pub(super) fn send(&mut self, host: &Host, line: &mut Line) -> io::Result<usize> {
         let (mut taken, mut reached) = (0, None);
-        while taken < TAKES_A_TURN && line.unsent_bytes() < UNSENT_BYTES_MAX {
+        while taken < TAKES_A_STEP && line.unsent_bytes() < UNSENT_BYTES_MAX {
             match self.tap.as_mut().map(Tap::take) {
                 None if Instant::now() < self.next_tap_at || reached.is_some() => break,
                 None if host.applier.database().is_writer_busy() => break,

@@ -1,9 +1,9 @@
-//! A fixed number of threads that take turns of tasks: when a socket is ready, a waker is used or a
+//! A fixed number of threads that run steps of tasks: when a socket is ready, a waker is used or a
 //! time has come.
 //!
 //! Usually one thread does everything: it waits for the sockets, and then runs the tasks that are
 //! ready. That needs no handover between threads. The others stand by and look in every few
-//! milliseconds. So they take over when a turn blocks, and help when many tasks are ready.
+//! milliseconds. So they take over when a step blocks, and help when many tasks are ready.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -29,12 +29,12 @@ const STANDBY: Duration = Duration::from_millis(10);
 /// The longest wait for the sockets.
 const IDLE: Duration = Duration::from_secs(60);
 
-/// Work that a pool does in turns. Only one thread at a time takes a turn of it.
+/// Work that a pool does in steps. Only one thread at a time takes a step of it.
 pub(super) trait Task: Send {
-    fn turn(&mut self, context: &Context<'_>) -> Next;
+    fn step(&mut self, context: &Context<'_>) -> Next;
 }
 
-/// When a task wants its next turn, unless it is woken earlier.
+/// When a task wants its next step, unless it is woken earlier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
     /// After the other tasks that are ready.
@@ -46,15 +46,15 @@ pub(super) enum Next {
     Never,
 }
 
-/// A task's view of its pool during a turn.
+/// A task's view of its pool during a step.
 pub(super) struct Context<'p> {
     sockets: &'p Sockets,
     number: usize,
-    /// This is the task's last turn.
+    /// This is the task's last step.
     pub(super) is_closing: bool,
 }
 
-/// Runs tasks until it is dropped. Each task then gets a last turn.
+/// Runs tasks until it is dropped. Each task then gets a last step.
 pub(super) struct Pool(Arc<Shared>);
 
 struct Shared {
@@ -77,9 +77,9 @@ struct State {
     watch: Option<Box<(Watch, Spin)>>,
     /// That thread must be woken for a ready task.
     is_asleep: bool,
-    /// The turns until the sockets are looked at again.
+    /// The steps until the sockets are looked at again.
     round: usize,
-    turns: u64,
+    steps: u64,
     /// Threads stand by without a time limit, as nothing was going on.
     has_dozers: bool,
     expects_client: bool,
@@ -87,7 +87,7 @@ struct State {
 }
 
 struct Entry {
-    /// `None` during a turn.
+    /// `None` during a step.
     task: Option<Box<dyn Task>>,
     is_woken: bool,
     due: Option<Instant>,
@@ -99,7 +99,7 @@ struct TaskWaker {
 }
 
 impl Context<'_> {
-    /// Gives the task a turn when the line can be read, or written again. Call it after each flush.
+    /// Gives the task a step when the line can be read, or written again. Call it after each flush.
     pub(super) fn watch(&self, line: &mut Line) -> io::Result<()> {
         self.sockets.watch(line, self.number)
     }
@@ -124,7 +124,7 @@ impl Pool {
         Ok(pool)
     }
 
-    /// Adds the task that `make` builds with its waker. It gets its first turn at once.
+    /// Adds the task that `make` builds with its waker. It gets its first step at once.
     pub(super) fn add<T: Task + 'static>(&self, make: impl FnOnce(task::Waker) -> T) {
         let mut state = self.0.state.lock();
         state.newest += 1;
@@ -176,15 +176,15 @@ impl Shared {
     fn serve(&self) {
         IS_SERVING.set(true);
         let mut state = self.state.lock();
-        let mut seen_turns = 0;
+        let mut seen_steps = 0;
         while !state.is_closed || !state.ready.is_empty() {
             let wants_sockets = state.round == 0 || state.ready.is_empty();
             if let Some(watch) = state.watch.take_if(|_| wants_sockets) {
                 self.poll(&mut state, watch);
             } else if let Some(number) = state.ready.pop_front() {
                 state.round = state.round.saturating_sub(1);
-                self.take_turn(&mut state, number);
-            } else if std::mem::replace(&mut seen_turns, state.turns) == state.turns {
+                self.take_step(&mut state, number);
+            } else if std::mem::replace(&mut seen_steps, state.steps) == state.steps {
                 state.has_dozers = true;
                 self.standby.wait(&mut state);
             } else {
@@ -223,17 +223,17 @@ impl Shared {
         state.watch = Some(both);
     }
 
-    fn take_turn(&self, state: &mut MutexGuard<'_, State>, number: usize) {
+    fn take_step(&self, state: &mut MutexGuard<'_, State>, number: usize) {
         let entry = state.tasks.get_mut(&number).expect("a ready task is listed");
         let mut task = entry.task.take().expect("a ready task is not running");
         entry.is_woken = false;
-        state.turns += 1;
+        state.steps += 1;
         if std::mem::take(&mut state.has_dozers) {
             self.standby.notify_all();
         }
         let context = Context { sockets: &self.sockets, number, is_closing: state.is_closed };
         let kept = MutexGuard::unlocked(state, || {
-            let next = catch_unwind(AssertUnwindSafe(|| task.turn(&context)));
+            let next = catch_unwind(AssertUnwindSafe(|| task.step(&context)));
             let next = next.ok().filter(|next| *next != Next::Never && !context.is_closing);
             next.map(|next| (task, next))
         });
@@ -268,7 +268,7 @@ impl State {
         }
         self.expects_client |= matches!(next, Next::Soon(_));
         let (Next::After(wait) | Next::Soon(wait)) = next else { return };
-        // An early turn does no harm, so a timer is never put off.
+        // An early step does no harm, so a timer is never put off.
         let due = Instant::now() + wait;
         if self.tasks[&number].due.is_none_or(|earlier| due < earlier) {
             self.set_due(number, Some(due));
@@ -296,13 +296,13 @@ mod tests {
     struct Calls<F>(F);
 
     impl<F: FnMut(&Context<'_>) -> Next + Send> Task for Calls<F> {
-        fn turn(&mut self, context: &Context<'_>) -> Next {
+        fn step(&mut self, context: &Context<'_>) -> Next {
             self.0(context)
         }
     }
 
     #[test]
-    fn a_turn_that_blocks_holds_up_no_other_task() {
+    fn a_step_that_blocks_holds_up_no_other_task() {
         let pool = Pool::start().unwrap();
         let (release, released) = mpsc::channel::<()>();
         let (tick, ticks) = mpsc::channel();

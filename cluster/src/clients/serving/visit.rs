@@ -10,7 +10,7 @@ use quorate_engine::Applier;
 use quorate_schema::Dictionary;
 use tracing::info;
 
-use super::feed::{Feed, TAKES_A_TURN, TOO_OLD};
+use super::feed::{Feed, TAKES_A_STEP, TOO_OLD};
 use super::pool::{Context, Next, Task};
 use super::requests::{Requests, TICK};
 use super::{Common, Server, UNSENT_BYTES_MAX, backup, expect_spare_descriptors};
@@ -123,17 +123,17 @@ impl Presence {
 }
 
 impl Task for Stage {
-    fn turn(&mut self, context: &Context<'_>) -> Next {
+    fn step(&mut self, context: &Context<'_>) -> Next {
         let next;
         (*self, next) = match std::mem::replace(self, Self::Gone) {
             Self::Arriving(arriving) => {
                 let from = arriving.host.caller.address.clone();
-                arriving.turn(context).unwrap_or_else(|why| {
+                arriving.step(context).unwrap_or_else(|why| {
                     info!(from, %why, "a guest disconnected");
                     (Self::Gone, Next::Never)
                 })
             }
-            Self::Following(mut following) => match following.turn(context) {
+            Self::Following(mut following) => match following.step(context) {
                 Ok(next) => (Self::Following(following), next),
                 Err(why) => {
                     info!(from = following.host.caller.address, %why, "a guest disconnected");
@@ -150,7 +150,7 @@ impl Task for Stage {
 }
 
 impl Arriving {
-    fn turn(mut self: Box<Self>, context: &Context<'_>) -> io::Result<(Stage, Next)> {
+    fn step(mut self: Box<Self>, context: &Context<'_>) -> io::Result<(Stage, Next)> {
         let line = &mut self.arrival.line;
         line.flush()?;
         context.watch(line)?;
@@ -188,7 +188,7 @@ impl Arriving {
 }
 
 impl Following {
-    fn turn(&mut self, context: &Context<'_>) -> io::Result<Next> {
+    fn step(&mut self, context: &Context<'_>) -> io::Result<Next> {
         // Checked first, so that the answers and commits of a node that has ended are still sent.
         let has_ended = self.host.node.has_ended();
         let has_read = self.read()?;
@@ -206,7 +206,7 @@ impl Following {
         let is_full = self.line.unsent_bytes() >= UNSENT_BYTES_MAX;
         Ok(match &self.feed.tap {
             _ if has_ended => Next::Never,
-            _ if has_read || !is_full && (was_full || taken == TAKES_A_TURN) => Next::Again,
+            _ if has_read || !is_full && (was_full || taken == TAKES_A_STEP) => Next::Again,
             _ if taken > 0 => Next::After(NAP),
             None => Next::After(10 * NAP),
             Some(tap) if is_full || tap.await_more() => Next::After(TICK),

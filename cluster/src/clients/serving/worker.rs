@@ -139,9 +139,9 @@ impl Server {
 }
 
 impl Task for Stage {
-    fn turn(&mut self, context: &Context<'_>) -> Next {
+    fn step(&mut self, context: &Context<'_>) -> Next {
         match self {
-            Self::Attached(attached) => match attached.turn(context) {
+            Self::Attached(attached) => match attached.step(context) {
                 Ok(next) => next,
                 Err(why) => {
                     let process = attached.worker.process;
@@ -181,7 +181,7 @@ impl Attached {
         }
     }
 
-    fn turn(&mut self, context: &Context<'_>) -> io::Result<Next> {
+    fn step(&mut self, context: &Context<'_>) -> io::Result<Next> {
         let has_more_to_read = !context.is_closing && self.read()?;
         self.take_checked()?;
         self.submit_named(context.is_closing)?;
@@ -212,7 +212,7 @@ impl Attached {
 
     /// True if more may have arrived.
     fn read(&mut self) -> io::Result<bool> {
-        // The second read usually finds nothing, which spares a turn.
+        // The second read usually finds nothing, which spares a step.
         for _ in 0..2 {
             self.worker.line.excuse_silence(); // a frozen worker goes on later
             if self.requests.backlog.is_full() || !self.worker.line.read()? {

@@ -121,7 +121,7 @@ pub(crate) struct Shared {
     pub(super) all_read_patches: AtomicBool,
     /// A node of the list is known not to read early autoids.
     pub(super) has_older_node: AtomicBool,
-    /// The node led at the end of its last turn.
+    /// The node led at the end of its last iteration.
     pub(super) is_leading: AtomicBool,
     /// Grows while long work keeps commits waiting.
     pub(super) excused_ms: AtomicU64,

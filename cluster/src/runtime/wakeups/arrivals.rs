@@ -72,8 +72,8 @@ impl Runtime {
         Some(if may_read { self.receive() } else { self.now() })
     }
 
-    /// True if the only waiting clients are those of this turn. False without other nodes: then no
-    /// step takes long enough to be worth sharing.
+    /// True if the only waiting clients are those of this iteration. False without other nodes:
+    /// then no step takes long enough to be worth sharing.
     fn is_idle(&self) -> bool {
         let is_by_client = |command: &Command| {
             matches!(command, Command::Submit(..) | Command::Fresh { .. } | Command::Call { .. })

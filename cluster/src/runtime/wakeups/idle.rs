@@ -14,10 +14,10 @@
 //! The price: if the operating system preempts a client in the middle of this, the listener is held
 //! up for as long. It happens only while the node has no other commits under way.
 //!
-//! A client does not read sockets, dial or tick, unless it has a [`loan`](super::loop_loan). If its
-//! turn creates work that is due before the listener would wake, it wakes the listener. A client
-//! that panics in the replica drops the runtime, as the listener itself would: all clients are
-//! answered, and the listener finds the runtime gone.
+//! A client does not read sockets, dial or tick, unless it has a [`loan`](super::loop_loan). If
+//! its iteration creates work that is due before the listener would wake, it wakes the listener. A
+//! client that panics in the replica drops the runtime, as the listener itself would: all clients
+//! are answered, and the listener finds the runtime gone.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -64,7 +64,7 @@ impl IdleRuntime {
 }
 
 impl Runtime {
-    /// Waits for the next turn, while clients may borrow the runtime.
+    /// Waits for the next iteration, while clients may borrow the runtime.
     ///
     /// # Errors
     /// [`ClusterError::Panicked`]: a client took it and did not bring it back.
@@ -105,7 +105,7 @@ impl Runtime {
         Ok((runtime, waited.map_err(waiting_failed)))
     }
 
-    /// A turn without sockets and time, by a client. True if the listener may sleep on.
+    /// An iteration without sockets and time, by a client. True if the listener may sleep on.
     fn run_for_listener(&mut self) -> bool {
         self.shared.take_commands(&mut self.commands);
         let now: Ticks = self.now();

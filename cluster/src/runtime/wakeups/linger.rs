@@ -28,7 +28,7 @@ const LIMIT: Duration = Duration::from_micros(150);
 /// Commits follow each other closely if this node applies them within this time.
 const WARM: Duration = Duration::from_micros(400);
 
-/// How many turns must have applied commits in close succession.
+/// How many iterations must have applied commits in close succession.
 const STREAK: u32 = 4;
 
 /// A wait that took this long has lost the processor to a thread that does not give it back.
@@ -37,7 +37,7 @@ const LATE: Duration = Duration::from_millis(1);
 /// Whether lingering pays. It reads no clock.
 #[derive(Debug, Default)]
 pub(in crate::runtime) struct Linger {
-    /// The listener itself does this turn, and may linger after it.
+    /// The listener itself does this iteration, and may linger after it.
     pub(in crate::runtime) is_on: bool,
     /// How many transactions were applied at the last look, and when that number last grew.
     applied: u64,
@@ -51,8 +51,8 @@ pub(in crate::runtime) struct Linger {
 }
 
 impl Linger {
-    /// A turn begins, and `applied` transactions were applied before it.
-    pub(in crate::runtime) fn begin_turn(&mut self, applied: u64, now: Instant) {
+    /// An iteration begins, and `applied` transactions were applied before it.
+    pub(in crate::runtime) fn begin_iteration(&mut self, applied: u64, now: Instant) {
         let is_warm = self.applied_at.is_some_and(|at| now - at <= WARM);
         if std::mem::replace(&mut self.applied, applied) != applied {
             self.applied_at = Some(now);
@@ -70,7 +70,7 @@ impl Linger {
         self.rest.waited(start, now, LATE);
     }
 
-    /// Whether the window stays open at the end of this turn; `is_short` if it lacks commits.
+    /// Whether the window stays open at the end of this iteration; `is_short` if it lacks commits.
     fn keeps_window_open(&mut self, is_short: bool, now: impl Fn() -> Instant) -> bool {
         let may = is_short && self.is_on;
         self.filling_since = match self.filling_since {
@@ -86,7 +86,8 @@ impl Linger {
 }
 
 impl Runtime {
-    /// Tells the replica whether to keep a short window open. Every turn calls this before its end.
+    /// Tells the replica whether to keep a short window open. Every iteration calls this before its
+    /// end.
     pub(in crate::runtime) fn decide_on_window(&mut self) {
         let is_short = self.replica.has_short_window();
         let is_kept = self.linger.keeps_window_open(is_short, Instant::now);
@@ -147,20 +148,26 @@ mod tests {
             Self { linger: Linger::default(), applied: 0, now: Instant::now() }
         }
 
-        /// In how many of these turns it lingers. Each applies a commit, comes `apart_us` after the
-        /// one before, and is followed by a wait that takes `took`.
-        fn lingers(&mut self, turns: usize, apart_us: u64, took: Duration, in_vain: bool) -> usize {
-            let mut turn = || {
+        /// In how many of these iterations it lingers. Each applies a commit, comes `apart_us`
+        /// after the one before, and is followed by a wait that takes `took`.
+        fn lingers(
+            &mut self,
+            iterations: usize,
+            apart_us: u64,
+            took: Duration,
+            in_vain: bool,
+        ) -> usize {
+            let mut iteration = || {
                 self.applied += 1;
                 self.now += Duration::from_micros(apart_us);
-                self.linger.begin_turn(self.applied, self.now);
+                self.linger.begin_iteration(self.applied, self.now);
                 if self.linger.is_on {
                     self.linger.waited(self.now, self.now + took, in_vain);
                     self.now += took;
                 }
                 self.linger.is_on
             };
-            (0..turns).filter(|_| turn()).count()
+            (0..iterations).filter(|_| iteration()).count()
         }
     }
 
@@ -169,7 +176,7 @@ mod tests {
         let mut listener = Listener::new();
         assert_eq!(listener.lingers(1_000, 500, Duration::ZERO, false), 0);
         assert!(listener.lingers(1_000, 50, Duration::ZERO, false) > 990);
-        listener.linger.begin_turn(listener.applied, listener.now + 2 * WARM);
+        listener.linger.begin_iteration(listener.applied, listener.now + 2 * WARM);
         assert!(!listener.linger.is_on, "a heartbeat of an idle cluster");
     }
 
@@ -218,7 +225,7 @@ mod tests {
         };
         let finish = |runtime: &mut Runtime| {
             while runtime.waiting.has_commits() || runtime.shared.has_commands() {
-                runtime.turn(runtime.now() + 1).unwrap();
+                runtime.iterate(runtime.now() + 1).unwrap();
             }
         };
         let _together = [commit(), commit()];

@@ -7,8 +7,8 @@
 //!
 //! The answer to a lone commit wakes the listener, which wakes the client. Each of these costs more
 //! than the commit's work, since the other processor has gone to sleep. So after [`STREAK`] lone
-//! commits without a pause the listener lends the sockets out. The client then does whole turns of
-//! the loop while it waits for its commit, and no thread of this node wakes another.
+//! commits without a pause the listener lends the sockets out. The client then does whole
+//! iterations of the loop while it waits for its commit, and no thread of this node wakes another.
 //!
 //! The loan ends at once when any other thread needs the listener or the client pauses, and
 //! otherwise [`TERM`] after the last answer. No thread watches the sockets between two commits, so
@@ -155,11 +155,11 @@ impl Runtime {
         if self.prepare_sleep() == 0 {
             self.shared.loan.recall();
         }
-        // Deadlines are met by the client's turns, or when the loan has expired.
+        // Deadlines are met by the client's iterations, or when the loan has expired.
         self.sleeps_until = 1;
     }
 
-    /// Does turns until `slot` is filled. False if the listener has to take over.
+    /// Does iterations until `slot` is filled. False if the listener has to take over.
     fn serve(&mut self, slot: &CommitSlot) -> bool {
         let Some(served) = self.lone.served else { return false };
         let spins_until = self.lone.spins.may_try().then(|| Instant::now() + SPIN);
@@ -214,8 +214,8 @@ impl CommitTicket for LoneTicket {
     fn wait_for(&self, limit: Duration) -> Option<CommitResult> {
         let start = Instant::now();
         if limit >= 2 * TERM {
-            // The loan ends in one term, and the last wait for the sockets in another. The turns
-            // are not bounded, though: applying a large window can overrun `limit`.
+            // The loan ends in one term, and the last wait for the sockets in another. The
+            // iterations are not bounded, though: applying a large window can overrun `limit`.
             self.serve();
         } else if !self.slot.is_filled() {
             self.shared.loan.recall();
@@ -303,7 +303,8 @@ mod tests {
             let values = [("x", Value::Unsigned(1))];
             connection.transact(Isolation::Snapshot, |tx| tx.insert_values("A", &values)).unwrap();
         };
-        // A turn can bring work that ends the loan early. Then this thread goes on as listener.
+        // An iteration can bring work that ends the loan early. Then this thread goes on as
+        // listener.
         for _ in 0..100 {
             lend(runtime);
             runtime = thread::scope(|scope| {
@@ -314,7 +315,7 @@ mod tests {
                 let mut runtime = shared.idle.take_back().unwrap();
                 shared.loan.recall();
                 while !client.is_finished() {
-                    runtime.turn(runtime.now() + 1).unwrap();
+                    runtime.iterate(runtime.now() + 1).unwrap();
                 }
                 runtime
             });

@@ -7,8 +7,8 @@
 //! * at most [`WINDOW_BYTES`] of a stream are sent and not read, so a slow node cannot fill any
 //!   process's memory;
 //! * every message of a stream has the tag of its channel, and messages with one tag from one
-//!   process are handled in the order of sending. A long message may take several turns to arrive,
-//!   and delays only its own channel;
+//!   process are handled in the order of sending. A long message may take several iterations to
+//!   arrive, and delays only its own channel;
 //! * the end of a stream is handled after everything that its process sent earlier on any channel,
 //!   because a leaving node sends its last messages on one channel and then closes all.
 
@@ -33,7 +33,7 @@ const WINDOW_BYTES: usize = 2 << 20;
 const MESSAGE_BYTES: usize = 128 << 10;
 
 /// How many receives are started before the node gets its turn.
-const MESSAGES_A_TURN: usize = 256;
+const MESSAGES_AN_ITERATION: usize = 256;
 
 /// How many calls may wait to be accepted, as on a socket.
 const WAITING_MAX: usize = 1_024;
@@ -135,7 +135,7 @@ impl Exchange {
 
     /// Lets MPI make progress, and handles the messages for all nodes of this process. True if the
     /// node on this port has events, or is gone.
-    pub(super) fn turn(&mut self, port: u16) -> Result<bool, MpiError> {
+    pub(super) fn iterate(&mut self, port: u16) -> Result<bool, MpiError> {
         self.driver = Some(port);
         let heard = self.hear();
         self.driver = None;
@@ -149,7 +149,7 @@ impl Exchange {
                 self.leaving.push(transfer);
             }
         }
-        for _ in 0..MESSAGES_A_TURN {
+        for _ in 0..MESSAGES_AN_ITERATION {
             let Some(message) = self.job.receive()? else { break };
             self.arriving.push(message);
         }

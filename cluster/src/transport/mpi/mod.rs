@@ -184,7 +184,7 @@ impl Poller {
     ) -> io::Result<()> {
         let start = Instant::now();
         for asked in 0_u64.. {
-            if with(|exchange| exchange.turn(self.port))? {
+            if with(|exchange| exchange.iterate(self.port))? {
                 return poll(Duration::ZERO).map(|_| ());
             }
             let left = timeout.map_or(NAP, |timeout| timeout.saturating_sub(start.elapsed()));

@@ -28,13 +28,13 @@ impl Besieged {
         Self { net, address: addresses[0].parse().unwrap(), strangers: Vec::new() }
     }
 
-    /// Connects from 127.0.x.y, and gives the node a turn to accept.
+    /// Connects from 127.0.x.y, and gives the node an iteration to accept.
     fn call(&mut self, from: u16) -> StdTcpStream {
         let raw = RawSocket::new(Domain::IPV4, Type::STREAM, None).unwrap();
         let [high, low] = from.to_be_bytes();
         raw.bind(&SocketAddr::from((Ipv4Addr::new(127, 0, high, low), 0)).into()).unwrap();
         raw.connect(&self.address.into()).unwrap();
-        self.net.turn_of(&[0]);
+        self.net.iteration_of(&[0]);
         self.net.now -= STEP_MS; // nothing here ends by the clock
         raw.into()
     }
@@ -62,8 +62,8 @@ impl Besieged {
         for part in frame.finish(kind, Stamp::default()).unwrap() {
             stream.write_all(part.as_slice()).ok()?;
         }
-        self.net.turn_of(&[0]);
-        self.net.turn_of(&[0]);
+        self.net.iteration_of(&[0]);
+        self.net.iteration_of(&[0]);
         let mut bytes = [0; 1 << 10];
         let count = stream.read(&mut bytes).ok().filter(|count| *count > 0)?;
         let mut incoming = crate::wire::Incoming::new();

@@ -116,11 +116,11 @@ fn taken_for_the_deaf(send_buf_bytes: u64) -> usize {
             net.ends[0].transport.send(to, &bulky(PIECE_BYTES));
         }
         sent += 1;
-        net.turn_of(&[0, 1]);
+        net.iteration_of(&[0, 1]);
     }
     assert!(matches!(&net.ends[0].events[..], [.., LinkEvent::Down(who)] if *who == deaf));
-    for _ in 0..TURNS_LONG {
-        net.turn_of(&[0, 1]);
+    for _ in 0..ITERATIONS_LONG {
+        net.iteration_of(&[0, 1]);
     }
     assert!(net.ends[0].is_linked(&net.ends[1]), "the other link is as it was");
     assert_eq!(net.ends[1].messages(), sent);
@@ -137,27 +137,27 @@ fn cluster_send_buf_limits_the_queue_of_a_slow_peer_and_only_that_peer_is_discon
 }
 
 #[test]
-fn cluster_recv_buf_limits_the_bytes_read_from_one_peer_in_a_turn() {
+fn cluster_recv_buf_limits_the_bytes_read_from_one_peer_in_an_iteration() {
     for (recv_buf_bytes, expected) in [(4_096, 1), (1 << 20, 20)] {
         let mut net = Net::new();
         for node in 0..2 {
             net.open_by(&params(&net, node, 2).with_cluster_buffers(64 << 20, recv_buf_bytes));
         }
         net.until_linked(0, 1);
-        net.turns(TURNS_LONG);
+        net.iterations(ITERATIONS_LONG);
         let to = net.ends[0].identity;
         for _ in 0..20 {
             net.ends[1].transport.send(to, &bulky(3_990));
         }
         net.ends[1].transport.flush();
-        net.turn_of(&[0]);
+        net.iteration_of(&[0]);
         assert_eq!(net.ends[0].messages(), expected, "in a turn of {recv_buf_bytes} bytes");
         net.until("the rest", |ends| ends[0].messages() == 20);
     }
 }
 
-/// Two nodes, one of which has sent `count` messages. Each is smaller than a turn's budget while
-/// compressed, and larger once expanded.
+/// Two nodes, one of which has sent `count` messages. Each is smaller than an iteration's budget
+/// while compressed, and larger once expanded.
 fn with_compressed(count: usize) -> Net {
     let mut net = Net::new();
     for node in 0..2 {
@@ -165,7 +165,7 @@ fn with_compressed(count: usize) -> Net {
         net.open_by(&params.with_compression(1_000));
     }
     net.until_linked(0, 1);
-    net.turns(TURNS_LONG);
+    net.iterations(ITERATIONS_LONG);
     let to = net.ends[0].identity;
     (0..count).for_each(|_| net.ends[1].transport.send(to, &bulky(100_000)));
     net.ends[1].transport.flush();
@@ -176,21 +176,21 @@ fn with_compressed(count: usize) -> Net {
 fn a_compressed_message_counts_with_its_expanded_size() {
     let mut net = with_compressed(5);
     for heard in 1..=5 {
-        net.turn_of(&[0]);
+        net.iteration_of(&[0]);
         assert_eq!(net.ends[0].messages(), heard, "one a turn");
     }
 }
 
 #[test]
-fn last_messages_are_handled_even_if_they_take_many_turns() {
+fn last_messages_are_handled_even_if_they_take_many_iterations() {
     let mut net = with_compressed(20);
     let transport = &mut net.ends[1].transport;
     let control = transport.links[0].tokens[slot(Channel::Control)].unwrap();
     transport.connections.get_mut(&control).unwrap().finish();
-    net.turn_of(&[0]);
+    net.iteration_of(&[0]);
     assert!(net.ends[0].messages() < 5 && net.ends[0].downs() == 0);
     while net.ends[0].downs() == 0 {
-        net.turn_of(&[0]);
+        net.iteration_of(&[0]);
     }
     assert_eq!(net.ends[0].messages(), 20);
 }
@@ -202,7 +202,7 @@ fn connect_interval_is_the_longest_pause_between_attempts() {
         let one = net.open_by(&params(&net, 1, 2).with_connect(5_000, interval_ms));
         let mut pauses = Vec::new();
         for _ in 0..400 {
-            net.turn();
+            net.iterate();
             let dial_at = net.ends[one].link(0).unwrap().dial_at;
             pauses.push(dial_at - net.now);
         }
@@ -221,7 +221,7 @@ fn heartbeat_is_a_quarter_of_the_pause_after_which_an_idle_connection_is_used() 
         net.until_linked(0, 1);
         let mut sent = Vec::new();
         for _ in 0..400 {
-            net.turn();
+            net.iterate();
             let connections = net.ends[0].transport.connections.values();
             sent.push(connections.map(|connection| connection.sent).min().unwrap());
         }
@@ -267,7 +267,7 @@ fn a_name_is_resolved_again_for_each_new_connection() {
     for round in 0..2 {
         // The name is resolved on a thread of its own, which does not follow the test's clock.
         while !net.ends[one].is_linked(&net.ends[zero]) {
-            net.turn();
+            net.iterate();
             thread::sleep(Duration::from_millis(1));
             assert!(net.now < 300_000, "the name leads there in vain, round {round}");
         }
@@ -290,7 +290,7 @@ fn carried(net: &mut Net, messages: &[PeerMessage]) -> Vec<PeerMessage> {
     messages.iter().for_each(|message| net.ends[0].transport.send(to, message));
     while net.ends[1].messages() < before + messages.len() {
         assert_eq!(net.ends[0].downs() + net.ends[1].downs(), 0, "the link broke");
-        net.turn();
+        net.iterate();
         net.now = now;
         thread::yield_now();
     }
@@ -326,9 +326,9 @@ fn a_lowered_default_disconnects_only_a_peer_that_has_stopped_reading() {
     assert_eq!(carried(&mut net, &burst).len(), burst.len());
     let to = net.ends[1].identity;
     burst.iter().for_each(|message| net.ends[0].transport.send(to, message));
-    (0..150).for_each(|_| net.turn_of(&[0]));
+    (0..150).for_each(|_| net.iteration_of(&[0]));
     assert_eq!(net.ends[0].downs(), 0);
     net.ends[0].transport.send(to, &bulky(1));
-    net.turn_of(&[0]);
+    net.iteration_of(&[0]);
     assert_eq!(net.ends[0].downs(), 1);
 }

@@ -1,8 +1,8 @@
 //! No answer waits for leases longer than [`LEASE_WAIT_MS`], by the clock of its node.
 //!
 //! A paused node answers late through no fault of its own. So the judge asks for two things that
-//! hold in a pause too: the replica wants its next turn in time, and no turn ends with an overdue
-//! answer.
+//! hold in a pause too: the replica wants its next iteration in time, and no iteration ends with an
+//! overdue answer.
 
 use std::collections::BTreeMap;
 
@@ -51,7 +51,7 @@ impl World {
     pub(super) fn judge_answers(
         &mut self,
         slot: usize,
-        is_turn_over: bool,
+        is_iteration_over: bool,
         out: &[Output],
     ) -> Result<(), String> {
         let Some(process) = &mut self.nodes[slot] else { return Ok(()) };
@@ -75,7 +75,9 @@ impl World {
             }
         }
         let known = awaited.since.iter().filter_map(|(request, since)| Some(((*since)?, request)));
-        let Some((since, request)) = known.min().filter(|_| is_turn_over) else { return Ok(()) };
+        let Some((since, request)) = known.min().filter(|_| is_iteration_over) else {
+            return Ok(());
+        };
         let (due, wakeup) = (since + LEASE_WAIT_MS, process.replica.next_wakeup());
         // After a pause, a query passes its limit only with the next tick.
         let needs_tick = matches!(request, Request::Query(_));

@@ -88,14 +88,14 @@ impl World {
     pub(crate) fn attend_leases(
         &mut self,
         slot: usize,
-        is_turn_over: bool,
+        is_iteration_over: bool,
         out: &mut Vec<Output>,
     ) -> Result<(), String> {
         if self.leases.is_none() {
             return self.check_no_lease(slot, out);
         }
         self.judge_staleness(slot, out)?;
-        self.judge_answers(slot, is_turn_over, out)?;
+        self.judge_answers(slot, is_iteration_over, out)?;
         out.iter().for_each(|output| self.pause_at_renewal(output));
         out.retain(|output| !readers::is_for_reporter(output));
         self.check_grants_ended(slot, out)

@@ -142,14 +142,14 @@ impl World {
             return self.feed(slot, Input::Flush);
         }
         let (wait, life) = (self.rng.below(2), self.lives[slot]);
-        self.after(wait, Event::TurnOver { slot, life });
+        self.after(wait, Event::IterationOver { slot, life });
         Ok(())
     }
 
     /// Steps a process's replica and carries out its outputs.
     pub(crate) fn feed(&mut self, slot: usize, input: Input) -> Result<(), String> {
         self.note_input(slot, &input);
-        let (now, is_turn_over) = (self.now, matches!(input, Input::Flush));
+        let (now, is_iteration_over) = (self.now, matches!(input, Input::Flush));
         let Some(process) = &mut self.nodes[slot] else { return Ok(()) };
         let mut outputs = Vec::new();
         process.replica.step(process.clock.local(now), input, &mut outputs);
@@ -157,7 +157,7 @@ impl World {
         if has_ended || process.keeping.is_some() {
             self.hear(slot, &outputs, has_ended)?;
         }
-        self.attend_leases(slot, is_turn_over, &mut outputs)?;
+        self.attend_leases(slot, is_iteration_over, &mut outputs)?;
         self.attend_expiry(slot, &mut outputs)?;
         self.attend_wall_clock(slot, &mut outputs)?;
         self.attend_claims(slot, &mut outputs);

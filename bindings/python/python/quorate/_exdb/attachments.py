@@ -10,7 +10,7 @@ import weakref
 
 from .. import _forks, _logs, _native
 from .._errors import BusyError, ClosedError, ForkedError, OpenError
-from .turns import Turns
+from .waits import WriteLock
 
 #: The owner limits the connections, and can serve no more than these.
 _CONNECTIONS_MAX = 4096
@@ -33,7 +33,7 @@ class Attachment:
     """The owner's memory, mapped into this process."""
 
     def __init__(self, name: str) -> None:
-        self.name, self.native, self.turns = name, _attach(name), Turns()
+        self.name, self.native, self.write_lock = name, _attach(name), WriteLock()
         self.owner_slots = _native.OwnerSlots(self.native)
         self.users = weakref.WeakSet[object]()
         #: For an owner that is no program for eXtremeDB, and so gives no slots.

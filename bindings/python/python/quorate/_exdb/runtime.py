@@ -18,7 +18,7 @@ class Runtime:
     is_disk: bool
     is_shm: bool
     cluster: bool
-    takes_turns: bool = False
+    has_write_lock: bool = False
 
 
 #: The arguments of the last call that was accepted.

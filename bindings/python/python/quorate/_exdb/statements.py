@@ -40,7 +40,7 @@ class Lent:
 
 
 class SqlTransaction:
-    """A connection's transaction of statements. With ``mursiw`` it holds the turn to write."""
+    """A connection's transaction of statements. With ``mursiw`` it holds the write lock."""
 
     def __init__(self, statements: Statements, write: bool, is_implicit: bool) -> None:
         self.statements, self.may_write, self.is_implicit = statements, write, is_implicit

@@ -53,7 +53,7 @@ pub(super) struct Granting {
     inherited_at: Ticks,
     grants: BTreeMap<Index, Grant>,
     peers: BTreeMap<NodeId, Peer>,
-    /// The processes that have asked for a lease in this turn, and have none.
+    /// The processes that have asked for a lease in this iteration, and have none.
     requests: BTreeSet<Holder>,
     /// The node that kept the last request from being granted.
     older: Option<NodeId>,

@@ -166,7 +166,7 @@ impl Leases {
             .filter(move |(grant, holder)| *holder != own && !self.released.contains(grant))
     }
 
-    /// True while there is nothing to do at the end of a turn.
+    /// True while there is nothing to do at the end of an iteration.
     pub(super) fn is_unused(&self, node: &Node) -> bool {
         self.holders.is_empty()
             && node.lease_wanted_until <= node.now
@@ -254,7 +254,7 @@ impl Leases {
         Some(LeaseMessage::Followed { term, ago_ms: view.node.now - self.followed.before(term) })
     }
 
-    /// At the end of a turn, once all is applied that can be. A leader gives the time of its
+    /// At the end of an iteration, once all is applied that can be. A leader gives the time of its
     /// longest recent commit.
     pub(super) fn settle(&mut self, view: &View<'_>, commit_ms: Option<Ticks>) -> Vec<Effect> {
         let mut out = Vec::new();
@@ -264,7 +264,7 @@ impl Leases {
         out
     }
 
-    /// When the leases need the next turn.
+    /// When the leases need the next iteration.
     pub(super) fn deadline(&self, view: &View<'_>, next_round: Ticks, is_renewing: bool) -> Ticks {
         let granting = self.granting.as_ref();
         let end = granting.map_or(NEVER, |granting| granting.next_end(&self.holders));

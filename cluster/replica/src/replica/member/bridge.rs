@@ -70,7 +70,7 @@ impl Member {
         self.bridge.leaderless_since.is_some_and(|since| node.now >= since + STRANDED_MS)
     }
 
-    /// Runs after each turn: a stranded member asks the next of its peers to take the lead.
+    /// Runs after each iteration: a stranded member asks the next of its peers to take the lead.
     pub(super) fn look_for_bridge(&mut self, node: &mut Node) {
         let (now, term, has_leader) = (node.now, self.core.term(), self.core.leader().is_some());
         let bridge = &mut self.bridge;

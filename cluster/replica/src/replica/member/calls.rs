@@ -302,7 +302,7 @@ impl Member {
 
     /// A batch has run.
     pub(in super::super) fn ran(&mut self, node: &mut Node, ran: RanBatch) {
-        self.take_in_turn(node, Deferred::Batch(ran));
+        self.take_in_order(node, Deferred::Batch(ran));
     }
 
     /// Certifies and logs a batch in its turn. `large` is the estimate of its work, if that needs a

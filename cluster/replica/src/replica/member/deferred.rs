@@ -91,7 +91,7 @@ impl Leading {
 
 impl Member {
     /// The leader takes a request of its term, now or after those that wait.
-    pub(super) fn take_in_turn(&mut self, node: &mut Node, request: Deferred) {
+    pub(super) fn take_in_order(&mut self, node: &mut Node, request: Deferred) {
         let Some(leading) = &mut self.leading else { return };
         if leading.deferred.is_empty() && leading.is_open(node) {
             self.take_first(node, request);
@@ -159,7 +159,7 @@ impl Member {
         self.leading.as_ref().is_some_and(|leading| leading.tail.last() == node.applier.applied())
     }
 
-    /// Keeps the first request until the turn has ended, or until the tail is empty.
+    /// Keeps the first request until the iteration has ended, or until the tail is empty.
     fn wait_for_room(&mut self, node: &mut Node, request: Deferred, is_large: bool) {
         let Some(leading) = &mut self.leading else { return };
         leading.deferred.push_front(request);

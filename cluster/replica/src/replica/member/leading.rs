@@ -290,7 +290,7 @@ impl Member {
             return;
         }
         if leads_it {
-            return self.take_in_turn(node, Deferred::Request(from, id, request));
+            return self.take_in_order(node, Deferred::Request(from, id, request));
         }
         self.take_of_term(node, (from, id), term, request, None);
     }

@@ -52,7 +52,7 @@ impl Member {
         }
     }
 
-    /// At the end of a turn, before its question leaves.
+    /// At the end of an iteration, before its question leaves.
     pub(super) fn prepare_leases(&mut self, node: &mut Node) {
         if !self.leases.is_unused(node) {
             let effects = self.leases.keep(&view!(self, node), self.reads.waits(LEASE_READER));
@@ -60,7 +60,7 @@ impl Member {
         }
     }
 
-    /// At the end of a turn, before its window leaves.
+    /// At the end of an iteration, before its window leaves.
     pub(super) fn log_leases(&mut self, node: &Node) {
         let Some(leading) = self.leading.as_ref().filter(|_| !self.leases.is_unused(node)) else {
             return;

@@ -249,8 +249,8 @@ impl Member {
         }
     }
 
-    /// The job that applies the next item, or that ends the turn before it; none if it is applied
-    /// at once.
+    /// The job that applies the next item, or that ends the iteration before it; none if it is
+    /// applied at once.
     fn job_for(
         &mut self,
         node: &mut Node,

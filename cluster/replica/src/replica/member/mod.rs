@@ -489,8 +489,9 @@ impl Member {
     }
 
     /// Runs after every input but a commit: sends requests that have a leader now, reports events,
-    /// and checks for the node's end. When the turn is over, it also sends the turn's batched work.
-    pub(super) fn settle(&mut self, node: &mut Node, is_turn_over: bool) {
+    /// and checks for the node's end. When the iteration is over, it also sends the iteration's
+    /// batched work.
+    pub(super) fn settle(&mut self, node: &mut Node, is_iteration_over: bool) {
         if self.has_diverged() {
             return;
         }
@@ -499,7 +500,7 @@ impl Member {
         if let Some(job) = self.make_wanted_images(node) {
             node.start(job);
         }
-        if is_turn_over {
+        if is_iteration_over {
             self.attend_pair(node);
         }
         self.take_deferred(node);
@@ -515,9 +516,9 @@ impl Member {
             self.admit(node);
         }
         self.look_at_arrival(node);
-        if is_turn_over {
-            // Batch all requests of this turn. A single-node quorum commits them at once, so the
-            // checks below must come afterwards.
+        if is_iteration_over {
+            // Batch all requests of this iteration. A single-node quorum commits them at once, so
+            // the checks below must come afterwards.
             self.look_for_bridge(node);
             self.prepare_leases(node);
             self.settle_reads(node);

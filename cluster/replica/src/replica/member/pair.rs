@@ -11,7 +11,7 @@ use super::{Member, view};
 use crate::health::ArbiterStatus;
 
 impl Member {
-    /// Runs at the end of each turn.
+    /// Runs at the end of each iteration.
     pub(super) fn attend_pair(&mut self, node: &mut Node) {
         if !pair::is_paired(node, &self.core) {
             if let Some(report) = self.pairing.end(node) {

@@ -376,8 +376,8 @@ impl Member {
         self.answer_reads(node);
     }
 
-    /// At the end of a turn: refuses readers without a quorum, and starts the next question and
-    /// round.
+    /// At the end of an iteration: refuses readers without a quorum, and starts the next question
+    /// and round.
     pub(super) fn settle_reads(&mut self, node: &mut Node) {
         self.refuse_disputed_reads(node);
         if !self.reads.is_asking() {

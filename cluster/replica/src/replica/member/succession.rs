@@ -47,7 +47,7 @@ impl Succession {
 }
 
 impl Member {
-    /// Runs after each turn: names the reserves, and hands over if this node is one and leads.
+    /// Runs after each iteration: names the reserves, and hands over if this node is one and leads.
     pub(super) fn look_at_succession(&mut self, node: &mut Node) {
         let reserves =
             if node.knows_node_without_program() { self.reserves(node) } else { BTreeSet::new() };

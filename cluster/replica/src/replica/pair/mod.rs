@@ -56,7 +56,7 @@ pub(crate) struct Pairing {
     shown: Shown,
 }
 
-/// What a pair asks its member to do at the end of a turn.
+/// What a pair asks its member to do at the end of an iteration.
 #[derive(Debug)]
 pub(super) enum Effect {
     /// Read the arbiter's register, or swap this record into it.
@@ -103,7 +103,7 @@ impl Pairing {
         self.hold.is_some()
     }
 
-    /// Notes the time, at the end of each turn.
+    /// Notes the time, at the end of each iteration.
     pub(super) fn look(&mut self, view: &View<'_>) {
         self.was_paired = true;
         self.looked_at = view.node.now;

@@ -40,7 +40,7 @@ pub(super) const PAUSE: Duration = Duration::from_millis(50);
 const MOMENT: Duration = Duration::from_millis(50);
 
 /// The most reads before questions are answered and sent again.
-const READS_A_TURN: usize = 16;
+const READS_A_STEP: usize = 16;
 
 /// An owner of the same build that has made its offer.
 pub(super) struct Met {
@@ -215,7 +215,7 @@ impl Tether {
             if !own.take_questions() {
                 return;
             }
-            let has_more = if own.line.is_some() { own.turn() } else { own.look_for_owner() };
+            let has_more = if own.line.is_some() { own.step() } else { own.look_for_owner() };
             let now = Instant::now();
             let due = own.questions.next_due(now).map_or(own.due_at, |due| due.min(own.due_at));
             // The thread that reads the channel meets the deadlines, and wakes this one afterwards.
@@ -264,8 +264,8 @@ impl Tether {
         !state.is_leaving
     }
 
-    /// One turn of the worker's own thread. True if more may have arrived.
-    fn turn(&mut self) -> bool {
+    /// One step of the worker's own thread. True if more may have arrived.
+    fn step(&mut self) -> bool {
         let has_more = self.direct.is_some() && self.receive();
         self.send();
         has_more
@@ -276,7 +276,7 @@ impl Tether {
         let Some(mut line) = self.line.take() else { return false };
         let mut read = Ok(true);
         let mut reads = 0;
-        while reads < READS_A_TURN && matches!(read, Ok(true)) {
+        while reads < READS_A_STEP && matches!(read, Ok(true)) {
             let now = Instant::now();
             line.excuse_silence(); // on one machine a dead process closes its socket
             read = line.read();
@@ -298,7 +298,7 @@ impl Tether {
         }
         self.line = Some(line);
         self.settle(self.read_out_at, Outlook::Connected);
-        reads == READS_A_TURN
+        reads == READS_A_STEP
     }
 
     /// Sends what is due. After an error the connection is shut, and the next reads find its end

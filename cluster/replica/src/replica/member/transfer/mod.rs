@@ -61,7 +61,7 @@ pub(super) struct Transfers {
     begun: u64,
     pace: Pace,
     /// The receiver of the newest piece.
-    turn: Option<Identity>,
+    last_served: Option<Identity>,
 }
 
 impl Transfers {
@@ -105,10 +105,12 @@ impl Transfers {
     }
 
     /// The next receiver that has room, round-robin in order of identity.
-    fn next_in_turn(&self, limits: PieceLimits) -> Option<Identity> {
+    fn next_receiver(&self, limits: PieceLimits) -> Option<Identity> {
         let has_room = |(_, sending): &(&Identity, &Sending)| sending.has_room(limits);
         let behind = self.sending.iter().filter(has_room);
-        let after = behind.clone().find(|(who, _)| self.turn.is_none_or(|turn| **who > turn));
+        let after = behind
+            .clone()
+            .find(|(who, _)| self.last_served.is_none_or(|last_served| **who > last_served));
         after.or_else(|| behind.clone().next()).map(|(who, _)| *who)
     }
 
@@ -184,9 +186,9 @@ impl Member {
         if self.transfers.pace.next_at(node.now, rate) > node.now {
             return;
         }
-        let Some(to) = self.transfers.next_in_turn(limits) else { return };
+        let Some(to) = self.transfers.next_receiver(limits) else { return };
         let Some(sending) = self.transfers.sending.get_mut(&to) else { return };
-        self.transfers.turn = Some(to);
+        self.transfers.last_served = Some(to);
         if let Some(piece) = sending.make_piece(limits, node.now) {
             self.transfers.pace.made(piece, node.now, rate);
             node.counters.pieces_sent += 1;

@@ -1,4 +1,5 @@
-//! The thread that gets a file's turn for this process: first the lock, and then a ticket.
+//! The thread that gets a file's write lock for this process: first the leader's lock, and then a
+//! ticket.
 //!
 //! The processes queue for a lock in the leader's memory, which costs no commit. Its holder needs
 //! one of the stored `tickets` too, since each commit checks that. But it leaves that ticket
@@ -31,17 +32,18 @@ use crate::baton::{Baton, MIXED};
 use crate::classes::{self, FILE, Indexes, TICKET, Ticket};
 use crate::holder::Holder;
 use crate::tickets::{ANSWER, Beats, Change};
-use crate::turn::{LINGER, State, Turn};
+use crate::write_lock::{LINGER, State, WriteLock};
 
-const THREAD: &str = "quorate-clerk";
+const THREAD: &str = "quorate-keepalive";
 
-/// While others wait, a pause this long between two transactions gives the turn away.
+/// While others wait, a pause this long between two transactions gives the write lock away.
 const IDLE: Duration = Duration::from_millis(1);
 
-/// The same while none waits, if getting the turn again will cost no commit.
+/// The same while none waits, if getting the write lock again will cost no commit.
 const IDLE_ALONE: Duration = Duration::from_millis(10);
 
-/// The longest sleep. Events wake the clerk sooner, unless a program's observer holds them up.
+/// The longest sleep. Events wake the keepalive thread sooner, unless a program's observer holds
+/// them up.
 const TICK: Duration = Duration::from_millis(50);
 
 /// How long a new leader waits for a claim, if a ticket stands that may or may not be in use.
@@ -61,8 +63,8 @@ enum Step {
     End,
 }
 
-struct Clerk<'t> {
-    turn: &'t Turn,
+struct Keepalive<'t> {
+    write_lock: &'t WriteLock,
     database: &'t Database,
     connection: Connection,
     waker: Waker,
@@ -97,43 +99,44 @@ struct Stored {
     has_file: bool,
 }
 
-pub(crate) fn start(turn: &Arc<Turn>, database: &Database) -> Result<Thread, Error> {
-    let turn = Arc::clone(turn);
+pub(crate) fn start(write_lock: &Arc<WriteLock>, database: &Database) -> Result<Thread, Error> {
+    let write_lock = Arc::clone(write_lock);
     let database = database.clone();
     let started = forks::Thread::named(THREAD).spawn(move || {
         let (mut state, trouble) = loop {
-            let ran = catch_unwind(AssertUnwindSafe(|| Clerk::new(&turn, &database)?.run()));
+            let ran =
+                catch_unwind(AssertUnwindSafe(|| Keepalive::new(&write_lock, &database)?.run()));
             let trouble = ran.unwrap_or_else(|_| Err(panicked())).err();
-            let mut state = turn.state.lock();
+            let mut state = write_lock.state.lock();
             state.show(None, None);
             if state.waiters.is_empty() || state.is_closed || trouble.is_some() {
                 break (state, trouble);
             }
         };
         drop(database);
-        state.clerk = None;
+        state.keepalive = None;
         state.trouble = trouble;
-        turn.changed.notify_all();
+        write_lock.changed.notify_all();
     });
     Ok(started.map_err(no_thread)?.thread().clone())
 }
 
-impl<'t> Clerk<'t> {
-    fn new(turn: &'t Turn, database: &'t Database) -> Result<Self, Error> {
-        Ok(Clerk {
-            turn,
+impl<'t> Keepalive<'t> {
+    fn new(write_lock: &'t WriteLock, database: &'t Database) -> Result<Self, Error> {
+        Ok(Keepalive {
+            write_lock,
             database,
             connection: database.connect_internal()?,
             waker: Waker::from(Arc::new(Unpark(thread::current()))),
             news: None,
-            lock: LeaderLock::new(database, FILE, &turn.name),
+            lock: LeaderLock::new(database, FILE, &write_lock.name),
             round: None,
             beats: Beats::new(),
         })
     }
 
     fn run(mut self) -> Result<(), Error> {
-        let turn = self.turn;
+        let write_lock = self.write_lock;
         loop {
             if let Some(news) = &mut self.news {
                 let mut context = Context::from_waker(&self.waker);
@@ -141,7 +144,7 @@ impl<'t> Clerk<'t> {
             }
             self.hear_leader()?;
             // Read under the lock, so that it has the commits of a transaction that has ended.
-            let mut state = turn.state.lock();
+            let mut state = write_lock.state.lock();
             let stored = self.read()?;
             let step = self.decide(&mut state, &stored);
             drop(state);
@@ -153,8 +156,8 @@ impl<'t> Clerk<'t> {
                 }
                 Step::Sleep(time) => thread::park_timeout(time),
                 Step::Commit(change) if self.commit(&stored, change)? => {}
-                Step::Commit(_) if turn.state.lock().users == 0 => return Ok(()),
-                Step::Commit(_) => turn.pause(TICK)?,
+                Step::Commit(_) if write_lock.state.lock().users == 0 => return Ok(()),
+                Step::Commit(_) => write_lock.pause(TICK)?,
             }
         }
     }
@@ -162,12 +165,12 @@ impl<'t> Clerk<'t> {
     fn read(&mut self) -> Result<Stored, Error> {
         let tx = self.connection.begin(Access::ReadOnly, Isolation::Snapshot)?;
         let indexes = Indexes::of(&tx)?;
-        let queue = indexes.queue(&tx, &self.turn.name)?;
-        let has_file = indexes.head(&tx, &self.turn.name)?.handle.is_some();
+        let queue = indexes.queue(&tx, &self.write_lock.name)?;
+        let has_file = indexes.head(&tx, &self.write_lock.name)?.handle.is_some();
         Ok(Stored { indexes, queue, has_file })
     }
 
-    /// True if processes without the lock may come for the turn.
+    /// True if processes without the leader's lock may come for the write lock.
     fn is_mixed(&self) -> bool {
         let is_mixed = |it: &Round| !it.has_lock || self.database.time_ms() < it.mixed_until_ms;
         self.round.as_ref().is_some_and(is_mixed)
@@ -179,9 +182,9 @@ impl<'t> Clerk<'t> {
         match (self.lock.status(), polled) {
             (LockStatus::Waiting(_), Err(error)) => self.report(error),
             (LockStatus::Unserved, _) if self.round.is_none() => {
-                self.round = Some(Round::new(self.turn.writer));
+                self.round = Some(Round::new(self.write_lock.writer));
                 // A ticket that an earlier round has left may have pending commits.
-                self.turn.state.lock().is_void = true;
+                self.write_lock.state.lock().is_void = true;
             }
             (LockStatus::Held, _) if self.round.is_none() => self.accept_lock()?,
             _ => {}
@@ -205,8 +208,8 @@ impl<'t> Clerk<'t> {
     }
 
     fn refuse_waiters(&self, error: Error) {
-        self.turn.state.lock().trouble = Some(error);
-        self.turn.changed.notify_all();
+        self.write_lock.state.lock().trouble = Some(error);
+        self.write_lock.changed.notify_all();
     }
 
     fn accept_lock(&mut self) -> Result<(), Error> {
@@ -225,7 +228,7 @@ impl<'t> Clerk<'t> {
             mixed_until_ms: baton.mixed_until_ms,
             ..Round::new(writer)
         });
-        let mut state = self.turn.state.lock();
+        let mut state = self.write_lock.state.lock();
         state.is_void = false;
         state.is_yielding = false;
         Ok(())
@@ -234,7 +237,7 @@ impl<'t> Clerk<'t> {
     /// Tells the waiters where the process stands, and chooses the next step.
     fn decide(&mut self, state: &mut State, stored: &Stored) -> Step {
         if let Some(mut round) = self.round.take() {
-            round.observe(state, &stored.queue, self.turn, self.database);
+            round.observe(state, &stored.queue, self.write_lock, self.database);
             round.is_over |= *self.lock.status() == LockStatus::Lost;
             return self.decide_in_round(round, state, stored);
         }
@@ -287,7 +290,8 @@ impl<'t> Clerk<'t> {
         let change = self.next_change(&round, state, &stored.queue);
         let has_answered = self.answer_lock_waiters(&mut round, state);
         self.round = Some(round);
-        // While others wait, the clerk looks often for the end of a transaction or of a pause.
+        // While others wait, the keepalive thread looks often for the end of a transaction or of a
+        // pause.
         let is_asked = self.beats.asked_since.is_some() || self.lock.has_new_waiters();
         let is_alert = state.is_contested && (is_asked || !state.is_in_use);
         match change {
@@ -318,7 +322,7 @@ impl<'t> Clerk<'t> {
             self.beats.asked_since = None;
         }
         let earlier = &queue[..place.unwrap_or(queue.len())];
-        let is_former = |it: &&Ticket| it.is_heritable() || it.writer == self.turn.writer;
+        let is_former = |it: &&Ticket| it.is_heritable() || it.writer == self.write_lock.writer;
         let former = earlier.iter().find(is_former).filter(|_| round.has_lock && !round.is_over);
         match (place, former) {
             (None, _) if state.is_in_use => None,
@@ -345,7 +349,7 @@ impl<'t> Clerk<'t> {
 
     fn show(&self, state: &mut State, granted: Option<u64>, holder: Option<Holder>) {
         if state.show(granted, holder) {
-            self.turn.changed.notify_all();
+            self.write_lock.changed.notify_all();
         }
     }
 
@@ -367,17 +371,17 @@ impl<'t> Clerk<'t> {
 
     /// Returns false after a failure that may pass.
     fn commit(&mut self, stored: &Stored, change: Change) -> Result<bool, Error> {
-        let turn = self.turn;
+        let write_lock = self.write_lock;
         let done = self.transact(stored, change);
         if let (Err(Error::Full(_)), Change::Fence { former, joins: true }) = (&done, change) {
             return self.commit(stored, Change::Fence { former, joins: false });
         }
-        let mut state = turn.state.lock();
+        let mut state = write_lock.state.lock();
         state.trouble = None;
         match (done, change) {
             (Ok(true), Change::Evict(_)) => {
                 warn!(
-                    file = turn.name,
+                    file = write_lock.name,
                     "revoked the write lock of a SQLite file from an unresponsive writer"
                 );
             }
@@ -391,7 +395,7 @@ impl<'t> Clerk<'t> {
                     self.release(&mut state, round.baton(), &stored.queue);
                 }
                 state.trouble = Some(error);
-                turn.changed.notify_all();
+                write_lock.changed.notify_all();
             }
         }
         Ok(state.trouble.is_none())
@@ -399,13 +403,13 @@ impl<'t> Clerk<'t> {
 
     /// Commits in another thread, since the leader must hear from this one however long that takes.
     fn transact(&mut self, stored: &Stored, change: Change) -> Result<bool, Error> {
-        let Clerk { turn, connection, lock, waker, round, .. } = self;
+        let Keepalive { write_lock, connection, lock, waker, round, .. } = self;
         let writer = round.as_ref().expect("only a round changes tickets").writer;
         let first = stored.queue.first().map(|ticket| ticket.number);
         let (sender, outcome) = mpsc::channel();
         let commit = move || {
             let done = connection.transact(Isolation::Snapshot, |tx| {
-                change.write(tx, &stored.indexes, &turn.name, writer, first)
+                change.write(tx, &stored.indexes, &write_lock.name, writer, first)
             });
             drop(sender.send(done.map_err(|error| Error::from(error).without_doubt())));
         };
@@ -446,11 +450,19 @@ impl Round {
     }
 
     /// Notes what other processes have done to the queue.
-    fn observe(&mut self, state: &mut State, queue: &[Ticket], turn: &Turn, database: &Database) {
+    fn observe(
+        &mut self,
+        state: &mut State,
+        queue: &[Ticket],
+        write_lock: &WriteLock,
+        database: &Database,
+    ) {
         let has_own = self.own(queue).is_some();
         state.has_rivals = queue.len() > usize::from(has_own);
         let was_evicted = std::mem::take(&mut self.expects_ticket) && !has_own;
-        if was_evicted || queue.iter().any(|it| !it.is_heritable() && it.writer != turn.writer) {
+        if was_evicted
+            || queue.iter().any(|it| !it.is_heritable() && it.writer != write_lock.writer)
+        {
             self.mixed_until_ms = database.time_ms() + MIXED.as_millis() as u64;
         }
         // The lock may have a new holder, whose ticket a new one of this round would fence.

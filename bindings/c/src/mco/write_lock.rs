@@ -19,8 +19,8 @@ thread_local! {
     static THREAD: u8 = const { 0 };
 }
 
-pub(super) struct Turns {
-    pub(super) are_taken: bool,
+pub(super) struct WriteLock {
+    pub(super) is_used: bool,
     /// The address of its thread's `THREAD`.
     holder: Mutex<Option<usize>>,
     passed: Condvar,
@@ -29,17 +29,22 @@ pub(super) struct Turns {
     slot: OnceLock<ConnectionSlot>,
 }
 
-impl Turns {
-    pub(super) fn new(are_taken: bool) -> Turns {
-        Turns { are_taken, holder: Mutex::new(None), passed: Condvar::new(), slot: OnceLock::new() }
+impl WriteLock {
+    pub(super) fn new(is_used: bool) -> WriteLock {
+        WriteLock {
+            is_used,
+            holder: Mutex::new(None),
+            passed: Condvar::new(),
+            slot: OnceLock::new(),
+        }
     }
 
-    pub(super) fn at_owner(database: &Database) -> Answer<Turns> {
+    pub(super) fn at_owner(database: &Database) -> Answer<WriteLock> {
         match OwnerSlots::of(database).map(|slots| slots.take(false)) {
             Some(Ok((slot, welcome))) if welcome.has_write_lock => {
-                Ok(Turns { slot: slot.into(), ..Turns::new(true) })
+                Ok(WriteLock { slot: slot.into(), ..WriteLock::new(true) })
             }
-            None | Some(Ok(_) | Err(SlotError::NoTable)) => Ok(Turns::new(false)),
+            None | Some(Ok(_) | Err(SlotError::NoTable)) => Ok(WriteLock::new(false)),
             Some(Err(why)) => Err(lost(&why)),
         }
     }
@@ -52,9 +57,9 @@ impl Turns {
         }
     }
 
-    /// Waits for the turn. False if this database has none.
+    /// Waits for the write lock. False if this database has none.
     pub(super) fn take(&self) -> Answer<bool> {
-        if !self.are_taken {
+        if !self.is_used {
             return Ok(false);
         }
         let this = Some(THREAD.with(|own| std::ptr::from_ref(own).addr()));
@@ -75,7 +80,7 @@ impl Turns {
         Ok(true)
     }
 
-    /// Does nothing unless the turn is taken.
+    /// Does nothing unless the write lock is taken.
     pub(super) fn pass(&self) {
         let mut holder = self.holder.lock();
         if holder.take().is_some() {

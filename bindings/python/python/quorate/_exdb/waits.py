@@ -1,4 +1,4 @@
-"""A connection's waits: for its turn to write, and for events. The connections of a database, in
+"""A connection's waits: for the write lock, and for events. The connections of a database, in
 all processes, meet through their slots (``_native.Slot``)."""
 
 from __future__ import annotations
@@ -25,15 +25,15 @@ def await_answer(slot: Slot, request: str, silence: float | None = None) -> None
         pass
 
 
-class Turns:
+class WriteLock:
     """With eXtremeDB's manager ``mursiw`` one transaction that may write is open at a time, so no
-    commit conflicts. This knows which slot and thread of this process has the turn."""
+    commit conflicts. This knows which slot and thread of this process has the write lock."""
 
     def __init__(self) -> None:
         self._holder: tuple[weakref.ref[Slot], int] | None = None
 
     def take(self, slot: Slot) -> None:
-        """Waits for the turn, or for the slot's end."""
+        """Waits for the write lock, or for the slot's end."""
         holder, thread = self._holder, threading.get_ident()
         other = holder[0]() if holder is not None and holder[1] == thread else None
         if other is not None and not other.has_ended:
@@ -52,7 +52,7 @@ class Turns:
             raise
 
     def give_up(self, slot: Slot) -> None:
-        """Passes the turn on, if this slot has it."""
+        """Passes the write lock on, if this slot has it."""
         holder = self._holder
         if holder is not None and holder[0]() is slot:
             self._holder = None

@@ -1,7 +1,7 @@
 //! One writer at a time: the connections of this process wait here, in order of arrival.
 //!
-//! They share the process's ticket, which the `clerk` gets from the other processes. The process
-//! keeps it between transactions, so that a busy writer need not ask the leader each time.
+//! They share the process's ticket, which the `keepalive` gets from the other processes. The
+//! process keeps it between transactions, so that a busy writer need not ask the leader each time.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,20 +12,20 @@ use quorate::Database;
 use quorate::forks::locks::{Condvar, Mutex};
 
 use crate::holder::Holder;
-use crate::{Error, classes, clerk};
+use crate::{Error, classes, keepalive};
 
 /// How long a process begins new transactions while another process waits.
 const SLICE: Duration = Duration::from_millis(10);
 
-/// Passing the turn on takes about as long as a commit. So with slow commits a process gets this
-/// many transactions, if they begin within as many slices.
+/// Passing the write lock on takes about as long as a commit. So with slow commits a process gets
+/// this many transactions, if they begin within as many slices.
 const USES: u32 = 5;
 
-/// The longest that an unused turn is kept. It is far shorter than the silence that loses it.
+/// The longest that an unused write lock is kept. It is far shorter than the silence that loses it.
 pub(crate) const LINGER: Duration = Duration::from_millis(500);
 
-/// The turn of one file in this process.
-pub(crate) struct Turn {
+/// The write lock of one file in this process.
+pub(crate) struct WriteLock {
     pub(crate) name: String,
     /// The name of this process in the tickets, while it gets no lock from the leader.
     pub(crate) writer: u64,
@@ -45,7 +45,7 @@ pub(crate) struct State {
     /// A connection has opened the file in order to create it, so it counts as there.
     pub(crate) is_expected: bool,
     pub(crate) is_closed: bool,
-    pub(crate) clerk: Option<Thread>,
+    pub(crate) keepalive: Option<Thread>,
     /// The present name of this process in the tickets.
     pub(crate) writer: u64,
     /// The number of the process's ticket, while that is the first.
@@ -60,15 +60,16 @@ pub(crate) struct State {
     pub(crate) has_rivals: bool,
     /// Another process has a ticket, or waits for the lock.
     pub(crate) is_contested: bool,
-    /// The process that has the turn, if it was in a transaction after ours had joined the queue.
+    /// The process that has the write lock, if it was in a transaction after ours had joined the
+    /// queue.
     pub(crate) holder: Option<Holder>,
-    /// Who had the turn when a connection was last refused.
+    /// Who had the write lock when a connection was last refused.
     pub(crate) refused_by: Option<Holder>,
-    /// The process gives up its turn, or its place in the queue.
+    /// The process gives up its write lock, or its place in the queue.
     pub(crate) is_yielding: bool,
     /// No process may use the ticket again.
     pub(crate) is_void: bool,
-    /// The reason why the clerk's last request or commit failed.
+    /// The reason why the keepalive thread's last request or commit failed.
     pub(crate) trouble: Option<Error>,
 }
 
@@ -106,20 +107,21 @@ impl State {
         is_news
     }
 
-    /// The clerk has given up the ticket, so all that spoke against using it is dealt with.
+    /// The keepalive thread has given up the ticket, so all that spoke against using it is dealt
+    /// with.
     pub(crate) fn end_slice(&mut self) {
         self.first_used = None;
         self.is_void = false;
         self.is_yielding = false;
     }
 
-    fn wake_clerk(&self) {
-        self.clerk.iter().for_each(Thread::unpark);
+    fn wake_keepalive(&self) {
+        self.keepalive.iter().for_each(Thread::unpark);
     }
 }
 
-impl Turn {
-    pub(crate) fn new(database: &Database, name: &str) -> Result<Turn, Error> {
+impl WriteLock {
+    pub(crate) fn new(database: &Database, name: &str) -> Result<WriteLock, Error> {
         let now = Instant::now();
         let writer = classes::random()?;
         let state = State {
@@ -130,7 +132,7 @@ impl Turn {
             users: 0,
             is_expected: false,
             is_closed: false,
-            clerk: None,
+            keepalive: None,
             writer,
             granted: None,
             first_used: None,
@@ -145,7 +147,7 @@ impl Turn {
             is_void: false,
             trouble: None,
         };
-        Ok(Turn {
+        Ok(WriteLock {
             name: name.to_owned(),
             writer,
             needs_ticket: !database.is_private(),
@@ -167,13 +169,13 @@ impl Turn {
         state.arrivals += 1;
         let number = state.arrivals;
         state.waiters.push_back(number);
-        if self.needs_ticket && state.clerk.is_none() && !state.is_closed {
-            match clerk::start(self, database) {
-                Ok(thread) => state.clerk = Some(thread),
+        if self.needs_ticket && state.keepalive.is_none() && !state.is_closed {
+            match keepalive::start(self, database) {
+                Ok(thread) => state.keepalive = Some(thread),
                 Err(error) => state.trouble = Some(error),
             }
         }
-        Waiter { turn: Arc::clone(self), number }
+        Waiter { write_lock: Arc::clone(self), number }
     }
 
     /// Keeps the ticket for a connection that SQLite is about to send again.
@@ -181,25 +183,25 @@ impl Turn {
         self.state.lock().kept_until = Instant::now() + time;
     }
 
-    /// Notes that a connection was closed. The process may end after the last one, and a turn
+    /// Notes that a connection was closed. The process may end after the last one, and a write lock
     /// that it kept would hold up the next writer.
     pub(crate) fn leave(&self) {
         let mut state = self.state.lock();
         state.users -= 1;
         state.is_expected &= state.users > 0;
-        state.wake_clerk();
-        let is_leaving = |state: &mut State| state.users == 0 && state.clerk.is_some();
+        state.wake_keepalive();
+        let is_leaving = |state: &mut State| state.users == 0 && state.keepalive.is_some();
         self.changed.wait_while_for(&mut state, is_leaving, Duration::from_secs(2));
     }
 
-    /// Asks the clerk to give back a turn that no connection uses or awaits. Returns true while
-    /// that may be under way. Never blocks.
+    /// Asks the keepalive thread to give back a write lock that no connection uses or awaits.
+    /// Returns true while that may be under way. Never blocks.
     pub(crate) fn release(&self) -> bool {
         let Some(mut state) = self.state.try_lock() else { return true };
-        let is_unused = state.clerk.is_some() && !state.is_in_use && state.waiters.is_empty();
+        let is_unused = state.keepalive.is_some() && !state.is_in_use && state.waiters.is_empty();
         if is_unused {
             state.is_yielding = true;
-            state.wake_clerk();
+            state.wake_keepalive();
         }
         is_unused
     }
@@ -217,11 +219,12 @@ impl Turn {
         self.changed.notify_all();
     }
 
-    /// Waits until the clerk has let go of the database. Each of its requests has a time limit.
-    pub(crate) fn await_clerk(&self) {
+    /// Waits until the keepalive thread has let go of the database. Each of its requests has a time
+    /// limit.
+    pub(crate) fn await_keepalive(&self) {
         let mut state = self.state.lock();
-        while state.clerk.is_some() {
-            state.wake_clerk();
+        while state.keepalive.is_some() {
+            state.wake_keepalive();
             self.changed.wait(&mut state);
         }
     }
@@ -229,7 +232,7 @@ impl Turn {
 
 /// A place among the waiters, until it is dropped.
 pub(crate) struct Waiter {
-    turn: Arc<Turn>,
+    write_lock: Arc<WriteLock>,
     number: u64,
 }
 
@@ -239,13 +242,13 @@ impl Waiter {
         // Without room for a ticket, rows and files must still be deletable.
         let is_full = matches!(state.trouble, Some(Error::Full(_))) && !state.has_rivals;
         let may_write = || (state.granted.is_some() || is_full) && !state.is_spent(Instant::now());
-        is_next && (!self.turn.needs_ticket || may_write())
+        is_next && (!self.write_lock.needs_ticket || may_write())
     }
 
-    /// Takes the turn, or says why not. It blocks until that is known: a process that has the
-    /// turn and does not use it, or is dead, makes no writer fail.
+    /// Takes the write lock, or says why not. It blocks until that is known: a process that has the
+    /// write lock and does not use it, or is dead, makes no writer fail.
     pub(crate) fn take(&self) -> Result<Held, Error> {
-        let mut state = self.turn.state.lock();
+        let mut state = self.write_lock.state.lock();
         loop {
             if state.is_closed {
                 return Err(Error::Closed);
@@ -257,8 +260,8 @@ impl Waiter {
                 state.in_use_since = now;
                 state.kept_until = now;
                 state.first_used.get_or_insert(now);
-                let turn = Arc::clone(&self.turn);
-                return Ok(Held { turn, writer: state.writer, ticket: state.granted });
+                let write_lock = Arc::clone(&self.write_lock);
+                return Ok(Held { write_lock, writer: state.writer, ticket: state.granted });
             } else if let Some(error) = state.trouble.clone() {
                 return Err(error);
             } else if state.is_in_use {
@@ -268,28 +271,28 @@ impl Waiter {
                 state.refused_by = state.holder.clone();
                 return Err(Error::Busy);
             }
-            state.wake_clerk();
-            self.turn.changed.wait(&mut state);
+            state.wake_keepalive();
+            self.write_lock.changed.wait(&mut state);
         }
     }
 
     /// Sleeps for `time`, or until it is this waiter's turn.
     pub(crate) fn sleep(&self, time: Duration) {
         let goes_on = |state: &mut State| !state.is_closed && !self.is_due(state);
-        self.turn.changed.wait_while_for(&mut self.turn.state.lock(), goes_on, time);
+        self.write_lock.changed.wait_while_for(&mut self.write_lock.state.lock(), goes_on, time);
     }
 }
 
 impl Drop for Waiter {
     fn drop(&mut self) {
-        self.turn.state.lock().waiters.retain(|number| *number != self.number);
-        self.turn.changed.notify_all();
+        self.write_lock.state.lock().waiters.retain(|number| *number != self.number);
+        self.write_lock.changed.notify_all();
     }
 }
 
-/// The turn, until it is dropped.
+/// The write lock, until it is dropped.
 pub(crate) struct Held {
-    turn: Arc<Turn>,
+    write_lock: Arc<WriteLock>,
     /// The name of this process in the tickets.
     pub(crate) writer: u64,
     /// None if the database needs none, or has no room for one.
@@ -299,24 +302,24 @@ pub(crate) struct Held {
 impl Held {
     /// Makes the next writer get a new ticket, which fences all commits of this transaction.
     pub(crate) fn void(&self) {
-        self.turn.state.lock().is_void = true;
+        self.write_lock.state.lock().is_void = true;
     }
 
-    /// Gives the turn back without counting it against the process's slice.
+    /// Gives the write lock back without counting it against the process's slice.
     pub(crate) fn unused(self) {
-        self.turn.state.lock().first_used = None;
+        self.write_lock.state.lock().first_used = None;
     }
 }
 
 impl Drop for Held {
     fn drop(&mut self) {
-        let mut state = self.turn.state.lock();
+        let mut state = self.write_lock.state.lock();
         let now = Instant::now();
         (state.is_in_use, state.last_used) = (false, now);
         if state.granted.is_none() || state.is_spent(now) {
-            state.wake_clerk();
+            state.wake_keepalive();
         }
         drop(state);
-        self.turn.changed.notify_all();
+        self.write_lock.changed.notify_all();
     }
 }
