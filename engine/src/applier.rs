@@ -3,8 +3,8 @@
 mod certifying;
 mod decoded;
 mod images;
-mod renewal;
 mod replay;
+mod schema_change;
 mod turns;
 mod unwritten;
 

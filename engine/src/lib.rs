@@ -51,10 +51,10 @@ mod pending;
 mod planted;
 #[doc(hidden)]
 pub mod released_texts;
-mod renewal;
 mod reserve;
 mod ring;
 mod room;
+mod schema_change;
 mod stages;
 mod statistics;
 mod store;

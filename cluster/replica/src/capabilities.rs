@@ -91,7 +91,7 @@ pub const READS_TURNS: u64 = 1 << 40;
 
 /// In a guest's hello: the guest converts its copy for a schema change. One without it is sent a
 /// new image.
-pub const READS_GUEST_RENEWALS: u64 = 1 << 41;
+pub const READS_GUEST_SCHEMA_CHANGES: u64 = 1 << 41;
 
 /// Capability: the program knows read leases. None is granted while a listed node lacks it.
 pub const READS_LEASES: u64 = 1 << 48;

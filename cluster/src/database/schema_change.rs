@@ -112,11 +112,13 @@ impl Database {
         match self.keeper() {
             Some(keeper) => {
                 expect_programs_kept(from, &wanted)?;
-                keeper.renew_if(digest, Arc::new(wanted), condition)
+                keeper.switch_schema_if(digest, Arc::new(wanted), condition)
             }
-            None => {
-                self.applier().renew_alone_if(digest, &Arc::new(numbered.seen_by(from)), condition)
-            }
+            None => self.applier().switch_schema_standalone_if(
+                digest,
+                &Arc::new(numbered.seen_by(from)),
+                condition,
+            ),
         }
     }
 }

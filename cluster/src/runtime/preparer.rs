@@ -60,7 +60,7 @@ impl Drop for Preparer {
 fn obey(orders: &Receiver<Order>, newest: &AtomicU64, applier: &Applier, shared: &Shared) {
     for (number, preparation) in orders {
         let Some(preparation) = preparation else {
-            applier.abandon_renewal();
+            applier.abandon_schema_change();
             continue;
         };
         let is_cancelled = || newest.load(Ordering::Relaxed) != number;
@@ -72,5 +72,5 @@ fn obey(orders: &Receiver<Order>, newest: &AtomicU64, applier: &Applier, shared:
         });
         shared.tell(Command::Prepared(prepared));
     }
-    applier.abandon_renewal();
+    applier.abandon_schema_change();
 }

@@ -82,7 +82,8 @@ fn the_leader_does_not_wait_for_a_node_that_is_absent_or_does_not_answer() {
     let mut scene = Scene::new(INDEX);
     let [absent, older] = scene.others;
     scene.mini.hold(move |_, to, message| {
-        to == older && matches!(message, PeerMessage::Submit { request: Request::Renew(_), .. })
+        to == older
+            && matches!(message, PeerMessage::Submit { request: Request::SchemaChange(_), .. })
     });
     scene.isolate(absent);
     scene.finish_all_but(&scene.others.clone());

@@ -33,7 +33,7 @@ use crate::checkpoint::Checkpoint;
 use crate::checkpoints::Checkpoints;
 use crate::losers::{Loser, Losers};
 use crate::path::{Fate, Path, Waiting, after};
-use crate::renewal::{Renewal, SchemaFile, dictionary_after, entry_of, weight_bytes};
+use crate::schema_change::{SchemaChange, SchemaFile, dictionary_after, entry_of, weight_bytes};
 use crate::trouble::{PATIENCE, Trouble};
 use crate::{Durability, FileWatch, Mode};
 
@@ -164,12 +164,16 @@ impl Keeper {
     /// Changes the schema to `to`, between two commits, if the current schema has the digest
     /// `from`. Classes and fields keep their numbers. Blocks until the change is on stable storage
     /// and visible. The long work is done in the calling thread, while commits go on.
-    pub fn renew(&self, from: u128, to: Arc<Dictionary>) -> Result<Index, SchemaChangeError> {
-        self.renew_if(from, to, None)
+    pub fn switch_schema(
+        &self,
+        from: u128,
+        to: Arc<Dictionary>,
+    ) -> Result<Index, SchemaChangeError> {
+        self.switch_schema_if(from, to, None)
     }
 
-    /// As [`Keeper::renew`], but `Stale` if the condition does not hold.
-    pub fn renew_if(
+    /// As [`Keeper::switch_schema`], but `Stale` if the condition does not hold.
+    pub fn switch_schema_if(
         &self,
         from: u128,
         to: Arc<Dictionary>,
@@ -192,13 +196,20 @@ impl Keeper {
             SchemaChangeError::Unsupported { reason }
         })?);
         let weight_bytes = weight_bytes(&applier, &entry, &to);
-        let prepared = applier.prepare_renewal(&to, &|| self.path.is_closed());
-        let renewed = prepared.map_err(SchemaChangeError::from).and_then(|()| {
+        let prepared = applier.prepare_schema_change(&to, &|| self.path.is_closed());
+        let switched = prepared.map_err(SchemaChangeError::from).and_then(|()| {
             let (answer, answered) = mpsc::sync_channel(1);
-            self.path.ask_renewal(Renewal { from, entry, to, weight_bytes, condition, answer });
+            self.path.ask_schema_change(SchemaChange {
+                from,
+                entry,
+                to,
+                weight_bytes,
+                condition,
+                answer,
+            });
             answered.recv().unwrap_or_else(|_| Err(unavailable()))
         });
-        renewed.inspect_err(|_| applier.abandon_renewal())
+        switched.inspect_err(|_| applier.abandon_schema_change())
     }
 
     /// Blocks until all commits that are visible now are on stable storage.
@@ -312,9 +323,9 @@ impl Storing {
             let rest = waiting.split_off(batch(&waiting));
             self.store(std::mem::replace(&mut waiting, rest));
         }
-        for renewal in self.path.take_renewals() {
-            let renewed = self.renew(&renewal);
-            let _ = renewal.answer.send(renewed); // its caller waits, unless it panicked
+        for schema_change in self.path.take_schema_changes() {
+            let switched = self.switch_schema(&schema_change);
+            let _ = schema_change.answer.send(switched); // its caller waits, unless it panicked
         }
         self.look_at_checkpoint(false);
     }
@@ -339,9 +350,9 @@ impl Storing {
         }
     }
 
-    /// Makes a prepared schema change, in the steps of [`crate::renewal`].
-    fn renew(&mut self, renewal: &Renewal) -> Result<Index, SchemaChangeError> {
-        let Renewal { from, entry, to, condition, .. } = renewal;
+    /// Makes a prepared schema change, in the steps of [`crate::schema_change`].
+    fn switch_schema(&mut self, schema_change: &SchemaChange) -> Result<Index, SchemaChangeError> {
+        let SchemaChange { from, entry, to, condition, .. } = schema_change;
         let unavailable = |reason: String| SchemaChangeError::Unavailable { reason };
         // The sync also decides commits in doubt, which were written under the old schema.
         let is_synced = !self.has_failed && self.sync().is_ok();
@@ -369,8 +380,8 @@ impl Storing {
             self.worry(&error);
             return Err(unavailable(error.to_string()));
         }
-        self.applier.renew(index, to)?;
-        let kept = self.schema.renew(&mut self.log.lock(), to, index);
+        self.applier.switch_schema(index, to)?;
+        let kept = self.schema.switch_schema(&mut self.log.lock(), to, index);
         if let Err(error) = kept {
             error!(%error, "the database can no longer store commits");
             self.has_failed = true;
@@ -380,7 +391,7 @@ impl Storing {
         }
         self.applier.publish();
         self.checkpoints.schema_changed(index);
-        self.checkpoints.grown(renewal.weight_bytes);
+        self.checkpoints.grown(schema_change.weight_bytes);
         info!(index = index.0, "the schema change is applied to the data");
         Ok(index)
     }

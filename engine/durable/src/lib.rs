@@ -31,10 +31,10 @@ mod path;
 mod planted;
 mod recovery;
 mod refused;
-mod renewal;
 mod restore;
 mod schedule;
 mod schema;
+mod schema_change;
 mod trouble;
 
 use std::path::PathBuf;

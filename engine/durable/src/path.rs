@@ -12,7 +12,7 @@ use quorate_engine::{
 use quorate_forks::locks::{Condvar, Mutex};
 
 use crate::keeper::StandIn;
-use crate::renewal::Renewal;
+use crate::schema_change::SchemaChange;
 
 /// The most commits in the queue; further submissions block.
 const WAITING_MAX: usize = 1 << 14;
@@ -52,7 +52,7 @@ struct TicketState {
 #[derive(Debug, Default)]
 struct Queue {
     waiting: Vec<Waiting>,
-    renewals: Vec<Renewal>,
+    schema_changes: Vec<SchemaChange>,
     is_closed: bool,
     /// The keeper's thread has work, even if nothing waits.
     is_called: bool,
@@ -64,7 +64,7 @@ struct Queue {
 
 impl Queue {
     fn needs_keeper(&self) -> bool {
-        self.is_called || self.is_closed || !self.renewals.is_empty()
+        self.is_called || self.is_closed || !self.schema_changes.is_empty()
     }
 }
 
@@ -170,16 +170,16 @@ impl Path {
     }
 
     /// Hands a schema change to the keeper. It is dropped if nothing can be stored.
-    pub(crate) fn ask_renewal(&self, renewal: Renewal) {
+    pub(crate) fn ask_schema_change(&self, schema_change: SchemaChange) {
         let mut queue = self.queue.lock();
         if queue.failure.is_none() && !queue.is_closed {
-            queue.renewals.push(renewal);
+            queue.schema_changes.push(schema_change);
             self.wake();
         }
     }
 
-    pub(crate) fn take_renewals(&self) -> Vec<Renewal> {
-        std::mem::take(&mut self.queue.lock().renewals)
+    pub(crate) fn take_schema_changes(&self) -> Vec<SchemaChange> {
+        std::mem::take(&mut self.queue.lock().schema_changes)
     }
 
     /// Waits for `time`, or until the database is closed.
@@ -223,7 +223,7 @@ impl Path {
     pub(crate) fn abandon(&self, reason: String) {
         self.fail(reason);
         self.queue.lock().waiting.clear();
-        self.take_renewals();
+        self.take_schema_changes();
         let is_submitted =
             |(sequence, ticket): (&u64, &Option<_>)| ticket.is_some().then_some(*sequence);
         let left: Vec<u64> = self.ids.lock().open.iter().filter_map(is_submitted).collect();

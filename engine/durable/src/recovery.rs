@@ -13,9 +13,9 @@ use crate::checkpoint::{Checkpoint, pieces_of};
 use crate::keeper::{Files, Keeper};
 use crate::keys::wrap_set_aside;
 use crate::path::Path;
-use crate::renewal::{SchemaFile, dictionary_after, end_of, is_change, weight_bytes};
 use crate::restore::UNFINISHED;
 use crate::schema::{Schema, check_positions};
+use crate::schema_change::{SchemaFile, dictionary_after, end_of, is_change, weight_bytes};
 use crate::{Durability, DurableError};
 
 /// Where a database is kept: the log, and two checkpoints.
@@ -420,7 +420,7 @@ fn change(
     }
     let to = Arc::new(dictionary_after(applier.dictionary(), entry).ok_or(DurableError::Newer)?);
     let bytes = weight_bytes(applier, entry, &to);
-    applier.renew(index, &to)?;
+    applier.switch_schema(index, &to)?;
     applier.publish(); // frees the state before it
     Ok(bytes)
 }

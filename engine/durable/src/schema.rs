@@ -14,7 +14,7 @@
 //!
 //! The file is replaced atomically, and a schema change takes effect at that moment. A change
 //! at opening has written a checkpoint under the new schema by then, and nothing older is read any
-//! more. A change while the database is open has its entry in the log (`renewal`).
+//! more. A change while the database is open has its entry in the log (`schema_change`).
 //!
 //! The log's state holds a digest of the same schema. If the file is damaged, a program with that
 //! schema can still open the data.

@@ -7,7 +7,7 @@ use quorate_schema::Dictionary;
 
 use super::Applier;
 use crate::image;
-use crate::renewal::Plan;
+use crate::schema_change::Plan;
 use crate::{
     EvolveError, Image, ImageBuilder, ImageError, ImageStream, Index, Tap, dictionary_digest,
 };
@@ -105,7 +105,7 @@ impl Applier {
     }
 
     /// As [`Applier::install_built`], but also switches to the image's dictionary if it differs.
-    /// Local classes are then converted as by [`Applier::renew`], while commits wait.
+    /// Local classes are then converted as by [`Applier::switch_schema`], while commits wait.
     pub fn adopt_built(&self, built: ImageBuilder) -> Result<Index, ImageError> {
         let shared = &self.database.shared;
         let plan = (!self.is_of_mine(&built))

@@ -87,7 +87,7 @@ impl Feed {
     }
 
     /// Switches to the dictionary of a schema change.
-    pub(crate) fn renew(&mut self, dictionary: &Arc<Dictionary>) {
+    pub(crate) fn switch_schema(&mut self, dictionary: &Arc<Dictionary>) {
         self.dictionary = Arc::clone(dictionary);
         for sink in &mut self.sinks {
             sink.wanted = sink.interest.look_up_again(dictionary);

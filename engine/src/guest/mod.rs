@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   node:  Applier::apply --> Tap: an image, then write sets (`part`: of chosen classes only)
-//!   guest: ImageBuilder, then Applier::apply or apply_part; renew_like for a schema change
+//!   guest: ImageBuilder, then Applier::apply or apply_part; or switch_schema_like
 //!   node:  Applier::try_out of a write set that a guest made, before it is submitted
 //! ```
 //!
@@ -18,7 +18,7 @@ use std::sync::OnceLock;
 use quorate_schema::ClassDef;
 
 pub(crate) use part::byte_delta;
-pub(crate) use tap::{RenewedClass, Taps};
+pub(crate) use tap::{SwitchedClass, Taps};
 pub use tap::{Tap, TapEnd, Tapped};
 
 use crate::{Database, Error};

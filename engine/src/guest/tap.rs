@@ -31,7 +31,7 @@ pub struct Tap {
     /// The reader has received everything up to this log index.
     told: Index,
     /// The classes of the last schema change that was taken, by class id.
-    renewed: Arc<[RenewedClass]>,
+    switched: Arc<[SwitchedClass]>,
 }
 
 /// The next item of a [`Tap`].
@@ -42,9 +42,9 @@ pub enum Tapped {
     Piece(Arc<[u8]>),
     /// The write set at this log index. Log indexes that were left out changed no chosen class.
     Commit(Index, Arc<[u8]>),
-    /// The schema changed at this log index, to [`Tap::dictionary`]. Call [`Tap::follow_renewal`]
-    /// next, or begin again with a new tap.
-    Renewed(Index),
+    /// The schema changed at this log index, to [`Tap::dictionary`]. Call
+    /// [`Tap::follow_schema_change`] next, or begin again with a new tap.
+    SchemaChanged(Index),
     /// No chosen class changed up to this log index.
     Reached(Index),
     /// Nothing more is visible now.
@@ -98,11 +98,11 @@ struct Commit {
 
 enum Content {
     Writes { write_set: Arc<[u8]>, given: Vec<Given> },
-    Renewal { dictionary: Arc<Dictionary>, classes: Arc<[RenewedClass]> },
+    SchemaChange { dictionary: Arc<Dictionary>, classes: Arc<[SwitchedClass]> },
 }
 
 /// A class just after a schema change.
-pub(crate) struct RenewedClass {
+pub(crate) struct SwitchedClass {
     /// The old class whose records it has.
     pub(crate) origin: Option<ClassId>,
     pub(crate) digest: u128,
@@ -112,7 +112,7 @@ impl Commit {
     fn bytes(&self) -> usize {
         let content_bytes = match &self.content {
             Content::Writes { write_set, given } => write_set.len() + size_of_val(&**given),
-            Content::Renewal { classes, .. } => size_of_val(&**classes),
+            Content::SchemaChange { classes, .. } => size_of_val(&**classes),
         };
         COMMIT_OVERHEAD_BYTES + content_bytes
     }
@@ -140,23 +140,23 @@ impl Tap {
         self.chosen = Some(chosen);
     }
 
-    /// Chooses the classes again after [`Tapped::Renewed`]; `None` goes on with all. Returns the
-    /// digest that their converted records have, for `Applier::renew_like`.
+    /// Chooses the classes again after [`Tapped::SchemaChanged`]; `None` goes on with all. Returns
+    /// the digest that their converted records have, for `Applier::switch_schema_like`.
     ///
     /// `None` if the reader needs a new image: it has records of a class that is no longer chosen,
     /// or lacks those of one that is chosen now.
     #[doc(hidden)]
-    pub fn follow_renewal(&mut self, names: Option<&[String]>) -> Option<u128> {
+    pub fn follow_schema_change(&mut self, names: Option<&[String]>) -> Option<u128> {
         let wanted = names.map(|names| self.choice_of(names));
         let is_among = |choice: &Option<Vec<bool>>, at| choice.as_ref().is_none_or(|all| all[at]);
         let mut digest = 0u128;
-        let classes = self.dictionary.classes().iter().zip(&*self.renewed).enumerate();
-        for (at, (_, renewed)) in classes.filter(|(_, (class, _))| !class.local) {
-            if renewed.origin.is_some() && is_among(&wanted, at) != is_among(&self.chosen, at) {
+        let classes = self.dictionary.classes().iter().zip(&*self.switched).enumerate();
+        for (at, (_, switched)) in classes.filter(|(_, (class, _))| !class.local) {
+            if switched.origin.is_some() && is_among(&wanted, at) != is_among(&self.chosen, at) {
                 return None;
             }
             if is_among(&wanted, at) {
-                digest = digest.wrapping_add(renewed.digest);
+                digest = digest.wrapping_add(switched.digest);
             }
         }
         self.chosen = wanted;
@@ -192,9 +192,9 @@ impl Tap {
         self.told = commit.index;
         let (write_set, given) = match &commit.content {
             Content::Writes { write_set, given } => (write_set, given),
-            Content::Renewal { dictionary, classes } => {
-                self.renew(dictionary, classes);
-                return Tapped::Renewed(commit.index);
+            Content::SchemaChange { dictionary, classes } => {
+                self.switch_schema(dictionary, classes);
+                return Tapped::SchemaChanged(commit.index);
             }
         };
         let write_set = match &self.chosen {
@@ -205,13 +205,13 @@ impl Tap {
     }
 
     /// The choice follows the records.
-    fn renew(&mut self, dictionary: &Arc<Dictionary>, classes: &Arc<[RenewedClass]>) {
+    fn switch_schema(&mut self, dictionary: &Arc<Dictionary>, classes: &Arc<[SwitchedClass]>) {
         if let Some(chosen) = &mut self.chosen {
             let was_chosen = |old: ClassId| chosen[old.0 as usize];
             *chosen = classes.iter().map(|class| class.origin.is_some_and(was_chosen)).collect();
         }
         self.dictionary = Arc::clone(dictionary);
-        self.renewed = Arc::clone(classes);
+        self.switched = Arc::clone(classes);
     }
 
     fn take_piece(&mut self) -> Tapped {
@@ -257,7 +257,7 @@ impl Taps {
         let pipe = Arc::new(Pipe { image: Mutex::new(Some(image)), queue, limit_bytes, wake });
         pipes.retain(|pipe| pipe.strong_count() > 0);
         pipes.push(Arc::downgrade(&pipe));
-        Tap { pipe, dictionary, chosen: None, is_image_read: false, told, renewed: Arc::default() }
+        Tap { pipe, dictionary, chosen: None, is_image_read: false, told, switched: Arc::default() }
     }
 
     /// A write set was applied.
@@ -270,17 +270,17 @@ impl Taps {
     }
 
     /// The schema was changed to `dictionary`.
-    pub(crate) fn renewed(
+    pub(crate) fn switched(
         &mut self,
         index: Index,
         dictionary: &Arc<Dictionary>,
-        describe: impl Fn(ClassId) -> RenewedClass,
+        describe: impl Fn(ClassId) -> SwitchedClass,
     ) {
         if self.following.is_empty() {
             return;
         }
         let classes = dictionary.classes().iter().map(|class| describe(class.id)).collect();
-        self.push(index, Content::Renewal { dictionary: Arc::clone(dictionary), classes });
+        self.push(index, Content::SchemaChange { dictionary: Arc::clone(dictionary), classes });
     }
 
     fn push(&mut self, index: Index, content: Content) {

@@ -1,5 +1,5 @@
 //! Converts a whole state to a new dictionary, as a copy. An open database changes its schema in
-//! place (`renewal`), with the same result.
+//! place (`schema_change`), with the same result.
 //!
 //! Records are rewritten in order of their places. Then each index is built from its sorted keys,
 //! so that equal keys are adjacent. The numbers of classes and indexes may change, and the

@@ -9,7 +9,7 @@ use super::{Limited, Writer};
 use crate::certify::History;
 use crate::dictionaries::Dictionaries;
 use crate::outcome::ExactlyOnce;
-use crate::renewal::Plan;
+use crate::schema_change::Plan;
 use crate::store::{self, HeldSnapshot, REPLICATED, Root, Tallies, Tally};
 use crate::{ImageError, Index};
 
@@ -52,7 +52,7 @@ impl Writer {
         dictionary: &Dictionary,
     ) -> Result<(), ImageError> {
         self.expect_newer(&built)?;
-        self.abandon_renewal();
+        self.abandon_schema_change();
         self.replace(built);
         store::pass_over_local(self.store.region_mut(REPLICATED), dictionary);
         self.assert_invariants();
@@ -68,7 +68,7 @@ impl Writer {
         dictionaries: &Dictionaries,
     ) -> Result<(), ImageError> {
         self.expect_newer(&built)?;
-        self.finish_renewal(plan, Limited::Nothing).map_err(|_| ImageError::Memory)?;
+        self.finish_schema_change(plan, Limited::Nothing).map_err(|_| ImageError::Memory)?;
         let preparation = self.preparation.take().expect("it was finished just now");
         self.replace(built);
         self.switch_dictionary(&preparation, dictionaries);

@@ -10,7 +10,7 @@
 mod images;
 mod local;
 mod readers;
-mod renewal;
+mod schema_change;
 mod workers;
 
 use std::io;
@@ -27,9 +27,9 @@ use crate::events::{At, Feed};
 use crate::expiry::RecentSweeps;
 use crate::guest::{self, Taps};
 use crate::outcome::ExactlyOnce;
-use crate::renewal::Preparation;
 use crate::reserve::{Remedies, Remedy};
 use crate::room::Room;
+use crate::schema_change::Preparation;
 use crate::store::{self, Given, LargeDigests, REPLICATED, Root, Step, Tallies};
 use crate::workers::{note_of, words_of};
 use crate::write_set::WriteSet;
@@ -41,7 +41,7 @@ use readers::Readers;
 
 pub(crate) use images::{Built, Held};
 pub(crate) use local::LocalSubmission;
-pub(crate) use renewal::Limited;
+pub(crate) use schema_change::Limited;
 
 /// The region of the tables of local classes.
 const LOCAL: usize = 1;
@@ -61,7 +61,7 @@ pub(crate) struct Writer {
     readers: Readers,
     pub(crate) large: LargeDigests,
     /// The log index of the newest schema change.
-    renewed: Index,
+    switched: Index,
     /// The next schema change, while it is prepared.
     preparation: Option<Box<Preparation>>,
     /// An empty tail, for write sets that are applied as soon as they are certified.
@@ -114,7 +114,7 @@ impl Writer {
             room,
             remedies: Remedies::default(),
             large: LargeDigests::default(),
-            renewed: Index(0),
+            switched: Index(0),
             preparation: None,
             no_tail: Tail::new(Index(1)),
             is_applying: false,
@@ -141,7 +141,7 @@ impl Writer {
     fn assert_parts(&self) {
         let (applied, oldest) = (self.root.index, self.store.oldest());
         assert!(!self.is_applying, "a write set was applied in part");
-        assert!(self.renewed <= applied, "a schema change at {}, after {applied}", self.renewed);
+        assert!(self.switched <= applied, "a schema change at {}, after {applied}", self.switched);
         assert!(oldest.index <= applied, "a version at {}, after {applied}", oldest.index);
         assert!(oldest.local_index <= self.root.local_index, "local {}", oldest.local_index);
         self.base.assert_invariants();
@@ -404,7 +404,7 @@ impl Writer {
         if read.dictionary == self.root.dictionary {
             return Ok(());
         }
-        Err(Refusal::SnapshotTooOld { floor: self.renewed })
+        Err(Refusal::SnapshotTooOld { floor: self.switched })
     }
 
     /// Applies a decided write set at `index`, for which [`Writer::make_room`] made room. See

@@ -75,7 +75,7 @@ fn fields_are_read_under_the_dictionary_of_each_record() {
     let (older, before) = (readers(), a.begin(Access::ReadOnly, Isolation::Snapshot).unwrap());
     let applier = db.applier();
     let newer = Dictionary::parse(NEW).unwrap().numbered_like(applier.dictionary()).unwrap();
-    applier.renew(applier.applied().next(), &Arc::new(newer)).unwrap();
+    applier.switch_schema(applier.applied().next(), &Arc::new(newer)).unwrap();
     applier.publish();
     let after = b.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
     for (name, count, day, borrowed, item) in [older.clone(), readers()] {

@@ -75,11 +75,11 @@ fn prepare(db: &Database, to: &Arc<Dictionary>, random: &mut Random, met: &mut M
             commit(db, &mut shared.borrow_mut(), 2);
             slices.replace(slices.get() + 1) >= most
         };
-        applier.prepare_renewal(to, &is_cancelled).unwrap();
+        applier.prepare_schema_change(to, &is_cancelled).unwrap();
         met.slices += slices.get().saturating_sub(1);
         commit(db, random, 4);
         match random.below(16) {
-            0 => applier.abandon_renewal(),
+            0 => applier.abandon_schema_change(),
             1 => assert_eq!(applier.install(&applier.image().bytes), Ok(applier.applied())),
             _ => {}
         }
@@ -89,7 +89,7 @@ fn prepare(db: &Database, to: &Arc<Dictionary>, random: &mut Random, met: &mut M
     }
     let mut was_refused = false;
     while let Err(EvolveError::NotUnique { class, .. }) = fully_converted(db, to) {
-        applier.prepare_renewal(to, &|| false).unwrap();
+        applier.prepare_schema_change(to, &|| false).unwrap();
         let mut connection = db.connect().unwrap();
         let tx = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
         let doomed = handles(&tx, &class).into_iter().filter(|_| random.one_in(3));
@@ -113,14 +113,14 @@ fn switch(db: &Database, to: &Arc<Dictionary>, met: &mut Met) -> bool {
     let applier = db.applier();
     let (from, before, local) = (Arc::clone(applier.dictionary()), state(db), local_records(db));
     let expected = fully_converted(db, to);
-    let renewed = applier.renew(applier.applied().next(), to);
+    let switched = applier.switch_schema(applier.applied().next(), to);
     applier.publish();
     let both = || format!("from\n{}to\n{}", from.to_ddl(), to.to_ddl());
-    assert_eq!(renewed.as_ref().err(), expected.as_ref().err(), "{}", both());
+    assert_eq!(switched.as_ref().err(), expected.as_ref().err(), "{}", both());
     db.check().unwrap_or_else(|damage| panic!("{damage}: {}", both()));
     let Ok(expected) = expected else {
         assert!(state(db) == before && local_records(db) == local, "refused, {}", both());
-        met.duplicates += u64::from(matches!(renewed, Err(EvolveError::NotUnique { .. })));
+        met.duplicates += u64::from(matches!(switched, Err(EvolveError::NotUnique { .. })));
         return false;
     };
     assert!(state(db) == state(&expected), "another state: {}", both());
@@ -187,7 +187,7 @@ fn drop_everything(db: &Database) {
     let from = applier.dictionary().as_stored();
     let drops = from.classes().iter().map(|class| format!("drop class {};", class.name));
     let to = format!("declare database d; class Z {{ date d; }}; {}", drops.collect::<String>());
-    applier.renew_alone(applier.dictionary_digest(), &Arc::new(parse(&to))).unwrap();
+    applier.switch_schema_standalone(applier.dictionary_digest(), &Arc::new(parse(&to))).unwrap();
     let statistics = db.statistics();
     assert_eq!((statistics.used_bytes, statistics.used_local_bytes), (0, 0));
     assert_eq!((statistics.memory_bytes, statistics.retired_bytes), (0, 0));

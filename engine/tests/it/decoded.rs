@@ -98,7 +98,7 @@ fn a_write_set_that_was_decoded_under_an_older_dictionary_is_decoded_again() {
     let submission = put(&node, 1, "one".into());
     let decoded = applier.decode(&submission.write_set).unwrap();
     let newer = Dictionary::parse(NEWER).unwrap().numbered_like(applier.dictionary()).unwrap();
-    applier.renew(Index(1), &Arc::new(newer)).unwrap();
+    applier.switch_schema(Index(1), &Arc::new(newer)).unwrap();
     let (tail, mut reservations) = (Tail::new(Index(2)), Reservations::new(10));
     let verdict = applier.certify_decoded(&tail, (&submission, &decoded), &mut reservations, 0);
     assert_eq!(verdict, Err(Refusal::Conflict));
@@ -106,7 +106,7 @@ fn a_write_set_that_was_decoded_under_an_older_dictionary_is_decoded_again() {
     let applied = applier.apply_certified(Index(2), &submission.write_set, &mut certified);
 
     let plain = open().0.applier();
-    plain.renew(Index(1), applier.dictionary()).unwrap();
+    plain.switch_schema(Index(1), applier.dictionary()).unwrap();
     assert_eq!(applied, plain.apply(Index(2), &submission.write_set));
     assert_eq!(applier.digest(&[]), plain.digest(&[]));
 }

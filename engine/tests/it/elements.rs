@@ -106,19 +106,19 @@ fn a_record_refuses_a_new_index_until_it_is_mended() {
         let (db, to) = (open(""), Arc::new(Dictionary::parse(&ddl(index)).unwrap()));
         let applier = db.applier();
         write(&db, |tx| tx.insert_values("A", &tags([1, 2])));
-        applier.prepare_renewal(&to, &|| false).unwrap();
+        applier.prepare_schema_change(&to, &|| false).unwrap();
         write(&db, |tx| tx.update_fields(first(tx), &bad));
         let (next, before) = (applier.applied().next(), db.state_hash());
-        let refused = applier.renew(next, &to).unwrap_err();
+        let refused = applier.switch_schema(next, &to).unwrap_err();
         assert!(matches!(&refused, EvolveError::Record { error, .. } if names(error, bad[0].0)));
         assert_eq!(
             open(index).applier().evolve(&applier.image_stream(), next).err(),
             Some(refused)
         );
         assert_eq!(db.state_hash(), before);
-        applier.prepare_renewal(&to, &|| false).unwrap();
+        applier.prepare_schema_change(&to, &|| false).unwrap();
         write(&db, |tx| tx.delete(first(tx)).and_then(|()| tx.insert_values("A", &tags([3, 4]))));
-        applier.renew(applier.applied().next(), &to).unwrap();
+        applier.switch_schema(applier.applied().next(), &to).unwrap();
         applier.publish();
         db.check().unwrap();
     }

@@ -152,7 +152,7 @@ fn classes_stay_clustered_under_a_dictionary_without_the_word() {
     tx.commit().unwrap();
     let newer = Dictionary::parse(&plain.replace("autoid a;", "autoid a; nullable date seen;"));
     let (applier, newer) = (db.applier(), std::sync::Arc::new(newer.unwrap()));
-    applier.renew_alone(applier.dictionary_digest(), &newer).unwrap();
+    applier.switch_schema_standalone(applier.dictionary_digest(), &newer).unwrap();
     work(&db, &mut Random::xorshift53(8), 1000, 50);
     db.check().unwrap();
     let tx = con.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();

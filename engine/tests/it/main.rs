@@ -39,9 +39,9 @@ mod pipelined;
 #[cfg(feature = "planted-bugs")]
 mod planted;
 mod preparation;
-mod renewal;
 mod replay;
 mod savepoints;
+mod schema_change;
 mod scripts;
 mod searches;
 #[cfg(target_os = "linux")]

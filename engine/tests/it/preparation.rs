@@ -39,8 +39,8 @@ fn with_field(field: &str) -> String {
     OLD.replacen("char<300> s;", &format!("char<300> s; {field};"), 1)
 }
 
-fn renew(db: &Database, to: &Arc<Dictionary>) -> Result<(), SchemaChangeError> {
-    db.applier().renew_alone(db.applier().dictionary_digest(), to).map(drop)
+fn switch_schema(db: &Database, to: &Arc<Dictionary>) -> Result<(), SchemaChangeError> {
+    db.applier().switch_schema_standalone(db.applier().dictionary_digest(), to).map(drop)
 }
 
 /// Prepares a change, and gives the number of its slices.
@@ -50,7 +50,7 @@ fn slices(db: &Database, to: &Arc<Dictionary>, between: impl Fn()) -> u64 {
         between();
         count.replace(count.get() + 1) > 1000
     };
-    db.applier().prepare_renewal(to, &is_cancelled).unwrap();
+    db.applier().prepare_schema_change(to, &is_cancelled).unwrap();
     count.get()
 }
 
@@ -70,11 +70,11 @@ fn untouched_records_and_indexes_are_shared() {
     let before = reader.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
     for text in &changes {
         let to = newer(&db, text);
-        assert!(db.applier().is_quick_to_renew(&to), "{text}");
+        assert!(db.applier().is_quick_to_switch(&to), "{text}");
         assert_eq!(slices(&db, &to, || ()), 1, "{text}");
     }
     let memory_bytes = db.statistics().memory_bytes;
-    renew(&db, &newer(&db, &changes[0])).unwrap();
+    switch_schema(&db, &newer(&db, &changes[0])).unwrap();
     assert_eq!(db.statistics().memory_bytes, memory_bytes, "a reader keeps the old records");
     assert_eq!(before.scan("Item").unwrap().count() as u64, RECORDS);
     assert_eq!(db.applier().applied(), image.index.next());
@@ -88,8 +88,8 @@ fn a_dropped_class_is_freed_by_later_commits_and_not_under_its_readers() {
     let before = reader.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
     let to = "declare database d; drop class Item; class Few { unsigned<8> k; };
         class Next { unsigned<8> k; string s; };";
-    assert!(db.applier().is_quick_to_renew(&newer(&db, to)));
-    renew(&db, &newer(&db, to)).unwrap();
+    assert!(db.applier().is_quick_to_switch(&newer(&db, to)));
+    switch_schema(&db, &newer(&db, to)).unwrap();
     (0..100).for_each(|k| insert(&db, "Next", k..k + 1));
     for (k, (_, record)) in (0..).zip(before.cursor("Item", "by_k").unwrap().rows()) {
         assert_eq!(record.value("s").unwrap(), Value::Text(format!("{k:0200}")));
@@ -108,18 +108,18 @@ fn a_long_change_is_quick_once_it_is_prepared_and_while_it_is_kept() {
     let to = newer(&db, &with_field("tree<s> in_order"));
     let other = newer(&db, &with_field("nullable date d"));
     let ends: [&dyn Fn(); 3] =
-        [&|| applier.abandon_renewal(), &|| assert!(slices(&db, &other, || ()) > 5), &|| {
+        [&|| applier.abandon_schema_change(), &|| assert!(slices(&db, &other, || ()) > 5), &|| {
             assert_eq!(applier.install(&applier.image().bytes), Ok(applier.applied()))
         }];
     for (end, k) in ends.into_iter().zip(RECORDS..) {
-        assert!(!applier.is_quick_to_renew(&to));
+        assert!(!applier.is_quick_to_switch(&to));
         assert!(slices(&db, &to, || ()) > 5);
         insert(&db, "Item", k..k + 1);
-        assert!(applier.is_quick_to_renew(&to) && !applier.is_quick_to_renew(&other));
+        assert!(applier.is_quick_to_switch(&to) && !applier.is_quick_to_switch(&other));
         assert_eq!(slices(&db, &to, || ()), 1);
         end();
     }
-    assert!(!applier.is_quick_to_renew(&to));
+    assert!(!applier.is_quick_to_switch(&to));
 }
 
 #[test]
@@ -128,8 +128,8 @@ fn a_load_cannot_outrun_the_preparation() {
     let (to, next) = (newer(&db, &with_field("nullable date d")), Cell::new(RECORDS));
     let load = || insert(&db, "Item", next.replace(next.get() + 1500)..next.get());
     assert!(slices(&db, &to, load) < 20);
-    assert!(db.applier().is_quick_to_renew(&to));
-    renew(&db, &to).unwrap();
+    assert!(db.applier().is_quick_to_switch(&to));
+    switch_schema(&db, &to).unwrap();
     db.check().unwrap();
 }
 
@@ -145,9 +145,9 @@ fn other_threads_commit_while_a_class_is_converted() {
             }
         });
         let to = newer(&db, &with_field("signed<4> n = 7; unique hash<k, n> by_n"));
-        let renewed = renew(&db, &to);
+        let switched = switch_schema(&db, &to);
         is_done.store(true, Ordering::Relaxed);
-        renewed.unwrap();
+        switched.unwrap();
     });
     assert_eq!(db.statistics().classes[0].records, next.into_inner());
     db.check().unwrap();
@@ -166,7 +166,7 @@ fn the_second_copy_of_a_class_takes_no_room_from_commits() {
     let to = newer(&db, &old.replace("s;", "s; nullable boolean b;"));
     slices(&db, &to, || ());
     insert().unwrap();
-    renew(&db, &to).unwrap();
+    switch_schema(&db, &to).unwrap();
     insert().unwrap();
     assert!(db.statistics().touched_bytes > 68 << 20, "both copies fit into the segment");
 }
@@ -180,7 +180,7 @@ fn each_conversion_takes_the_memory_that_the_one_before_left() {
     db.transact(Isolation::Snapshot, |tx| tx.insert_many("Item", &["s"], rows.clone())).unwrap();
     for number in 0..6 {
         text = text.replace("};", &format!("string f{number} = \"{}\"; }};", "f".repeat(20)));
-        renew(&db, &newer(&db, &text)).unwrap();
+        switch_schema(&db, &newer(&db, &text)).unwrap();
     }
     let statistics = db.statistics();
     assert!(statistics.touched_bytes < statistics.memory_bytes * 7 / 2, "{statistics:?}");
@@ -196,12 +196,12 @@ fn growth_beyond_the_limit_is_foreseen_and_refused() {
     let (fitting, large) = (with_default(spare_bytes * 3 / 4), with_default(spare_bytes));
     let (fitting, large) = (newer(&db, &fitting), newer(&db, &large));
     let before = (db.state_hash(), db.statistics().memory_bytes);
-    assert!(applier.has_room_to_renew(&fitting) && !applier.has_room_to_renew(&large));
-    assert_eq!(applier.prepare_renewal(&large, &|| false), Err(EvolveError::Memory));
-    assert!(renew(&db, &large).is_err());
+    assert!(applier.has_room_to_switch(&fitting) && !applier.has_room_to_switch(&large));
+    assert_eq!(applier.prepare_schema_change(&large, &|| false), Err(EvolveError::Memory));
+    assert!(switch_schema(&db, &large).is_err());
     assert_eq!((db.state_hash(), db.statistics().memory_bytes), before);
     // A change that is in the log is applied all the same.
-    applier.renew(applier.applied().next(), &large).unwrap();
+    applier.switch_schema(applier.applied().next(), &large).unwrap();
     assert!(applier.used_bytes() > applier.allowed_bytes());
 }
 
@@ -223,11 +223,11 @@ fn a_record_that_would_be_too_long_refuses_the_change_while_it_exists() {
     set_items(1);
     slices(&db, &to, || ());
     set_items(17_000);
-    let refused = applier.renew(applier.applied().next(), &to);
+    let refused = applier.switch_schema(applier.applied().next(), &to);
     assert!(matches!(refused, Err(EvolveError::Record { id: 1, .. })), "{refused:?}");
     slices(&db, &to, || ());
     set_items(2);
-    renew(&db, &to).unwrap();
+    switch_schema(&db, &to).unwrap();
     db.check().unwrap();
 }
 
@@ -238,7 +238,7 @@ fn every_earlier_dictionary_is_found_again() {
     insert(&db, "Item", 0..1);
     for round in 0..2 {
         for number in 0..70 {
-            renew(&db, &newer(&db, &OLD.replace("by_s", &format!("by_{number}")))).unwrap();
+            switch_schema(&db, &newer(&db, &OLD.replace("by_s", &format!("by_{number}")))).unwrap();
             let applied = Arc::clone(db.applier().dictionary());
             match round {
                 0 => known.push((applied, db.lookup("Item", "by_k").unwrap())),

@@ -19,7 +19,7 @@ impl World {
     ) -> Result<(), String> {
         let applier = self.nodes[slot].as_ref().ok_or("a dead node prepares")?.database.applier();
         let Some(preparation) = preparation else {
-            applier.abandon_renewal();
+            applier.abandon_schema_change();
             return Ok(());
         };
         let prepared = Box::new(preparation.run(&applier, &|| false));

@@ -291,7 +291,7 @@ pub enum Output {
     /// Prepare a schema change concurrently with other work, in place of any earlier preparation,
     /// and answer with [`Input::Prepared`].
     Prepare(Preparation),
-    /// Cancel the preparation, and then call `Applier::abandon_renewal`.
+    /// Cancel the preparation, and then call `Applier::abandon_schema_change`.
     EndPreparation,
     /// The outcome of an [`Input::Call`], once for each. `Ok` comes after its writes are visible.
     Called {

@@ -33,7 +33,7 @@ pub(super) enum Task {
     /// Does the long part of beginning an image.
     PrepareImages,
     /// Applies a schema change.
-    Renew { index: Index, dictionary: Arc<Dictionary> },
+    SchemaChange { index: Index, dictionary: Arc<Dictionary> },
     /// Certifies a request against the applied state. The leader's tail is empty meanwhile.
     Certify { asked: Asked, reservations: Reservations, now: Ticks },
 }
@@ -54,7 +54,7 @@ pub(super) enum Finished {
     Nothing,
     ImagesPrepared,
     Applied(Result<(), Malformed>),
-    Renewed(Result<(), EvolveError>),
+    SchemaChanged(Result<(), EvolveError>),
     /// The payload of a window that holds only this transaction.
     Transaction(Result<Payload, Loss>, Reservations),
     /// The same for a batch.
@@ -89,10 +89,10 @@ impl Job {
             Task::Apply { index, payload, position } => {
                 Finished::Applied(apply(applier, index, &payload, position))
             }
-            Task::Renew { index, dictionary } => {
-                let renewed = applier.renew(index, &dictionary);
+            Task::SchemaChange { index, dictionary } => {
+                let switched = applier.switch_schema(index, &dictionary);
                 applier.publish();
-                Finished::Renewed(renewed)
+                Finished::SchemaChanged(switched)
             }
             Task::Certify { asked, reservations, now } => {
                 certify(applier, asked, reservations, now)
@@ -104,14 +104,14 @@ impl Job {
 impl Finished {
     /// True if the job applied the next item of the log.
     pub(super) fn is_of_item(&self) -> bool {
-        matches!(self, Self::Applied(_) | Self::Renewed(_))
+        matches!(self, Self::Applied(_) | Self::SchemaChanged(_))
     }
 
     /// The result for a write set, and that for a schema change.
     pub(super) fn into_results(self) -> (Done<Malformed>, Done<EvolveError>) {
         match self {
             Self::Applied(result) => (Some(result), None),
-            Self::Renewed(result) => (None, Some(result)),
+            Self::SchemaChanged(result) => (None, Some(result)),
             _ => (None, None),
         }
     }

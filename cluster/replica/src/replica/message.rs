@@ -347,7 +347,7 @@ pub enum Request {
     /// Run a procedure, and log its writes.
     Call(Arc<CallRequest>),
     /// Change the schema to this dictionary, given in DDL, which is newer than the cluster's.
-    Renew(Arc<str>),
+    SchemaChange(Arc<str>),
 }
 
 /// Why a node will not promise.

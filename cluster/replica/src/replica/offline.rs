@@ -99,10 +99,10 @@ fn apply_item(
         Item::Fence { fenced, .. } => applier.fence(index, fenced),
         Item::Dictionary(text) => {
             let wanted = parse(text).ok_or(malformed("an invalid schema"))?;
-            let renewed = head.lineage.next(&wanted).map(|(next, dictionary)| {
-                applier.renew(index, &Arc::new(dictionary.seen_by(own))).map(|()| next)
+            let switched = head.lineage.next(&wanted).map(|(next, dictionary)| {
+                applier.switch_schema(index, &Arc::new(dictionary.seen_by(own))).map(|()| next)
             });
-            match renewed {
+            match switched {
                 Some(Ok(next)) => head.lineage = next,
                 Some(Err(EvolveError::Memory)) => {
                     return Err(malformed(

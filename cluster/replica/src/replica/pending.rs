@@ -213,7 +213,7 @@ impl Pending {
             let bytes = match &waiting.request {
                 Request::Transaction(bytes) => bytes.len(),
                 Request::Call(call) => call.name.len() + call.args.len(),
-                Request::Renew(text) => text.len(),
+                Request::SchemaChange(text) => text.len(),
                 Request::Stop
                 | Request::Return
                 | Request::Change { .. }

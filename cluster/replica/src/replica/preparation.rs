@@ -37,7 +37,7 @@ impl Preparation {
     /// next [`Output::Prepare`] or [`Output::EndPreparation`].
     pub fn run(&self, applier: &Applier, is_cancelled: &dyn Fn() -> bool) -> Prepared {
         // Records that do not fit are found when the change is applied, alike on all nodes.
-        let result = applier.prepare_renewal(&self.dictionary, is_cancelled);
+        let result = applier.prepare_schema_change(&self.dictionary, is_cancelled);
         Prepared { number: self.number, has_room: result != Err(EvolveError::Memory) }
     }
 

@@ -195,7 +195,7 @@ wire_enum!(Request, "no such request", {
     4 => Fence(fenced),
     5 => Call(call: (CallRequest::encode, decode_call)),
     6 => Return,
-    7 => Renew(ddl: (encode_ddl, decode_ddl)),
+    7 => SchemaChange(ddl: (encode_ddl, decode_ddl)),
     15 => CheckedChange { low_water, change: (RosterChange::encode, RosterChange::decode) },
 });
 

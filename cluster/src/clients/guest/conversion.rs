@@ -11,7 +11,7 @@ use quorate_forks::Thread;
 use quorate_schema::Dictionary;
 
 /// A schema change, as the node reported it.
-pub(super) struct Renewal {
+pub(super) struct SchemaChange {
     pub(super) index: Index,
     pub(super) dictionary: Dictionary,
     /// The digest that the guest's records must have afterwards.
@@ -30,18 +30,20 @@ pub(super) struct Conversion {
 
 impl Conversion {
     /// The copy must have applied all log indexes before the change.
-    pub(super) fn begin(applier: &Applier, renewal: Renewal) -> io::Result<Self> {
-        let dictionary = Arc::new(renewal.dictionary.dropping_the_rest_of(applier.dictionary()));
+    pub(super) fn begin(applier: &Applier, schema_change: SchemaChange) -> io::Result<Self> {
+        let dictionary =
+            Arc::new(schema_change.dictionary.dropping_the_rest_of(applier.dictionary()));
         let is_cancelled = Arc::new(AtomicBool::new(false));
         let mut preparing = None;
-        if !applier.is_quick_to_renew(&dictionary) {
+        if !applier.is_quick_to_switch(&dictionary) {
             let applier = applier.clone();
             let to = Arc::clone(&dictionary);
             let flag = Arc::clone(&is_cancelled);
-            let prepare = move || applier.prepare_renewal(&to, &|| flag.load(Ordering::Relaxed));
+            let prepare =
+                move || applier.prepare_schema_change(&to, &|| flag.load(Ordering::Relaxed));
             preparing = Some(Thread::named("quorate-prepare").spawn(prepare)?);
         }
-        let Renewal { index, digest, .. } = renewal;
+        let SchemaChange { index, digest, .. } = schema_change;
         Ok(Self { applier: applier.clone(), index, dictionary, digest, preparing, is_cancelled })
     }
 
@@ -63,7 +65,7 @@ impl Conversion {
             let prepared = thread.join().map_err(|_| failed(&"the conversion panicked"))?;
             prepared.map_err(|error| failed(&error))?;
         }
-        match self.applier.renew_like(self.index, &self.dictionary, self.digest) {
+        match self.applier.switch_schema_like(self.index, &self.dictionary, self.digest) {
             Ok(true) => Ok(()),
             Ok(false) => Err(failed(&"the result differs from the node's")),
             Err(error) => Err(failed(&error)),
@@ -76,6 +78,6 @@ impl Drop for Conversion {
         self.is_cancelled.store(true, Ordering::Relaxed);
         // It looks at the flag every millisecond or so, and its result is of no use now.
         drop(self.preparing.take().map(JoinHandle::join));
-        self.applier.abandon_renewal();
+        self.applier.abandon_schema_change();
     }
 }

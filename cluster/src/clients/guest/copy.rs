@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use quorate_engine::{Applier, ImageBuilder, ImageError, Index, dictionary_digest};
 use quorate_schema::Dictionary;
 
-use super::conversion::{Conversion, Renewal};
+use super::conversion::{Conversion, SchemaChange};
 use super::error::TooSmall;
 use crate::wire::guest::{INDEX_MAX, stored_names};
 
@@ -40,7 +40,7 @@ pub(super) struct Copy {
 enum Step {
     Commit(Index, Arc<[u8]>),
     Reach(Index),
-    Renew(Box<Renewal>),
+    SchemaChange(Box<SchemaChange>),
 }
 
 enum Stage {
@@ -143,8 +143,12 @@ impl Copy {
     }
 
     /// Follows a schema change, whose text took `bytes`.
-    pub(super) fn renew(&mut self, renewal: Renewal, bytes: usize) -> io::Result<()> {
-        self.take(Step::Renew(Box::new(renewal)), bytes)
+    pub(super) fn switch_schema(
+        &mut self,
+        schema_change: SchemaChange,
+        bytes: usize,
+    ) -> io::Result<()> {
+        self.take(Step::SchemaChange(Box::new(schema_change)), bytes)
     }
 
     /// Ends a conversion that is prepared, and works on the backlog. True if more can be done now.
@@ -184,9 +188,9 @@ impl Copy {
         match step {
             Step::Commit(index, write_set) => self.apply(index, &write_set),
             Step::Reach(index) => self.skip_to(index),
-            Step::Renew(renewal) => {
-                self.skip_to_before(renewal.index)?;
-                let conversion = Conversion::begin(&self.applier, *renewal)?;
+            Step::SchemaChange(schema_change) => {
+                self.skip_to_before(schema_change.index)?;
+                let conversion = Conversion::begin(&self.applier, *schema_change)?;
                 let has_thread = conversion.has_thread();
                 self.conversion = Some(conversion);
                 // Only `catch_up` ends a thread's work, however fast the thread was.
@@ -258,7 +262,7 @@ mod tests {
     use super::*;
 
     /// A node that has added a field to a large class, a copy from before, and the change.
-    fn changed() -> (Database, Copy, Renewal) {
+    fn changed() -> (Database, Copy, SchemaChange) {
         let old = parse("declare database d; class A { string text; list; };").unwrap();
         let open = || Database::open("d", old.clone(), DatabaseParams::default()).unwrap();
         let node = open();
@@ -276,10 +280,11 @@ mod tests {
         let new = "declare database d; class A { string text; nullable string s; list; };";
         let dictionary = parse(new).unwrap();
         let from = dictionary_digest(&old);
-        let index = node.applier().renew_alone(from, &Arc::new(dictionary.clone())).unwrap();
-        assert_eq!(tap.take(), Tapped::Renewed(index));
-        let digest = tap.follow_renewal(None).unwrap();
-        (node, copy, Renewal { index, dictionary, digest })
+        let index =
+            node.applier().switch_schema_standalone(from, &Arc::new(dictionary.clone())).unwrap();
+        assert_eq!(tap.take(), Tapped::SchemaChanged(index));
+        let digest = tap.follow_schema_change(None).unwrap();
+        (node, copy, SchemaChange { index, dictionary, digest })
     }
 
     fn finish(copy: &mut Copy) -> io::Result<()> {
@@ -292,9 +297,9 @@ mod tests {
 
     #[test]
     fn a_large_class_is_converted_beside_the_guests_thread_while_later_steps_wait() {
-        let (node, mut copy, renewal) = changed();
-        let index = renewal.index;
-        copy.renew(renewal, 0).unwrap();
+        let (node, mut copy, schema_change) = changed();
+        let index = schema_change.index;
+        copy.switch_schema(schema_change, 0).unwrap();
         copy.reach(index.next()).unwrap();
         assert_eq!(copy.publish().next(), index, "this thread has converted the class");
         finish(&mut copy).unwrap();
@@ -305,11 +310,11 @@ mod tests {
     #[test]
     fn a_conversion_that_differs_or_has_too_long_a_backlog_changes_nothing() {
         for differs in [true, false] {
-            let (_, mut copy, mut renewal) = changed();
+            let (_, mut copy, mut schema_change) = changed();
             let before = copy.applier.digest(&[]);
-            let later = renewal.index.next();
-            renewal.digest ^= u128::from(differs);
-            let mut followed = copy.renew(renewal, 0);
+            let later = schema_change.index.next();
+            schema_change.digest ^= u128::from(differs);
+            let mut followed = copy.switch_schema(schema_change, 0);
             if !differs {
                 let large: Arc<[u8]> = vec![0; 1 << 20].into();
                 followed = (0..65).try_for_each(|_| copy.commit(later, Arc::clone(&large)));

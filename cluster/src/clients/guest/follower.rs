@@ -16,7 +16,7 @@ use quorate_forks::Thread;
 use tracing::{info, warn};
 
 use super::GuestOptions;
-use super::conversion::Renewal;
+use super::conversion::SchemaChange;
 use super::copy::{Copy, parse};
 use super::desk::{Desk, millis};
 use super::error::{MORE_ROOM, TooSmall};
@@ -192,10 +192,10 @@ impl Follower {
                 let needed = self.copy.begin_image(&ddl)?;
                 self.expect_sent(needed)?;
             }
-            FromNode::Renewed { index, ddl, digest } => {
+            FromNode::SchemaChanged { index, ddl, digest } => {
                 let dictionary = parse(&ddl)?;
                 self.expect_sent(self.copy.needed_in(&dictionary))?;
-                self.copy.renew(Renewal { index, dictionary, digest }, ddl.len())?;
+                self.copy.switch_schema(SchemaChange { index, dictionary, digest }, ddl.len())?;
             }
             FromNode::Piece(piece) => match self.copy.piece(&piece)? {
                 Some(objects) => {

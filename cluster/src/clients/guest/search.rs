@@ -12,7 +12,8 @@ use crate::error::RejectReason;
 use crate::transport::Line;
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Visit};
 use crate::wire::{
-    READS_CLIENT_IDS, READS_GUEST_CALLS, READS_GUEST_CHANGES, READS_GUEST_RENEWALS, READS_GUESTS,
+    READS_CLIENT_IDS, READS_GUEST_CALLS, READS_GUEST_CHANGES, READS_GUEST_SCHEMA_CHANGES,
+    READS_GUESTS,
 };
 
 /// A node that admitted the guest, and is sending its image.
@@ -114,7 +115,7 @@ pub(super) fn knock(
     let wanted = READS_GUESTS
         | READS_GUEST_CHANGES
         | READS_GUEST_CALLS
-        | READS_GUEST_RENEWALS
+        | READS_GUEST_SCHEMA_CHANGES
         | READS_CLIENT_IDS
         | needed;
     let mut client = AdminClient::dial(address, timeout, credentials, wanted)?;

@@ -50,7 +50,7 @@ impl Feed {
                     reached = None;
                     line.send(FromNode::Commit(index, write_set).encode())?;
                 }
-                Some(Tapped::Renewed(index)) => match self.renewal(host, index) {
+                Some(Tapped::SchemaChanged(index)) => match self.schema_change(host, index) {
                     Some(message) => {
                         reached = None;
                         line.send(message.encode())?;
@@ -75,11 +75,11 @@ impl Feed {
 
     /// The message for a schema change. `None` if the guest needs a new image: it is older, or the
     /// change has given it a class with records, or taken one that it may no longer read.
-    fn renewal(&mut self, host: &Host, index: Index) -> Option<FromNode> {
-        let tap = self.tap.as_mut().filter(|_| host.knows_renewals)?;
+    fn schema_change(&mut self, host: &Host, index: Index) -> Option<FromNode> {
+        let tap = self.tap.as_mut().filter(|_| host.knows_schema_changes)?;
         let classes = host.readable(tap.dictionary(), self.classes.as_deref());
-        let digest = tap.follow_renewal(classes.as_deref())?;
-        Some(FromNode::Renewed { index, ddl: tap.dictionary().to_kept_ddl(), digest })
+        let digest = tap.follow_schema_change(classes.as_deref())?;
+        Some(FromNode::SchemaChanged { index, ddl: tap.dictionary().to_kept_ddl(), digest })
     }
 
     fn open(&mut self, host: &Host) -> io::Result<FromNode> {

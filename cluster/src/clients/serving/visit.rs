@@ -20,7 +20,8 @@ use crate::rights::{Caller, UserRole};
 use crate::transport::Line;
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Standing, Visit, stored_names};
 use crate::wire::{
-    READS_DEFAULT_NOW, READS_GUEST_CHANGES, READS_GUEST_RENEWALS, READS_NEW_WORDS, WANTS_BACKUP,
+    READS_DEFAULT_NOW, READS_GUEST_CHANGES, READS_GUEST_SCHEMA_CHANGES, READS_NEW_WORDS,
+    WANTS_BACKUP,
 };
 
 /// While commits flow the task looks for more after this long, so that the event loop need not wake
@@ -60,7 +61,7 @@ pub(super) struct Host {
     /// Whether it stores the current time for the default `now`.
     pub(super) knows_default_now: bool,
     /// Whether it converts its copy for a schema change.
-    pub(super) knows_renewals: bool,
+    pub(super) knows_schema_changes: bool,
     pub(super) wants_backup: bool,
     _presence: Arc<()>,
 }
@@ -106,7 +107,7 @@ impl Server {
                 knows_roles: arrival.reads & READS_GUEST_CHANGES != 0,
                 knows_words: arrival.reads & READS_NEW_WORDS != 0,
                 knows_default_now: arrival.reads & READS_DEFAULT_NOW != 0,
-                knows_renewals: arrival.reads & READS_GUEST_RENEWALS != 0,
+                knows_schema_changes: arrival.reads & READS_GUEST_SCHEMA_CHANGES != 0,
                 wants_backup: arrival.reads & WANTS_BACKUP != 0,
                 _presence: held,
             };

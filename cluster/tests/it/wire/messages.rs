@@ -241,7 +241,7 @@ pub(crate) fn message() -> impl Strategy<Value = PeerMessage> {
         call,
         payload().prop_map(Request::Transaction),
         Just(Request::Stop),
-        ".{0,40}".prop_map(|text: String| Request::Renew(text.into())),
+        ".{0,40}".prop_map(|text: String| Request::SchemaChange(text.into())),
         change,
         transaction_id().prop_map(Request::Fence),
     ];

@@ -10,7 +10,7 @@ use tracing::warn;
 use super::frame::{FrameWriter, Kind, PLAIN};
 use super::{BackupError, BackupInfo};
 use crate::Keeper;
-use crate::renewal::is_change;
+use crate::schema_change::is_change;
 
 /// How much of the image is read at once.
 const PIECE_OBJECTS: usize = 1 << 14;

@@ -30,9 +30,9 @@ use thiserror::Error;
 
 use crate::checkpoint::Checkpoint;
 use crate::recovery::{Disks, PARTS, is_of_database};
-use crate::renewal::end_of;
 use crate::restore::UNFINISHED;
 use crate::schema::Schema;
+use crate::schema_change::end_of;
 use crate::{Durability, DurableError};
 
 pub use salvage::{Salvaged, salvage, salvage_on, salvage_with_key};

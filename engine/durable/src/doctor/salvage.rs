@@ -8,8 +8,8 @@ use quorate_log::{Disk, Entry, Key, Log, Params};
 
 use super::{DoctorError, Survey, Verdict, Way, closed, logged};
 use crate::recovery::{Disks, LOG};
-use crate::renewal::{dictionary_after, is_change};
 use crate::schema::Schema;
+use crate::schema_change::{dictionary_after, is_change};
 
 /// The folder of the new log, until it is in place.
 const NEW: &str = "log.salvaged";

@@ -31,7 +31,7 @@ fn replace(db: &Database, keeper: &Keeper, old: &str, new: &str) -> Changed {
     assert!(text.contains(old), "{old} in {text}");
     let to = Dictionary::parse(&text.replacen(old, new, 1)).unwrap();
     let to = from.changed_to(&to, db.visible_index().0).unwrap();
-    keeper.renew(dictionary_digest(from), Arc::new(to))
+    keeper.switch_schema(dictionary_digest(from), Arc::new(to))
 }
 
 type Changed = Result<Index, SchemaChangeError>;

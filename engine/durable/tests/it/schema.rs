@@ -125,7 +125,7 @@ fn a_change_while_open_is_whole_or_absent_after_a_failing_disk_and_a_cut() {
             // An increment syncs the log, so the records outlive the cut in both modes.
             quorate_durable::backup_since(&db, &keeper, db.visible_index(), vec![]).unwrap();
             machine.0[chance.below(3) as usize].fail_after(Some(chance.below(12)));
-            let (outcome, now) = match keeper.renew(dictionary_digest(from), to) {
+            let (outcome, now) = match keeper.switch_schema(dictionary_digest(from), to) {
                 Ok(_) => (0, classes + 1..=classes + 1),
                 Err(SchemaChangeError::InDoubt { .. }) => (1, classes..=classes + 1),
                 Err(_) => (2, classes..=classes),

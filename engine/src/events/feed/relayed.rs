@@ -97,7 +97,7 @@ impl Feed {
 
     /// Gives all subscribers a gap up to the newest version, which has this root and dictionary.
     pub(in crate::events) fn skip_to(&mut self, root: &Root, dictionary: &Arc<Dictionary>) {
-        self.renew(dictionary);
+        self.switch_schema(dictionary);
         let heard = std::mem::take(&mut self.relayed.heard);
         for sink in self.sinks.iter_mut().filter(|sink| sink.seen != HELD_BACK) {
             let first = heard.max(sink.seen.0);

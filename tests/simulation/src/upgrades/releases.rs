@@ -83,7 +83,13 @@ impl Release {
     fn of_request(request: &Request) -> Self {
         use Request::*;
         match request {
-            Transaction(_) | Stop | Return | Change { .. } | Fence(_) | Call(_) | Renew(_) => First,
+            Transaction(_)
+            | Stop
+            | Return
+            | Change { .. }
+            | Fence(_)
+            | Call(_)
+            | SchemaChange(_) => First,
             CheckedChange { .. } => Current,
         }
     }

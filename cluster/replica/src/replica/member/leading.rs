@@ -310,7 +310,8 @@ impl Member {
         if let Some(reason) = leading.refusal(id, term) {
             return self.refuse(node, from, id, term, reason);
         }
-        let has_caller = !matches!(request, Request::Stop | Request::Return | Request::Renew(_));
+        let has_caller =
+            !matches!(request, Request::Stop | Request::Return | Request::SchemaChange(_));
         if has_caller && self.handed_back.contains_key(&(term, id)) {
             return; // the refusal is on its way, or a new link brings a new copy
         }
@@ -346,7 +347,7 @@ impl Member {
             }
             Request::Fence(fenced) => self.take_fence(node, from, term, id, fenced),
             Request::Call(request) => self.take_call(node, from, term, id, request),
-            Request::Renew(text) => self.take_dictionary(node, term, &text),
+            Request::SchemaChange(text) => self.take_dictionary(node, term, &text),
         };
         if let Err(reason) = refusal {
             self.refuse(node, from, id, term, reason);

@@ -293,7 +293,7 @@ impl Member {
                 return Ok(());
             }
         });
-        let (applied, renewed) = finished.map_or((None, None), Finished::into_results);
+        let (applied, switched) = finished.map_or((None, None), Finished::into_results);
         let mut nothing = Certified::default();
         let certified = self.leading.as_mut().map_or(&mut nothing, |own| &mut own.certified);
         match item {
@@ -340,7 +340,7 @@ impl Member {
                 })?;
                 self.calls_applied(node, time_ms, lines, index, done);
             }
-            Item::Dictionary(_) => self.apply_dictionary(node, index, renewed)?,
+            Item::Dictionary(_) => self.apply_dictionary(node, index, switched)?,
             Item::Fence { id, fenced } => {
                 remember_fence(node, index, fenced);
                 let refused = self.fence_applied(node, fenced);

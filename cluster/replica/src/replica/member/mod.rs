@@ -395,7 +395,9 @@ impl Member {
             }
             PeerMessage::Standing(_) => self.admit(node),
             PeerMessage::Join { out_as_of } => self.join_asked(node, from, out_as_of),
-            PeerMessage::Submit { term, request: Request::Renew(text), .. } if is_notice(&text) => {
+            PeerMessage::Submit { term, request: Request::SchemaChange(text), .. }
+                if is_notice(&text) =>
+            {
                 let effects =
                     self.schema_changes.take_notice(&view!(self, node), from, term, &text);
                 self.obey_schema_changes(node, effects);

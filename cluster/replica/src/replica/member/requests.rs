@@ -92,7 +92,7 @@ impl Member {
     /// Sends a request that needs no id, because logging it twice does no harm.
     pub(super) fn ask_without_id(&mut self, node: &mut Node, request: Request) {
         debug_assert!(
-            matches!(request, Request::Stop | Request::Return | Request::Renew(_)),
+            matches!(request, Request::Stop | Request::Return | Request::SchemaChange(_)),
             "{request:?} needs an id"
         );
         let identity = node.identity();

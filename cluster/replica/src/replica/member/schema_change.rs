@@ -44,10 +44,10 @@ impl Member {
     ) {
         for effect in effects {
             match effect {
-                Effect::Ask(text) => self.ask_without_id(node, Request::Renew(text)),
+                Effect::Ask(text) => self.ask_without_id(node, Request::SchemaChange(text)),
                 Effect::Notify(peer, text) => {
                     let (term, id) = (self.core.term(), node.transaction_id(0));
-                    let request = Request::Renew(text);
+                    let request = Request::SchemaChange(text);
                     node.send(peer, PeerMessage::Submit { term, id, copy: 1, request });
                 }
                 Effect::Log(text) => {
@@ -134,7 +134,8 @@ impl Member {
             node.applier.skip(index);
             return Ok(());
         };
-        let result = converted.unwrap_or_else(|| node.applier.renew(index, &conversion.dictionary));
+        let result =
+            converted.unwrap_or_else(|| node.applier.switch_schema(index, &conversion.dictionary));
         let is_refused = result.is_err();
         let effect = self.schema_changes.converted(&view!(self, node), conversion, result)?;
         if is_refused {

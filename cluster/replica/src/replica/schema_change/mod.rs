@@ -68,7 +68,7 @@ const TELL_MS: Ticks = 2000;
 /// For this long the leader trusts such a report, ms: a restarted node may run another program.
 const TOLD_MS: Ticks = 3 * TELL_MS;
 
-/// The prefix of a report of a program's dictionary. It is sent as a `Request::Renew`, which
+/// The prefix of a report of a program's dictionary. It is sent as a `Request::SchemaChange`, which
 /// nodes of the first release refuse because the text is not canonical.
 const PROGRAM: &str = "// The program of node ";
 
@@ -155,7 +155,7 @@ impl Conversion {
 
     /// The job that converts the records, if the driver takes jobs.
     pub(super) fn job(&self, node: &Node, index: Index) -> Option<Job> {
-        let task = Task::Renew { index, dictionary: Arc::clone(&self.dictionary) };
+        let task = Task::SchemaChange { index, dictionary: Arc::clone(&self.dictionary) };
         let effort_us = node.applier.used_bytes() / CONVERTED_BYTES_PER_US;
         node.applier.takes_jobs().then(|| Job::new(task, effort_us))
     }

@@ -1,8 +1,8 @@
 //! The notices that nodes exchange while they prepare a schema change, as text.
 //!
-//! A notice travels as a [`Request::Renew`](super::super::Request::Renew). The first two releases
-//! refuse it without any effect, because the text is no canonical schema. So they never answer,
-//! and the leader does not wait for them.
+//! A notice travels as a [`Request::SchemaChange`](super::super::Request::SchemaChange). The first
+//! two releases refuse it without any effect, because the text is no canonical schema. So they
+//! never answer, and the leader does not wait for them.
 
 const PREFIX: &str = "// Preparing ";
 

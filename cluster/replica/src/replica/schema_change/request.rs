@@ -20,8 +20,8 @@ use super::super::view::View;
 use super::preparing::tell_refusal;
 use super::{Effect, REFUSALS_KEPT, SchemaChanges};
 
-/// The prefix of such a request. It is sent as a `Request::Renew`, which a leader of the first
-/// release refuses because the text is not canonical.
+/// The prefix of such a request. It is sent as a `Request::SchemaChange`, which a leader of the
+/// first release refuses because the text is not canonical.
 pub(super) const CHANGE: &str = "// A change of ";
 
 /// A pending schema change.

@@ -124,7 +124,7 @@ fn submissions() -> Vec<PeerMessage> {
         Request::CheckedChange { low_water: 1, change: RosterChange::Remove { node: NODE } },
         Request::Fence(TransactionId { origin: 1, sequence: 2 }),
         Request::Call(Arc::new(call)),
-        Request::Renew("ddl".into()),
+        Request::SchemaChange("ddl".into()),
     ];
     requests.map(|request| PeerMessage::Submit { term: Term(5), id: ID, copy: 6, request }).into()
 }

@@ -149,9 +149,9 @@ pub enum FromNode {
     /// A write set. Skipped log indexes changed nothing that the guest holds.
     Commit(Index, Arc<[u8]>),
     Reached(Index),
-    /// The schema changed; only for a guest with `READS_GUEST_RENEWALS`. `digest` is that of the
-    /// guest's records once it has converted them.
-    Renewed {
+    /// The schema changed; only for a guest with `READS_GUEST_SCHEMA_CHANGES`. `digest` is that of
+    /// the guest's records once it has converted them.
+    SchemaChanged {
         index: Index,
         ddl: String,
         digest: u128,
@@ -284,7 +284,7 @@ wire_enum!(FromNode, "unknown message from a node to a guest", {
     14 => Named(token, id),
     15 => Committed { token, index, id, applied_by, numbers },
     16 => Clock(now_ms),
-    40 => Renewed { index: log_index, ddl, digest },
+    40 => SchemaChanged { index: log_index, ddl, digest },
 });
 
 wire_struct!(Change { from, ddl, unwritten });

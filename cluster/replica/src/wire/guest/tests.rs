@@ -152,7 +152,7 @@ fn from_node(parts: Parts) -> Vec<FromNode> {
         FromNode::Reached(index),
         FromNode::Receiving,
         FromNode::Denied(text.clone()),
-        FromNode::Renewed { index, ddl: text, digest: id.origin },
+        FromNode::SchemaChanged { index, ddl: text, digest: id.origin },
     ];
     let answers = answers.map(|answer| FromNode::Answer { token: number, after: index, answer });
     answers.chain(others).collect()

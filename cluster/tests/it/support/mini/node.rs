@@ -196,7 +196,7 @@ impl MiniNode {
 
     pub(super) fn prepare(&mut self, preparation: Option<Preparation>) {
         if preparation.is_none() {
-            self.database.applier().abandon_renewal();
+            self.database.applier().abandon_schema_change();
         }
         let begins = preparation.is_some();
         self.preparations = (self.preparations.0 + u32::from(begins), begins);

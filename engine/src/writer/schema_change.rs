@@ -10,8 +10,8 @@ use quorate_store::REGIONS;
 use super::{LOCAL, Writer};
 use crate::certify::History;
 use crate::dictionaries::Dictionaries;
-use crate::guest::RenewedClass;
-use crate::renewal::{self, NoMemory, Outdated, Plan, Preparation};
+use crate::guest::SwitchedClass;
+use crate::schema_change::{self, NoMemory, Outdated, Plan, Preparation};
 use crate::store::{self, Given, REPLICATED};
 use crate::write_set::WriteSet;
 use crate::{EvolveError, Index};
@@ -33,20 +33,20 @@ const CLEARED_AT_SWITCH: usize = 1024;
 
 impl Writer {
     /// Starts to prepare `plan`, or goes on with a preparation like it.
-    pub(crate) fn begin_renewal(&mut self, plan: &Arc<Plan>) {
+    pub(crate) fn begin_schema_change(&mut self, plan: &Arc<Plan>) {
         if let Some(preparation) = self.preparation.as_mut().filter(|it| it.plan.is_like(plan)) {
             // Errors use the names in the newest plan.
             preparation.plan = Arc::clone(plan);
             return;
         }
-        self.abandon_renewal();
+        self.abandon_schema_change();
         let mut preparation = Box::new(Preparation::new(Arc::clone(plan)));
         (0..REGIONS).for_each(|number| preparation.start(number, self.store.region_mut(number)));
         self.preparation = Some(preparation);
     }
 
     /// Drops the preparation and its drafts.
-    pub(crate) fn abandon_renewal(&mut self) {
+    pub(crate) fn abandon_schema_change(&mut self) {
         if self.preparation.take().is_some() {
             (0..REGIONS).for_each(|number| self.store.region_mut(number).drop_drafts());
             self.store.clear_rubble(CLEARED_AT_SWITCH);
@@ -71,7 +71,7 @@ impl Writer {
         // The memory of the last change's old records serves for this one.
         self.store.clear_rubble(budget as usize);
         if self.advance(budget, limited).is_err() || !self.is_within(limited) {
-            self.abandon_renewal();
+            self.abandon_schema_change();
             return Err(EvolveError::Memory);
         }
         Ok(self.preparation.as_ref().is_some_and(|preparation| !preparation.is_finished()))
@@ -124,25 +124,25 @@ impl Writer {
             self.prepared_bytes(number)
         } else {
             let shown = (number, self.store.region(number).reader());
-            renewal::estimated_bytes(plan, shown, &self.tallies[number])
+            schema_change::estimated_bytes(plan, shown, &self.tallies[number])
         };
         bytes <= allowed_bytes.max(self.used_bytes_in(number))
     }
 
     /// True if the replicated classes would fit, and leave some room for inserts.
-    pub(crate) fn has_room_to_renew(&mut self, plan: &Plan) -> bool {
+    pub(crate) fn has_room_to_switch(&mut self, plan: &Plan) -> bool {
         self.would_fit(plan, REPLICATED, most_of(self.allowed_bytes()))
     }
 
     /// True if the local classes would stay within their limit.
-    pub(crate) fn has_local_room_to_renew(&mut self, plan: &Plan) -> bool {
+    pub(crate) fn has_local_room_to_switch(&mut self, plan: &Plan) -> bool {
         self.would_fit(plan, LOCAL, self.room.allowed_local_bytes())
     }
 
     /// True if little work is left for `plan`.
-    pub(crate) fn is_quick_to_renew(&self, plan: &Plan) -> bool {
+    pub(crate) fn is_quick_to_switch(&self, plan: &Plan) -> bool {
         let region = |number: usize| (self.store.region(number).reader(), &self.tallies[number]);
-        renewal::is_little_work(plan, self.preparation_for(plan), std::array::from_fn(region))
+        schema_change::is_little_work(plan, self.preparation_for(plan), std::array::from_fn(region))
     }
 
     /// To be called before a write set is applied to a region; [`Writer::follow`] comes after it.
@@ -157,24 +157,24 @@ impl Writer {
     pub(super) fn follow(&mut self, number: usize, outdated: Outdated, given: &[Given]) {
         let preparation = self.preparation.as_mut().expect("it gave the outdated records");
         if preparation.follow((number, self.store.region_mut(number)), outdated, given).is_err() {
-            self.abandon_renewal();
+            self.abandon_schema_change();
         }
     }
 
     /// Does the work that is left for `plan`, and checks that the records fit. An error drops the
     /// preparation.
-    pub(crate) fn finish_renewal(
+    pub(crate) fn finish_schema_change(
         &mut self,
         plan: &Arc<Plan>,
         limited: Limited,
     ) -> Result<(), EvolveError> {
         /// The limits are checked after this weight, before a change can multiply the data.
         const BUDGET: u64 = 1024;
-        self.begin_renewal(plan);
+        self.begin_schema_change(plan);
         while self.prepare_more(plan, BUDGET, limited)? {}
         let preparation = self.preparation.as_ref().expect("nothing else can have dropped it");
         let fit = preparation.expect_fit(self.store.region(REPLICATED));
-        fit.inspect_err(|_| self.abandon_renewal())
+        fit.inspect_err(|_| self.abandon_schema_change())
     }
 
     /// The digest of the replicated records after the switch to the finished preparation.
@@ -185,7 +185,7 @@ impl Writer {
     }
 
     /// Switches to the finished preparation at `index`.
-    pub(crate) fn renew(&mut self, index: Index, dictionaries: &Dictionaries) {
+    pub(crate) fn switch_schema(&mut self, index: Index, dictionaries: &Dictionaries) {
         assert_eq!(index, self.root.index.next(), "applied out of order");
         let preparation = self.preparation.take().expect("it was finished under this lock");
         self.hash_large_records();
@@ -195,7 +195,7 @@ impl Writer {
         (self.root.used_bytes, self.root.digest) = (total.bytes, total.digest);
         self.switch_dictionary(&preparation, dictionaries);
         let dictionary = &dictionaries.applied().dictionary;
-        self.taps.renewed(index, dictionary, |class| RenewedClass {
+        self.taps.switched(index, dictionary, |class| SwitchedClass {
             origin: preparation.plan.origin(class),
             digest: self.tallies[REPLICATED].of(class).digest,
         });
@@ -210,8 +210,8 @@ impl Writer {
         store::pass_over_local(self.store.region_mut(REPLICATED), dictionary);
         if std::mem::replace(&mut self.root.dictionary, id) != id {
             self.local_base = self.local_base.restored(History::none(self.root.local_index));
-            self.renewed = self.root.index;
-            self.feed.renew(dictionary);
+            self.switched = self.root.index;
+            self.feed.switch_schema(dictionary);
             self.store.set_note(|| crate::workers::note_of(dictionary));
             all.apply(id);
         }
@@ -231,7 +231,7 @@ impl Writer {
             if self.preparation.is_none() {
                 return false;
             }
-            self.abandon_renewal();
+            self.abandon_schema_change();
         }
         self.store.clear_rubble(usize::MAX);
         true

@@ -27,7 +27,7 @@ const LONG_CHANGE_PARTS: u64 = 8;
 
 /// A request for a schema change, sent to the keeper's thread.
 #[derive(Debug)]
-pub(crate) struct Renewal {
+pub(crate) struct SchemaChange {
     /// The digest of the schema that is to be changed.
     pub(crate) from: u128,
     pub(crate) entry: Vec<u8>,
@@ -48,7 +48,7 @@ pub(crate) struct SchemaFile {
 
 impl SchemaFile {
     /// Makes the change at `index` count. After an error it may or may not.
-    pub(crate) fn renew(
+    pub(crate) fn switch_schema(
         &mut self,
         log: &mut Log,
         to: &Dictionary,
@@ -81,7 +81,7 @@ pub(crate) fn dictionary_after(before: &Dictionary, entry: &[u8]) -> Option<Dict
 
 /// How many bytes of write sets take about as long to replay as an unprepared change.
 pub(crate) fn weight_bytes(applier: &Applier, entry: &[u8], to: &Arc<Dictionary>) -> u64 {
-    let data_bytes = if applier.is_quick_to_renew(to) { 0 } else { applier.used_bytes() };
+    let data_bytes = if applier.is_quick_to_switch(to) { 0 } else { applier.used_bytes() };
     entry.len() as u64 + data_bytes / LONG_CHANGE_PARTS
 }
 

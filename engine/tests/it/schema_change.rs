@@ -29,10 +29,10 @@ fn open(text: &str) -> Database {
 }
 
 /// Applies a schema change, as a cluster does.
-fn renew(db: &Database, text: &str) -> Result<(), EvolveError> {
+fn switch_schema(db: &Database, text: &str) -> Result<(), EvolveError> {
     let applier = db.applier();
     let newer = Dictionary::parse(text).unwrap().numbered_like(applier.dictionary()).unwrap();
-    applier.renew(applier.applied().next(), &Arc::new(newer))?;
+    applier.switch_schema(applier.applied().next(), &Arc::new(newer))?;
     applier.publish();
     Ok(())
 }
@@ -56,7 +56,7 @@ fn transactions_go_on_with_the_dictionary_of_their_snapshot() {
     let before = a.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
     let mut cursor = before.cursor("Item", "by_s").unwrap();
     let (by_k, by_s) = (db.lookup("Item", "by_k").unwrap(), db.lookup("Item", "by_s").unwrap());
-    renew(&db, NEW).unwrap();
+    switch_schema(&db, NEW).unwrap();
     assert_eq!(db.visible_index(), Index(2));
     db.check().unwrap();
 
@@ -88,7 +88,7 @@ fn a_writer_from_before_a_schema_change_must_retry() {
     local.insert_values("Note", &[("n", 2_u16.into())]).unwrap();
     assert!(mixed.find_record("Note", "by_n", &[1_u16.into()]).unwrap().is_some());
     mixed.insert_values("Item", &item(2)).unwrap();
-    renew(&db, NEW).unwrap();
+    switch_schema(&db, NEW).unwrap();
     let too_old = Err(CommitError::SnapshotTooOld { floor: db.visible_index() });
     for refused in [replicated, local, mixed] {
         assert_eq!(refused.commit().map(drop), too_old);
@@ -104,7 +104,7 @@ fn local_records_stay_if_they_fit() {
     let db = open(OLD);
     let note = insert(&db, "Note", &[("text", "a".into()), ("n", 1_u16.into())]);
     let scrap = insert(&db, "Scrap", &[("text", "b".into())]);
-    renew(&db, NEW).unwrap();
+    switch_schema(&db, NEW).unwrap();
     let mut con = db.connect().unwrap();
     let tx = con.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
     assert_eq!(tx.record(note).unwrap().unwrap().value("text").unwrap(), "a".into());
@@ -114,7 +114,8 @@ fn local_records_stay_if_they_fit() {
     tx.rollback();
     // A key that must be unique now, and is not on this node: no reason for others to refuse.
     insert(&db, "Note", &[("text", "a".into()), ("n", 2_u16.into())]);
-    renew(&db, &NEW.replace("date seen;", "date seen; unique tree<text> by_text;")).unwrap();
+    switch_schema(&db, &NEW.replace("date seen;", "date seen; unique tree<text> by_text;"))
+        .unwrap();
     let tx = con.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
     assert_eq!(tx.scan("Note").unwrap().count(), 0);
     db.check().unwrap();
@@ -127,9 +128,9 @@ fn a_refused_schema_change_changes_nothing() {
     insert(&db, "Item", &[("k", Value::Unsigned(2))]);
     let before = (db.state_hash(), db.visible_index(), db.dictionary().to_ddl());
     let twice = OLD.replace("tree<s>", "unique tree<s>");
-    assert!(matches!(renew(&db, &twice), Err(EvolveError::NotUnique { .. })));
+    assert!(matches!(switch_schema(&db, &twice), Err(EvolveError::NotUnique { .. })));
     let dropped = OLD.replace("string s = \"old\";", "").replace("tree<s> by_s;", "");
-    assert!(matches!(renew(&db, &dropped), Err(EvolveError::Refused(_))));
+    assert!(matches!(switch_schema(&db, &dropped), Err(EvolveError::Refused(_))));
     assert_eq!((db.state_hash(), db.visible_index(), db.dictionary().to_ddl()), before);
 }
 
@@ -141,7 +142,7 @@ fn subscribers_resynchronise_and_continue_after_a_schema_change() {
         db.subscribe(interest.and(Interest::class("Note").updates_of(&["text"]))).unwrap();
     let one = insert(&db, "Item", &item(1));
     let event = heard.try_next().unwrap().unwrap();
-    renew(&db, NEW).unwrap();
+    switch_schema(&db, NEW).unwrap();
     insert(&db, "Item", &item(2));
     let lagged = heard.try_next().unwrap().unwrap_err();
     assert_eq!((lagged.from, lagged.to), (Index(2), Index(2)));
@@ -167,7 +168,7 @@ struct Item {
 #[test]
 fn derived_types_of_an_older_program_work_on() {
     let db = open(OLD);
-    renew(&db, &NEW.replace("unsigned<8> k", "unsigned<4> k")).unwrap();
+    switch_schema(&db, &NEW.replace("unsigned<8> k", "unsigned<4> k")).unwrap();
     let inserted = Item { k: 5, s: "five".into() };
     let (mut handle, key) = (None, [Value::Unsigned(5)]);
     db.transact(Isolation::Snapshot, |tx| {
@@ -275,7 +276,7 @@ fn readers_of_all_times_see_their_snapshots() {
                 0..7 => write(&db, &mut model, random),
                 7 | 8 => {
                     model.evolve(random);
-                    renew(&db, &model.ddl()).unwrap();
+                    switch_schema(&db, &model.ddl()).unwrap();
                     for name in &model.indexed {
                         let lookup = db.lookup("Item", &format!("by_{name}")).unwrap();
                         lookups.push((name.clone(), lookup));

@@ -11,7 +11,7 @@ use quorate_forks::locks::MutexGuard;
 use quorate_schema::Dictionary;
 
 use super::{Applier, Unwritten};
-use crate::renewal::Plan;
+use crate::schema_change::Plan;
 use crate::writer::{Limited, Writer};
 use crate::{EvolveError, Index, SchemaChangeError, clock};
 
@@ -34,8 +34,8 @@ impl Applier {
     /// with the state: a transaction uses the dictionary of its snapshot.
     ///
     /// Records and indexes that stay as they are cost nothing. A new index, and a class whose
-    /// fields change, take time linear in the class, unless [`Applier::prepare_renewal`] has done
-    /// that work. Any preparation ends here.
+    /// fields change, take time linear in the class, unless [`Applier::prepare_schema_change`] has
+    /// done that work. Any preparation ends here.
     ///
     /// The records of a local class are converted if they fit; otherwise the class starts empty.
     /// Subscribers are notified of a gap, as every record may have changed.
@@ -52,51 +52,55 @@ impl Applier {
     /// # Panics
     ///
     /// If `index` is not the one after [`Applier::applied`].
-    pub fn renew(&self, index: Index, dictionary: &Arc<Dictionary>) -> Result<(), EvolveError> {
+    pub fn switch_schema(
+        &self,
+        index: Index,
+        dictionary: &Arc<Dictionary>,
+    ) -> Result<(), EvolveError> {
         assert_eq!(index, self.applied().next(), "applied out of order");
-        let plan = self.plan(dictionary).inspect_err(|_| self.abandon_renewal())?;
+        let plan = self.plan(dictionary).inspect_err(|_| self.abandon_schema_change())?;
         self.prepare(&plan, Limited::Nothing, &|| false)?;
         let mut writer = self.database.shared.writer.lock();
-        writer.finish_renewal(&plan, Limited::Nothing)?;
+        writer.finish_schema_change(&plan, Limited::Nothing)?;
         self.switch_to_prepared(&mut writer, index);
         Ok(())
     }
 
-    /// [`Applier::renew`] for a guest, with the `digest` of
-    /// [`Tap::follow_renewal`](crate::Tap::follow_renewal). False if the converted records would
-    /// have another digest: nothing has changed then.
+    /// [`Applier::switch_schema`] for a guest, with the `digest` of
+    /// [`Tap::follow_schema_change`](crate::Tap::follow_schema_change). False if the converted
+    /// records would have another digest: nothing has changed then.
     #[doc(hidden)]
-    pub fn renew_like(
+    pub fn switch_schema_like(
         &self,
         index: Index,
         dictionary: &Arc<Dictionary>,
         digest: u128,
     ) -> Result<bool, EvolveError> {
         assert_eq!(index, self.applied().next(), "applied out of order");
-        let plan = self.plan(dictionary).inspect_err(|_| self.abandon_renewal())?;
+        let plan = self.plan(dictionary).inspect_err(|_| self.abandon_schema_change())?;
         let mut writer = self.database.shared.writer.lock();
-        writer.finish_renewal(&plan, Limited::Nothing)?;
+        writer.finish_schema_change(&plan, Limited::Nothing)?;
         if writer.prepared_digest() != digest {
-            writer.abandon_renewal();
+            writer.abandon_schema_change();
             return Ok(false);
         }
         self.switch_to_prepared(&mut writer, index);
         Ok(true)
     }
 
-    /// [`Applier::prepare_renewal`], [`Applier::renew`] and [`Applier::publish`] for a database
-    /// that orders its own commits. Commits go on meanwhile; other schema changes wait. `from` is
-    /// the digest of the dictionary to be replaced.
-    pub fn renew_alone(
+    /// [`Applier::prepare_schema_change`], [`Applier::switch_schema`] and [`Applier::publish`] for
+    /// a database that orders its own commits. Commits go on meanwhile; other schema changes wait.
+    /// `from` is the digest of the dictionary to be replaced.
+    pub fn switch_schema_standalone(
         &self,
         from: u128,
         dictionary: &Arc<Dictionary>,
     ) -> Result<Index, SchemaChangeError> {
-        self.renew_alone_if(from, dictionary, None)
+        self.switch_schema_standalone_if(from, dictionary, None)
     }
 
-    /// As [`Applier::renew_alone`], but `Stale` if the condition does not hold.
-    pub fn renew_alone_if(
+    /// As [`Applier::switch_schema_standalone`], but `Stale` if the condition does not hold.
+    pub fn switch_schema_standalone_if(
         &self,
         from: u128,
         dictionary: &Arc<Dictionary>,
@@ -124,12 +128,12 @@ impl Applier {
         let plan = self.plan(dictionary)?;
         self.prepare(&plan, Limited::All, &|| shared.is_closed())?;
         let mut writer = shared.writer.lock();
-        expect_open().inspect_err(|_| writer.abandon_renewal())?;
+        expect_open().inspect_err(|_| writer.abandon_schema_change())?;
         if plan.from != from || is_stale(&mut writer) {
-            writer.abandon_renewal();
+            writer.abandon_schema_change();
             return Err(SchemaChangeError::Stale);
         }
-        writer.finish_renewal(&plan, Limited::All)?;
+        writer.finish_schema_change(&plan, Limited::All)?;
         let index = writer.root().index.next();
         self.switch_to_prepared(&mut writer, index);
         shared.publish(&mut writer);
@@ -140,16 +144,16 @@ impl Applier {
     /// any thread, until that is done or `is_cancelled` returns true. A class that is converted
     /// takes memory for a second copy, outside of the segment's limit.
     ///
-    /// Commits keep the result current, finished or not, until [`Applier::renew`], the preparation
-    /// of another dictionary, an installed image or [`Applier::abandon_renewal`]; it is also
-    /// dropped if a commit needs its memory. The call returns `Ok` in these cases too, so ask
-    /// [`Applier::is_quick_to_renew`] afterwards.
+    /// Commits keep the result current, finished or not, until [`Applier::switch_schema`], the
+    /// preparation of another dictionary, an installed image or [`Applier::abandon_schema_change`];
+    /// it is also dropped if a commit needs its memory. The call returns `Ok` in these cases too,
+    /// so ask [`Applier::is_quick_to_switch`] afterwards.
     ///
     /// # Errors
     ///
     /// Only [`EvolveError::Memory`], and then the preparation is dropped. Records that do not fit
-    /// are refused by [`Applier::renew`], as commits may still change them.
-    pub fn prepare_renewal(
+    /// are refused by [`Applier::switch_schema`], as commits may still change them.
+    pub fn prepare_schema_change(
         &self,
         dictionary: &Arc<Dictionary>,
         is_cancelled: &dyn Fn() -> bool,
@@ -159,32 +163,33 @@ impl Applier {
         self.prepare(&plan, if is_alone { Limited::All } else { Limited::Replicated }, is_cancelled)
     }
 
-    /// Drops the result of [`Applier::prepare_renewal`], and ends a call of it that is under way.
-    pub fn abandon_renewal(&self) {
-        self.database.shared.writer.lock().abandon_renewal();
+    /// Drops the result of [`Applier::prepare_schema_change`], and ends a call of it that is under
+    /// way.
+    pub fn abandon_schema_change(&self) {
+        self.database.shared.writer.lock().abandon_schema_change();
     }
 
-    /// True if [`Applier::renew`] to `dictionary` would now take no time in proportion to the data:
-    /// nothing has to be converted, the classes are small, or the change is prepared. The call
-    /// itself takes time linear in the schema.
-    pub fn is_quick_to_renew(&self, dictionary: &Arc<Dictionary>) -> bool {
-        self.ask(dictionary, |writer, plan| writer.is_quick_to_renew(plan))
+    /// True if [`Applier::switch_schema`] to `dictionary` would now take no time in proportion to
+    /// the data: nothing has to be converted, the classes are small, or the change is prepared. The
+    /// call itself takes time linear in the schema.
+    pub fn is_quick_to_switch(&self, dictionary: &Arc<Dictionary>) -> bool {
+        self.ask(dictionary, |writer, plan| writer.is_quick_to_switch(plan))
     }
 
-    /// Whether the records would stay within their limit after [`Applier::renew`], and leave some
-    /// room for inserts. Call it before the schema change is logged, since the nodes that apply the
-    /// change cannot refuse it.
+    /// Whether the records would stay within their limit after [`Applier::switch_schema`], and
+    /// leave some room for inserts. Call it before the schema change is logged, since the nodes
+    /// that apply the change cannot refuse it.
     ///
     /// The cost does not depend on the data. So the growth of a large class is estimated from a
     /// sample, unless the change is prepared.
-    pub fn has_room_to_renew(&self, dictionary: &Arc<Dictionary>) -> bool {
-        self.ask(dictionary, Writer::has_room_to_renew)
+    pub fn has_room_to_switch(&self, dictionary: &Arc<Dictionary>) -> bool {
+        self.ask(dictionary, Writer::has_room_to_switch)
     }
 
     /// Refuses a schema change that would take the local classes beyond their limit. It estimates
-    /// as [`Applier::has_room_to_renew`] does.
+    /// as [`Applier::has_room_to_switch`] does.
     pub fn expect_local_room(&self, dictionary: &Dictionary) -> Result<(), EvolveError> {
-        let fits = self.ask(&Arc::new(dictionary.clone()), Writer::has_local_room_to_renew);
+        let fits = self.ask(&Arc::new(dictionary.clone()), Writer::has_local_room_to_switch);
         if fits { Ok(()) } else { Err(EvolveError::Memory) }
     }
 
@@ -215,7 +220,7 @@ impl Applier {
             let (began, now) = (clock::now(), (writer.root().index, writer.root().local_index));
             match seen.replace(now) {
                 None if plan.from != self.dictionary_digest() => break,
-                None => writer.begin_renewal(plan),
+                None => writer.begin_schema_change(plan),
                 Some(before) if before != now => pauses = PAUSES_AFTER_COMMIT,
                 Some(_) => {}
             }
@@ -234,7 +239,7 @@ impl Applier {
 
     fn switch_to_prepared(&self, writer: &mut Writer, index: Index) {
         let shared = &self.database.shared;
-        writer.renew(index, &shared.dictionaries);
+        writer.switch_schema(index, &shared.dictionaries);
         shared.installed.store(index.0, Ordering::Release);
     }
 }

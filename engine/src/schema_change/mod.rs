@@ -17,7 +17,7 @@
 //! A new or dropped field therefore converts its class. The state hash covers the bytes of each
 //! record, which change, and readers use those bytes in place.
 //!
-//! Nothing here takes a lock or reads a clock: see `applier::renewal`.
+//! Nothing here takes a lock or reads a clock: see `applier::schema_change`.
 
 mod conversion;
 mod plan;
