@@ -2,8 +2,8 @@
 //! has. It only measures, and must never delay or fail a call.
 //!
 //! A thread that hangs in a sync cannot report that. So each call notes when it began, and the
-//! listener reads the note. Single calls are timed, and not the keeper's jobs: a job of many calls
-//! on a slow disk takes long too, but that disk works.
+//! listener reads the note. Single calls are timed, and not the log writer's jobs: a job of many
+//! calls on a slow disk takes long too, but that disk works.
 
 use std::io;
 use std::sync::{Arc, Weak};

@@ -28,6 +28,7 @@ mod error;
 mod identity;
 mod joining;
 mod machine;
+mod member_list_writer;
 mod next_start;
 mod node;
 mod opening;
@@ -38,7 +39,6 @@ mod program;
 mod reserve;
 mod settings;
 mod startup;
-mod steward;
 
 use std::path::Path;
 

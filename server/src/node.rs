@@ -16,11 +16,11 @@ use tracing::{error, info, warn};
 use crate::backups::{self, Backups};
 use crate::error::Error;
 use crate::identity::{FILE, Identity};
+use crate::member_list_writer::{MemberListWriter, Notice};
 use crate::opening::Plan;
 use crate::program::Program;
 use crate::settings::Settings;
 use crate::settings::keys::{ARBITER, RESTORE, TLS, ZOOKEEPER};
-use crate::steward::{Notice, Steward};
 use crate::{credentials, options, ports};
 
 /// How long a leader that ends waits for another node to take over.
@@ -37,7 +37,7 @@ pub struct Node {
     identity: Identity,
     ending: Ending,
     notices: Sender<Notice>,
-    /// The steward's end, until it runs.
+    /// The member list writer's end, until it runs.
     unread: Option<Receiver<Notice>>,
     /// Dropping it stops the backups.
     timer: Option<Sender<()>>,
@@ -144,12 +144,15 @@ impl Node {
         spawn("quorate-ending", move || drop(ending.0.set(listener.join())))?;
         let (database, folder) = (self.database.clone(), self.settings.own_folder());
         let stored = Error::io(format!("cannot write {}", folder.join(FILE).display()));
-        let mut steward =
-            Steward { database, settings: self.settings.clone(), identity: self.identity.clone() };
-        steward.save().map_err(stored)?;
-        steward.warn_of_outdated_list();
+        let mut member_list_writer = MemberListWriter {
+            database,
+            settings: self.settings.clone(),
+            identity: self.identity.clone(),
+        };
+        member_list_writer.save().map_err(stored)?;
+        member_list_writer.warn_of_outdated_list();
         if let Some(notices) = self.unread.take() {
-            self.threads.push(spawn("quorate-steward", move || steward.run(&notices))?);
+            self.threads.push(spawn("quorate-members", move || member_list_writer.run(&notices))?);
         }
         if let Some((tree, (port, options))) =
             self.coordination.as_ref().zip(ports::zookeeper(&self.settings)?)
@@ -231,7 +234,7 @@ impl Node {
             info!(address, "the arbiter was changed. Set the same arbiter on the other node");
         }
         self.settings = settings;
-        let _ = self.notices.send(Notice::Reloaded); // the steward may never have run
+        let _ = self.notices.send(Notice::Reloaded); // the member list writer may never have run
         Ok(waiting)
     }
 }
@@ -248,7 +251,7 @@ impl Drop for Node {
             Some(Err(error)) => info!(%error, "leadership was not transferred"),
             _ => {}
         }
-        let _ = self.notices.send(Notice::Stop); // the steward may never have run
+        let _ = self.notices.send(Notice::Stop); // the member list writer may never have run
         for thread in self.threads.drain(..) {
             let _ = thread.join(); // a panic there was reported when it happened
         }

@@ -17,11 +17,11 @@ use tracing::info;
 use crate::error::Error;
 use crate::identity::{Identity, Member};
 use crate::machine::{self, Machine};
+use crate::member_list_writer::Notice;
 use crate::place::{Evidence, Source};
 use crate::program::Program;
 use crate::settings::Settings;
 use crate::settings::keys::{FOLDER, JOIN, LISTEN, MEMORY, RESTORE, ZOOKEEPER};
-use crate::steward::Notice;
 use crate::{credentials, joining, options, ports};
 
 /// Settings and a program that fit together.

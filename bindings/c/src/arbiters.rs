@@ -6,7 +6,7 @@ use std::io;
 use quorate::settings::Way;
 use quorate::{Arbiter, ClusterError, ReloadError, TieBreaker};
 
-use crate::border::{aside, border};
+use crate::border::{border, on_helper_thread};
 use crate::database::Db;
 use crate::errors::worded;
 use crate::gate::{Context, Gate};
@@ -146,7 +146,7 @@ pub unsafe extern "C" fn quorate_set_tie_breaker(
 
 fn set(db: &Db, arbiter: Option<Arbiter>) -> Answer {
     let cluster = db.database.cluster().ok_or(ClusterError::Alone)?;
-    aside(move || {
+    on_helper_thread(move || {
         cluster.set_arbiter(arbiter).map_err(|error| match error {
             ReloadError::Params(_) => worded(QUORATE_BAD_OPTION, &error),
             _ => worded(QUORATE_STOPPED, &error),

@@ -8,7 +8,7 @@ use quorate::settings::Given;
 use quorate::settings::table::{FOLDER, FORMER_KEY, KEY};
 use quorate::{Backup, BackupError, Database, Index, Key, NewFile, RestoreError};
 
-use crate::border::{aside, border};
+use crate::border::{border, on_helper_thread};
 use crate::database::{Db, not_opened, opening};
 use crate::objects::{making, object};
 use crate::options::Options;
@@ -96,7 +96,7 @@ unsafe fn backup(
     // SAFETY: the rules.
     let (db, path, index) =
         unsafe { (object(db)?.shared()?, file_name(path, "path")?, Out::optional(index)) };
-    index.set(aside(|| {
+    index.set(on_helper_thread(|| {
         save(&db.database, path, since, key).map_err(|error| match error {
             BackupError::Write(why) => refused(path, &why),
             BackupError::Log(_) => Failure::new(QUORATE_SYSTEM, error),

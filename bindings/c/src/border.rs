@@ -30,10 +30,11 @@ pub(crate) fn panicked(panic: &(dyn Any + Send)) -> Failure {
 
 /// Runs long work in a thread of ours, and waits for it. There it has a whole stack, no signal
 /// interrupts it, and a file's limit or a broken pipe raises none.
-pub(crate) fn aside<T: Send>(work: impl FnOnce() -> Answer<T> + Send) -> Answer<T> {
+pub(crate) fn on_helper_thread<T: Send>(work: impl FnOnce() -> Answer<T> + Send) -> Answer<T> {
     prepare();
     thread::scope(|scope| {
-        let thread = Thread::named("quorate-aside").spawn_scoped(scope, work).map_err(no_thread)?;
+        let thread =
+            Thread::named("quorate-helper").spawn_scoped(scope, work).map_err(no_thread)?;
         thread.join().unwrap_or_else(|panic| Err(panicked(&*panic)))
     })
 }
@@ -51,7 +52,7 @@ pub(crate) fn roomy<T: Send>(work: impl FnOnce() -> Answer<T> + Send) -> Answer<
     let here = (&raw const work).addr();
     // A coroutine's stack is outside of the thread's.
     let has_room = STACK.with(|stack| (stack.start + ROOM_BYTES..stack.end).contains(&here));
-    if has_room { work() } else { aside(work) }
+    if has_room { work() } else { on_helper_thread(work) }
 }
 
 /// The addresses of this thread's stack; none if the system does not tell.

@@ -11,7 +11,7 @@ use quorate::settings::table::{ARBITER, COORDINATION, SHARE, STATUS, STATUS_INSE
 use quorate::{ClusterError, Connection, Database, Dictionary, Error, ListenerHandle, Progress};
 use quorate_monitor::MonitorOptions;
 
-use crate::border::{aside, border, panicked};
+use crate::border::{border, on_helper_thread, panicked};
 use crate::coordination;
 use crate::extension::Registered;
 use crate::gate::{Gate, is_in_callback};
@@ -107,7 +107,7 @@ pub(crate) unsafe fn opening(
     // SAFETY: the rules.
     let plan = unsafe { plan_of(options) }?;
     let gate = Gate::default();
-    aside(|| open(&plan, &gate)).inspect_err(|_| gate.shut()).map(|db| create(|_| db))
+    on_helper_thread(|| open(&plan, &gate)).inspect_err(|_| gate.shut()).map(|db| create(|_| db))
 }
 
 /// Opens a database with the text of its schema: in memory if `options` is null. A node waits for
@@ -218,7 +218,7 @@ pub unsafe extern "C" fn quorate_close(db: *mut Db) -> c_int {
             drop(db);
         };
         // If no thread can start, dropping `end` closes it here.
-        if let Ok(thread) = Thread::named("quorate-aside").spawn(end)
+        if let Ok(thread) = Thread::named("quorate-helper").spawn(end)
             && !is_in_callback()
         {
             thread.join().map_err(|panic| panicked(&*panic))?;
@@ -231,7 +231,9 @@ unsafe fn leave(db: *mut Db, how: fn(&Connection) -> Result<(), ClusterError>) -
     border(|| {
         // SAFETY: the rules.
         let db = unsafe { object(db) }?.shared()?;
-        aside(move || Ok(how(&db.database.connect_internal().map_err(Error::from)?)?))?;
+        on_helper_thread(move || {
+            Ok(how(&db.database.connect_internal().map_err(Error::from)?)?)
+        })?;
         Ok(QUORATE_OK)
     })
 }

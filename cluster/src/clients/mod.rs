@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   client's process                          node's process
-//!   threads --> desk --> one thread <==channel==> serving --> Node --> runtime, or a standalone
+//!   threads -> queue --> one thread <==channel==> serving --> Node --> runtime, or a standalone
 //!               `guest`                           a fixed pool of threads            database
 //! ```
 //!

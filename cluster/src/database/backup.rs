@@ -88,7 +88,8 @@ impl Database {
                        all of them";
             return Err(io::Error::new(ErrorKind::Unsupported, why).into());
         }
-        quorate_durable::backup(self, self.keeper(), to).inspect(|_| self.note_backup(unix_ms()))
+        quorate_durable::backup(self, self.log_writer(), to)
+            .inspect(|_| self.note_backup(unix_ms()))
     }
 
     /// Writes an incremental backup: the commits after `since`, which is the [`BackupInfo::index`]
@@ -124,8 +125,8 @@ impl Database {
         if let Some(owner) = self.owner() {
             return owner.backup(self.name(), Some(since), to);
         }
-        let keeper = self.keeper().ok_or(BackupError::NoLog)?;
-        let written = quorate_durable::backup_since(self, keeper, since, to);
+        let log_writer = self.log_writer().ok_or(BackupError::NoLog)?;
+        let written = quorate_durable::backup_since(self, log_writer, since, to);
         written.inspect(|_| self.note_backup(unix_ms()))
     }
 
@@ -185,12 +186,12 @@ impl Database {
         params: DatabaseParams,
         durability: Durability,
     ) -> Result<Database, OpenError> {
-        let (engine, keeper) =
+        let (engine, log_writer) =
             quorate_durable::open_read_only(name, dictionary, params, &durability)?;
         let sweeping = Sweeping { is_off: true, ..Sweeping::default() };
         Ok(Database {
             key: durability.key,
-            ..Database::alone(engine, Some(Arc::new(keeper)), sweeping)
+            ..Database::alone(engine, Some(Arc::new(log_writer)), sweeping)
         })
     }
 

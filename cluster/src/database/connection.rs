@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use quorate_durable::Keeper;
+use quorate_durable::LogWriter;
 use quorate_engine::{Access, BeginError, Committed, Error, Index, Isolation, Transaction};
 
 use super::node::Node;
@@ -31,19 +31,19 @@ pub struct Connection {
     _sweeper: Option<Arc<Sweeper>>,
     node: Option<Arc<Node>>,
     /// Keeps the disk writer alive as long as this connection can commit.
-    _keeper: Option<Arc<Keeper>>,
+    _log_writer: Option<Arc<LogWriter>>,
     route: Route,
 }
 
 impl Connection {
     pub(super) fn new(engine: quorate_engine::Connection, database: &super::Database) -> Self {
-        let super::Database { sharing, sweeper, node, keeper, route, .. } = database;
+        let super::Database { sharing, sweeper, node, log_writer, route, .. } = database;
         Self {
             engine,
             _sharing: sharing.clone(),
             _sweeper: sweeper.clone(),
             node: node.clone(),
-            _keeper: keeper.clone(),
+            _log_writer: log_writer.clone(),
             route: route.clone(),
         }
     }

@@ -136,7 +136,7 @@ impl LeaderLock {
         static ROUNDS: AtomicU64 = AtomicU64::new(1);
         self.round = ROUNDS.fetch_add(1, Ordering::Relaxed);
         self.claim_wait_ms = claim_wait.as_millis() as u64;
-        let is_read_only = self.database.guest().is_some_and(|guest| guest.desk.read_only);
+        let is_read_only = self.database.guest().is_some_and(|guest| guest.request_queue.read_only);
         self.begin(if is_read_only { LockStatus::Unserved } else { LockStatus::Waiting(None) });
     }
 

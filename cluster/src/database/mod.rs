@@ -29,7 +29,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_consensus::Role;
-use quorate_durable::{Fate, Keeper};
+use quorate_durable::{Fate, LogWriter};
 use quorate_engine::{ConnectError, Error, Index, Outcome, Statistics, Transaction, TransactionId};
 use quorate_forks::Thread;
 
@@ -98,7 +98,7 @@ pub struct Database {
     engine: quorate_engine::Database,
     node: Option<Arc<Node>>,
     /// Stores commits, if the data is kept on disk.
-    keeper: Option<Arc<Keeper>>,
+    log_writer: Option<Arc<LogWriter>>,
     /// The key of the folder, for backups.
     key: Option<quorate_log::Key>,
     inspector: Option<Arc<Inspector>>,
@@ -239,13 +239,13 @@ impl Database {
         if let Some(guest) = self.guest() {
             return match self.engine.known_outcome(id) {
                 known @ Outcome::Committed(index) => {
-                    guest.desk.await_leases(id, index);
+                    guest.request_queue.await_leases(id, index);
                     Ok(known)
                 }
-                _ => guest.desk.outcome(id),
+                _ => guest.request_queue.outcome(id),
             };
         }
-        let fate = self.keeper.as_ref().map(|keeper| keeper.fate(id));
+        let fate = self.log_writer.as_ref().map(|log_writer| log_writer.fate(id));
         let known = match fate {
             Some(Fate::Committed(index)) => return Ok(Outcome::Committed(index)),
             Some(Fate::Open { trouble: reason }) => return Err(OutcomeError::NoQuorum { reason }),
@@ -285,7 +285,7 @@ impl Database {
     /// The health as far as it is known without asking a listener or an owner.
     #[doc(hidden)]
     pub fn health_from(&self, statistics: &Statistics) -> NodeHealth {
-        let storage = match self.keeper().map(Keeper::trouble) {
+        let storage = match self.log_writer().map(LogWriter::trouble) {
             None => StorageState::Memory,
             Some(None) => StorageState::Ok,
             Some(Some(reason)) => StorageState::stuck(None, reason),
@@ -378,8 +378,8 @@ impl Database {
     }
 
     /// The writer that stores commits, if the data is kept on disk.
-    fn keeper(&self) -> Option<&Keeper> {
-        self.keeper.as_deref()
+    fn log_writer(&self) -> Option<&LogWriter> {
+        self.log_writer.as_deref()
     }
 
     pub(crate) fn node(&self) -> Result<&Arc<Node>, ClusterError> {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use quorate_consensus::NodeId;
-use quorate_durable::{Backup, Durability, DurableError, Keeper, RestoreError};
+use quorate_durable::{Backup, Durability, DurableError, LogWriter, RestoreError};
 use quorate_engine::message::{Advice, Worded, Wording, in_rust};
 use quorate_engine::{Applier, DatabaseParams, Index};
 use quorate_schema::Dictionary;
@@ -280,7 +280,7 @@ impl Database {
         let Options { database, cluster, durability, sweeping, .. } = options;
         let key = durability.as_ref().and_then(|it| it.key.clone());
         let mut inspector = None;
-        let (engine, keeper) = match (cluster, durability) {
+        let (engine, log_writer) = match (cluster, durability) {
             (Some(params), durability) => {
                 let (checked, durability) = (params.validate()?, durability.as_ref());
                 let opening =
@@ -296,26 +296,26 @@ impl Database {
             }
             (None, None) => (quorate_engine::Database::open(name, dictionary, database)?, None),
         };
-        Ok(Self { key, inspector, ..Self::alone(engine, keeper, sweeping) })
+        Ok(Self { key, inspector, ..Self::alone(engine, log_writer, sweeping) })
     }
 
     pub(super) fn alone(
         engine: quorate_engine::Database,
-        keeper: Option<Arc<Keeper>>,
+        log_writer: Option<Arc<LogWriter>>,
         sweeping: Sweeping,
     ) -> Self {
         let procedures = Arc::<Procedures>::default();
         let services = Arc::<Services>::default();
         super::leader_lock::serve_standalone(&services);
-        let alone = Alone::new(engine.clone(), Arc::clone(&procedures), keeper.is_some());
+        let alone = Alone::new(engine.clone(), Arc::clone(&procedures), log_writer.is_some());
         let route = Route::Alone(Arc::new(alone));
-        let order = if keeper.is_some() { Order::Disk } else { Order::Memory };
+        let order = if log_writer.is_some() { Order::Disk } else { Order::Memory };
         let sweeper = Some(Sweeper::of(&engine, order, sweeping));
         Self {
             engine,
             node: None,
             sweeper,
-            keeper,
+            log_writer,
             key: None,
             inspector: None,
             procedures,
@@ -469,7 +469,7 @@ impl Opening<'_> {
             engine,
             sweeper,
             node,
-            keeper: None,
+            log_writer: None,
             key,
             inspector,
             procedures,

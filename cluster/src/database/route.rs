@@ -73,7 +73,7 @@ impl Route {
                 let started = shared.call(request, options.limit, None);
                 started.inspect_err(|error| count_call(engine, Some(error)))?.wait()
             }
-            Self::Guest(guest) => guest.desk.call(request, options.limit, false)?.wait(),
+            Self::Guest(guest) => guest.request_queue.call(request, options.limit, false)?.wait(),
         }
     }
 
@@ -85,7 +85,7 @@ impl Route {
                 let started = shared.call(request, options.limit, Some(permit));
                 started.inspect_err(|error| count_call(engine, Some(error)))
             }
-            Self::Guest(guest) => guest.desk.call(request, options.limit, true),
+            Self::Guest(guest) => guest.request_queue.call(request, options.limit, true),
         });
         started.unwrap_or_else(|error| CallHandle::done(Err(error)))
     }

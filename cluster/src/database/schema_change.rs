@@ -104,15 +104,19 @@ impl Database {
         let numbered = wanted.numbered_like(&from.as_stored()).ok_or_else(too_long)?;
         if let Some(guest) = self.guest() {
             let unwritten = condition.map(|condition| (condition.class.0, condition.since));
-            return guest.desk.change(Change { from: digest, ddl: wanted.to_ddl(), unwritten });
+            return guest.request_queue.change(Change {
+                from: digest,
+                ddl: wanted.to_ddl(),
+                unwritten,
+            });
         }
         if let Ok(node) = self.node() {
             return node.shared.change_schema(from, wanted, condition);
         }
-        match self.keeper() {
-            Some(keeper) => {
+        match self.log_writer() {
+            Some(log_writer) => {
                 expect_programs_kept(from, &wanted)?;
-                keeper.switch_schema_if(digest, Arc::new(wanted), condition)
+                log_writer.switch_schema_if(digest, Arc::new(wanted), condition)
             }
             None => self.applier().switch_schema_standalone_if(
                 digest,

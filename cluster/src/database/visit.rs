@@ -46,7 +46,7 @@ impl Database {
             engine,
             sweeper,
             node: None,
-            keeper: None,
+            log_writer: None,
             key: None,
             procedures,
             services: Arc::default(),
@@ -64,7 +64,7 @@ impl Database {
     /// Which node a guest follows and how old its data can be; `None` if the database is not a
     /// guest. Sends no message and never blocks.
     pub fn guest_status(&self) -> Option<GuestStatus> {
-        Some(self.guest()?.desk.status(self.visible_index()))
+        Some(self.guest()?.request_queue.status(self.visible_index()))
     }
 
     /// Lets this database's guests with the role writer ask `service`, which replaces an earlier
@@ -110,7 +110,7 @@ impl Database {
     #[doc(hidden)]
     pub fn client_id(&self) -> ClientId {
         let own = || self.services.own_client().id;
-        self.guest().map_or_else(own, |guest| guest.desk.client_id)
+        self.guest().map_or_else(own, |guest| guest.request_queue.client_id)
     }
 
     /// Asks a service of the node that this guest visits; any other database asks itself. Never
@@ -123,7 +123,7 @@ impl Database {
     pub fn ask_service(&self, name: &str, bytes: &[u8], limit: Duration) -> CallHandle {
         let services = &self.services;
         let ask = |request| match self.guest() {
-            Some(guest) => guest.desk.ask_service(request, limit),
+            Some(guest) => guest.request_queue.ask_service(request, limit),
             None => services.ask(request, services.own_client(), &self.engine),
         };
         let asked = CallRequest::new(name, bytes, CallOptions::default()).and_then(ask);

@@ -14,7 +14,7 @@ use quorate_forks::locks::{Condvar, Mutex};
 use super::messages::{Action, Answer, News, Request, SERVICE, SlotError, Welcome};
 use super::table::{Party, Table};
 use crate::calls::CallHandle;
-use crate::clients::guest::Desk;
+use crate::clients::guest::RequestQueue;
 use crate::procedure::{CallError, CallOptions, CallRequest};
 
 /// The number of the process's newest link.
@@ -22,7 +22,7 @@ static LINKS: AtomicU64 = AtomicU64::new(0);
 
 pub(super) enum Way {
     Here(Arc<Table>),
-    ToOwner(Arc<Desk>),
+    ToOwner(Arc<RequestQueue>),
 }
 
 pub(super) struct Link {
@@ -83,8 +83,8 @@ impl Link {
             has_ended: AtomicBool::new(false),
             fork_depth: quorate_forks::depth(),
         });
-        if let Way::ToOwner(desk) = &link.way {
-            desk.wake_at_loss(Arc::new(Loss(Arc::downgrade(&link))).into());
+        if let Way::ToOwner(request_queue) = &link.way {
+            request_queue.wake_at_loss(Arc::new(Loss(Arc::downgrade(&link))).into());
         }
         link
     }
@@ -129,8 +129,8 @@ impl Link {
         match &self.way {
             Way::Here(table) => self.take_answer(request, table.answer(Party::Owner, request)),
             Way::ToOwner(_) if self.has_ended() => {}
-            Way::ToOwner(desk) => {
-                let handle = Mutex::new(Some(ask_owner(desk, request)));
+            Way::ToOwner(request_queue) => {
+                let handle = Mutex::new(Some(ask_owner(request_queue, request)));
                 Arc::new(Pending { link: Arc::downgrade(self), request, handle }).wake();
             }
         }
@@ -185,12 +185,12 @@ impl Link {
 
     /// The owner is told too: it may be the same one, or get a request that is sent again.
     fn end(&self) {
-        if let Way::ToOwner(desk) = &self.way
+        if let Way::ToOwner(request_queue) = &self.way
             && !self.has_ended.swap(true, SeqCst)
         {
             self.wake_all();
             let close = Request { link: self.number, slot: 0, ticket: 0, action: Action::Close };
-            drop(ask_owner(desk, close));
+            drop(ask_owner(request_queue, close));
         }
     }
 }
@@ -240,8 +240,8 @@ impl Wake for Loss {
 }
 
 /// A request has no limit: a frozen owner answers later, and the loss of the owner ends the link.
-fn ask_owner(desk: &Desk, request: Request) -> CallHandle {
+fn ask_owner(request_queue: &RequestQueue, request: Request) -> CallHandle {
     let call = CallRequest::new(SERVICE, &request.encode(), CallOptions::default());
-    let asked = call.and_then(|call| desk.ask_service(call, Duration::MAX));
+    let asked = call.and_then(|call| request_queue.ask_service(call, Duration::MAX));
     asked.unwrap_or_else(|error| CallHandle::done(Err(error)))
 }

@@ -29,7 +29,7 @@ use quorate_forks::locks::Mutex;
 use self::link::{Link, Way};
 use self::messages::SERVICE;
 use self::table::Table;
-use crate::clients::guest::Desk;
+use crate::clients::guest::RequestQueue;
 use crate::database::Database;
 use crate::rights::UserRole;
 
@@ -44,7 +44,7 @@ pub struct SlotTable {
 
 /// A worker's way to its owner's [`SlotTable`]. It does not keep the database open.
 pub struct OwnerSlots {
-    desk: Arc<Desk>,
+    request_queue: Arc<RequestQueue>,
     link: Mutex<Option<Arc<Link>>>,
 }
 
@@ -97,7 +97,7 @@ impl OwnerSlots {
     /// `None` unless the database is attached to an owner. Sends nothing.
     pub fn of(database: &Database) -> Option<Self> {
         let guest = database.guest().filter(|_| database.is_attached())?;
-        Some(Self { desk: Arc::clone(&guest.desk), link: Mutex::default() })
+        Some(Self { request_queue: Arc::clone(&guest.request_queue), link: Mutex::default() })
     }
 
     /// As [`SlotTable::take`], at the present owner. Blocks for at most the worker's timeout.
@@ -108,7 +108,7 @@ impl OwnerSlots {
     pub fn take(&self, is_counted: bool) -> Result<(ConnectionSlot, Welcome), SlotError> {
         let mut known = self.link.lock();
         known.take_if(|link| link.has_ended());
-        let new = || Link::new(Way::ToOwner(Arc::clone(&self.desk)));
+        let new = || Link::new(Way::ToOwner(Arc::clone(&self.request_queue)));
         let link = Arc::clone(known.get_or_insert_with(new));
         drop(known);
         ConnectionSlot::enter(&link, is_counted)

@@ -24,9 +24,9 @@ impl ConnectionSlot {
         let slot = Self { link: Arc::clone(link), inbox, number, is_leaving: false.into() };
         link.ask(number, Action::Enter { is_counted });
         let mut answers = slot.inbox.answers.lock();
-        if let Way::ToOwner(desk) = &link.way {
+        if let Way::ToOwner(request_queue) = &link.way {
             let is_open = |answers: &mut Answers| answers.entered.is_none() && !slot.has_ended();
-            slot.inbox.changed.wait_while_for(&mut answers, is_open, desk.timeout);
+            slot.inbox.changed.wait_while_for(&mut answers, is_open, request_queue.timeout);
         }
         let entered = answers.entered.take();
         drop(answers);

@@ -184,7 +184,9 @@ impl Runtime {
         let question = Checkup { asked_us: self.now_us(), answer: None };
         let checkups = &mut self.checkups;
         let stall = checkups.begin(now);
-        checkups.note_overdue(self.keeper.as_ref().and_then(|keeper| keeper.watch.overdue()));
+        checkups.note_overdue(
+            self.log_writer.as_ref().and_then(|log_writer| log_writer.watch.overdue()),
+        );
         checkups.nodes.retain(|node, _| matches!(self.nodes.get(node.0 as usize), Some(Some(_))));
         checkups.settle(now);
         checkups.nodes.entry(self.own).or_default().index = Some(self.replica.applied());
@@ -230,7 +232,8 @@ impl Runtime {
         if let Some(at) = health.last_backup_unix_ms.filter(|at| *at <= unix_ms()) {
             self.applier.database().note_backup(at);
         }
-        let is_plain = self.keeper.as_ref().is_some_and(|it| it.inspector.durability.key.is_none());
+        let is_plain =
+            self.log_writer.as_ref().is_some_and(|it| it.inspector.durability.key.is_none());
         if is_plain
             && health.encrypted == Some(true)
             && !std::mem::replace(&mut self.checkups.has_warned_of_plaintext, true)
@@ -250,12 +253,15 @@ impl Runtime {
         let overdue = self.checkups.overdue_since.map(|since| (since, OVERDUE.to_owned()));
         let storage = match self.checkups.stuck.clone().or(overdue) {
             Some((since, reason)) => StorageState::stuck(Some(since), reason),
-            None if self.keeper.is_some() => StorageState::Ok,
+            None if self.log_writer.is_some() => StorageState::Ok,
             None => StorageState::Memory,
         };
         let (database, members) = (self.applier.database(), status.members.iter());
-        let (sync_latency, disk_free_bytes) =
-            self.keeper.as_ref().map(|keeper| keeper.watch.figures()).unwrap_or_default();
+        let (sync_latency, disk_free_bytes) = self
+            .log_writer
+            .as_ref()
+            .map(|log_writer| log_writer.watch.figures())
+            .unwrap_or_default();
         let mut health = NodeHealth::alone(database.name(), &self.statistics(), storage);
         health.opened_unix_ms = Some(self.checkups.opened_unix_ms);
         health.certificates = self.certificates();

@@ -55,12 +55,12 @@ impl Runtime {
             return; // ended before
         }
         self.show_lease(0);
-        self.worker.end();
-        if let Some(keeper) = &mut self.keeper {
-            keeper.end(Self::ending(&result));
+        self.job_thread.end();
+        if let Some(log_writer) = &mut self.log_writer {
+            log_writer.end(Self::ending(&result));
         }
         let status = (!std::thread::panicking()).then(|| self.status());
-        self.keeper = None; // only now, since the last status describes the disk too
+        self.log_writer = None; // only now, since the last status describes the disk too
         for command in std::mem::take(&mut self.commands) {
             self.shared.tell(command); // not handled; answered below
         }

@@ -19,7 +19,7 @@ const RELAYED_MAX: usize = 65_536;
 
 #[derive(Default)]
 pub(super) struct LeaderLocks {
-    keeper: Option<Keeper>,
+    host: Option<Host>,
     /// A connected node knows no locks. Its clients would queue in another way than the others.
     has_older_node: bool,
     table: Option<Table<Reply>>,
@@ -29,7 +29,7 @@ pub(super) struct LeaderLocks {
 
 /// The leader that has the table. Each term has a new one.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Keeper {
+struct Host {
     node: NodeId,
     epoch: Epoch,
     term: Term,
@@ -55,12 +55,12 @@ impl Shared {
 
 impl Runtime {
     /// After a change of the leader, makes the waiting clients ask again at once.
-    pub(super) fn follow_lock_keeper(&mut self) {
-        let keeper = self.replica.core().and_then(|core| {
-            Some(Keeper { node: core.leader()?.node, epoch: self.stamp.1, term: core.term() })
+    pub(super) fn follow_lock_host(&mut self) {
+        let host = self.replica.core().and_then(|core| {
+            Some(Host { node: core.leader()?.node, epoch: self.stamp.1, term: core.term() })
         });
-        if keeper != self.locks.keeper {
-            self.locks.keeper = keeper;
+        if host != self.locks.host {
+            self.locks.host = host;
             self.renew_locks();
         }
     }
@@ -72,7 +72,7 @@ impl Runtime {
             |it: &NodeId| transport.is_up(*it) && transport.reads(*it) & READS_LOCKS == 0;
         let has_older = self.connected.iter().any(is_older);
         let had_older = std::mem::replace(&mut self.locks.has_older_node, has_older);
-        if has_older != had_older || self.lock_keeper() == Some(node) {
+        if has_older != had_older || self.lock_host() == Some(node) {
             self.renew_locks();
         }
     }
@@ -82,7 +82,7 @@ impl Runtime {
         let Some(request) = request else { return send_lock_answer(&Answer::Unserved, asked) };
         let client = asked.client();
         let asker = Asker { id: client.id, name: format!("{} on node {}", client.name, self.own) };
-        let Some(leader) = self.lock_keeper().filter(|leader| *leader != self.own) else {
+        let Some(leader) = self.lock_host().filter(|leader| *leader != self.own) else {
             return self.ask_table(asker, request, Reply::Here(asked));
         };
         if self.locks.relayed.len() >= RELAYED_MAX {
@@ -98,7 +98,7 @@ impl Runtime {
     }
 
     pub(super) fn end_locks(&mut self, client: ClientId) {
-        match self.lock_keeper().filter(|leader| *leader != self.own) {
+        match self.lock_host().filter(|leader| *leader != self.own) {
             Some(leader) if self.transport().reads(leader) & READS_LOCKS == 0 => {}
             // If the letter is lost, the client's silence ends its locks.
             Some(leader) => drop(self.transport().send_letter(leader, &Letter::Ended(client))),
@@ -112,7 +112,7 @@ impl Runtime {
                 self.ask_table(asker, request, Reply::Relayed { node, number });
             }
             Letter::Answer { number, answer } => {
-                if self.lock_keeper() == Some(node)
+                if self.lock_host() == Some(node)
                     && let Some(asked) = self.locks.relayed.remove(&number)
                 {
                     send_lock_answer(&answer, asked);
@@ -126,12 +126,12 @@ impl Runtime {
         }
     }
 
-    fn lock_keeper(&self) -> Option<NodeId> {
-        self.locks.keeper.map(|keeper| keeper.node)
+    fn lock_host(&self) -> Option<NodeId> {
+        self.locks.host.map(|host| host.node)
     }
 
     fn renew_locks(&mut self) {
-        let keeps = self.lock_keeper() == Some(self.own) && !self.locks.has_older_node;
+        let keeps = self.lock_host() == Some(self.own) && !self.locks.has_older_node;
         let table = keeps.then(|| Table::new(self.now(), random_client_id().0 as u64));
         let former = std::mem::replace(&mut self.locks.table, table);
         let parked = former.into_iter().flat_map(Table::into_parked);

@@ -31,9 +31,10 @@ mod ending;
 mod guests;
 mod headway;
 mod inputs;
-mod keeper;
+mod job_thread;
 mod leader_locks;
 mod leases;
+mod log_writer;
 mod memory;
 mod outputs;
 #[cfg(test)]
@@ -52,7 +53,6 @@ mod waiting;
 mod wakeups;
 mod warnings;
 mod whereabouts;
-mod worker;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -79,8 +79,9 @@ use command::Command;
 use delivery::Delivery;
 use ending::EndSlot;
 use guests::Guests;
-use keeper::Keeper;
+use job_thread::JobThread;
 use leader_locks::LeaderLocks;
+use log_writer::LogWriter;
 use preparer::Preparer;
 use revocations::Revocations;
 use status_log::StatusLog;
@@ -88,7 +89,6 @@ use waiting::Waiting;
 use wakeups::arrivals::ArrivalBatcher;
 use wakeups::linger::Linger;
 use wakeups::loop_loan::Lone;
-use worker::Worker;
 
 pub(crate) use schema_change::{expect_programs_kept, unavailable};
 pub(crate) use settings::bind;
@@ -132,10 +132,10 @@ pub(crate) struct Runtime {
     services: Arc<Services>,
     locks: LeaderLocks,
     timing: clocks::Timing,
-    worker: Worker,
+    job_thread: JobThread,
     preparer: Preparer,
     /// The node's disk, if it has one.
-    keeper: Option<Keeper>,
+    log_writer: Option<LogWriter>,
     run: u32,
     /// The token of the newest fresh read.
     newest_reader: u64,

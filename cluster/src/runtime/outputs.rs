@@ -30,15 +30,15 @@ impl Runtime {
                 }
                 Output::Persist(persist) => self.persist(persist),
                 Output::Remember(memory) => {
-                    if let Some(keeper) = &self.keeper {
-                        keeper.remember(memory);
+                    if let Some(log_writer) = &self.log_writer {
+                        log_writer.remember(memory);
                     }
                 }
                 Output::Provenance(provenance) => self.transport().say(provenance),
                 Output::Relink => self.transport().relink(),
                 Output::Checkpoint(checkpoint) => {
-                    if let Some(keeper) = &self.keeper {
-                        keeper.write_checkpoint(checkpoint);
+                    if let Some(log_writer) = &self.log_writer {
+                        log_writer.write_checkpoint(checkpoint);
                     }
                 }
                 Output::Complete { id, result } => answers.push((key(id), Answer::Commit(result))),
@@ -74,7 +74,7 @@ impl Runtime {
         }
         self.show_acknowledged();
         self.enforce_revocations();
-        self.follow_lock_keeper();
+        self.follow_lock_host();
         if self.outputs.is_empty() {
             self.outputs = outputs; // its memory is used again
         }
@@ -105,11 +105,11 @@ impl Runtime {
     }
 
     fn persist(&self, persist: Persist) {
-        let Some(keeper) = &self.keeper else { return };
+        let Some(log_writer) = &self.log_writer else { return };
         let must_wait = persist.must_wait;
-        keeper.persist(persist);
+        log_writer.persist(persist);
         if must_wait {
-            keeper.wait();
+            log_writer.wait();
         }
     }
 

@@ -17,7 +17,8 @@ use super::checkups::Checkups;
 use super::clocks::Timing;
 use super::guests::Guests;
 use super::headway::Deadline;
-use super::keeper::Keeper;
+use super::job_thread::{JobThread, STEP_US};
+use super::log_writer::LogWriter;
 use super::preparer::Preparer;
 use super::revocations::Revocations;
 use super::settings::replica_settings;
@@ -28,7 +29,6 @@ use super::wakeups::arrivals::ArrivalBatcher;
 use super::wakeups::linger::Linger;
 use super::wakeups::loop_loan::Lone;
 use super::whereabouts::{Patience, folder_of};
-use super::worker::{STEP_US, Worker};
 use crate::calls::Services;
 use crate::cancel::Canceller;
 use crate::disk_watch::DiskWatch;
@@ -100,11 +100,12 @@ pub(crate) struct Kept {
 }
 
 impl Kept {
-    /// Starts the keeper of the disk, and returns it with the stored state.
-    fn start(self, shared: &Arc<Shared>) -> std::io::Result<(Option<Keeper>, Option<Stored>)> {
+    /// Starts the log writer of the disk, and returns it with the stored state.
+    fn start(self, shared: &Arc<Shared>) -> std::io::Result<(Option<LogWriter>, Option<Stored>)> {
         shared.checkpoints.get_or_init(|| self.storage.checkpoint_signs());
-        let keeper = Keeper::start(self.storage, self.inspector, self.watch, Arc::clone(shared))?;
-        Ok((Some(keeper), self.stored))
+        let log_writer =
+            LogWriter::start(self.storage, self.inspector, self.watch, Arc::clone(shared))?;
+        Ok((Some(log_writer), self.stored))
     }
 }
 
@@ -146,7 +147,7 @@ impl Runtime {
         let past = disk.as_ref().map(|disk| disk.storage.past());
         let settings = replica_settings(checked, identity, birth.run, past);
         let runner = Runner::new(Arc::clone(&procedures), applier.clone(), Arc::clone(&shared));
-        let (keeper, stored) = disk.map_or(Ok((None, None)), |disk| disk.start(&shared))?;
+        let (log_writer, stored) = disk.map_or(Ok((None, None)), |disk| disk.start(&shared))?;
         let folder_of = stored.as_ref().and_then(|stored| folder_of(stored, identity));
         let mut replica = begin(settings, applier.clone(), dictionary, birth, (past, stored));
         replica.take_jobs(STEP_US);
@@ -173,9 +174,9 @@ impl Runtime {
             services,
             locks: super::LeaderLocks::default(),
             timing: Timing::default(),
-            worker: Worker::default(),
+            job_thread: JobThread::default(),
             preparer: Preparer::default(),
-            keeper,
+            log_writer,
             run: birth.run,
             newest_reader: 0,
             waited_ms: 0,
@@ -278,7 +279,7 @@ impl Runtime {
     /// A single node with an empty folder may have had a cluster that grew around it. Its list
     /// does not name the others, but they keep dialling it. Returns how long it waits for that.
     fn delay_forming(&mut self, limit_ms: Ticks) -> Option<Ticks> {
-        let waits = self.keeper.is_some()
+        let waits = self.log_writer.is_some()
             && self.nodes.len() == 1
             && self.replica.phase() == Phase::Forming;
         self.replica.delay_forming(waits);

@@ -25,8 +25,8 @@ impl Runtime {
         if !self.replica.may_have_more_than(epoch) {
             return;
         }
-        if let Some(keeper) = &self.keeper {
-            return keeper.set_aside(epoch.counter);
+        if let Some(log_writer) = &self.log_writer {
+            return log_writer.set_aside(epoch.counter);
         }
         let text = format!(
             "has no data directory, and discarded its commits up to log index {}, some of which \
@@ -56,8 +56,8 @@ impl Runtime {
             );
             found.push(Warning::new(ProblemKind::WrongAddress, text));
         }
-        if let Some(keeper) = &self.keeper {
-            keeper.inspector.describe(&mut health);
+        if let Some(log_writer) = &self.log_writer {
+            log_writer.inspector.describe(&mut health);
         }
         health
     }

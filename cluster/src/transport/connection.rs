@@ -14,8 +14,8 @@ use quorate_schema::bytes::{Malformed, Reader};
 use thiserror::Error;
 
 use super::admin::AdminState;
-use super::aside::{Aside, Sealing};
 use super::endpoint::is_arbiter_greeting;
+use super::offload::{Offloaded, Sealing};
 use super::posts::LETTER;
 use super::rights::Pass;
 use super::room::Caller;
@@ -63,7 +63,7 @@ pub(super) struct Connection {
     pub(super) sealing: Sealing,
     incoming: Incoming,
     /// A long message that comes before the frames in `incoming`.
-    pub(super) decoding: Option<Aside<Result<Received, Ended>>>,
+    pub(super) decoding: Option<Offloaded<Result<Received, Ended>>>,
     finishing: bool,
 }
 
@@ -243,10 +243,10 @@ impl Connection {
             if self.decoding.is_none()
                 && let Some(long) = self.incoming.split_long(PAYLOAD_BYTES_MAX)
             {
-                self.decoding = Some(Aside::start((long, peer, ours), decode_long));
+                self.decoding = Some(Offloaded::start((long, peer, ours), decode_long));
             }
             if self.decoding.is_some() {
-                return self.decoding.take_if(|it| it.is_done()).map(Aside::wait).transpose();
+                return self.decoding.take_if(|it| it.is_done()).map(Offloaded::wait).transpose();
             }
         }
         let open = self.state.is_open();
@@ -335,7 +335,7 @@ impl Connection {
     }
 
     /// True if another thread works on a message of this connection.
-    pub(super) fn has_work_aside(&self) -> bool {
+    pub(super) fn has_offloaded_work(&self) -> bool {
         self.decoding.is_some() && self.state.is_open() || !self.sealing.is_empty()
     }
 

@@ -24,7 +24,7 @@
 //! * a program that is not a node may send an admin hello instead, and then requests; see
 //!   [`admin`]; a guest's connection is handed to another thread; see [`line`](mod@line);
 //! * a connection is closed once its certificate or secret no longer counts; see [`rights`];
-//! * other threads work on long messages, which keep their order; see [`aside`];
+//! * other threads work on long messages, which keep their order; see [`offload`];
 //! * any other fault on a connection closes that link only;
 //! * a forked child keeps none of the descriptors, so a killed node disappears at once even if its
 //!   worker processes live on;
@@ -33,7 +33,6 @@
 
 mod admin;
 mod admission;
-mod aside;
 mod channel;
 mod connection;
 mod ending;
@@ -45,6 +44,7 @@ mod listener;
 #[cfg_attr(not(feature = "mpi"), path = "mpi/without.rs")]
 mod mpi;
 mod nodes;
+mod offload;
 mod opening;
 mod options;
 mod poller;
@@ -388,7 +388,7 @@ impl Transport {
     /// Does the work that is due by the clock: dials, pings, and closes silent connections.
     pub(crate) fn tick(&mut self, now: Ticks) {
         self.now = now;
-        self.collect_aside();
+        self.collect_offloaded();
         self.end_overdue();
         self.watch_rights();
         self.ping_idle();
@@ -412,7 +412,7 @@ impl Transport {
         let mut next = dials.min().unwrap_or(NEVER).min(self.accept_at).min(self.next_look());
         for connection in self.connections.values() {
             next = next.min(match connection.state {
-                _ if connection.has_work_aside() => self.now + aside::LOOK_EVERY_MS,
+                _ if connection.has_offloaded_work() => self.now + offload::LOOK_EVERY_MS,
                 State::Open(_) if connection.outgoing.is_empty() => {
                     let silent = connection.heard + settings.silence_ms;
                     silent.min(connection.sent + settings.ping_ms)

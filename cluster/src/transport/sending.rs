@@ -7,9 +7,9 @@ use quorate_consensus::{Identity, NodeId};
 use tracing::warn;
 
 use super::admin::AdminState;
-use super::aside::Unsealed;
 use super::connection::{Connection, Ended};
 use super::link::slot;
+use super::offload::Unsealed;
 use super::posts::LETTER;
 use super::state::State;
 use super::{Transport, protocol};
@@ -54,8 +54,8 @@ impl Transport {
         let is_long = self.settings.compress_from_bytes.is_some_and(|from| plain_bytes >= from);
         let may_wait = message.channel() != Channel::Control;
         let compresses = is_long && may_wait && connection.reads & READS_COMPRESSED != 0;
-        let goes_aside = plain_bytes >= LONG_PAYLOAD_BYTES || !connection.sealing.is_empty();
-        if compresses && !goes_aside {
+        let is_offloaded = plain_bytes >= LONG_PAYLOAD_BYTES || !connection.sealing.is_empty();
+        if compresses && !is_offloaded {
             frame.compress();
         }
         if self.settings.traces_messages {
@@ -64,7 +64,7 @@ impl Transport {
         if message.channel() == Channel::Bulk {
             self.links[to.node.0 as usize].bulk_sent(frame.payload_bytes(), self.now);
         }
-        if !goes_aside {
+        if !is_offloaded {
             return self.queue(token, Kind::Message, frame);
         }
         let stamp = self.stamp_of(self.connections[&token].epoch);

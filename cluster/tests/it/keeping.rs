@@ -182,7 +182,7 @@ fn a_checkpoint_does_not_go_on_with_a_stale_tail() {
     others.iter().for_each(|other| mini.link(old, *other));
     mini.run(300);
     assert!(mini.nodes[old].knows("new"));
-    // The keeper's checkpoint thread is faster than its sync.
+    // The log writer's checkpoint thread is faster than its sync.
     mini.step(old, Input::Checkpoint);
     let checkpoint = mini.nodes[old].checkpoints.pop().unwrap();
     let storage = mini.nodes[old].storage.as_mut().unwrap();
@@ -389,7 +389,8 @@ fn a_checkpoint_from_before_does_not_count_in_a_new_epoch() {
     let checkpoint = mini.nodes[0].checkpoints.pop().unwrap();
     let token = mini.operate(0, AdminRequest::Recover);
     assert!(matches!(mini.nodes[0].answers.get(&token), Some(AdminAnswer::Recovered(_))));
-    // Both were taken in one turn of the keeper: first the entries to store, then the checkpoint.
+    // Both were taken in one turn of the log writer: first the entries to store, then the
+    // checkpoint.
     let storage = mini.nodes[0].storage.as_mut().unwrap();
     if let Some(mut writer) = storage.checkpoint_writer(checkpoint).unwrap() {
         writer.write().unwrap();

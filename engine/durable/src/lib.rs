@@ -1,7 +1,7 @@
 //! A standalone database on disk, which survives the end of its process and a power cut.
 //!
 //! ```text
-//!   transaction --> queue --> the keeper:      certify, one write, one sync, apply, answer
+//!   transaction --> queue --> the log writer:      certify, one write, one sync, apply, answer
 //!                                   |                              |
 //!                                   v                              v now and then
 //!                                  log                     checkpoint 0 or 1: an image
@@ -21,8 +21,8 @@ mod backup;
 mod checkpoint;
 mod checkpoints;
 pub mod doctor;
-mod keeper;
 mod keys;
+mod log_writer;
 mod losers;
 mod losses;
 mod pace;
@@ -50,8 +50,8 @@ pub use backup::{
     Backup, BackupError, BackupInfo, RestoreError, backup, backup_giving_way, backup_since,
 };
 pub use checkpoint::{load_pieces, pieces_of};
-pub use keeper::Keeper;
 pub use keys::{BEFORE_RECOVERY, change_key, check_key, stored_schema};
+pub use log_writer::LogWriter;
 pub use losses::{FileWatch, Inspect};
 pub use pace::Pace;
 pub use path::Fate;

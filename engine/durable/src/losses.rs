@@ -26,7 +26,7 @@ impl FileWatch {
         FileWatch { disks: [log, a, b].map(Arc::downgrade).into(), further: Arc::default() }
     }
 
-    /// The keeper makes these checks too: after commits, and at its end.
+    /// The log writer makes these checks too: after commits, and at its end.
     pub fn add(&self, further: Weak<dyn Inspect>) {
         self.further.get_or_init(|| further);
     }

@@ -1,4 +1,4 @@
-//! The commit path: submissions wait in a queue until the keeper has stored them.
+//! The commit path: submissions wait in a queue until the log writer has stored them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -11,7 +11,7 @@ use quorate_engine::{
 };
 use quorate_forks::locks::{Condvar, Mutex};
 
-use crate::keeper::StandIn;
+use crate::log_writer::StandIn;
 use crate::schema_change::SchemaChange;
 
 /// The most commits in the queue; further submissions block.
@@ -45,7 +45,7 @@ pub(crate) struct Ticket {
 struct TicketState {
     outcome: Option<Outcome>,
     task: Option<Waker>,
-    /// The keeper's thread was not woken, so the first wait must use this.
+    /// The log writer's thread was not woken, so the first wait must use this.
     stand_in: Option<StandIn>,
 }
 
@@ -54,7 +54,7 @@ struct Queue {
     waiting: Vec<Waiting>,
     schema_changes: Vec<SchemaChange>,
     is_closed: bool,
-    /// The keeper's thread has work, even if nothing waits.
+    /// The log writer's thread has work, even if nothing waits.
     is_called: bool,
     /// Why nothing can be stored any more.
     failure: Option<String>,
@@ -63,7 +63,7 @@ struct Queue {
 }
 
 impl Queue {
-    fn needs_keeper(&self) -> bool {
+    fn needs_log_writer(&self) -> bool {
         self.is_called || self.is_closed || !self.schema_changes.is_empty()
     }
 }
@@ -74,15 +74,15 @@ struct Ids {
     last: u64,
     /// Issued and not answered; with its ticket once the commit was submitted.
     open: BTreeMap<u64, Option<Arc<Ticket>>>,
-    /// Commits that may or may not be on disk, while the keeper retries the sync.
+    /// Commits that may or may not be on disk, while the log writer retries the sync.
     in_doubt: BTreeSet<u64>,
     /// Commits that were in doubt and then succeeded: the engine forgets answered commits.
     settled: BTreeMap<u64, Index>,
-    /// The keeper has stopped, so commits in doubt will stay in doubt.
+    /// The log writer has stopped, so commits in doubt will stay in doubt.
     has_given_up: bool,
 }
 
-/// The keeper's knowledge of a transaction's outcome, since the database was opened.
+/// The log writer's knowledge of a transaction's outcome, since the database was opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Fate {
@@ -100,7 +100,7 @@ pub enum Fate {
     Lost,
 }
 
-/// The queue between committing threads and the keeper.
+/// The queue between committing threads and the log writer.
 #[derive(Debug)]
 pub(crate) struct Path {
     origin: u128,
@@ -126,10 +126,10 @@ impl Path {
         }
     }
 
-    /// Blocks until the keeper's thread has work; false if `until` has come first.
+    /// Blocks until the log writer's thread has work; false if `until` has come first.
     pub(crate) fn wait_for_work(&self, until: Option<Instant>) -> bool {
         let mut queue = self.queue.lock();
-        while queue.waiting.is_empty() && !queue.needs_keeper() {
+        while queue.waiting.is_empty() && !queue.needs_log_writer() {
             match until {
                 None => self.has_work.wait(&mut queue),
                 Some(end) if self.has_work.wait_until(&mut queue, end).timed_out() => return false,
@@ -153,10 +153,11 @@ impl Path {
         let mut queue = self.queue.lock();
         let bytes: usize = queue.waiting.iter().map(|it| it.submission.write_set.len()).sum();
         self.has_room.notify_all();
-        (bytes <= most_bytes && !queue.needs_keeper()).then(|| std::mem::take(&mut queue.waiting))
+        (bytes <= most_bytes && !queue.needs_log_writer())
+            .then(|| std::mem::take(&mut queue.waiting))
     }
 
-    /// Calls the keeper's thread, and gives it the commits that a stand-in could not store.
+    /// Calls the log writer's thread, and gives it the commits that a stand-in could not store.
     pub(crate) fn hand_back(&self, waiting: Vec<Waiting>) {
         let mut queue = self.queue.lock();
         queue.waiting.splice(..0, waiting);
@@ -164,12 +165,12 @@ impl Path {
         self.wake();
     }
 
-    /// Wakes the keeper's thread. A stand-in may be pausing on the same condition.
+    /// Wakes the log writer's thread. A stand-in may be pausing on the same condition.
     pub(crate) fn wake(&self) {
         self.has_work.notify_all();
     }
 
-    /// Hands a schema change to the keeper. It is dropped if nothing can be stored.
+    /// Hands a schema change to the log writer. It is dropped if nothing can be stored.
     pub(crate) fn ask_schema_change(&self, schema_change: SchemaChange) {
         let mut queue = self.queue.lock();
         if queue.failure.is_none() && !queue.is_closed {
@@ -219,7 +220,7 @@ impl Path {
         }
     }
 
-    /// The keeper has stopped: answers all waiting commits as in doubt.
+    /// The log writer has stopped: answers all waiting commits as in doubt.
     pub(crate) fn abandon(&self, reason: String) {
         self.fail(reason);
         self.queue.lock().waiting.clear();

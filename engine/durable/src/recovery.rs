@@ -10,8 +10,8 @@ use quorate_schema::Dictionary;
 use tracing::{info, warn};
 
 use crate::checkpoint::{Checkpoint, pieces_of};
-use crate::keeper::{Files, Keeper};
 use crate::keys::wrap_set_aside;
+use crate::log_writer::{Files, LogWriter};
 use crate::path::Path;
 use crate::restore::UNFINISHED;
 use crate::schema::{Schema, check_positions};
@@ -34,7 +34,7 @@ pub const LOG: &str = "log";
 pub const PARTS: [&str; 3] = [LOG, "checkpoint-0", "checkpoint-1"];
 
 /// Opens the database in a folder, or creates an empty one there. Blocks while it reads all the
-/// data. The database accepts commits for as long as the [`Keeper`] lives.
+/// data. The database accepts commits for as long as the [`LogWriter`] lives.
 ///
 /// The schema may be newer than the one that the data was last opened with. The schema change is
 /// then applied to the records, if [`Dictionary::diff`] allows it: classes, indexes, and fields
@@ -60,7 +60,7 @@ pub fn open(
     dictionary: Dictionary,
     params: DatabaseParams,
     durability: &Durability,
-) -> Result<(Database, Keeper), DurableError> {
+) -> Result<(Database, LogWriter), DurableError> {
     let opened = open_on(name, dictionary, params, durability, Disks::open(durability)?);
     opened.map_err(|error| in_folder(error, durability))
 }
@@ -76,15 +76,15 @@ pub fn open_read_only(
     dictionary: Dictionary,
     params: DatabaseParams,
     durability: &Durability,
-) -> Result<(Database, Keeper), DurableError> {
+) -> Result<(Database, LogWriter), DurableError> {
     let folder = &durability.folder;
     Home::existing(&folder.join(LOG)).map_err(DurableError::of_folder(folder, LOG))?;
     let disks =
         Disks::read(folder)?.unlock(durability.key.as_ref(), durability.former_key.as_ref());
     let loaded = disks.and_then(|disks| load(name, dictionary, params, durability, disks));
     let Loaded { path, database, files, .. } = loaded.map_err(|why| in_folder(why, durability))?;
-    let keeper = Keeper::refusing(path, database.applier(), files.log);
-    Ok((database, keeper))
+    let log_writer = LogWriter::refusing(path, database.applier(), files.log);
+    Ok((database, log_writer))
 }
 
 pub(crate) fn in_folder(error: DurableError, durability: &Durability) -> DurableError {
@@ -150,7 +150,7 @@ pub fn open_on(
     params: DatabaseParams,
     durability: &Durability,
     disks: Disks,
-) -> Result<(Database, Keeper), DurableError> {
+) -> Result<(Database, LogWriter), DurableError> {
     let disks = disks.with_key_of(durability)?;
     let disk = Arc::clone(&disks.log);
     let watch = crate::FileWatch::of(&disks);
@@ -172,14 +172,19 @@ pub fn open_on(
         // The log is useless before the schema change, so both checkpoints must be newer.
         files.grown_bytes = u64::MAX;
     }
-    let keeper =
-        Keeper::start(path, applier, (files, SchemaFile { disk, schema: now }), watch, durability);
-    let keeper = keeper.map_err(|error| {
+    let log_writer = LogWriter::start(
+        path,
+        applier,
+        (files, SchemaFile { disk, schema: now }),
+        watch,
+        durability,
+    );
+    let log_writer = log_writer.map_err(|error| {
         let source =
             io::Error::new(error.kind(), format!("cannot start the log writer thread: {error}"));
         DurableError::Folder { folder: durability.folder.clone(), source }
     })?;
-    Ok((database, keeper))
+    Ok((database, log_writer))
 }
 
 /// A database with the data of its folder.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   caller's thread   prepare: build indexes, convert records; commits go on
-//!   keeper's thread   entry into the log -> switch in memory -> schema file -> publish
+//!   log writer's thread   entry into the log -> switch in memory -> schema file -> publish
 //! ```
 //!
 //! The change counts once the schema file names its log index. Until then its entry is *void*: it
@@ -25,7 +25,7 @@ const HEAD: &[u8] = b"// A change of the schema\n";
 /// of them make a checkpoint due.
 const LONG_CHANGE_PARTS: u64 = 8;
 
-/// A request for a schema change, sent to the keeper's thread.
+/// A request for a schema change, sent to the log writer's thread.
 #[derive(Debug)]
 pub(crate) struct SchemaChange {
     /// The digest of the schema that is to be changed.

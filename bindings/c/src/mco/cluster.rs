@@ -23,7 +23,7 @@ use super::node_params::{NodeParams, Settings};
 use super::opening::{Plan, not_opened};
 use super::runtime_options::has_detached_writes;
 use super::sessions::Session;
-use crate::border::aside;
+use crate::border::on_helper_thread;
 use crate::objects::object;
 use crate::pointers::{Out, given};
 use crate::results::{Answer, Failure};
@@ -175,7 +175,7 @@ unsafe extern "C" fn quorate_mco_cluster_stop(db: *mut Session) -> c_int {
     call(|| {
         // SAFETY: the rules.
         let instance = unsafe { instance_of(db) }?;
-        aside(|| leave(&instance, Connection::stop))
+        on_helper_thread(|| leave(&instance, Connection::stop))
     })
 }
 
@@ -185,10 +185,10 @@ unsafe extern "C" fn quorate_mco_cluster_detach(db: *mut Session) -> c_int {
         // SAFETY: the rules.
         let instance = unsafe { instance_of(db) }?;
         if !has_detached_writes()? {
-            return aside(|| leave(&instance, Connection::detach));
+            return on_helper_thread(|| leave(&instance, Connection::detach));
         }
         let node = Node::of(&instance)?;
-        aside(|| {
+        on_helper_thread(|| {
             let _no_attach = node.last_state.lock();
             leave(&instance, Connection::detach)?;
             detached::begin(&instance, node.detached_file.clone()).map(|()| S_OK)
@@ -212,7 +212,7 @@ unsafe extern "C" fn quorate_mco_cluster_attach(
                 .advise("Call mco_cluster_detach first"));
         }
         db.with(Session::release)?;
-        aside(|| {
+        on_helper_thread(|| {
             let mut last_state = old.last_state.lock();
             if let Ok(database) = instance.original()
                 && database.health().storage == StorageState::Memory

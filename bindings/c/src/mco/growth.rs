@@ -11,7 +11,7 @@ use quorate::{CallError, CallOptions, Database, Error};
 use super::codes::{E_NOINSTANCE, E_NOMEM, E_UNSUPPORTED, S_OK, call, refused};
 use super::instances::Instance;
 use super::opening::{Device, SEGMENT_PER_DEVICE};
-use crate::border::aside;
+use crate::border::on_helper_thread;
 use crate::pointers::string;
 use crate::results::{Answer, Failure};
 
@@ -60,7 +60,7 @@ unsafe extern "C" fn quorate_mco_db_extend_dev(
                 .advise("Open it or connect to it first")
         };
         let instance = Instance::named(name).ok_or_else(unknown)?;
-        aside(|| extend(&instance, (size as u64).saturating_mul(SEGMENT_PER_DEVICE)))
+        on_helper_thread(|| extend(&instance, (size as u64).saturating_mul(SEGMENT_PER_DEVICE)))
     })
 }
 

@@ -14,7 +14,7 @@ use super::detached::{self, Detached};
 use super::events::Events;
 use super::sessions::Session;
 use super::write_lock::WriteLock;
-use crate::border::aside;
+use crate::border::on_helper_thread;
 use crate::objects::object;
 use crate::pointers::{Out, string};
 use crate::results::{Answer, Failure};
@@ -133,7 +133,7 @@ impl Instance {
             let text = format_args!("`{}` still has {} connections", self.name, *sessions);
             return Err(refused(E_OPENED_SESSIONS, text).advise("Call mco_db_disconnect first"));
         }
-        aside(|| {
+        on_helper_thread(|| {
             if let Ok(database) = self.database() {
                 self.write_lock.flush();
                 database.close().map_err(|why| refused(E_OPENED_SESSIONS, why))?;
@@ -173,8 +173,8 @@ unsafe extern "C" fn quorate_mco_db_connect(name: *const c_char, db: *mut *mut S
         let (name, db) = unsafe { (string(name, "name")?, Out::new(db, "db")?) };
         db.set(std::ptr::null_mut());
         loop {
-            let instance =
-                Instance::named(name).map_or_else(|| aside(|| Instance::attach(name)), Ok)?;
+            let instance = Instance::named(name)
+                .map_or_else(|| on_helper_thread(|| Instance::attach(name)), Ok)?;
             let mut sessions = instance.sessions.lock();
             // Another thread may have closed it meanwhile.
             if Instance::named(name).is_some_and(|now| Arc::ptr_eq(&now, &instance)) {

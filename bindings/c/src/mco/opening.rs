@@ -19,7 +19,7 @@ use super::instances::Instance;
 use super::node_params::NodeParams;
 use super::runtime_options::has_detached_writes;
 use super::write_lock::WriteLock;
-use crate::border::aside;
+use crate::border::on_helper_thread;
 use crate::errors::in_mco;
 use crate::pointers::{array, given, null, string, utf8};
 use crate::results::{Answer, Failure};
@@ -216,7 +216,7 @@ fn opening(
     open: impl FnOnce(&Instance) -> Answer + Send,
 ) -> Answer {
     let instance = Instance::enter(name, WriteLock::new(has_write_lock), None)?;
-    aside(|| open(&instance)).inspect_err(|_| instance.leave())
+    on_helper_thread(|| open(&instance)).inspect_err(|_| instance.leave())
 }
 
 /// `open` makes the database of a schema and options.

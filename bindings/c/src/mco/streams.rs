@@ -44,7 +44,8 @@ pub(super) fn with_stream<T: Send>(
     let (answers, results) = mpsc::channel();
     let work = move || work(Stream { buffers, results, single_bytes: 0 });
     thread::scope(|scope| {
-        let thread = Thread::named("quorate-aside").spawn_scoped(scope, work).map_err(no_thread)?;
+        let thread =
+            Thread::named("quorate-helper").spawn_scoped(scope, work).map_err(no_thread)?;
         let mut failure = None;
         for mut buffer in requests {
             // A buffered writer tries again when it is dropped. The program must not see that.

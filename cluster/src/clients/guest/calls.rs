@@ -1,4 +1,4 @@
-//! A guest's call of a procedure, from the desk to its answer.
+//! A guest's call of a procedure, from the request queue to its answer.
 //!
 //! ```text
 //!   Reserve --> Call --> the answer

@@ -1,4 +1,4 @@
-//! A client's commit, from the desk to its outcome.
+//! A client's commit, from the request queue to its outcome.
 //!
 //! ```text
 //!   guest    Unwritten --> Reserved --> Submitted --> the answer
@@ -23,7 +23,7 @@ use quorate_forks::locks::{Condvar, Mutex};
 use quorate_schema::bytes::Writer;
 
 use super::calls::UNNAMED;
-use super::desk::millis;
+use super::request_queue::millis;
 use crate::limits::LIMIT_MAX;
 use crate::slot::{CommitResult, CommitSlot, Slot};
 use crate::wire::guest::{Answer, Request};

@@ -3,7 +3,7 @@
 //! A schema change converts the copy. The commits that arrive meanwhile wait in a backlog.
 //!
 //! Nothing from the node is trusted. After an error the copy is a state that the cluster had, and
-//! the follower gives up the connection; after [`TooSmall`] it gives up the visit.
+//! the receiver gives up the connection; after [`TooSmall`] it gives up the visit.
 
 use std::collections::VecDeque;
 use std::io;

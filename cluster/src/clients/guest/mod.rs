@@ -1,12 +1,12 @@
 //! Guests: databases that copy a cluster through one of its nodes, and are no members.
 //!
 //! ```text
-//!   program's threads --commits, questions--> desk --> follower <--line--> a node
+//!   program's threads --commits, requests--> queue --> receiver <--line--> a node
 //!   program's threads <--transactions--- engine <--applies--'  '--> search: another node
 //! ```
 //!
-//! The follower is one thread. It owns the connection and is the engine's applier. The program's
-//! threads read the engine like any database, and leave requests for the node at the desk.
+//! The receiver is one thread. It owns the connection and is the engine's applier. The program's
+//! threads read the engine like any database, and leave requests for the node at the request queue.
 //!
 //! Invariants:
 //!
@@ -25,12 +25,12 @@ mod calls;
 mod commits;
 mod conversion;
 mod copy;
-mod desk;
 mod error;
-mod follower;
+mod in_flight;
 mod options;
-mod question;
-mod questions;
+mod pending;
+mod receiver;
+mod request_queue;
 mod search;
 mod status;
 mod worker;
@@ -43,24 +43,24 @@ use quorate_schema::Dictionary;
 use crate::recency::Recency;
 use crate::transport::Watch;
 use crate::wire::guest::Visit;
-use follower::Follower;
+use receiver::Receiver;
 
 pub use backup::ClusterBackup;
 pub(crate) use calls::UNNAMED;
-pub(crate) use desk::Desk;
 pub use error::GuestError;
 pub use options::GuestOptions;
+pub(crate) use request_queue::RequestQueue;
 pub use status::GuestStatus;
 pub use worker::AttachOptions;
 pub(crate) use worker::OwnerLink;
 
 /// Keeps a visit going: it ends when the last database and connection of the guest are dropped.
 pub(crate) struct Guest {
-    pub(crate) desk: Arc<Desk>,
+    pub(crate) request_queue: Arc<RequestQueue>,
     /// Only a worker has one.
     pub(crate) owner: Option<Arc<OwnerLink>>,
     pub(crate) recency: Arc<Recency>,
-    /// A forked child has no follower to wait for.
+    /// A forked child has no receiver to wait for.
     process: u32,
 }
 
@@ -75,23 +75,26 @@ impl Guest {
         let broken = |why| GuestError::Broken { addr: found.address.clone(), why };
         let dictionary = copy::parse(&found.admitted.ddl).map_err(|why| broken(why.to_string()))?;
         let (watch, waker) = Watch::new().map_err(GuestError::Io)?;
-        let desk = Arc::new(Desk::new(waker, &options));
+        let request_queue = Arc::new(RequestQueue::new(waker, &options));
         let (name, params) = (&found.admitted.name, options.database.clone());
         // The node chooses for a reader whose certificate lists classes.
         let chosen = found.admitted.classes.as_ref().map(|stored| chosen(&dictionary, stored));
-        let engine = quorate_engine::Database::open_with(name, dictionary, params, desk.clone())?;
+        let engine =
+            quorate_engine::Database::open_with(name, dictionary, params, request_queue.clone())?;
         if let Some(mut chosen) = chosen {
             chosen.extend(options.coming_class.clone());
             engine.applier().choose(chosen);
         }
         let (reached, canceller) = (found.address.clone(), options.canceller.clone());
-        let recency = Recency::new(Arc::<Desk>::clone(&desk), options.max_age);
+        let recency = Recency::new(Arc::<RequestQueue>::clone(&request_queue), options.max_age);
         let freshness = options.freshness.unwrap_or_default();
-        let follower = Follower::new(engine.applier(), Arc::clone(&desk), watch, address, options);
-        let follow = move || follower.run(found);
+        let receiver =
+            Receiver::new(engine.applier(), Arc::clone(&request_queue), watch, address, options);
+        let follow = move || receiver.run(found);
         Thread::named("quorate-guest").spawn(follow).map_err(GuestError::Io)?;
-        let guest = Arc::new(Self { desk, owner: None, recency, process: std::process::id() });
-        guest.desk.await_first_image(reached, canceller.as_ref())?;
+        let guest =
+            Arc::new(Self { request_queue, owner: None, recency, process: std::process::id() });
+        guest.request_queue.await_first_image(reached, canceller.as_ref())?;
         guest.recency.govern(&engine, freshness);
         Ok((engine, guest))
     }
@@ -108,7 +111,7 @@ fn chosen(dictionary: &Dictionary, names: &[String]) -> Vec<String> {
 impl Drop for Guest {
     fn drop(&mut self) {
         if self.process == std::process::id() {
-            self.desk.leave();
+            self.request_queue.leave();
         }
     }
 }

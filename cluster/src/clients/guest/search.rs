@@ -1,4 +1,4 @@
-//! Finding a node that serves the guest. Everything here blocks, so the follower leaves it to a
+//! Finding a node that serves the guest. Everything here blocks, so the receiver leaves it to a
 //! thread of its own.
 
 use std::time::{Duration, Instant};

@@ -94,7 +94,7 @@ impl Database {
         Ok(Self {
             engine,
             node: None,
-            keeper: None,
+            log_writer: None,
             key: None,
             procedures,
             services: Arc::default(),
@@ -162,7 +162,7 @@ impl Sharing {
     fn new(place: Place, database: Database, freshness: Freshness) -> Self {
         let workers = Workers::of(&database).expect("it was opened with shared memory");
         let of_cluster = database.cluster_status().map(|status| status.cluster_id as u32);
-        workers.set_data_id(of_cluster.or(database.keeper().map(|_| 0)));
+        workers.set_data_id(of_cluster.or(database.log_writer().map(|_| 0)));
         let standalone = database.node.is_none().then(|| database.engine.clone());
         standalone.iter().for_each(|engine| engine.show_lease(u64::MAX));
         let (_released, released) = mpsc::channel();
@@ -201,7 +201,7 @@ impl Sharing {
             place: Arc::clone(&self.place),
             backup: Arc::new(move |since, to| source.database.backup_for_worker(since, to)),
             status: Arc::new(move || reporter.database.cluster_status()),
-            names_commits: database.node.is_some() || database.keeper.is_some(),
+            names_commits: database.node.is_some() || database.log_writer.is_some(),
             freshness: self.freshness,
         };
         *stage = Stage::Serving(entrance.open(listener)?);
@@ -252,7 +252,7 @@ impl Database {
         to: &mut dyn Write,
     ) -> Result<BackupInfo, BackupError> {
         let Some(since) = since else {
-            let write = |to: &mut dyn Write| backup_giving_way(self, self.keeper(), to);
+            let write = |to: &mut dyn Write| backup_giving_way(self, self.log_writer(), to);
             let written = BackupInfo::sealing(to, self.key.as_ref(), write);
             return written.inspect(|_| self.note_backup(unix_ms()));
         };

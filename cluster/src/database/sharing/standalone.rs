@@ -69,7 +69,7 @@ impl Node for Standalone {
         permit: Permit,
     ) -> Result<CallHandle, CallError> {
         let database = &self.held.database;
-        if database.keeper.is_some() {
+        if database.log_writer.is_some() {
             return self.alone.call_async(request);
         }
         let queue = database.procedures.queue_of(&request);

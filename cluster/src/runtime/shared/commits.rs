@@ -12,8 +12,8 @@ use quorate_engine::{
 use quorate_forks::locks::MutexGuard;
 
 use super::super::command::Command;
+use super::super::job_thread::STEP_US;
 use super::super::wakeups::loop_loan::LoneTicket;
-use super::super::worker::STEP_US;
 use super::queue::Queued;
 use super::{Absent, Inbox, Shared, Stage};
 use crate::limits::WRITE_SET_BYTES_MAX;

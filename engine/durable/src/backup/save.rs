@@ -9,7 +9,7 @@ use tracing::warn;
 
 use super::frame::{FrameWriter, Kind, PLAIN};
 use super::{BackupError, BackupInfo};
-use crate::Keeper;
+use crate::LogWriter;
 use crate::schema_change::is_change;
 
 /// How much of the image is read at once.
@@ -17,7 +17,7 @@ const PIECE_OBJECTS: usize = 1 << 14;
 const PIECE_BYTES: usize = 1 << 20;
 
 /// Writes a full backup of `database` at its newest log index, without its `local` classes. Pass
-/// the `keeper` if the database is on disk.
+/// the `log_writer` if the database is on disk.
 ///
 /// Blocks until everything is written, and flushes `to`; a file is not synced. Commits continue
 /// meanwhile, and the versions that they replace stay in memory until the backup is done.
@@ -27,11 +27,11 @@ const PIECE_BYTES: usize = 1 << 20;
 /// [`BackupError::Write`].
 pub fn backup(
     database: &Database,
-    keeper: Option<&Keeper>,
+    log_writer: Option<&LogWriter>,
     to: impl Write,
 ) -> Result<BackupInfo, BackupError> {
     let mut image = database.applier().image_stream();
-    sync_log(keeper);
+    sync_log(log_writer);
     let info = BackupInfo {
         name: database.name().to_owned(),
         since: None,
@@ -48,8 +48,8 @@ pub fn backup(
 
 /// An increment will continue from the image, so a power cut must not lose commits that are in it.
 /// If the disk has failed, the backup is needed all the more.
-fn sync_log(keeper: Option<&Keeper>) {
-    if let Some(Err(error)) = keeper.map(Keeper::sync_log) {
+fn sync_log(log_writer: Option<&LogWriter>) {
+    if let Some(Err(error)) = log_writer.map(LogWriter::sync_log) {
         warn!(%error, "fsync failed, so the backup may contain commits that are not on disk");
     }
 }
@@ -62,12 +62,12 @@ fn sync_log(keeper: Option<&Keeper>) {
 /// [`BackupError::Write`], with [`io::ErrorKind::OutOfMemory`] in that case.
 pub fn backup_giving_way(
     database: &Database,
-    keeper: Option<&Keeper>,
+    log_writer: Option<&LogWriter>,
     to: impl Write,
 ) -> Result<BackupInfo, BackupError> {
     let gave_way = || io::Error::from(io::ErrorKind::OutOfMemory);
     let mut tap = database.applier().image_tap();
-    sync_log(keeper);
+    sync_log(log_writer);
     let (index, state_hash) = tap.image_state().ok_or_else(gave_way)?;
     let info = BackupInfo { name: database.name().to_owned(), since: None, index, state_hash };
     let mut frames = begin(tap.dictionary(), &info, to)?;
@@ -93,7 +93,7 @@ pub fn backup_giving_way(
 /// [`BackupError`].
 pub fn backup_since(
     database: &Database,
-    keeper: &Keeper,
+    log_writer: &LogWriter,
     since: Index,
     to: impl Write,
 ) -> Result<BackupInfo, BackupError> {
@@ -104,8 +104,8 @@ pub fn backup_since(
     if since > index {
         return Err(BackupError::Ahead { since, newest: index });
     }
-    keeper.sync_log()?;
-    let (first, end) = keeper.logged();
+    log_writer.sync_log()?;
+    let (first, end) = log_writer.logged();
     let first = if first == end { index.next() } else { first };
     let info =
         BackupInfo { name: database.name().to_owned(), since: Some(since), index, state_hash };
@@ -117,7 +117,7 @@ pub fn backup_since(
         next = since.next();
     }
     while next <= index {
-        let entries = keeper.read_log(next)?;
+        let entries = log_writer.read_log(next)?;
         if entries.first().is_none_or(|(found, _)| *found != next.0) {
             return Err(BackupError::TooOld { since, first });
         }

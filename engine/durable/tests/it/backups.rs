@@ -8,7 +8,7 @@ use std::thread;
 
 use crate::support::{Machine, dictionary, insert, insert_sized, numbers};
 use quorate_durable::{
-    Backup, BackupError, Durability, DurableError, Keeper, RestoreError, backup, backup_since,
+    Backup, BackupError, Durability, DurableError, LogWriter, RestoreError, backup, backup_since,
     restore_on,
 };
 use quorate_engine::{Database, DatabaseParams, Index};
@@ -22,15 +22,15 @@ fn in_memory() -> Database {
     Database::open("d", dictionary(), DatabaseParams::default()).unwrap()
 }
 
-fn full(db: &Database, keeper: Option<&Keeper>) -> Vec<u8> {
+fn full(db: &Database, log_writer: Option<&LogWriter>) -> Vec<u8> {
     let mut bytes = Vec::new();
-    backup(db, keeper, &mut bytes).unwrap();
+    backup(db, log_writer, &mut bytes).unwrap();
     bytes
 }
 
-fn since(db: &Database, keeper: &Keeper, index: u64) -> Vec<u8> {
+fn since(db: &Database, log_writer: &LogWriter, index: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
-    backup_since(db, keeper, Index(index), &mut bytes).unwrap();
+    backup_since(db, log_writer, Index(index), &mut bytes).unwrap();
     bytes
 }
 
@@ -75,15 +75,15 @@ fn a_backup_is_one_state_while_commits_go_on() {
 #[test]
 fn increments_lead_to_every_index() {
     let machine = Machine::default();
-    let (db, keeper) = machine.open(&durability()).unwrap();
+    let (db, log_writer) = machine.open(&durability()).unwrap();
     let insert = |number: u64| insert(&db, number).unwrap();
     (0..10).for_each(insert);
-    let all = full(&db, Some(&keeper));
+    let all = full(&db, Some(&log_writer));
     (10..20).for_each(insert);
-    let first = since(&db, &keeper, 10);
+    let first = since(&db, &log_writer, 10);
     (20..30).for_each(insert);
-    let second = since(&db, &keeper, 17);
-    let nothing = since(&db, &keeper, 30);
+    let second = since(&db, &log_writer, 17);
+    let nothing = since(&db, &log_writer, 30);
     let read = |bytes: &'static [u8]| Backup::read(bytes).unwrap();
     let [all, first, second, nothing] = [all, first, second, nothing].map(|b| &*b.leak());
     let chain = || read(all).then(read(first)).unwrap().then(read(second)).unwrap();
@@ -111,16 +111,16 @@ fn increments_lead_to_every_index() {
 #[test]
 fn increments_of_another_history_are_refused() {
     let (original, other) = (Machine::default(), Machine::default());
-    let (db, keeper) = original.open(&durability()).unwrap();
+    let (db, log_writer) = original.open(&durability()).unwrap();
     (0..20).for_each(|number| insert(&db, number).unwrap());
-    let early = full(&db, Some(&keeper));
+    let early = full(&db, Some(&log_writer));
     (20..30).for_each(|number| insert(&db, number).unwrap());
-    let late = since(&db, &keeper, 20);
+    let late = since(&db, &log_writer, 20);
     other.restore(Backup::read(&early[..]).unwrap()).unwrap();
-    let (db, keeper) = other.open(&durability()).unwrap();
+    let (db, log_writer) = other.open(&durability()).unwrap();
     assert_eq!(numbers(&db), (0..20).collect::<Vec<_>>());
     (20..40).for_each(|number| insert(&db, number + 1000).unwrap());
-    let of_other = since(&db, &keeper, 30);
+    let of_other = since(&db, &log_writer, 30);
     let chain = |end: &'static [u8]| {
         let [early, late] = [&early, &late].map(|bytes| Backup::read(&bytes[..]).unwrap());
         early.then(late).unwrap().then(Backup::read(end).unwrap()).unwrap()
@@ -129,11 +129,11 @@ fn increments_of_another_history_are_refused() {
     let Err(RestoreError::Increment { number: 2, error }) = refused else { panic!("{refused:?}") };
     assert!(matches!(*error, RestoreError::OtherHistory { index: Index(30) }), "{error:?}");
     // At log index 20 its log has only the placeholder of the backup.
-    let from_there = since(&db, &keeper, 20);
+    let from_there = since(&db, &log_writer, 20);
     let both = |end| Backup::read(&early[..]).unwrap().then(Backup::read(end).unwrap()).unwrap();
     assert_eq!(load(both(&from_there[..])).unwrap().state_hash(), db.state_hash());
     Backup::read(&from_there[..]).unwrap().verify(DatabaseParams::default()).unwrap();
-    let before = backup_since(&db, &keeper, Index(19), Vec::new()).map(drop);
+    let before = backup_since(&db, &log_writer, Index(19), Vec::new()).map(drop);
     assert!(matches!(before, Err(BackupError::TooOld { first: Index(21), .. })), "{before:?}");
 }
 
@@ -141,8 +141,8 @@ fn increments_of_another_history_are_refused() {
 fn an_increment_outside_the_log_is_refused() {
     let machine = Machine::default();
     let durability = Durability::sync("").checkpoint_bytes(1 << 16);
-    let (db, keeper) = machine.open(&durability).unwrap();
-    let ask = |since| backup_since(&db, &keeper, Index(since), Vec::new()).map(drop);
+    let (db, log_writer) = machine.open(&durability).unwrap();
+    let ask = |since| backup_since(&db, &log_writer, Index(since), Vec::new()).map(drop);
     assert!(matches!(ask(1), Err(BackupError::Ahead { newest: Index(0), .. })));
     let mut number = 0;
     while !matches!(ask(0), Err(BackupError::TooOld { .. })) {
@@ -160,8 +160,8 @@ fn a_chain_of_increments_has_all_that_was_committed_meanwhile() {
     const ALL: u64 = 3000;
     let machine = Machine::default();
     let durability = Durability::sync("").checkpoint_bytes(1 << 17);
-    let (db, keeper) = machine.open(&durability).unwrap();
-    let (mut chain, mut index) = (vec![full(&db, Some(&keeper))], Index(0));
+    let (db, log_writer) = machine.open(&durability).unwrap();
+    let (mut chain, mut index) = (vec![full(&db, Some(&log_writer))], Index(0));
     thread::scope(|scope| {
         let db = &db;
         let writer =
@@ -169,13 +169,13 @@ fn a_chain_of_increments_has_all_that_was_committed_meanwhile() {
         loop {
             let is_last = writer.is_finished();
             let mut bytes = Vec::new();
-            match backup_since(db, &keeper, index, &mut bytes) {
+            match backup_since(db, &log_writer, index, &mut bytes) {
                 Ok(info) => {
                     index = info.index;
                     chain.push(bytes);
                 }
                 Err(BackupError::TooOld { .. }) => {
-                    chain = vec![full(db, Some(&keeper))];
+                    chain = vec![full(db, Some(&log_writer))];
                     index = Backup::read(&chain[0][..]).unwrap().info().index;
                 }
                 Err(error) => panic!("{error}"),
@@ -186,7 +186,7 @@ fn a_chain_of_increments_has_all_that_was_committed_meanwhile() {
         }
     });
     (ALL..ALL + 10).for_each(|number| insert(&db, number).unwrap());
-    chain.push(since(&db, &keeper, index.0));
+    chain.push(since(&db, &log_writer, index.0));
     let mut all = chain.iter().map(|bytes| Backup::read(&bytes[..]).unwrap());
     let first = all.next().unwrap();
     let restored = load(all.fold(first, |chain, next| chain.then(next).unwrap())).unwrap();
@@ -215,10 +215,10 @@ fn a_length_of_four_gib_takes_no_memory() {
 #[test]
 fn a_folder_with_a_database_is_left_alone() {
     let machine = Machine::default();
-    let (db, keeper) = machine.open(&durability()).unwrap();
+    let (db, log_writer) = machine.open(&durability()).unwrap();
     insert(&db, 7).unwrap();
-    let bytes = full(&db, Some(&keeper));
-    drop((db, keeper));
+    let bytes = full(&db, Some(&log_writer));
+    drop((db, log_writer));
     let refused = machine.restore(Backup::read(&bytes[..]).unwrap());
     assert!(matches!(refused, Err(RestoreError::NotEmpty)), "{refused:?}");
     assert_eq!(numbers(&machine.open(&durability()).unwrap().0), [7]);
@@ -240,10 +240,10 @@ fn a_restore_that_does_not_end_is_not_taken_for_a_database() {
         machine.lose_power(&mut Random::for_disk(operations));
         let copy = Machine(machine.0.clone().map(|disk| disk.copy()));
         match copy.open(&durability()) {
-            Ok((opened, _keeper)) if numbers(&opened).is_empty() => {
+            Ok((opened, _log_writer)) if numbers(&opened).is_empty() => {
                 assert!(!has_restored, "{which}, {operations}: lost what was restored");
             }
-            Ok((opened, _keeper)) => {
+            Ok((opened, _log_writer)) => {
                 whole += 1;
                 assert_eq!(opened.state_hash(), db.state_hash());
                 continue;
@@ -252,7 +252,7 @@ fn a_restore_that_does_not_end_is_not_taken_for_a_database() {
             Err(error) => panic!("{which}, {operations}: {error}"),
         }
         machine.restore(read()).unwrap();
-        let (opened, _keeper) = machine.open(&durability()).unwrap();
+        let (opened, _log_writer) = machine.open(&durability()).unwrap();
         assert_eq!(opened.state_hash(), db.state_hash());
     }
     assert!(refused > 5 && whole > 5, "{refused} refused, {whole} whole");
@@ -276,12 +276,12 @@ mod slow {
     #[test]
     fn damaged_and_cut_backups_are_refused() {
         let machine = Machine::default();
-        let (db, keeper) = machine.open(&durability()).unwrap();
+        let (db, log_writer) = machine.open(&durability()).unwrap();
         (0..30).for_each(|number| insert_sized(&db, number, 40).unwrap());
-        let all = full(&db, Some(&keeper));
+        let all = full(&db, Some(&log_writer));
         let increment = {
             (30..60).for_each(|number| insert_sized(&db, number, 40).unwrap());
-            since(&db, &keeper, 30)
+            since(&db, &log_writer, 30)
         };
         let restore = |all: &[u8], increment: &[u8]| {
             load(Backup::read(all)?.then(Backup::read(increment)?)?).map(|db| db.state_hash())

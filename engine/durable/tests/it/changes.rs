@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::support::{DDL, Machine, insert, numbers};
 use quorate_durable::doctor::{Verdict, examine_on, salvage_on};
-use quorate_durable::{Backup, BackupError, Durability, DurableError, Keeper};
+use quorate_durable::{Backup, BackupError, Durability, DurableError, LogWriter};
 use quorate_durable::{backup, backup_since};
 use quorate_engine::{
     Database, DatabaseParams, EvolveError, Index, SchemaChangeError, dictionary_digest,
@@ -25,20 +25,20 @@ const CHANGES: [(&str, &str); 6] = [
     ("class Extra {", "drop class Extra; local class Spare {"),
 ];
 
-fn replace(db: &Database, keeper: &Keeper, old: &str, new: &str) -> Changed {
+fn replace(db: &Database, log_writer: &LogWriter, old: &str, new: &str) -> Changed {
     let from = db.dictionary();
     let text = from.to_ddl();
     assert!(text.contains(old), "{old} in {text}");
     let to = Dictionary::parse(&text.replacen(old, new, 1)).unwrap();
     let to = from.changed_to(&to, db.visible_index().0).unwrap();
-    keeper.switch_schema(dictionary_digest(from), Arc::new(to))
+    log_writer.switch_schema(dictionary_digest(from), Arc::new(to))
 }
 
 type Changed = Result<Index, SchemaChangeError>;
 
-fn change(db: &Database, keeper: &Keeper, number: usize) -> Changed {
+fn change(db: &Database, log_writer: &LogWriter, number: usize) -> Changed {
     let (old, new) = CHANGES[number];
-    replace(db, keeper, old, new)
+    replace(db, log_writer, old, new)
 }
 
 /// The log index, and everything that is replicated there.
@@ -47,7 +47,7 @@ fn state(db: &Database) -> (Index, u128, u128) {
 }
 
 /// Opens with exactly this schema, so that opening changes nothing.
-fn open_as(machine: &Machine, db: &Database, durability: &Durability) -> (Database, Keeper) {
+fn open_as(machine: &Machine, db: &Database, durability: &Durability) -> (Database, LogWriter) {
     machine.open_as(&db.dictionary().to_ddl(), durability).unwrap()
 }
 
@@ -61,7 +61,7 @@ fn often() -> Durability {
 
 /// Commits before and after each change. Returns the state at each log index.
 fn grow(machine: &Machine, durability: &Durability, between: u64) -> Vec<(Index, u128, u128)> {
-    let (db, keeper) = machine.open(durability).unwrap();
+    let (db, log_writer) = machine.open(durability).unwrap();
     let mut states = vec![state(&db)];
     for number in 0..=CHANGES.len() {
         for _ in 0..between {
@@ -69,7 +69,7 @@ fn grow(machine: &Machine, durability: &Durability, between: u64) -> Vec<(Index,
             states.push(state(&db));
         }
         if number < CHANGES.len() {
-            change(&db, &keeper, number).unwrap();
+            change(&db, &log_writer, number).unwrap();
             states.push(state(&db));
         }
     }
@@ -79,37 +79,37 @@ fn grow(machine: &Machine, durability: &Durability, between: u64) -> Vec<(Index,
 #[test]
 fn changes_write_no_checkpoint_and_are_made_again_at_opening() {
     let machine = Machine::default();
-    let (mut db, mut keeper) = machine.open(&never()).unwrap();
+    let (mut db, mut log_writer) = machine.open(&never()).unwrap();
     for number in 0..CHANGES.len() {
         insert(&db, number as u64).unwrap();
-        change(&db, &keeper, number).unwrap();
+        change(&db, &log_writer, number).unwrap();
         let before = state(&db);
-        drop(keeper);
-        (db, keeper) = open_as(&machine, &db, &never());
+        drop(log_writer);
+        (db, log_writer) = open_as(&machine, &db, &never());
         db.check().unwrap();
         assert_eq!(state(&db), before, "change {number}");
         assert_eq!(examine_on(&machine.disks()).unwrap().verdict, Verdict::Whole(before.0));
     }
-    drop((db, keeper));
+    drop((db, log_writer));
     assert!(machine.0[1..].iter().all(|disk| disk.names_of(".log") == 0));
 }
 
 #[test]
 fn a_renaming_program_opens_a_checkpoint_from_before_the_changes() {
     let machine = Machine::default();
-    let (db, keeper) = machine.open(&often()).unwrap();
+    let (db, log_writer) = machine.open(&often()).unwrap();
     (0..60).for_each(|number| insert(&db, number).unwrap());
-    drop((db, keeper));
+    drop((db, log_writer));
     let renamed = DDL.replace("string text;", "string words was text;");
-    let (db, keeper) = machine.open_as(&renamed, &never()).unwrap();
-    replace(&db, &keeper, "string words was text;", "string words was text; date day = 3;")
+    let (db, log_writer) = machine.open_as(&renamed, &never()).unwrap();
+    replace(&db, &log_writer, "string words was text;", "string words was text; date day = 3;")
         .unwrap();
     insert(&machine.copy().open(&never()).unwrap().0, 60).unwrap();
-    replace(&db, &keeper, "date day = 3;", "drop field day;").unwrap();
+    replace(&db, &log_writer, "date day = 3;", "drop field day;").unwrap();
     let hash = db.state_hash();
-    drop((db, keeper));
+    drop((db, log_writer));
     for (text, name) in [(&*renamed, "words"), (DDL, "text")] {
-        let (db, _keeper) = machine.copy().open_as(text, &never()).unwrap();
+        let (db, _log_writer) = machine.copy().open_as(text, &never()).unwrap();
         assert_eq!((db.state_hash(), &*db.dictionary().classes()[0].fields[1].name), (hash, name));
     }
 }
@@ -121,23 +121,23 @@ fn a_power_cut_at_any_step_leaves_the_state_before_or_after() {
         let machine = Machine::default();
         let mut outcomes = [0; 2];
         for number in 0..CHANGES.len() {
-            let (db, keeper) = machine.open(&durability).unwrap();
+            let (db, log_writer) = machine.open(&durability).unwrap();
             (0..20).for_each(|more| insert(&db, 100 * number as u64 + more).unwrap());
             let (before, all) = (state(&db), numbers(&db));
-            drop(keeper);
+            drop(log_writer);
             let start = machine.copy();
-            let (db, keeper) = open_as(&machine, &db, &durability);
-            change(&db, &keeper, number).unwrap();
+            let (db, log_writer) = open_as(&machine, &db, &durability);
+            change(&db, &log_writer, number).unwrap();
             let after = state(&db);
             for operation in 0.. {
                 let cut = start.copy();
-                let (db, keeper) = cut.open(&durability).unwrap();
+                let (db, log_writer) = cut.open(&durability).unwrap();
                 cut.0[0].fail_after(Some(operation));
-                let changed = change(&db, &keeper, number);
-                drop((db, keeper));
+                let changed = change(&db, &log_writer, number);
+                drop((db, log_writer));
                 cut.lose_power(&mut Random::for_disk(operation));
                 let verdict = examine_on(&cut.disks()).unwrap().verdict;
-                let (db, keeper) = cut.open(&durability).unwrap();
+                let (db, log_writer) = cut.open(&durability).unwrap();
                 let (found, at) = (state(&db), format!("change {number}, operation {operation}"));
                 match changed {
                     Ok(_) => assert_eq!(found, after, "{at}"),
@@ -147,7 +147,7 @@ fn a_power_cut_at_any_step_leaves_the_state_before_or_after() {
                 assert_eq!(verdict, Verdict::Whole(found.0), "{at}");
                 outcomes[usize::from(found == after)] += 1;
                 insert(&db, 1000).unwrap();
-                drop((db, keeper));
+                drop((db, log_writer));
                 assert_eq!(
                     numbers(&cut.open(&durability).unwrap().0),
                     [&all[..], &[1000]].concat()
@@ -167,17 +167,17 @@ fn a_commit_after_a_failed_change_is_stored_or_refused() {
     let mut refused = 0;
     for seed in 0..120 {
         let (machine, mut chance) = (Machine::default(), Random::for_disk(seed));
-        let (db, keeper) = machine.open(&never()).unwrap();
+        let (db, log_writer) = machine.open(&never()).unwrap();
         insert(&db, 0).unwrap();
         let error = Passing::ALL[chance.below(10) as usize];
         let (after, lasts) = (chance.below(2), 2 + chance.below(4));
         machine.0[0].begin_trouble(Trouble { error, after, lasts, chance: Random::for_disk(seed) });
-        let changed = change(&db, &keeper, 0);
+        let changed = change(&db, &log_writer, 0);
         refused += u32::from(matches!(changed, Err(SchemaChangeError::Unavailable { .. })));
         let stored = (0..5).filter(|number| *number == 0 || insert(&db, *number).is_ok());
         let stored: Vec<u64> = stored.collect();
         machine.0[0].heal();
-        drop((db, keeper));
+        drop((db, log_writer));
         assert_eq!(numbers(&machine.open(&never()).unwrap().0), stored, "seed {seed}");
     }
     assert!(refused > 30, "{refused}");
@@ -185,10 +185,10 @@ fn a_commit_after_a_failed_change_is_stored_or_refused() {
 
 #[test]
 fn increments_pass_a_refused_change_and_begin_again_at_one_that_is_made() {
-    let (db, keeper) = Machine::default().open(&never()).unwrap();
+    let (db, log_writer) = Machine::default().open(&never()).unwrap();
     let restored = |full: &[u8], since: Index| {
         let mut increment = Vec::new();
-        backup_since(&db, &keeper, since, &mut increment)?;
+        backup_since(&db, &log_writer, since, &mut increment)?;
         let backup = Backup::read(full).unwrap().then(Backup::read(&*increment).unwrap()).unwrap();
         let copy = Database::open("d", backup.dictionary().clone(), DatabaseParams::default());
         let copy = copy.unwrap();
@@ -197,15 +197,16 @@ fn increments_pass_a_refused_change_and_begin_again_at_one_that_is_made() {
     };
     (0..2).for_each(|number| insert(&db, number).unwrap());
     let (mut first, mut second) = (Vec::new(), Vec::new());
-    let since = backup(&db, Some(&keeper), &mut first).unwrap().index;
-    let twice = replace(&db, &keeper, "string text;", "string text; date d = 0; unique hash<d> x;");
+    let since = backup(&db, Some(&log_writer), &mut first).unwrap().index;
+    let twice =
+        replace(&db, &log_writer, "string text;", "string text; date d = 0; unique hash<d> x;");
     assert!(matches!(twice, Err(SchemaChangeError::Evolve(EvolveError::NotUnique { .. }))));
     assert_eq!(restored(&first, since).unwrap(), state(&db));
     insert(&db, 2).unwrap();
     assert_eq!(restored(&first, since).unwrap(), state(&db));
 
-    let changed = change(&db, &keeper, 1).unwrap();
-    backup(&db, Some(&keeper), &mut second).unwrap();
+    let changed = change(&db, &log_writer, 1).unwrap();
+    backup(&db, Some(&log_writer), &mut second).unwrap();
     insert(&db, 3).unwrap();
     assert!(matches!(restored(&first, since), Err(BackupError::TooOld { .. })));
     assert_eq!(restored(&second, changed).unwrap(), state(&db));
@@ -236,7 +237,8 @@ fn the_doctor_salvages_a_state_with_the_schema_of_its_time() {
             if what.contains("schema") && matches!(opened, Err(DurableError::NoSchema)) {
                 continue;
             }
-            let (db, _keeper) = opened.unwrap_or_else(|error| panic!("{seed}, {what}: {error}"));
+            let (db, _log_writer) =
+                opened.unwrap_or_else(|error| panic!("{seed}, {what}: {error}"));
             assert_eq!(state(&db), states[index.0 as usize], "seed {seed}, {what}");
             insert(&db, 1_000_000).unwrap();
             earlier += u32::from(state(&db).1 != states.last().unwrap().1);
@@ -249,19 +251,19 @@ fn the_doctor_salvages_a_state_with_the_schema_of_its_time() {
 #[test]
 fn a_checkpoint_from_before_a_change_is_salvaged_without_any_log() {
     let machine = Machine::default();
-    let (db, keeper) = machine.open(&often()).unwrap();
+    let (db, log_writer) = machine.open(&often()).unwrap();
     (0..60).for_each(|number| insert(&db, number).unwrap());
-    drop((db, keeper));
-    let (db, keeper) = machine.open(&never()).unwrap();
+    drop((db, log_writer));
+    let (db, log_writer) = machine.open(&never()).unwrap();
     for number in 0..3 {
-        change(&db, &keeper, number).unwrap();
+        change(&db, &log_writer, number).unwrap();
     }
-    drop((db, keeper));
+    drop((db, log_writer));
     machine.0[0].edit(|files| files.retain(|name, _| name == "schema"));
     let new = Simulated::default();
     let index = salvage_on(&machine.disks(), Arc::new(new.clone())).unwrap().index;
     let [_, a, b] = machine.0;
-    let (db, _keeper) = Machine([new, a, b]).open(&never()).unwrap();
+    let (db, _log_writer) = Machine([new, a, b]).open(&never()).unwrap();
     assert!(index > Index(0));
     assert_eq!(numbers(&db), (0..index.0.min(60)).collect::<Vec<_>>());
 }
@@ -269,12 +271,12 @@ fn a_checkpoint_from_before_a_change_is_salvaged_without_any_log() {
 #[test]
 fn an_outdated_schema_file_is_refused() {
     let machine = Machine::default();
-    let (db, keeper) = machine.open(&never()).unwrap();
+    let (db, log_writer) = machine.open(&never()).unwrap();
     insert(&db, 0).unwrap();
     let mut outdated = Vec::new();
     machine.0[0].copy().edit(|files| outdated.clone_from(&files["schema"]));
-    change(&db, &keeper, 1).unwrap();
-    drop((db, keeper));
+    change(&db, &log_writer, 1).unwrap();
+    drop((db, log_writer));
     machine.0[0].edit(|files| drop(files.insert("schema".into(), outdated)));
     assert!(matches!(machine.open(&never()), Err(DurableError::NoSchema)));
 }
@@ -283,10 +285,10 @@ fn an_outdated_schema_file_is_refused() {
 fn the_schema_file_forgets_the_schemas_that_no_checkpoint_has() {
     let machine = Machine::default();
     for round in 0..40 {
-        let (db, keeper) = machine.open(&often()).unwrap();
+        let (db, log_writer) = machine.open(&often()).unwrap();
         (0..12).for_each(|more| insert(&db, 50 + 81 * (12 * round + more)).unwrap());
         let class = format!("\nclass Added{round} {{ date day; }};\nclass Item");
-        replace(&db, &keeper, "\nclass Item", &class).unwrap();
+        replace(&db, &log_writer, "\nclass Item", &class).unwrap();
     }
     let mut text = Vec::new();
     machine.0[0].edit(|files| text.clone_from(&files["schema"]));

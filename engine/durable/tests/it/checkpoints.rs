@@ -27,12 +27,12 @@ fn fill(db: &Database, numbers: std::ops::Range<u64>, bytes: usize) {
 fn a_checkpoint_never_holds_commits_that_the_log_may_lose() {
     let machine = Machine::default();
     let durability = Durability::every("", Duration::from_secs(3600)).checkpoint_bytes(50_000);
-    let (db, keeper) = machine.open(&durability).unwrap();
+    let (db, log_writer) = machine.open(&durability).unwrap();
     fill(&db, 0..120, 1000);
     let cut = Machine(machine.0.clone().map(|disk| disk.copy_cut()));
-    drop((db, keeper));
+    drop((db, log_writer));
     for life in 0..3 {
-        let (db, _keeper) = cut.open(&durability).unwrap();
+        let (db, _log_writer) = cut.open(&durability).unwrap();
         assert!(numbers(&db).len() > 30, "there was a checkpoint");
         insert_sized(&db, 1000 + life, 10).unwrap();
         insert_sized(&db, 2000 + life, 10).unwrap();
@@ -44,9 +44,9 @@ fn a_checkpoint_never_holds_commits_that_the_log_may_lose() {
 fn damage_to_one_checkpoint_costs_nothing() {
     let machine = Machine::default();
     let durability = Durability::sync("").checkpoint_bytes(40_000);
-    let (db, keeper) = machine.open(&durability).unwrap();
+    let (db, log_writer) = machine.open(&durability).unwrap();
     fill(&db, 0..200, 1000);
-    drop((db, keeper));
+    drop((db, log_writer));
     let mut damaged = 0;
     for which in 1..3 {
         let mut places = Vec::new();
@@ -59,7 +59,7 @@ fn damage_to_one_checkpoint_costs_nothing() {
         for (name, at) in places {
             let copy = Machine(machine.0.clone().map(|disk| disk.copy()));
             copy.0[which].edit(|files| files.get_mut(&name).unwrap()[at + 100] ^= 1);
-            let (db, _keeper) = copy.open(&durability).unwrap();
+            let (db, _log_writer) = copy.open(&durability).unwrap();
             assert_eq!(numbers(&db).len(), 200, "{name} of {which} at {at}");
             damaged += 1;
         }
@@ -73,11 +73,11 @@ fn the_log_stays_within_bounds() {
     let durability = Durability::sync("").checkpoint_bytes(CHECKPOINT_BYTES as u64);
     let short_lives = Machine::default();
     for life in 0..40 {
-        let (db, _keeper) = short_lives.open(&durability).unwrap();
+        let (db, _log_writer) = short_lives.open(&durability).unwrap();
         fill(&db, 100 * life..100 * life + 20, 10_000);
     }
     let failing = Machine::default();
-    let (db, _keeper) = failing.open(&durability).unwrap();
+    let (db, _log_writer) = failing.open(&durability).unwrap();
     failing.0[1..].iter().for_each(|disk| disk.fail_after(Some(3)));
     fill(&db, 0..60, 10_000);
     failing.0[1..].iter().for_each(|disk| disk.fail_after(None));
@@ -93,7 +93,7 @@ fn the_log_stays_within_bounds() {
 fn a_full_disk_is_not_full_for_ever() {
     let machine = Machine::default();
     let durability = Durability::sync("").checkpoint_bytes(1 << 20); // files of 256 KiB
-    let (db, _keeper) = machine.open(&durability).unwrap();
+    let (db, _log_writer) = machine.open(&durability).unwrap();
     machine.0[0].limit_files(Some(4));
     let mut refused = 0;
     for number in 0..400 {
@@ -120,7 +120,7 @@ fn a_power_cut_at_the_first_opening_is_forgotten() {
 
 #[test]
 fn all_live_nodes_are_this_one() {
-    let (db, _keeper) = Machine::default().open(&Durability::sync("")).unwrap();
+    let (db, _log_writer) = Machine::default().open(&Durability::sync("")).unwrap();
     let mut con = db.connect().unwrap();
     let tx = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
     let values = [("number", Value::Unsigned(1)), ("text", Value::Text("x".into()))];
@@ -133,9 +133,9 @@ fn all_live_nodes_are_this_one() {
 fn an_opening_that_fails_destroys_nothing() {
     let machine = Machine::default();
     let durability = Durability::sync("").checkpoint_bytes(40_000);
-    let (db, keeper) = machine.open(&durability).unwrap();
+    let (db, log_writer) = machine.open(&durability).unwrap();
     fill(&db, 0..200, 1000);
-    drop((db, keeper));
+    drop((db, log_writer));
     let turn_all_bits = || {
         for disk in &machine.0[1..] {
             disk.edit(|files| {

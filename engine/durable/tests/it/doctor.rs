@@ -23,16 +23,16 @@ fn durability() -> Durability {
 fn grown(seed: u64) -> (Machine, Vec<u64>) {
     let (machine, mut chance, mut next) = (Machine::default(), Random::for_disk(seed), 0);
     for _ in 0..4 {
-        let (db, keeper) = machine.open(&durability()).unwrap();
+        let (db, log_writer) = machine.open(&durability()).unwrap();
         machine.0[0].fail_after(Some(40 + chance.below(300)));
         for _ in 0..chance.below(120) {
             let _ = insert_sized(&db, next, 300 + chance.below(2000) as usize);
             next += 1;
         }
-        drop((db, keeper));
+        drop((db, log_writer));
         machine.lose_power(&mut chance);
     }
-    let (db, _keeper) = machine.open(&durability()).unwrap();
+    let (db, _log_writer) = machine.open(&durability()).unwrap();
     (0..chance.below(20)).for_each(|more| insert(&db, next + more).unwrap());
     let numbers = numbers(&db);
     (machine, numbers)
@@ -62,7 +62,8 @@ fn anything_but_a_damaged_database_is_left_alone() {
 
 fn folder_with(path: &Path, numbers: u64) {
     let durability = Durability::sync(path).checkpoint_bytes(1 << 30);
-    let (db, _keeper) = open("d", dictionary(), DatabaseParams::default(), &durability).unwrap();
+    let (db, _log_writer) =
+        open("d", dictionary(), DatabaseParams::default(), &durability).unwrap();
     (0..numbers).for_each(|number| insert_sized(&db, number, 100).unwrap());
 }
 
@@ -92,7 +93,7 @@ fn a_folder_is_salvaged_and_its_damaged_files_are_kept() {
     let salvaged = salvage(folder).unwrap();
     assert_eq!((salvaged.index, &salvaged.given_up[..]), (Index(6), &[(Index(8), Index(10))][..]));
     assert_eq!(fs::read(salvaged.aside[0].join("00000001.log")).unwrap(), bytes);
-    let (db, _keeper) = open().unwrap();
+    let (db, _log_writer) = open().unwrap();
     assert_eq!(numbers(&db), (0..6).collect::<Vec<_>>());
     assert!(matches!(examine(folder), Err(DoctorError::Folder(_))), "it is open");
 }
@@ -117,7 +118,7 @@ mod slow {
                     format!("seed {seed}, {what}: {found:?}, {:?}", opened.as_ref().err());
                 let state = |index: Index| &history[..index.0 as usize];
                 match (found.verdict, opened) {
-                    (Verdict::Whole(index) | Verdict::Usable(index), Ok((db, _keeper))) => {
+                    (Verdict::Whole(index) | Verdict::Usable(index), Ok((db, _log_writer))) => {
                         assert_eq!(numbers(&db), state(index), "{context}");
                         usable += u64::from(found.verdict == Verdict::Usable(index));
                     }
@@ -128,7 +129,7 @@ mod slow {
                         assert_eq!(salvaged.index, index);
                         assert_eq!(content(&new)["beside"], [7; 9]);
                         let [_, a, b] = copy.0;
-                        let (db, _keeper) = Machine([new, a, b]).open(&durability()).unwrap();
+                        let (db, _log_writer) = Machine([new, a, b]).open(&durability()).unwrap();
                         assert_eq!(numbers(&db), state(index), "{context}");
                         insert(&db, 1_000_000).unwrap();
                         saved += 1;

@@ -201,17 +201,17 @@ fn writer_of_fixtures() {
     let folder = tempfile::tempdir().unwrap();
     let durability = durability(folder.path());
     let opened = open("fixture", dictionary(), DatabaseParams::default(), &durability);
-    let (db, keeper) = opened.unwrap();
+    let (db, log_writer) = opened.unwrap();
     let mut files = BTreeMap::new();
     (1..=BEFORE_BACKUP).for_each(|number| live(&db, number));
     let mut bytes = Vec::new();
-    backup(&db, Some(&keeper), &mut bytes).unwrap();
+    backup(&db, Some(&log_writer), &mut bytes).unwrap();
     files.insert("full".to_owned(), bytes);
     (BEFORE_BACKUP + 1..=ALL).for_each(|number| live(&db, number));
     let mut bytes = Vec::new();
-    backup_since(&db, &keeper, Index(BEFORE_BACKUP), &mut bytes).unwrap();
+    backup_since(&db, &log_writer, Index(BEFORE_BACKUP), &mut bytes).unwrap();
     files.insert("increment".to_owned(), bytes);
-    drop((db, keeper));
+    drop((db, log_writer));
     files.extend(files_in(folder.path()));
     assert!(files.contains_key("checkpoint-0/state") && files.contains_key("log/state"));
     let target = fixtures().join(release);
@@ -237,7 +237,7 @@ fn files_of_earlier_releases_are_read() {
         for transactions in ALL..ALL + 3 {
             let durability = durability(folder.path());
             let opened = open("f", dictionary(), DatabaseParams::default(), &durability);
-            let (db, _keeper) = opened.unwrap();
+            let (db, _log_writer) = opened.unwrap();
             assert!(content(&db) == expected(transactions), "{release:?} after {transactions}");
             live(&db, transactions + 1);
         }

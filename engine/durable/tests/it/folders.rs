@@ -7,12 +7,12 @@ use std::{env, fs};
 
 use crate::support::{dictionary, insert_sized, numbers};
 use quorate_durable::doctor::{Verdict, examine, salvage};
-use quorate_durable::{Durability, Keeper, open};
+use quorate_durable::{Durability, LogWriter, open};
 use quorate_engine::{Database, DatabaseParams, Index};
 use quorate_kit::mount::Mounts;
 
 /// Files are short, so that commits need new ones.
-fn opened(folder: impl Into<PathBuf>) -> (Database, Keeper) {
+fn opened(folder: impl Into<PathBuf>) -> (Database, LogWriter) {
     let durability = Durability::sync(folder).checkpoint_bytes(1 << 16);
     open("d", dictionary(), DatabaseParams::default(), &durability).unwrap()
 }
@@ -51,7 +51,7 @@ fn a_small_database_takes_little_room() {
     let durability = Durability::sync(place.path());
     for number in 0..3 {
         let opened = open("d", dictionary(), DatabaseParams::default(), &durability);
-        let (db, _keeper) = opened.unwrap();
+        let (db, _log_writer) = opened.unwrap();
         insert_sized(&db, number, 100).unwrap();
         let bytes: usize = content(place.path()).values().map(Vec::len).sum();
         assert!(bytes < (200 + 192) << 10, "{bytes} bytes for {number} records and one more");
@@ -78,7 +78,7 @@ fn a_relative_folder_is_that_of_the_directory_it_was_opened_in() {
         drop(databases);
         assert_eq!(content(&elsewhere), BTreeMap::new());
         for (town, first) in towns.iter().zip([0, 1000]) {
-            let (db, _keeper) = opened(town.join("data/shop"));
+            let (db, _log_writer) = opened(town.join("data/shop"));
             assert_eq!(numbers(&db), (first..first + 100).collect::<Vec<_>>());
         }
     });
@@ -88,13 +88,13 @@ fn a_relative_folder_is_that_of_the_directory_it_was_opened_in() {
 fn a_copy_in_the_place_of_a_folder_that_was_moved_is_left_alone() {
     let place = tempfile::tempdir().unwrap();
     let [folder, moved] = ["db", "moved"].map(|name| place.path().join(name));
-    let (db, keeper) = opened(&folder);
+    let (db, log_writer) = opened(&folder);
     fill(&db, 0);
     fs::rename(&folder, &moved).unwrap();
     copy(&moved, &folder);
     let before = content(&folder);
     fill(&db, 100);
-    drop((db, keeper));
+    drop((db, log_writer));
     assert!(content(&folder) == before, "the copy was written to");
     assert_eq!(numbers(&opened(&moved).0), (0..200).collect::<Vec<_>>());
 }
@@ -104,9 +104,9 @@ fn save_in_place(folder: &Path) {
     let log = folder.join("log");
     // Each transaction has a block, except that the ones salvaged earlier share one.
     for (round, block, left) in [(1, 7, 7), (2, 3, 9)] {
-        let (db, keeper) = opened(folder);
+        let (db, log_writer) = opened(folder);
         (0..10).for_each(|number| insert_sized(&db, 100 * round + number, 100).unwrap());
-        drop((db, keeper));
+        drop((db, log_writer));
         let mut files = (1..9).map(|number| log.join(format!("{number:08x}.log")));
         let file = files.find(|file| file.exists()).unwrap();
         let mut bytes = fs::read(&file).unwrap();
@@ -118,7 +118,7 @@ fn save_in_place(folder: &Path) {
         assert!(content(&salvaged.aside[0]).values().any(|kept| *kept == bytes));
         assert_eq!(examine(folder).unwrap().verdict, Verdict::Whole(Index(left)));
     }
-    let (db, _keeper) = opened(folder);
+    let (db, _log_writer) = opened(folder);
     assert_eq!(numbers(&db), (100..107).chain(200..202).collect::<Vec<_>>());
     fill(&db, 1000);
 }

@@ -7,8 +7,8 @@ use quorate_schema::Value;
 
 #[test]
 fn history_is_forgotten_between_transactions_and_kept_for_an_open_one() {
-    let (db, _keeper) = Machine::default().open(&Durability::sync("")).unwrap();
-    // The keeper can be quicker than the end of the transaction that it stores.
+    let (db, _log_writer) = Machine::default().open(&Durability::sync("")).unwrap();
+    // The log writer can be quicker than the end of the transaction that it stores.
     let is_forgotten = |number| {
         insert(&db, number).unwrap();
         db.applier().floor() == db.visible_index()
@@ -27,7 +27,7 @@ fn history_is_forgotten_between_transactions_and_kept_for_an_open_one() {
 
 #[test]
 fn history_is_kept_for_submissions_whose_transactions_have_ended() {
-    let (db, _keeper) = Machine::default().open(&Durability::sync("")).unwrap();
+    let (db, _log_writer) = Machine::default().open(&Durability::sync("")).unwrap();
     let mut connection = db.connect().unwrap();
     for round in 0..200_u64 {
         let mut submit = |number: u64| {

@@ -55,9 +55,9 @@ fn power_cuts_while_writing_lose_nothing_and_show_nothing() {
         let machine = Machine::default();
         machine.0[0].fail_after(Some(limit));
         machine.0[1].fail_after(Some(limit));
-        let stored = machine
-            .open(&with(1))
-            .map_or(0, |(db, _keeper)| (20..30).take_while(|it| insert(&db, *it).is_ok()).count());
+        let stored = machine.open(&with(1)).map_or(0, |(db, _log_writer)| {
+            (20..30).take_while(|it| insert(&db, *it).is_ok()).count()
+        });
         assert!(!is_readable(&machine));
         machine.lose_power(&mut Random::for_disk(limit));
         assert!(count(&machine, &with(1)) >= stored);
@@ -180,9 +180,9 @@ fn copies_of_a_folder_share_no_nonce() {
     let (machine, mut batches) = (filled(&with(1), 2), BTreeSet::new());
     for number in 2..5 {
         let copy = machine.copy();
-        let (db, keeper) = copy.open(&with(1)).unwrap();
+        let (db, log_writer) = copy.open(&with(1)).unwrap();
         insert(&db, number).unwrap();
-        drop((db, keeper));
+        drop((db, log_writer));
         batches.extend(blocks(&copy).into_iter().filter(|block| block.starts_with(b"QLB1")));
     }
     let nonces = BTreeSet::from_iter(batches.iter().map(|it| &it[body_end(it) - 48..][..32]));
@@ -212,10 +212,10 @@ fn a_converted_log_still_tells_whether_it_was_cut() {
 fn the_doctor_examines_without_the_key_and_salvages_with_it() {
     let place = tempfile::tempdir().unwrap();
     let (folder, params) = (place.path(), DatabaseParams::default);
-    let (db, keeper) =
+    let (db, log_writer) =
         open("d", dictionary(), params(), &Durability::sync(folder).with_key(key(1))).unwrap();
     (0..5).for_each(|number| insert(&db, number).unwrap());
-    drop((db, keeper));
+    drop((db, log_writer));
     assert_eq!(doctor::examine(folder).unwrap().verdict, Verdict::Whole(Index(5)));
     let mut bytes = fs::read(folder.join("log/00000001.log")).unwrap();
     bytes[3 * 4096 + 60] ^= 1;

@@ -18,9 +18,9 @@ const PLACE: &str = "double lat; double lon;";
 /// A machine with one record, which was opened with these schemas in turn.
 fn upgraded(older: &str, newer: &str) -> Machine {
     let machine = Machine::default();
-    let (db, keeper) = machine.open_as(older, &Durability::sync("")).unwrap();
+    let (db, log_writer) = machine.open_as(older, &Durability::sync("")).unwrap();
     insert(&db, 5).unwrap();
-    drop((db, keeper));
+    drop((db, log_writer));
     drop(machine.open_as(newer, &Durability::sync("")).unwrap());
     machine
 }
@@ -52,14 +52,15 @@ fn appended_and_renamed_fields_and_new_classes_move_nothing() {
     let newer = schema(item, "double lat; double lon; int4 n = 7;")
         .replace("class Item", "class First { string text; }; class Item");
     let older = schema(ITEM, PLACE);
-    let (db, _keeper) = upgraded(&older, &newer).open_as(&older, &Durability::sync("")).unwrap();
+    let (db, _log_writer) =
+        upgraded(&older, &newer).open_as(&older, &Durability::sync("")).unwrap();
     assert_eq!(numbers(&db), [5]);
 }
 
 #[test]
 fn moving_the_new_field_to_the_end_restores_the_positions() {
     let first_value = |machine: &Machine, durability: Durability| {
-        let (db, _keeper) = machine.open(&durability).unwrap();
+        let (db, _log_writer) = machine.open(&durability).unwrap();
         let mut con = db.connect().unwrap();
         let tx = con.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
         let (_, record) = tx.scan("Item").unwrap().next().unwrap();

@@ -16,7 +16,7 @@ fn cut_again_and_again(durability: &Durability) -> (u32, u64) {
         let (machine, mut chance) = (Machine::default(), Random::for_disk(seed));
         let (mut acknowledged, mut in_doubt, mut next) = (Vec::new(), Vec::new(), 1);
         for _ in 0..12 {
-            let (db, keeper) = machine.open(durability).unwrap();
+            let (db, log_writer) = machine.open(durability).unwrap();
             db.check().unwrap();
             let found = numbers(&db);
             let is_there = |number: &u64| found.binary_search(number).is_ok();
@@ -37,7 +37,7 @@ fn cut_again_and_again(durability: &Durability) -> (u32, u64) {
                 }
                 next += 1;
             }
-            drop((db, keeper));
+            drop((db, log_writer));
             machine.lose_power(&mut chance);
             cuts += 1;
         }
@@ -59,7 +59,7 @@ fn a_disk_that_fails_ends_the_writing_and_not_the_reading() {
     let durability = Durability::sync("").checkpoint_bytes(40_000);
     for operations in 0..12 {
         let machine = Machine::default();
-        let (db, keeper) = machine.open(&durability).unwrap();
+        let (db, log_writer) = machine.open(&durability).unwrap();
         insert(&db, 1).unwrap();
         machine.0[0].fail_after(Some(operations));
         let failed = (2..20).find_map(|number| Some((number, insert(&db, number).err()?)));
@@ -68,11 +68,11 @@ fn a_disk_that_fails_ends_the_writing_and_not_the_reading() {
         assert!(refused.contains("NotStored"), "after {operations}: {refused}");
         let there: Vec<u64> = (1..failed).collect();
         assert_eq!(numbers(&db), there);
-        drop(keeper);
+        drop(log_writer);
         assert_eq!(numbers(&db), there);
         // A refused commit is absent; a commit in doubt may be present.
         machine.0[0].heal();
-        let (db, _keeper) = machine.open(&durability).unwrap();
+        let (db, _log_writer) = machine.open(&durability).unwrap();
         let may_be_there =
             format!("{why:?}").contains("InDoubt") && numbers(&db).len() > there.len();
         let found = numbers(&db).len() as u64;
@@ -85,7 +85,8 @@ fn a_real_folder_keeps_a_database() {
     let folder = tempfile::tempdir().unwrap();
     let durability = Durability::sync(folder.path().join("db")).checkpoint_bytes(1 << 16);
     for round in 0..4 {
-        let (db, keeper) = open("d", dictionary(), DatabaseParams::default(), &durability).unwrap();
+        let (db, log_writer) =
+            open("d", dictionary(), DatabaseParams::default(), &durability).unwrap();
         assert_eq!(numbers(&db), (0..100 * round).collect::<Vec<_>>());
         let again = open("d", dictionary(), DatabaseParams::default(), &durability);
         assert!(matches!(again, Err(DurableError::Folder { .. })), "two have one folder");
@@ -97,7 +98,7 @@ fn a_real_folder_keeps_a_database() {
                 });
             }
         });
-        drop(keeper);
+        drop(log_writer);
     }
     let other = Dictionary::parse("declare database d; class Other { string text; list; };");
     let other = open("d", other.unwrap(), DatabaseParams::default(), &durability);
@@ -111,7 +112,8 @@ const WORKER: &str = "QUORATE_TEST_FOLDER";
 fn worker() {
     let Ok(folder) = std::env::var(WORKER) else { return };
     let durability = Durability::every(folder, Duration::from_millis(20)).checkpoint_bytes(1 << 17);
-    let (db, _keeper) = open("d", dictionary(), DatabaseParams::default(), &durability).unwrap();
+    let (db, _log_writer) =
+        open("d", dictionary(), DatabaseParams::default(), &durability).unwrap();
     let first = numbers(&db).last().map_or(0, |last| last + 1);
     for number in first.. {
         insert(&db, number).unwrap();
@@ -161,7 +163,7 @@ mod slow {
             process.wait().unwrap();
         }
         let durability = Durability::sync(folder.path());
-        let (db, _keeper) =
+        let (db, _log_writer) =
             open("d", dictionary(), DatabaseParams::default(), &durability).unwrap();
         let found = numbers(&db);
         assert!(found.last() >= newest.as_ref() && newest > Some(5_000), "{newest:?}");

@@ -7,10 +7,10 @@ use std::process::{Command, Stdio};
 use std::{env, fs, process};
 
 use crate::support::{dictionary, insert_sized};
-use quorate_durable::{Durability, DurableError, Keeper, open};
+use quorate_durable::{Durability, DurableError, LogWriter, open};
 use quorate_engine::{Database, DatabaseParams};
 
-fn opened(folder: &Path) -> Result<(Database, Keeper), DurableError> {
+fn opened(folder: &Path) -> Result<(Database, LogWriter), DurableError> {
     open("d", dictionary(), DatabaseParams::default(), &Durability::sync(folder))
 }
 
@@ -88,9 +88,9 @@ fn a_folder_that_is_open_is_refused_with_the_process_that_has_it() {
 #[test]
 fn a_schema_that_only_a_newer_release_can_read_is_not_called_damaged() {
     let place = tempfile::tempdir().unwrap();
-    let (db, keeper) = opened(place.path()).unwrap();
+    let (db, log_writer) = opened(place.path()).unwrap();
     insert_sized(&db, 1, 10).unwrap();
-    drop((db, keeper));
+    drop((db, log_writer));
     let file = place.path().join("log/schema");
     let kept = fs::read_to_string(&file).unwrap();
     let (head, text) = kept.split_once('\n').unwrap();

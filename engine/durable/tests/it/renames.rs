@@ -1,7 +1,7 @@
 //! Schema changes that rename or drop classes and fields, in a standalone database on disk.
 
 use crate::support::{DDL, Machine, filled, insert, numbers, schema_file};
-use quorate_durable::{Backup, Durability, Keeper, backup, backup_since, restore_on};
+use quorate_durable::{Backup, Durability, LogWriter, backup, backup_since, restore_on};
 use quorate_engine::{Access, Database, DatabaseParams, Index, Isolation};
 use quorate_kit::Random;
 use quorate_schema::{Dictionary, Value};
@@ -47,7 +47,7 @@ fn a_rename_changes_no_data_and_programs_take_turns() {
     let machine = filled(&durability(), 50);
     let (before, mut next) = (schema_file(&machine), 50);
     for _ in 0..3 {
-        let (db, keeper) = machine.open_as(RENAMED, &durability()).unwrap();
+        let (db, log_writer) = machine.open_as(RENAMED, &durability()).unwrap();
         db.check().unwrap();
         assert_eq!(
             db.dictionary().to_ddl(),
@@ -55,7 +55,7 @@ fn a_rename_changes_no_data_and_programs_take_turns() {
         );
         assert_eq!(wares(&db).0, ids(next));
         insert_ware(&db, next);
-        drop((db, keeper));
+        drop((db, log_writer));
         let file = schema_file(&machine);
         assert!(file.contains("unsigned<8> id was number;"), "the names are kept: {file}");
         // The description of the stored data is unchanged, for older versions of the library too.
@@ -64,7 +64,7 @@ fn a_rename_changes_no_data_and_programs_take_turns() {
         let since = |file: &str| file.split_once(", checksum").unwrap().0.to_owned();
         assert_eq!(since(&file), since(&before), "no record was written anew");
 
-        let (db, _keeper) = machine.open(&durability()).unwrap();
+        let (db, _log_writer) = machine.open(&durability()).unwrap();
         assert_eq!(numbers(&db), (0..=next).collect::<Vec<_>>());
         insert(&db, next + 1).unwrap();
         next += 2;
@@ -75,7 +75,7 @@ fn a_rename_changes_no_data_and_programs_take_turns() {
 fn a_field_is_dropped_once_and_its_name_is_free() {
     let machine = filled(&durability(), 50);
     for life in 0..3 {
-        let (db, _keeper) = machine.open_as(DROPPED, &durability()).unwrap();
+        let (db, _log_writer) = machine.open_as(DROPPED, &durability()).unwrap();
         db.check().unwrap();
         assert_eq!(wares(&db), (ids(50 + life), Value::Signed(7)));
         insert_ware(&db, 50 + life);
@@ -85,7 +85,7 @@ fn a_field_is_dropped_once_and_its_name_is_free() {
     // In a new database the same schema means the same.
     let machine = Machine::default();
     for life in 0..2 {
-        let (db, _keeper) = machine.open_as(DROPPED, &durability()).unwrap();
+        let (db, _log_writer) = machine.open_as(DROPPED, &durability()).unwrap();
         insert_ware(&db, life);
         assert_eq!(wares(&db), (ids(life + 1), Value::Signed(7)));
     }
@@ -94,7 +94,7 @@ fn a_field_is_dropped_once_and_its_name_is_free() {
 /// The values that a release's program finds in its own field, which it then sets in all records.
 fn use_release(machine: &Machine, fields: &str, own: &str, new: i64) -> Vec<Value> {
     let text = format!("declare database d; class A {{ list; {fields} }};");
-    let (db, _keeper) = machine.open_as(&text, &durability().fields_by_name()).unwrap();
+    let (db, _log_writer) = machine.open_as(&text, &durability().fields_by_name()).unwrap();
     db.check().unwrap();
     let mut con = db.connect().unwrap();
     let work = |tx: &quorate_engine::Transaction<'_>| {
@@ -153,10 +153,10 @@ fn a_power_cut_drops_all_or_nothing() {
             *(if has_text { &mut before } else { &mut after }) += 1;
             assert!(!(has_text && is_open), "disk {which}, operation {operation}");
             if has_text {
-                let (db, _keeper) = cut.copy().open(&durability()).unwrap();
+                let (db, _log_writer) = cut.copy().open(&durability()).unwrap();
                 assert_eq!(numbers(&db).len(), 60);
             }
-            let (db, _keeper) = cut.open_as(DROPPED, &durability()).unwrap();
+            let (db, _log_writer) = cut.open_as(DROPPED, &durability()).unwrap();
             db.check().unwrap();
             assert_eq!(wares(&db), (ids(60), Value::Signed(7)));
             open += u32::from(is_open);
@@ -171,15 +171,15 @@ fn a_power_cut_drops_all_or_nothing() {
 #[test]
 fn backups_and_increments_go_on_behind_a_rename() {
     let machine = filled(&durability(), 20);
-    let (db, keeper) = machine.open(&durability()).unwrap();
+    let (db, log_writer) = machine.open(&durability()).unwrap();
     let (mut full, mut more) = (Vec::new(), Vec::new());
-    let info = backup(&db, Some(&keeper), &mut full).unwrap();
-    drop((db, keeper));
-    let (db, keeper): (Database, Keeper) = machine.open_as(RENAMED, &durability()).unwrap();
+    let info = backup(&db, Some(&log_writer), &mut full).unwrap();
+    drop((db, log_writer));
+    let (db, log_writer): (Database, LogWriter) = machine.open_as(RENAMED, &durability()).unwrap();
     insert_ware(&db, 20);
-    backup_since(&db, &keeper, info.index, &mut more).unwrap();
+    backup_since(&db, &log_writer, info.index, &mut more).unwrap();
     let mut renamed = Vec::new();
-    backup(&db, Some(&keeper), &mut renamed).unwrap();
+    backup(&db, Some(&log_writer), &mut renamed).unwrap();
 
     let both = Backup::read(&full[..]).unwrap().then(Backup::read(&more[..]).unwrap()).unwrap();
     let restored = Machine::default();
@@ -187,7 +187,7 @@ fn backups_and_increments_go_on_behind_a_rename() {
     let index = restore_on("d", both, params(), &durability(), restored.disks()).unwrap();
     assert_eq!(index, Index(21));
     for (text, is_renamed) in [(DDL, false), (RENAMED, true)] {
-        let (db, _keeper) = restored.open_as(text, &durability()).unwrap();
+        let (db, _log_writer) = restored.open_as(text, &durability()).unwrap();
         assert_eq!(if is_renamed { wares(&db).0.len() } else { numbers(&db).len() }, 21);
     }
     // In memory it has the names of the program that made it.

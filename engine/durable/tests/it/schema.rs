@@ -42,7 +42,7 @@ fn newer_schemas_are_applied_one_after_the_other() {
         let machine = filled(&durability, 100);
         let mut next = 100;
         for text in NEWER.map(newer).iter().flat_map(|text| [text, text]) {
-            let (db, _keeper) = machine.open_as(text, &durability).unwrap();
+            let (db, _log_writer) = machine.open_as(text, &durability).unwrap();
             db.check().unwrap();
             assert_eq!(numbers(&db), (0..next).collect::<Vec<_>>());
             assert_eq!(kinds(&db), if text.contains("kind") { next as usize } else { 0 });
@@ -74,17 +74,17 @@ fn cut_everywhere(durability: &Durability, count: u64) -> (u32, u32) {
             drop(opened);
             cut.lose_power(&mut Random::for_disk(operation));
 
-            let (db, _keeper) = cut.copy().open(durability).unwrap();
+            let (db, _log_writer) = cut.copy().open(durability).unwrap();
             assert_eq!(numbers(&db), all, "{at}");
             let is_newer = db.dictionary().classes()[0].field("kind").is_some();
             assert!(is_newer || !is_open, "{at}: the schema change is lost");
             *(if is_newer { &mut after } else { &mut before }) += 1;
-            let (db, keeper) = cut.open_as(&text, durability).unwrap();
+            let (db, log_writer) = cut.open_as(&text, durability).unwrap();
             db.check().unwrap();
             assert_eq!((numbers(&db), kinds(&db)), (all.clone(), all.len()), "{at}");
             insert(&db, 1000).unwrap();
-            drop((db, keeper));
-            let (db, _keeper) = cut.open_as(&text, durability).unwrap();
+            drop((db, log_writer));
+            let (db, _log_writer) = cut.open_as(&text, durability).unwrap();
             assert_eq!(numbers(&db).last(), Some(&1000), "{at}");
             open += u32::from(is_open);
             if open > 12 {
@@ -113,7 +113,7 @@ fn a_change_while_open_is_whole_or_absent_after_a_failing_disk_and_a_cut() {
         let machine = filled(&durability, 20);
         let (mut next, mut possible) = (20, 1..=1);
         for round in 0..6 {
-            let (db, keeper) = machine.open(&durability).unwrap();
+            let (db, log_writer) = machine.open(&durability).unwrap();
             let (from, classes) = (db.dictionary(), db.dictionary().classes().len());
             assert!(possible.contains(&classes), "seed {seed}: {classes} of {possible:?}");
             assert_eq!(numbers(&db), (0..next).collect::<Vec<_>>(), "seed {seed}");
@@ -123,15 +123,15 @@ fn a_change_while_open_is_whole_or_absent_after_a_failing_disk_and_a_cut() {
             let to = from.including(&format!("class Added{round} {{ date day; }};")).unwrap();
             let to = Arc::new(from.changed_to(&to, round).unwrap());
             // An increment syncs the log, so the records outlive the cut in both modes.
-            quorate_durable::backup_since(&db, &keeper, db.visible_index(), vec![]).unwrap();
+            quorate_durable::backup_since(&db, &log_writer, db.visible_index(), vec![]).unwrap();
             machine.0[chance.below(3) as usize].fail_after(Some(chance.below(12)));
-            let (outcome, now) = match keeper.switch_schema(dictionary_digest(from), to) {
+            let (outcome, now) = match log_writer.switch_schema(dictionary_digest(from), to) {
                 Ok(_) => (0, classes + 1..=classes + 1),
                 Err(SchemaChangeError::InDoubt { .. }) => (1, classes..=classes + 1),
                 Err(_) => (2, classes..=classes),
             };
             (outcomes[outcome], possible) = (outcomes[outcome] + 1, now);
-            drop((db, keeper));
+            drop((db, log_writer));
             machine.lose_power(&mut chance);
         }
     }
@@ -146,12 +146,12 @@ fn a_power_cut_after_the_change_takes_newer_commits_only() {
     let text = newer(NEWER[1]);
     for count in 1..30 {
         let machine = filled(&durability, 20);
-        let (db, keeper) = machine.open_as(&text, &durability).unwrap();
+        let (db, log_writer) = machine.open_as(&text, &durability).unwrap();
         (20..20 + count).for_each(|number| insert(&db, number).unwrap());
         let cut = Machine(machine.0.clone().map(|disk| disk.copy_cut()));
-        drop((db, keeper));
+        drop((db, log_writer));
         for life in 0..3 {
-            let (db, _keeper) = cut.open_as(&text, &durability).unwrap();
+            let (db, _log_writer) = cut.open_as(&text, &durability).unwrap();
             let found = numbers(&db);
             assert!(found.len() >= 20 + life, "{count}: {found:?}");
             assert_eq!(found, (0..found.len() as u64).collect::<Vec<_>>());
@@ -170,7 +170,7 @@ fn an_older_program_opens_a_folder_that_a_newer_one_extended() {
     let mut next = 50;
     for _ in 0..3 {
         for text in [&text, DDL] {
-            let (db, _keeper) = machine.open_as(text, &durability).unwrap();
+            let (db, _log_writer) = machine.open_as(text, &durability).unwrap();
             db.check().unwrap();
             assert_eq!(numbers(&db), (0..next).collect::<Vec<_>>());
             assert_eq!(kinds(&db), next as usize, "a new field has its default");
@@ -188,10 +188,10 @@ fn an_older_program_gets_its_index_back() {
     let machine = filled(&durability, 50);
     let without = newer("nullable date seen;").replace("unique tree<number> by_number;", "");
     assert!(!without.contains("by_number"));
-    let (db, keeper) = machine.open_as(&without, &durability).unwrap();
+    let (db, log_writer) = machine.open_as(&without, &durability).unwrap();
     assert_eq!(db.dictionary().index_count(), 0);
-    drop((db, keeper));
-    let (db, _keeper) = machine.open(&durability).unwrap();
+    drop((db, log_writer));
+    let (db, _log_writer) = machine.open(&durability).unwrap();
     db.check().unwrap();
     assert!(db.dictionary().classes()[0].index("by_number").unwrap().unique);
     assert!(db.dictionary().classes()[0].field("seen").is_some());
@@ -207,7 +207,7 @@ fn a_refused_schema_change_leaves_the_data_unchanged() {
     assert!(matches!(refused, Err(DurableError::Evolve(EvolveError::NotUnique { .. }))));
     let refused = machine.open_as(&newer("string kind;"), &durability).map(drop);
     assert!(refused.unwrap_err().to_string().contains("give a default"));
-    let (db, _keeper) = machine.open(&durability).unwrap();
+    let (db, _log_writer) = machine.open(&durability).unwrap();
     assert_eq!(numbers(&db).len(), 100);
 }
 
@@ -217,7 +217,7 @@ fn an_empty_database_takes_any_schema() {
     drop(machine.open(&Durability::sync("")).unwrap());
     let other = "declare database other; class Item { string number; };";
     drop(machine.open_as(other, &Durability::sync("")).unwrap());
-    let (db, _keeper) = machine.open(&Durability::sync("")).unwrap();
+    let (db, _log_writer) = machine.open(&Durability::sync("")).unwrap();
     insert(&db, 1).unwrap();
 }
 
@@ -250,7 +250,7 @@ fn a_damaged_schema_file_is_repaired_by_a_program_with_that_schema() {
             let refused = copy.open(&durability).map(drop);
             assert!(matches!(refused, Err(DurableError::NoSchema)), "{at}: {refused:?}");
         }
-        let (db, _keeper) = copy.open_as(&newer, &durability).unwrap();
+        let (db, _log_writer) = copy.open_as(&newer, &durability).unwrap();
         assert_eq!((numbers(&db).len(), kept(file(&copy))), (100, kept(whole.clone())), "{at}");
     }
 }
@@ -278,17 +278,17 @@ fn damage_to_one_checkpoint_costs_nothing_soon_after() {
     let durability = Durability::sync("").checkpoint_bytes(1 << 20);
     let machine = filled(&durability, 50);
     let text = newer(NEWER[1]);
-    let (db, keeper) = machine.open_as(&text, &durability).unwrap();
+    let (db, log_writer) = machine.open_as(&text, &durability).unwrap();
     insert_sized(&db, 50, 10).unwrap();
     until(|| machine.0[1..].iter().all(|disk| disk.names_of(".log") > 0));
-    drop((db, keeper));
+    drop((db, log_writer));
     for which in 1..3 {
         let copy = machine.copy();
         copy.0[which].edit(|files| {
             let logs = files.iter_mut().filter(|(name, _)| name.ends_with(".log"));
             logs.flat_map(|(_, bytes)| bytes).for_each(|byte| *byte = !*byte);
         });
-        let (db, _keeper) = copy.open_as(&text, &durability).unwrap();
+        let (db, _log_writer) = copy.open_as(&text, &durability).unwrap();
         assert_eq!(numbers(&db).len(), 51);
     }
 }
@@ -326,7 +326,7 @@ mod slow {
                 machine.0[chance.below(3) as usize].fail_after(Some(limit));
                 drop(machine.open_as(&text(wanted.min(3)), durability));
                 machine.lose_power(&mut chance);
-                let (db, _keeper) = machine.open_as(&text(schema), durability).unwrap();
+                let (db, _log_writer) = machine.open_as(&text(schema), durability).unwrap();
                 db.check().unwrap();
                 // Each schema has one more field. The older program works with the newer schema, if
                 // the change took effect.

@@ -10,10 +10,10 @@ use quorate_kit::{Log, Random};
 
 use crate::support::{Machine, insert_sized, numbers};
 
-/// The first write fails, and the thread that has tried it says so. The keeper tries again.
+/// The first write fails, and the thread that has tried it says so. The log writer tries again.
 fn is_tried_here(commit: impl Fn(&Database)) -> bool {
     let (machine, log) = (Machine::default(), Log::default());
-    let (db, _keeper) = machine.open(&Durability::sync("")).unwrap();
+    let (db, _log_writer) = machine.open(&Durability::sync("")).unwrap();
     let error = Passing::ALL.into_iter().find(|error| !error.is_for_want_of_room()).unwrap();
     machine.0[0].begin_trouble(Trouble { error, after: 0, lasts: 3, chance: Random::for_disk(1) });
     log.of(|| commit(&db));
@@ -22,7 +22,7 @@ fn is_tried_here(commit: impl Fn(&Database)) -> bool {
 }
 
 #[test]
-fn a_committer_stores_a_small_commit_and_leaves_a_large_one_to_the_keeper() {
+fn a_committer_stores_a_small_commit_and_leaves_a_large_one_to_the_log_writer() {
     assert!((0..1000).any(|_| is_tried_here(|db| insert_sized(db, 1, 10).unwrap())));
     assert!(!is_tried_here(|db| insert_sized(db, 1, 300_000).unwrap()));
 }
@@ -35,7 +35,7 @@ fn commits_keep_their_order_and_survive_whoever_stores_them() {
 
 fn commit_in_threads(durability: Durability) {
     let (machine, durability) = (Machine::default(), durability.checkpoint_bytes(40_000));
-    let (db, keeper) = machine.open(&durability).unwrap();
+    let (db, log_writer) = machine.open(&durability).unwrap();
     let write = |first: u64| {
         let (mut con, mut earlier) = (db.connect().unwrap(), None);
         for number in first..first + 500 {
@@ -50,7 +50,7 @@ fn commit_in_threads(durability: Durability) {
         }
     };
     thread::scope(|scope| (0..4).for_each(|part| drop(scope.spawn(move || write(part * 500)))));
-    drop((db, keeper));
+    drop((db, log_writer));
     machine.lose_power(&mut Random::for_disk(1));
     assert_eq!(numbers(&machine.open(&durability).unwrap().0), Vec::from_iter(0..2000));
 }

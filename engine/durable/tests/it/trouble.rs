@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use crate::support::{Machine, insert, insert_sized, numbers};
-use quorate_durable::{Durability, Fate, Keeper, Mode};
+use quorate_durable::{Durability, Fate, LogWriter, Mode};
 use quorate_engine::{Access, CommitError, CommitOptions, Database, Isolation, TransactionId};
 use quorate_kit::disk::{Passing, Trouble};
 use quorate_kit::{Random, until};
@@ -25,8 +25,8 @@ fn insert_within(db: &Database, number: u64, limit: Duration) -> Result<(), Comm
 }
 
 /// Asks until the outcome is known.
-fn settled(keeper: &Keeper, id: TransactionId) -> Fate {
-    let fates = std::iter::repeat_with(|| keeper.fate(id));
+fn settled(log_writer: &LogWriter, id: TransactionId) -> Fate {
+    let fates = std::iter::repeat_with(|| log_writer.fate(id));
     fates.take(100).find(|fate| !matches!(fate, Fate::Open { .. })).expect("the trouble is over")
 }
 
@@ -41,7 +41,7 @@ fn in_and_out_of_trouble(seed: u64, durability: &Durability, counts: &mut Counts
     let (machine, mut chance) = (Machine::default(), Random::for_disk(seed));
     let (mut there, mut next) = (Vec::new(), 0);
     for _ in 0..4 {
-        let (db, keeper) = machine.open(durability).unwrap();
+        let (db, log_writer) = machine.open(durability).unwrap();
         assert_eq!(numbers(&db), there, "seed {seed}");
         let mut in_doubt = Vec::new();
         for _ in 0..chance.below(80) {
@@ -68,12 +68,15 @@ fn in_and_out_of_trouble(seed: u64, durability: &Durability, counts: &mut Counts
         next += 1;
         counts.in_doubt += in_doubt.len() as u32;
         for (number, id) in in_doubt {
-            assert!(matches!(settled(&keeper, id), Fate::Committed(_)), "seed {seed}: {number}");
+            assert!(
+                matches!(settled(&log_writer, id), Fate::Committed(_)),
+                "seed {seed}: {number}"
+            );
             there.push(number);
         }
         there.sort_unstable();
         assert_eq!(numbers(&db), there, "seed {seed}");
-        drop((db, keeper));
+        drop((db, log_writer));
         if durability.mode == Mode::Sync {
             machine.lose_power(&mut chance);
         }
@@ -86,7 +89,7 @@ fn a_bad_moment_is_not_noticed() {
     let room = |error: &Passing| error.is_for_want_of_room();
     for (error, after) in Passing::ALL.iter().flat_map(|error| (0..4).map(move |at| (*error, at))) {
         let machine = Machine::default();
-        let (db, _keeper) = machine.open(&durability()).unwrap();
+        let (db, _log_writer) = machine.open(&durability()).unwrap();
         insert(&db, 1).unwrap();
         machine.0[0].begin_trouble(Trouble {
             error,
@@ -108,9 +111,9 @@ fn a_bad_moment_is_not_noticed() {
 #[test]
 fn a_refusal_quotes_the_system_error_and_leaves_the_data_as_it_was() {
     let machine = Machine::default();
-    let (db, keeper) = machine.open(&durability()).unwrap();
+    let (db, log_writer) = machine.open(&durability()).unwrap();
     insert(&db, 1).unwrap();
-    assert_eq!(keeper.trouble(), None);
+    assert_eq!(log_writer.trouble(), None);
     let error = Passing::Kind(std::io::ErrorKind::StorageFull);
     machine.0[0].begin_trouble(Trouble {
         error,
@@ -125,18 +128,18 @@ fn a_refusal_quotes_the_system_error_and_leaves_the_data_as_it_was() {
             "{refused}"
         );
     }
-    assert!(keeper.trouble().unwrap().contains("no storage space"));
+    assert!(log_writer.trouble().unwrap().contains("no storage space"));
     assert_eq!(numbers(&db), [1]);
     machine.0[0].heal();
     insert(&db, 7).unwrap();
-    assert_eq!((numbers(&db), keeper.trouble()), (vec![1, 7], None));
+    assert_eq!((numbers(&db), log_writer.trouble()), (vec![1, 7], None));
 }
 
 /// A commit in doubt gets its outcome when the disk works again, even without further commits.
 #[test]
 fn a_commit_in_doubt_is_decided_when_the_disk_works_again() {
     let machine = Machine::default();
-    let (db, keeper) = machine.open(&durability()).unwrap();
+    let (db, log_writer) = machine.open(&durability()).unwrap();
     insert(&db, 1).unwrap();
     let error = Passing::Number(5);
     machine.0[0].begin_trouble(Trouble {
@@ -149,11 +152,11 @@ fn a_commit_in_doubt_is_decided_when_the_disk_works_again() {
     let Err(CommitError::InDoubt(id)) = in_doubt else { panic!("{in_doubt:?}") };
     let refused = insert_within(&db, 3, Duration::from_millis(20));
     assert!(matches!(refused, Err(CommitError::NotStored { .. })), "{refused:?}");
-    let fate = keeper.fate(id);
+    let fate = log_writer.fate(id);
     assert!(matches!(&fate, Fate::Open { trouble } if trouble.contains("os error 5")), "{fate:?}");
     assert_eq!(numbers(&db), [1]);
     machine.0[0].heal();
-    assert!(matches!(settled(&keeper, id), Fate::Committed(_)));
+    assert!(matches!(settled(&log_writer, id), Fate::Committed(_)));
     assert_eq!(numbers(&db), [1, 2]);
 }
 
@@ -161,7 +164,7 @@ fn a_commit_in_doubt_is_decided_when_the_disk_works_again() {
 #[test]
 fn a_checkpoint_without_room_is_tried_again() {
     let machine = Machine::default();
-    let (db, _keeper) = machine.open(&Durability::sync("").checkpoint_bytes(50_000)).unwrap();
+    let (db, _log_writer) = machine.open(&Durability::sync("").checkpoint_bytes(50_000)).unwrap();
     machine.0[1..].iter().for_each(|disk| disk.limit_files(Some(1)));
     (0..60).for_each(|number| insert_sized(&db, number, 1000).unwrap());
     let has_image = || machine.0[1..].iter().any(|disk| disk.names_of(".log") > 0);

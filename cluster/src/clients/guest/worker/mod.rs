@@ -1,13 +1,13 @@
 //! Workers: guests on the owner's machine, which read its memory and have no copy.
 //!
 //! ```text
-//!   program's threads --commits, questions--> desk --> tether <--channel--> owner
+//!   program's threads --commits, requests--> queue --> owner connection <--channel--> owner
 //! ```
 //!
 //! The owner's side is `serving`.
 
 mod owner;
-mod tether;
+mod owner_connection;
 
 use std::sync::Arc;
 use std::thread;
@@ -17,13 +17,13 @@ use quorate_engine::{Attachment, DatabaseParams, OpenError};
 use quorate_forks::Thread;
 use quorate_forks::locks::Mutex;
 
-use super::desk::Desk;
+use super::request_queue::RequestQueue;
 use super::{Guest, GuestOptions, copy};
 use crate::clients::place::AttachError;
 use crate::fresh::Freshness;
 use crate::recency::Recency;
 use crate::transport::Watch;
-use tether::{Met, PAUSE, Tether};
+use owner_connection::{Met, OwnerConnection, PAUSE};
 
 pub(crate) use owner::OwnerLink;
 
@@ -108,8 +108,9 @@ impl Guest {
             }
         };
         let (watch, waker) = Watch::new()?;
-        let (desk, is_alone) = (Arc::new(Desk::new(waker, &options)), met.offer.node.is_none());
-        let link = Arc::new(OwnerLink::new(Arc::clone(&desk), name, is_alone));
+        let (request_queue, is_alone) =
+            (Arc::new(RequestQueue::new(waker, &options)), met.offer.node.is_none());
+        let link = Arc::new(OwnerLink::new(Arc::clone(&request_queue), name, is_alone));
         let described = (met.offer.name.as_str(), copy::parse(&met.offer.ddl)?, is_alone);
         let attachment = Attachment::open(described, options.database, link.clone());
         let attachment = attachment.map_err(|error| match error {
@@ -120,14 +121,21 @@ impl Guest {
         let engine = attachment.database().clone();
         let recency = Recency::new(Arc::<OwnerLink>::clone(&link), options.max_age);
         let reads = (Arc::clone(&recency), options.freshness);
-        let mut tether = Tether::new(attachment, Arc::clone(&link), watch.sockets(), reads);
-        tether.adopt(met)?;
-        let tether = Arc::new(Mutex::new(tether));
-        link.tether.get_or_init(|| Arc::downgrade(&tether));
-        Thread::named("quorate-tether").spawn(|| Tether::run(tether, watch))?;
+        let mut owner_connection =
+            OwnerConnection::new(attachment, Arc::clone(&link), watch.sockets(), reads);
+        owner_connection.adopt(met)?;
+        let owner_connection = Arc::new(Mutex::new(owner_connection));
+        link.owner_connection.get_or_init(|| Arc::downgrade(&owner_connection));
+        Thread::named("quorate-owner-link")
+            .spawn(|| OwnerConnection::run(owner_connection, watch))?;
         Ok((
             engine,
-            Arc::new(Self { desk, owner: Some(link), recency, process: std::process::id() }),
+            Arc::new(Self {
+                request_queue,
+                owner: Some(link),
+                recency,
+                process: std::process::id(),
+            }),
         ))
     }
 }

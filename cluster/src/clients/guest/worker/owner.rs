@@ -12,9 +12,9 @@ use quorate_forks::locks::{Mutex, RwLock};
 use quorate_forks::{Descriptor, send_descriptors};
 
 use super::super::commits::Body;
-use super::super::desk::Desk;
-use super::super::question::{Question, Reply};
-use super::tether::{Met, Tether};
+use super::super::pending::{Pending, Reply};
+use super::super::request_queue::RequestQueue;
+use super::owner_connection::{Met, OwnerConnection};
 use crate::admin::AdminAnswer;
 use crate::error::ClusterError;
 use crate::fresh::Freshness;
@@ -31,27 +31,27 @@ const BRIEFLY: Duration = Duration::from_secs(2);
 
 /// A worker's way to its owner, and to the owner's successors.
 pub(crate) struct OwnerLink {
-    pub(super) desk: Arc<Desk>,
+    pub(super) request_queue: Arc<RequestQueue>,
     /// The name under which the database is shared.
     pub(super) name: String,
     /// The owner is no node.
     pub(super) is_alone: bool,
     /// The socket to the owner whose memory the worker reads, if that owner is no node.
     pub(super) socket: RwLock<Option<Descriptor>>,
-    pub(super) tether: OnceLock<Weak<Mutex<Tether>>>,
+    pub(super) owner_connection: OnceLock<Weak<Mutex<OwnerConnection>>>,
     /// The last ones that came.
     figures: Mutex<Vec<u64>>,
 }
 
 impl OwnerLink {
-    pub(super) fn new(desk: Arc<Desk>, name: &str, is_alone: bool) -> Self {
+    pub(super) fn new(request_queue: Arc<RequestQueue>, name: &str, is_alone: bool) -> Self {
         let name = name.to_owned();
         Self {
-            desk,
+            request_queue,
             name,
             is_alone,
             socket: RwLock::default(),
-            tether: OnceLock::new(),
+            owner_connection: OnceLock::new(),
             figures: Mutex::default(),
         }
     }
@@ -60,7 +60,7 @@ impl OwnerLink {
     fn report(&self, topic: Topic, limit: Duration) -> Result<Report, String> {
         let slot = Slot::new();
         let reply = Reply::Report(Arc::clone(&slot));
-        self.desk.ask(Question::new(Request::Report(topic), reply, limit));
+        self.request_queue.ask(Pending::new(Request::Report(topic), reply, limit));
         slot.wait()
     }
 
@@ -78,7 +78,7 @@ impl OwnerLink {
         if self.is_alone {
             return Err(ClusterError::Alone);
         }
-        if self.desk.read_only {
+        if self.request_queue.read_only {
             let why = "a read-only worker cannot stop the node. Use close() to detach this worker";
             return Err(ClusterError::owner(why.to_owned()));
         }
@@ -104,11 +104,11 @@ impl OwnerLink {
                 _ => format!("the worker lost its owner: {error}"),
             })
         };
-        let met = Met::find(&self.name, self.desk.timeout);
+        let met = Met::find(&self.name, self.request_queue.timeout);
         let mut channel = met.map_err(|error| lost(io::Error::other(error)))?.channel;
         send_descriptors(channel.socket(), BACK_UP, &[] as &[Descriptor]).map_err(lost)?;
         channel.send(&encoded(&since), &[]).map_err(lost)?;
-        channel.socket().set_read_timeout(Some(6 * self.desk.timeout))?;
+        channel.socket().set_read_timeout(Some(6 * self.request_queue.timeout))?;
         loop {
             let message = channel.receive().map_err(lost)?;
             match decoded(&message).map_err(io::Error::other)? {
@@ -134,8 +134,8 @@ impl OwnerLink {
 impl Source for OwnerLink {
     fn ask(&self, freshness: Freshness, limit: Option<Duration>) -> Arc<FreshSlot> {
         match freshness {
-            Freshness::AtLeast(index) => self.desk.reach(index, limit),
-            _ => self.desk.fresh(freshness, limit),
+            Freshness::AtLeast(index) => self.request_queue.reach(index, limit),
+            _ => self.request_queue.fresh(freshness, limit),
         }
     }
 
@@ -158,18 +158,22 @@ impl Owner for OwnerLink {
         options: CommitOptions,
     ) -> Result<Arc<dyn CommitTicket>, CommitError> {
         let bytes = handover.parcel.len();
-        let (question, ticket) = self.desk.commit(Body::Parcel(handover), bytes, options)?;
-        let tether = self.tether.get().filter(|_| options.is_awaited).and_then(Weak::upgrade);
-        let unsent = match tether {
-            Some(tether) => Tether::commit_directly(&tether, question, &ticket.slot),
-            None => Some(question),
+        let (pending, ticket) =
+            self.request_queue.commit(Body::Parcel(handover), bytes, options)?;
+        let owner_connection =
+            self.owner_connection.get().filter(|_| options.is_awaited).and_then(Weak::upgrade);
+        let unsent = match owner_connection {
+            Some(owner_connection) => {
+                OwnerConnection::commit_directly(&owner_connection, pending, &ticket.slot)
+            }
+            None => Some(pending),
         };
-        unsent.into_iter().for_each(|question| self.desk.ask(question));
+        unsent.into_iter().for_each(|pending| self.request_queue.ask(pending));
         Ok(ticket)
     }
 
     fn catch_up(&self, index: Index, limit: Option<Duration>) -> bool {
-        self.desk.reach(index, limit).wait().is_ok()
+        self.request_queue.reach(index, limit).wait().is_ok()
     }
 
     fn figures(&self) -> Vec<u64> {

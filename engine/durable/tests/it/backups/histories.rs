@@ -1,7 +1,9 @@
 //! Backups of databases that branched from each other, mixed at random: a restore yields the
 //! history of one database, or names the increment that does not belong to it.
 
-use quorate_durable::{Backup, Durability, Keeper, RestoreError, backup, backup_since, restore_on};
+use quorate_durable::{
+    Backup, Durability, LogWriter, RestoreError, backup, backup_since, restore_on,
+};
 use quorate_engine::{Database, DatabaseParams, Index};
 use quorate_kit::Random;
 
@@ -19,7 +21,7 @@ struct Saved {
 
 struct Running {
     machine: Machine,
-    opened: Option<(Database, Keeper)>,
+    opened: Option<(Database, LogWriter)>,
     history: History,
     /// The state it began with; no increment can begin before.
     begins: usize,
@@ -79,14 +81,14 @@ impl World {
 
     fn save(&mut self, which: usize, chance: &mut Random) {
         let Running { opened, history, begins, .. } = &self.running[which];
-        let (db, keeper) = opened.as_ref().unwrap();
+        let (db, log_writer) = opened.as_ref().unwrap();
         let mut bytes = Vec::new();
         let since = if chance.below(3) == 0 {
-            backup(db, Some(keeper), &mut bytes).unwrap();
+            backup(db, Some(log_writer), &mut bytes).unwrap();
             None
         } else {
             let since = begins + chance.below((history.len() - begins) as u64 + 1) as usize;
-            backup_since(db, keeper, Index(since as u64), &mut bytes).unwrap();
+            backup_since(db, log_writer, Index(since as u64), &mut bytes).unwrap();
             Some(since)
         };
         self.saved.push(Saved { bytes, since, history: history.clone() });

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::support::{dictionary, insert_sized};
-use quorate_durable::{Durability, Keeper, Schedule, backup, backup_since, doctor, open};
+use quorate_durable::{Durability, LogWriter, Schedule, backup, backup_since, doctor, open};
 use quorate_engine::{Database, DatabaseParams, Index, Isolation};
 use quorate_kit::disk::Simulated;
 use quorate_log::{Log, Params};
@@ -12,7 +12,7 @@ use quorate_schema::Value;
 
 const MIB: u64 = 1 << 20;
 
-fn opened(durability: &Durability) -> (Database, Keeper) {
+fn opened(durability: &Durability) -> (Database, LogWriter) {
     open("d", dictionary(), DatabaseParams::default().with_segment_size_bytes(1 << 30), durability)
         .unwrap()
 }
@@ -40,7 +40,7 @@ fn churn(db: &Database, times: u64) {
 
 /// Opens the database, changes it this many times, and closes it.
 fn live(durability: &Durability, times: u64) {
-    let (db, _keeper) = opened(durability);
+    let (db, _log_writer) = opened(durability);
     churn(&db, times);
 }
 
@@ -60,13 +60,13 @@ fn an_interval_that_the_program_set_stays_as_it_is() {
 fn the_log_reaches_back_to_a_backup_in_later_lives_too() {
     let folder = tempfile::tempdir().unwrap();
     let durability = Durability::sync(folder.path());
-    let (db, keeper) = opened(&durability);
+    let (db, log_writer) = opened(&durability);
     churn(&db, 1);
-    let since = backup(&db, Some(&keeper), std::io::sink()).unwrap().index;
-    drop((db, keeper));
+    let since = backup(&db, Some(&log_writer), std::io::sink()).unwrap().index;
+    drop((db, log_writer));
     (0..3).for_each(|_| live(&durability, 72));
-    let (db, keeper) = opened(&durability);
-    assert_eq!(backup_since(&db, &keeper, since, std::io::sink()).unwrap().index, Index(217));
+    let (db, log_writer) = opened(&durability);
+    assert_eq!(backup_since(&db, &log_writer, since, std::io::sink()).unwrap().index, Index(217));
 }
 
 /// A schedule for a database in memory, whose newest checkpoint has this length.
@@ -131,10 +131,10 @@ mod slow {
     fn a_load_is_written_as_one_checkpoint_when_the_database_closes() {
         let folder = tempfile::tempdir().unwrap();
         let durability = Durability::sync(folder.path());
-        let (db, keeper) = opened(&durability);
+        let (db, log_writer) = opened(&durability);
         (0..260).for_each(|number| insert_sized(&db, number, 1 << 20).unwrap());
         let hash = db.state_hash();
-        drop((db, keeper));
+        drop((db, log_writer));
         assert_eq!(checkpoints(folder.path()), [Index(260)]);
         assert_eq!(opened(&durability).0.state_hash(), hash);
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use quorate_durable::{Disks, Durability, DurableError, Keeper, open_on};
+use quorate_durable::{Disks, Durability, DurableError, LogWriter, open_on};
 use quorate_engine::{Access, Database, DatabaseParams, Isolation};
 use quorate_kit::Random;
 use quorate_kit::disk::Simulated;
@@ -26,7 +26,7 @@ impl Machine {
         Disks { log, checkpoints: [a, b] }
     }
 
-    pub fn open(&self, durability: &Durability) -> Result<(Database, Keeper), DurableError> {
+    pub fn open(&self, durability: &Durability) -> Result<(Database, LogWriter), DurableError> {
         self.open_as(DDL, durability)
     }
 
@@ -34,7 +34,7 @@ impl Machine {
         &self,
         text: &str,
         durability: &Durability,
-    ) -> Result<(Database, Keeper), DurableError> {
+    ) -> Result<(Database, LogWriter), DurableError> {
         let dictionary = Dictionary::parse(text).unwrap();
         open_on("d", dictionary, DatabaseParams::default(), durability, self.disks())
     }
@@ -52,7 +52,7 @@ impl Machine {
 /// A machine with records in the log and in checkpoints.
 pub fn filled(durability: &Durability, count: u64) -> Machine {
     let machine = Machine::default();
-    let (db, _keeper) = machine.open(durability).unwrap();
+    let (db, _log_writer) = machine.open(durability).unwrap();
     (0..count).for_each(|number| insert(&db, number).unwrap());
     machine
 }

@@ -1,5 +1,5 @@
-//! A worker's channel: it sends the desk's questions, brings answers and events, and attaches again
-//! when the owner returns. No read waits for it.
+//! A worker's channel: it sends the request queue's requests, brings answers and events, and
+//! attaches again when the owner returns. No read waits for it.
 //!
 //! The worker's own thread serves the channel. But a thread that blocks for the only commit under
 //! way reads the channel itself for a moment, which spares two wake-ups.
@@ -17,10 +17,10 @@ use quorate_forks::{Descriptor, receive_descriptors, send_descriptors};
 use tracing::{info, warn};
 
 use super::super::commits::Body;
-use super::super::desk::{Desk, millis};
-use super::super::follower::{PATIENCE, PING};
-use super::super::question::Question;
-use super::super::questions::{Outlook, OwnerTerms, Questions};
+use super::super::in_flight::{InFlight, Outlook, OwnerTerms};
+use super::super::pending::Pending;
+use super::super::receiver::{PATIENCE, PING};
+use super::super::request_queue::{RequestQueue, millis};
 use super::OwnerLink;
 use crate::backoff::Spin;
 use crate::clients::place::{self, AttachError};
@@ -39,7 +39,7 @@ pub(super) const PAUSE: Duration = Duration::from_millis(50);
 /// How long a committing thread reads the channel itself. It cannot be interrupted meanwhile.
 const MOMENT: Duration = Duration::from_millis(50);
 
-/// The most reads before questions are answered and sent again.
+/// The most reads before requests are answered and sent again.
 const READS_A_STEP: usize = 16;
 
 /// An owner of the same build that has made its offer.
@@ -84,17 +84,17 @@ struct Direct {
 }
 
 /// The state of the channel.
-pub(super) struct Tether {
+pub(super) struct OwnerConnection {
     attachment: Attachment,
     link: Arc<OwnerLink>,
-    desk: Arc<Desk>,
+    request_queue: Arc<RequestQueue>,
     recency: Arc<Recency>,
     /// The worker's own default; without one it takes its owner's.
     freshness: Option<Freshness>,
     /// The owner is told of current readers no earlier than this.
     lease_due_at: Instant,
     sockets: Sockets,
-    questions: Questions,
+    in_flight: InFlight,
     line: Option<Line>,
     /// The cluster whose data the worker shows, and its epoch.
     history: Option<(u128, Epoch)>,
@@ -124,7 +124,7 @@ impl Direct {
     }
 }
 
-impl Tether {
+impl OwnerConnection {
     pub(super) fn new(
         attachment: Attachment,
         link: Arc<OwnerLink>,
@@ -133,9 +133,9 @@ impl Tether {
     ) -> Self {
         let now = Instant::now();
         Self {
-            questions: Questions::new(attachment.database().clone(), link.desk.timeout),
+            in_flight: InFlight::new(attachment.database().clone(), link.request_queue.timeout),
             attachment,
-            desk: Arc::clone(&link.desk),
+            request_queue: Arc::clone(&link.request_queue),
             link,
             recency,
             freshness,
@@ -172,7 +172,7 @@ impl Tether {
             Ok(receive_descriptors(channel.socket(), false)?.1)
         })?;
         self.history = history;
-        self.questions.owner = Some(OwnerTerms {
+        self.in_flight.owner = Some(OwnerTerms {
             is_alone: self.link.is_alone,
             names_commits: offer.names_commits,
             clock_zero: offered_at,
@@ -182,7 +182,7 @@ impl Tether {
         self.direct = Some(Box::new(Direct { socket, spin: Spin::default() }));
         let watched = self.link.is_alone.then(|| channel.socket().try_clone()).transpose()?;
         let mut line = channel.into_line()?;
-        line.send(FromGuest::Identify(self.desk.client_id.0).encode())?;
+        line.send(FromGuest::Identify(self.request_queue.client_id.0).encode())?;
         *self.link.socket.write() = watched.map(Descriptor::new);
         let shares_lease = has_same_clock || self.link.is_alone;
         self.attachment.share_lease(shares_lease);
@@ -197,7 +197,7 @@ impl Tether {
         self.lease_due_at = asked_at;
         self.line = Some(line);
         self.due_at = asked_at;
-        self.desk.announce(|state| {
+        self.request_queue.announce(|state| {
             state.node = node;
             state.address = format!("unix:{}", path.display());
             state.trouble = (!offer.is_current).then(|| "the owner is not up to date".to_owned());
@@ -209,15 +209,15 @@ impl Tether {
     }
 
     /// Serves the channel until the worker is dropped.
-    pub(super) fn run(tether: Arc<Mutex<Self>>, mut watch: Watch) {
+    pub(super) fn run(owner_connection: Arc<Mutex<Self>>, mut watch: Watch) {
         loop {
-            let mut own = tether.lock();
-            if !own.take_questions() {
+            let mut own = owner_connection.lock();
+            if !own.take_requests() {
                 return;
             }
             let has_more = if own.line.is_some() { own.step() } else { own.look_for_owner() };
             let now = Instant::now();
-            let due = own.questions.next_due(now).map_or(own.due_at, |due| due.min(own.due_at));
+            let due = own.in_flight.next_due(now).map_or(own.due_at, |due| due.min(own.due_at));
             // The thread that reads the channel meets the deadlines, and wakes this one afterwards.
             let left =
                 if own.direct.is_none() { MOMENT } else { due.saturating_duration_since(now) };
@@ -229,16 +229,16 @@ impl Tether {
     }
 
     /// Sends a commit, and reads the channel until its slot is filled, for a moment at most. Gives
-    /// the question back if the channel is in use.
+    /// the request back if the channel is in use.
     pub(super) fn commit_directly(
-        tether: &Mutex<Self>,
-        question: Question,
+        owner_connection: &Mutex<Self>,
+        pending: Pending,
         slot: &CommitSlot,
-    ) -> Option<Question> {
-        let Some(mut own) = tether.try_lock() else { return Some(question) };
-        let is_free = own.line.is_some() && own.take_questions() && !own.questions.has_commits();
-        let Some(mut direct) = own.direct.take_if(|_| is_free) else { return Some(question) };
-        own.questions.add(question);
+    ) -> Option<Pending> {
+        let Some(mut own) = owner_connection.try_lock() else { return Some(pending) };
+        let is_free = own.line.is_some() && own.take_requests() && !own.in_flight.has_commits();
+        let Some(mut direct) = own.direct.take_if(|_| is_free) else { return Some(pending) };
+        own.in_flight.add(pending);
         own.send();
         let end = Instant::now() + MOMENT;
         while let Some(line) =
@@ -251,16 +251,16 @@ impl Tether {
         }
         own.direct = Some(direct);
         own.send(); // lets the worker's thread watch the socket again
-        if own.line.is_none() || own.questions.next_due(end).is_some_and(|due| due < own.due_at) {
-            own.desk.wake();
+        if own.line.is_none() || own.in_flight.next_due(end).is_some_and(|due| due < own.due_at) {
+            own.request_queue.wake();
         }
         None
     }
 
     /// False once the worker is dropped.
-    fn take_questions(&mut self) -> bool {
-        let mut state = self.desk.state();
-        state.questions.drain(..).for_each(|question| self.questions.add(question));
+    fn take_requests(&mut self) -> bool {
+        let mut state = self.request_queue.state();
+        state.in_flight.drain(..).for_each(|pending| self.in_flight.add(pending));
         !state.is_leaving
     }
 
@@ -294,7 +294,8 @@ impl Tether {
             return true;
         }
         if reads > 0 {
-            self.questions.await_changes_until(Instant::now() + self.desk.timeout.max(PATIENCE));
+            self.in_flight
+                .await_changes_until(Instant::now() + self.request_queue.timeout.max(PATIENCE));
         }
         self.line = Some(line);
         self.settle(self.read_out_at, Outlook::Connected);
@@ -331,11 +332,11 @@ impl Tether {
                 line.send(FromGuest::WantsLease.encode())?;
             }
         }
-        // Before the questions: a new subscriber asks one, to know that its wish has arrived.
+        // Before the requests: a new subscriber asks one, to know that its wish has arrived.
         if let Some(wish) = self.attachment.wish() {
             line.send(FromGuest::Wish(wish.into()).encode())?;
         }
-        self.questions.send(line)
+        self.in_flight.send(line)
     }
 
     fn hear_all(&mut self, line: &mut Line) -> io::Result<()> {
@@ -351,34 +352,34 @@ impl Tether {
             FromNode::Events => self.attachment.hear(&pieces()).map_err(io::Error::other)?,
             FromNode::Piece(piece) => self.pieces.extend_from_slice(&piece),
             FromNode::Named(token, id) => {
-                self.questions.sent_commit(token).into_iter().for_each(|commit| commit.name(id));
+                self.in_flight.sent_commit(token).into_iter().for_each(|commit| commit.name(id));
             }
             FromNode::Committed { token, index, id, applied_by, numbers } => {
                 let mut all = pieces();
                 all.extend_from_slice(&numbers);
-                if let Some(commit) = self.questions.sent_commit(token) {
+                if let Some(commit) = self.in_flight.sent_commit(token) {
                     id.into_iter().for_each(|id| commit.name(id));
                     if let Body::Parcel(handover) = &commit.body {
                         self.attachment.take_numbers(handover, &all);
                     }
                 }
                 let answer = Answer::Commit(Ok(Acknowledged { index, applied_by }));
-                self.questions.answered(token, Index(0), answer);
+                self.in_flight.answered(token, Index(0), answer);
             }
-            FromNode::Receiving => self.questions.excuse(Instant::now()),
+            FromNode::Receiving => self.in_flight.excuse(Instant::now()),
             // All that the owner had when it answered is visible here.
             FromNode::Answer { token, answer, .. } => {
-                self.questions.answered(token, Index(0), answer);
+                self.in_flight.answered(token, Index(0), answer);
             }
             FromNode::Clock(now_ms) => {
                 let zero = Instant::now().checked_sub(Duration::from_millis(now_ms));
-                if let (Some(owner), Some(zero)) = (&mut self.questions.owner, zero) {
+                if let (Some(owner), Some(zero)) = (&mut self.in_flight.owner, zero) {
                     owner.clock_zero = owner.clock_zero.min(zero);
                 }
             }
             FromNode::Pong(at_ms, standing) => {
                 let asked_at = self.start + Duration::from_millis(at_ms).min(self.start.elapsed());
-                let mut state = self.desk.state();
+                let mut state = self.request_queue.state();
                 state.confirmed_at =
                     state.confirmed_at.max(standing.trouble.is_none().then_some(asked_at));
                 state.trouble = standing.trouble;
@@ -391,8 +392,8 @@ impl Tether {
     }
 
     fn settle(&mut self, now: Instant, outlook: Outlook) {
-        let trouble = self.desk.state().trouble.clone();
-        self.questions.settle(now, trouble.as_deref(), outlook);
+        let trouble = self.request_queue.state().trouble.clone();
+        self.in_flight.settle(now, trouble.as_deref(), outlook);
     }
 
     fn lose(&mut self, why: &io::Error, mut line: Line, is_read_out: bool) {
@@ -400,14 +401,14 @@ impl Tether {
         // Closing is not enough, since the socket has a second descriptor.
         let _ = self.sockets.unwatch(&mut line);
         info!(name = self.link.name, %why, "the worker lost its owner and is waiting for it");
-        self.desk.announce(|state| {
+        self.request_queue.announce(|state| {
             state.node = None;
             state.has_owner = false;
             state.trouble = Some(format!("the worker lost its owner: {why}"));
         });
         self.pieces.clear();
         self.due_at = Instant::now() + PAUSE;
-        self.questions.lost(line.written_bytes(), is_read_out);
+        self.in_flight.lost(line.written_bytes(), is_read_out);
     }
 
     fn end_current_reads(&self) {
@@ -428,31 +429,31 @@ impl Tether {
             info!(name = self.link.name, "the worker has attached again");
             return true;
         };
-        self.desk.state().trouble = Some(format!("the worker lost its owner: {why}"));
+        self.request_queue.state().trouble = Some(format!("the worker lost its owner: {why}"));
         self.attachment.tidy();
         false
     }
 }
 
 /// Even after a panic no thread is left waiting, and the data is not reported as current.
-impl Drop for Tether {
+impl Drop for OwnerConnection {
     fn drop(&mut self) {
         const WHY: &str = "the worker is no longer attached";
         self.end_current_reads();
         if let Some(mut line) = self.line.take() {
-            if self.desk.state().is_leaving {
+            if self.request_queue.state().is_leaving {
                 // If it is lost, the owner sees that this worker has unmapped its memory.
                 let _ = line.send(FromGuest::Goodbye.encode()).and_then(|()| line.flush());
             }
-            self.questions.lost(line.written_bytes(), false);
+            self.in_flight.lost(line.written_bytes(), false);
         }
-        self.desk.announce(|state| {
-            state.questions.drain(..).for_each(|question| self.questions.add(question));
+        self.request_queue.announce(|state| {
+            state.in_flight.drain(..).for_each(|pending| self.in_flight.add(pending));
             state.node = None;
             state.has_owner = false;
             state.trouble = Some(WHY.to_owned());
             state.has_ended = true;
         });
-        self.questions.give_up(WHY);
+        self.in_flight.give_up(WHY);
     }
 }

@@ -1,6 +1,6 @@
-//! The desk between the program's threads and the follower. The threads leave questions here, wait
-//! for the answers, and read the follower's view of its node. For the engine this is the commit
-//! path.
+//! The request queue between the program's threads and the receiver. The threads leave requests
+//! here, wait for the answers, and read the receiver's view of its node. For the engine this is the
+//! commit path.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,7 +17,7 @@ use quorate_forks::locks::{Condvar, Mutex, MutexGuard};
 use super::calls::Call;
 use super::commits::{Body, Commit, Ticket, Waiting};
 use super::error::TooSmall;
-use super::question::{Question, Reply};
+use super::pending::{Pending, Reply};
 use super::{GuestError, GuestOptions, GuestStatus};
 use crate::calls::{CallHandle, random_client_id};
 use crate::cancel::Canceller;
@@ -45,7 +45,7 @@ const CALLS_BYTES_MAX: usize = 64 << 20;
 const PROVISIONAL: u128 = 0;
 
 /// What the program's threads share with the client's own thread.
-pub(crate) struct Desk {
+pub(crate) struct RequestQueue {
     state: Mutex<State>,
     changed: Condvar,
     waker: Arc<Waker>,
@@ -60,15 +60,15 @@ pub(crate) struct Desk {
     budget: Arc<Budget>,
 }
 
-/// Invariant: once `has_ended`, no question waits here.
+/// Invariant: once `has_ended`, no request waits here.
 #[derive(Default)]
 pub(super) struct State {
-    pub(super) questions: Vec<Question>,
+    pub(super) in_flight: Vec<Pending>,
     pub(super) is_leaving: bool,
     pub(super) has_ended: bool,
     /// A worker has a connection to its owner.
     pub(super) has_owner: bool,
-    /// See [`Desk::wake_at_loss`].
+    /// See [`RequestQueue::wake_at_loss`].
     at_loss: Vec<task::Waker>,
     pub(super) node: Option<NodeId>,
     pub(super) address: String,
@@ -83,11 +83,11 @@ pub(super) struct State {
     pub(super) objects: u64,
     /// Why the first connection ended.
     pub(super) first_loss: Option<String>,
-    /// Set if the follower ends for lack of memory.
+    /// Set if the receiver ends for lack of memory.
     pub(super) too_small: Option<TooSmall>,
 }
 
-impl Desk {
+impl RequestQueue {
     pub(super) fn new(waker: Arc<Waker>, options: &GuestOptions) -> Self {
         Self {
             state: Mutex::default(),
@@ -124,7 +124,7 @@ impl Desk {
     }
 
     pub(super) fn wake(&self) {
-        let _ = self.waker.wake(); // else the follower's next look at the clock finds the work
+        let _ = self.waker.wake(); // else the receiver's next look at the clock finds the work
     }
 
     pub(super) fn await_first_image(
@@ -155,7 +155,7 @@ impl Desk {
         Ok(())
     }
 
-    /// Ends the follower, and waits for it a little, so that the connection is closed on return.
+    /// Ends the receiver, and waits for it a little, so that the connection is closed on return.
     /// Commits that nobody waits for are finished first.
     pub(super) fn leave(&self) {
         self.waiting.await_none(self.timeout + ANSWER_SLACK);
@@ -187,8 +187,8 @@ impl Desk {
         let (limit_ms, slot) = (millis(limit), Slot::new());
         let reply = Reply::Fresh { limit_ms, slot: Arc::clone(&slot) };
         self.ask(match freshness {
-            Freshness::AtLeast(index) => Question::for_index(index, reply, limit),
-            _ => Question::new(Request::Fresh { limit_ms }, reply, limit),
+            Freshness::AtLeast(index) => Pending::for_index(index, reply, limit),
+            _ => Pending::new(Request::Fresh { limit_ms }, reply, limit),
         });
         slot
     }
@@ -198,7 +198,7 @@ impl Desk {
         let limit = limit.unwrap_or(self.timeout).min(LIMIT_MAX);
         let (limit_ms, slot) = (millis(limit), Slot::new());
         let reply = Reply::Fresh { limit_ms, slot: Arc::clone(&slot) };
-        self.ask(Question::new(Request::Reach { index, limit_ms }, reply, limit));
+        self.ask(Pending::new(Request::Reach { index, limit_ms }, reply, limit));
         slot
     }
 
@@ -206,7 +206,7 @@ impl Desk {
     pub(crate) fn outcome(&self, id: TransactionId) -> Result<Outcome, OutcomeError> {
         let slot = Slot::new();
         let reply = Reply::Outcome(Arc::clone(&slot));
-        self.ask(Question::new(Request::Outcome(id), reply, self.timeout));
+        self.ask(Pending::new(Request::Outcome(id), reply, self.timeout));
         slot.wait()
     }
 
@@ -218,7 +218,7 @@ impl Desk {
         }
         let (wait, slot) = (Duration::from_millis(LEASE_WAIT_MS), Slot::new());
         let end = Instant::now() + wait;
-        self.ask(Question::new(Request::Outcome(id), Reply::Outcome(Arc::clone(&slot)), wait));
+        self.ask(Pending::new(Request::Outcome(id), Reply::Outcome(Arc::clone(&slot)), wait));
         while let Some(left) = end.checked_duration_since(Instant::now()) {
             if matches!(slot.wait_for(left), Some(Ok(Outcome::Committed(_)))) {
                 break;
@@ -235,7 +235,7 @@ impl Desk {
         }
         let slot = Slot::new();
         let reply = Reply::Change { is_repeated: false, slot: Arc::clone(&slot) };
-        self.ask(Question::new(Request::Change(change), reply, self.timeout));
+        self.ask(Pending::new(Request::Change(change), reply, self.timeout));
         slot.wait()
     }
 
@@ -252,7 +252,7 @@ impl Desk {
         let limit = limit.map(|limit| limit.min(LIMIT_MAX));
         let call = Call::new(request, limit.map(|limit| Instant::now() + limit), reply);
         let limit = limit.map_or(self.timeout, |own| own + ANSWER_SLACK);
-        self.ask(Question::new(Request::Reserve, Reply::Call(call), limit));
+        self.ask(Pending::new(Request::Reserve, Reply::Call(call), limit));
         Ok(handle)
     }
 
@@ -265,7 +265,7 @@ impl Desk {
         self.expect_rights()?;
         let (handle, reply) = CallHandle::pending(None);
         let request = Request::Service(Arc::new(request));
-        self.ask(Question::new(request, Reply::Service(reply), limit.min(LIMIT_MAX)));
+        self.ask(Pending::new(request, Reply::Service(reply), limit.min(LIMIT_MAX)));
         Ok(handle)
     }
 
@@ -285,29 +285,29 @@ impl Desk {
         Ok(())
     }
 
-    pub(super) fn ask(&self, question: Question) {
+    pub(super) fn ask(&self, pending: Pending) {
         let mut state = self.state.lock();
         if state.has_ended {
             let trouble = state.trouble.clone();
             drop(state); // a waker may ask again
-            return question.give_up(Index(0), trouble.as_deref());
+            return pending.give_up(Index(0), trouble.as_deref());
         }
-        state.questions.push(question);
-        let is_first = state.questions.len() == 1;
+        state.in_flight.push(pending);
+        let is_first = state.in_flight.len() == 1;
         drop(state);
         if is_first {
             self.wake();
         }
     }
 
-    /// The question for a commit of this many bytes, and its ticket. Blocks only while too many
+    /// The request for a commit of this many bytes, and its ticket. Blocks only while too many
     /// commits wait for the node.
     pub(super) fn commit(
         &self,
         body: Body,
         bytes: usize,
         options: CommitOptions,
-    ) -> Result<(Question, Arc<Ticket>), CommitError> {
+    ) -> Result<(Pending, Arc<Ticket>), CommitError> {
         if self.read_only {
             return Err(CommitError::ReadOnlyGuest);
         }
@@ -316,17 +316,17 @@ impl Desk {
         }
         let limit = options.limit.map_or(self.timeout, |own| own.min(LIMIT_MAX) + ANSWER_SLACK);
         let (commit, ticket) = Commit::new(body, options, self.waiting.enter(bytes, limit)?);
-        Ok((Question::new(Request::Reserve, Reply::Commit(Box::new(commit)), limit), ticket))
+        Ok((Pending::new(Request::Reserve, Reply::Commit(Box::new(commit)), limit), ticket))
     }
 }
 
-impl Source for Desk {
+impl Source for RequestQueue {
     fn ask(&self, freshness: Freshness, limit: Option<Duration>) -> Arc<FreshSlot> {
         self.fresh(freshness, limit)
     }
 }
 
-impl CommitPath for Desk {
+impl CommitPath for RequestQueue {
     fn admit(&self, _: Access) -> Result<(), BeginError> {
         Ok(())
     }
@@ -346,8 +346,8 @@ impl CommitPath for Desk {
             let limit_bytes = WRITE_SET_BYTES_MAX as u64;
             return Err(CommitError::TooLarge { bytes: bytes as u64, limit_bytes });
         }
-        let (question, ticket) = self.commit(Body::Submission(submission), bytes, options)?;
-        self.ask(question);
+        let (pending, ticket) = self.commit(Body::Submission(submission), bytes, options)?;
+        self.ask(pending);
         Ok(ticket)
     }
 }

@@ -26,13 +26,13 @@ pub(crate) enum Notice {
 }
 
 #[derive(Debug)]
-pub(crate) struct Steward {
+pub(crate) struct MemberListWriter {
     pub(crate) database: Database,
     pub(crate) settings: Settings,
     pub(crate) identity: Identity,
 }
 
-impl Steward {
+impl MemberListWriter {
     pub(crate) fn run(mut self, notices: &Receiver<Notice>) {
         let opened = File::open(self.settings.own_folder()).ok();
         let (mut is_saved, mut unfit) = (true, None);

@@ -18,7 +18,7 @@ use crate::wire::guest::worker::Report;
 use crate::wire::guest::{Answer, Request};
 
 /// One request, and the thread or task that waits for it.
-pub(super) struct Question {
+pub(super) struct Pending {
     /// A commit and a call choose each of their requests when that is sent.
     pub(super) request: Request,
     pub(super) reply: Reply,
@@ -69,7 +69,7 @@ pub(super) enum Lane {
     Others,
 }
 
-impl Question {
+impl Pending {
     pub(super) fn new(request: Request, reply: Reply, limit: Duration) -> Self {
         let now = Instant::now();
         let deadline = now + limit;
@@ -161,7 +161,7 @@ impl Question {
         }
     }
 
-    /// True while the question takes room on the node: one with an id does until it is passed on.
+    /// True while the request takes room on the node: one with an id does until it is passed on.
     pub(super) fn is_under_way(&self) -> bool {
         matches!(self.progress, Progress::Sent(_)) || self.id().is_some()
     }

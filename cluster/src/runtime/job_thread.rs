@@ -26,7 +26,7 @@ pub(super) const STEP_US: u64 = 10_000;
 
 /// See the module.
 #[derive(Default)]
-pub(super) struct Worker {
+pub(super) struct JobThread {
     thread: Option<JoinHandle<()>>,
     /// The threads that wait for the engine, with the estimates of their work.
     borrowers: VecDeque<(u64, Arc<Slot<bool>>)>,
@@ -56,7 +56,7 @@ impl Shared {
     }
 }
 
-impl Worker {
+impl JobThread {
     pub(super) fn add_borrower(&mut self, effort_us: u64, is_lent: Arc<Slot<bool>>) {
         self.borrowers.push_back((effort_us, is_lent));
     }
@@ -76,14 +76,14 @@ impl Runtime {
         if job.is_rest() {
             return self.shared.tell(Command::Worked(Ok(job.run(&self.applier))));
         }
-        self.worker.statistics = Some(self.applier.database().statistics());
+        self.job_thread.statistics = Some(self.applier.database().statistics());
         let (applier, shared) = (self.applier.clone(), Arc::clone(&self.shared));
         let work = move || {
             let worked = catch_unwind(AssertUnwindSafe(|| job.run(&applier)));
             shared.tell(Command::Worked(worked));
         };
-        match Thread::named("quorate-worker").spawn(work.clone()) {
-            Ok(thread) => self.worker.thread = Some(thread),
+        match Thread::named("quorate-job").spawn(work.clone()) {
+            Ok(thread) => self.job_thread.thread = Some(thread),
             Err(error) => {
                 warn!(
                     target: LOG,
@@ -98,8 +98,8 @@ impl Runtime {
 
     /// The engine is back from long work.
     pub(super) fn job_ended(&mut self) {
-        self.worker.thread = None;
-        if self.worker.statistics.take().is_some() {
+        self.job_thread.thread = None;
+        if self.job_thread.statistics.take().is_some() {
             self.compare_memory();
         }
     }
@@ -107,21 +107,21 @@ impl Runtime {
     /// Lends the engine to the next thread that waits for it, unless it is lent.
     pub(super) fn serve_borrowers(&mut self, now: Ticks) {
         while !self.replica.is_working()
-            && let Some((effort_us, slot)) = self.worker.borrowers.pop_front()
+            && let Some((effort_us, slot)) = self.job_thread.borrowers.pop_front()
         {
             let is_lent = self.replica.lend(now, effort_us);
-            self.worker.statistics = is_lent.then(|| self.applier.database().statistics());
+            self.job_thread.statistics = is_lent.then(|| self.applier.database().statistics());
             slot.fill(is_lent);
         }
     }
 
     /// Whether another thread may have the engine's lock for long.
     pub(super) fn is_engine_away(&self) -> bool {
-        self.worker.statistics.is_some()
+        self.job_thread.statistics.is_some()
     }
 
     /// The engine's figures, without waiting for long work.
     pub(super) fn statistics(&self) -> Statistics {
-        self.worker.statistics.clone().unwrap_or_else(|| self.applier.database().statistics())
+        self.job_thread.statistics.clone().unwrap_or_else(|| self.applier.database().statistics())
     }
 }

@@ -1,12 +1,12 @@
-//! The requests of the program's threads, from the desk to the node and back.
+//! The requests of the program's threads, from the request queue to the node and back.
 //!
 //! ```text
 //!   queued --> unsent --> sent --> answered --> passed on, once the client has caught up with it
 //!                 ^---------' the connection is lost, or the node needs another request
 //! ```
 //!
-//! Every question is answered once, at its deadline at the latest. Only commits are queued: a step
-//! looks at all other questions, and so their number must stay small.
+//! Every request is answered once, at its deadline at the latest. Only commits are queued: a step
+//! looks at all other requests, and so their number must stay small.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -17,8 +17,8 @@ use quorate_engine::{CommitError, Database, Index, SchemaChangeError, Transactio
 
 use super::calls::Call;
 use super::commits::{Body, Commit, Heard, Stage};
-use super::desk::millis;
-use super::question::{Lane, Progress, Question, Reply};
+use super::pending::{Lane, Pending, Progress, Reply};
+use super::request_queue::millis;
 use crate::procedure::CallError;
 use crate::transport::Line;
 use crate::wire::guest::worker::COMMITS_MAX;
@@ -40,17 +40,17 @@ const SLOWNESS: u64 = 20;
 /// The longest part of a parcel in one message.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// All questions that the client's thread has taken from the desk.
-pub(super) struct Questions {
+/// All requests that the client's thread has taken from the request queue.
+pub(super) struct InFlight {
     database: Database,
     timeout: Duration,
     /// By token.
-    open: BTreeMap<u64, Question>,
+    open: BTreeMap<u64, Pending>,
     newest: u64,
     /// How many of them are commits.
     open_commits: usize,
     /// The commits beyond those that may be under way.
-    queued: VecDeque<Question>,
+    queued: VecDeque<Pending>,
     /// When the node last answered a commit. Queued ones wait for as long as that goes on.
     moved_at: Instant,
     /// When the deadlines of the queued commits are looked at next.
@@ -87,7 +87,7 @@ pub(super) enum Outlook {
     Refused,
 }
 
-impl Questions {
+impl InFlight {
     pub(super) fn new(database: Database, timeout: Duration) -> Self {
         let now = Instant::now();
         Self {
@@ -106,12 +106,12 @@ impl Questions {
         }
     }
 
-    pub(super) fn add(&mut self, question: Question) {
-        if question.lane() == Lane::Commits {
-            return self.queued.push_back(question);
+    pub(super) fn add(&mut self, pending: Pending) {
+        if pending.lane() == Lane::Commits {
+            return self.queued.push_back(pending);
         }
         self.newest += 1;
-        self.open.insert(self.newest, question);
+        self.open.insert(self.newest, pending);
     }
 
     /// True while a commit is not answered.
@@ -119,11 +119,11 @@ impl Questions {
         self.open_commits > 0 || !self.queued.is_empty()
     }
 
-    /// When a question is to be given up or sent again.
+    /// When a request is to be given up or sent again.
     pub(super) fn next_due(&self, now: Instant) -> Option<Instant> {
-        let due = |question: &Question| match question.progress {
-            Progress::Unsent(from) if from > now => from.min(question.deadline),
-            _ => question.deadline,
+        let due = |pending: &Pending| match pending.progress {
+            Progress::Unsent(from) if from > now => from.min(pending.deadline),
+            _ => pending.deadline,
         };
         let queued = self.queued.front().map(|_| self.sweep_at);
         self.open.values().map(due).chain(queued).min()
@@ -134,26 +134,25 @@ impl Questions {
         self.heard.drain(..).try_for_each(|id| line.send(FromGuest::Heard(id).encode()))?;
         self.open_queued();
         let mut under_way = [0; 5];
-        for question in self.open.values().filter(|question| question.is_under_way()) {
-            under_way[question.lane() as usize] += 1;
+        for pending in self.open.values().filter(|pending| pending.is_under_way()) {
+            under_way[pending.lane() as usize] += 1;
         }
         let now = Instant::now();
-        for (token, question) in &mut self.open {
-            if !matches!(question.progress, Progress::Unsent(from) if from <= now) {
+        for (token, pending) in &mut self.open {
+            if !matches!(pending.progress, Progress::Unsent(from) if from <= now) {
                 continue;
             }
-            let lane = question.lane();
+            let lane = pending.lane();
             // Heartbeats must not wait behind a bulk load.
             if lane == Lane::Commits && line.unsent_bytes() > PIECE_BYTES {
                 continue;
             }
-            if let Some(answer) = refusal(question, self.node_takes_changes, self.node_takes_calls)
-            {
-                question.progress = Progress::Answered(Index(0), answer);
-            } else if question.is_under_way() || under_way[lane as usize] < room_in(lane) {
-                let request = next_request(question, &self.database, self.owner, now);
+            if let Some(answer) = refusal(pending, self.node_takes_changes, self.node_takes_calls) {
+                pending.progress = Progress::Answered(Index(0), answer);
+            } else if pending.is_under_way() || under_way[lane as usize] < room_in(lane) {
+                let request = next_request(pending, &self.database, self.owner, now);
                 send_request(line, *token, request)?;
-                question.progress =
+                pending.progress =
                     Progress::Sent(line.written_bytes() + line.unsent_bytes() as u64);
                 under_way[lane as usize] += 1;
             }
@@ -164,13 +163,13 @@ impl Questions {
     fn open_queued(&mut self) {
         let room = if self.owner.is_some() { COMMITS_MAX } else { GUEST_COMMITS_MAX };
         while self.open_commits < room
-            && let Some(mut question) = self.queued.pop_front()
+            && let Some(mut pending) = self.queued.pop_front()
         {
-            question.patience = queued_deadline(&question, self.moved_at + self.timeout);
-            question.deadline = question.patience;
+            pending.patience = queued_deadline(&pending, self.moved_at + self.timeout);
+            pending.deadline = pending.patience;
             self.newest += 1;
             self.open_commits += 1;
-            self.open.insert(self.newest, question);
+            self.open.insert(self.newest, pending);
         }
     }
 
@@ -178,11 +177,11 @@ impl Questions {
     /// wait for that.
     pub(super) fn excuse(&mut self, now: Instant) {
         self.moved_at = now;
-        for question in self.open.values_mut() {
-            let is_patient = match &question.reply {
+        for pending in self.open.values_mut() {
+            let is_patient = match &pending.reply {
                 Reply::Call(call) => call.until.is_none(),
                 Reply::Commit(commit) => {
-                    let is_sent = matches!(question.progress, Progress::Sent(_));
+                    let is_sent = matches!(pending.progress, Progress::Sent(_));
                     // The owner has been told the deadline of a commit that it has not named yet.
                     let has_fixed_end =
                         matches!(commit.stage, Stage::InDoubt(_) | Stage::Handed { .. });
@@ -191,7 +190,7 @@ impl Questions {
                 _ => false,
             };
             if is_patient {
-                question.deadline = question.deadline.max(now + EXCUSED);
+                pending.deadline = pending.deadline.max(now + EXCUSED);
             }
         }
     }
@@ -199,15 +198,15 @@ impl Questions {
     /// A schema change takes as long as the data needs, so it is awaited while the node speaks.
     /// So is a worker's commit without a limit of its own: its owner has one.
     pub(super) fn await_changes_until(&mut self, deadline: Instant) {
-        for question in self.open.values_mut() {
-            let is_awaited = match &question.reply {
+        for pending in self.open.values_mut() {
+            let is_awaited = match &pending.reply {
                 Reply::Commit(commit) if self.owner.is_some() => {
                     commit.until.is_none() && matches!(commit.stage, Stage::Submitted(_))
                 }
                 reply => matches!(reply, Reply::Change { .. }),
             };
             if is_awaited {
-                question.deadline = deadline;
+                pending.deadline = deadline;
             }
         }
     }
@@ -215,7 +214,7 @@ impl Questions {
     /// The commit that waits for an answer under this token.
     pub(super) fn sent_commit(&mut self, token: u64) -> Option<&mut Commit> {
         match self.open.get_mut(&token)? {
-            Question { reply: Reply::Commit(commit), progress: Progress::Sent(_), .. } => {
+            Pending { reply: Reply::Commit(commit), progress: Progress::Sent(_), .. } => {
                 Some(commit)
             }
             _ => None,
@@ -224,16 +223,16 @@ impl Questions {
 
     /// Records the node's answer.
     pub(super) fn answered(&mut self, token: u64, after: Index, answer: Answer) {
-        let is_sent = |question: &&mut Question| matches!(question.progress, Progress::Sent(_));
-        let Some(question) = self.open.get_mut(&token).filter(is_sent) else {
+        let is_sent = |pending: &&mut Pending| matches!(pending.progress, Progress::Sent(_));
+        let Some(pending) = self.open.get_mut(&token).filter(is_sent) else {
             if let Answer::Reserved(id, _) = answer {
                 self.heard.push(id); // its commit has given up
             }
             return;
         };
         let now = Instant::now();
-        let reserved = question.id().filter(|_| is_reserving(question));
-        question.progress = match &mut question.reply {
+        let reserved = pending.id().filter(|_| is_reserving(pending));
+        pending.progress = match &mut pending.reply {
             Reply::Call(call) => match call.hear(answer) {
                 Some(result) => Progress::Answered(after, Answer::Call(result)),
                 None if call.id.is_some() && !call.is_sent => Progress::Unsent(now),
@@ -249,25 +248,25 @@ impl Questions {
             },
             _ => Progress::Answered(after, answer),
         };
-        if question.id().is_none() && matches!(question.progress, Progress::Unsent(_)) {
+        if pending.id().is_none() && matches!(pending.progress, Progress::Unsent(_)) {
             // It wrote nothing, and starts again.
-            question.deadline = question.patience;
+            pending.deadline = pending.patience;
             self.heard.extend(reserved);
         }
     }
 
-    /// The connection is gone: the questions go to the next node, and a commit that was submitted
+    /// The connection is gone: the requests go to the next node, and a commit that was submitted
     /// asks for its outcome. `written_bytes` of the stream had left; see also
     /// [`Commit::lose_node`].
     pub(super) fn lost(&mut self, written_bytes: u64, is_read_out: bool) {
         let now = Instant::now();
-        for question in self.open.values_mut() {
-            let is_delivered = match question.progress {
+        for pending in self.open.values_mut() {
+            let is_delivered = match pending.progress {
                 Progress::Answered(..) => continue,
                 Progress::Sent(end) => end <= written_bytes,
                 Progress::Unsent(_) => false,
             };
-            let ended = match &mut question.reply {
+            let ended = match &mut pending.reply {
                 Reply::Call(call) => {
                     call.lose_node(is_delivered).map(|error| Answer::Call(Err(error)))
                 }
@@ -281,35 +280,35 @@ impl Questions {
                 }
                 _ => None,
             };
-            question.progress =
+            pending.progress =
                 ended.map_or(Progress::Unsent(now), |answer| Progress::Answered(Index(0), answer));
         }
     }
 
-    /// Passes on the answers whose index is visible, and gives up the questions whose time was over
+    /// Passes on the answers whose index is visible, and gives up the requests whose time was over
     /// at `now`. A worker must have read all that its owner had sent by then.
     pub(super) fn settle(&mut self, now: Instant, trouble: Option<&str>, outlook: Outlook) {
         let visible = self.database.visible_index();
-        let is_answered = |question: &Question| match question.progress {
+        let is_answered = |pending: &Pending| match pending.progress {
             Progress::Answered(after, _) => after <= visible,
             _ => false,
         };
-        let is_stranded = |question: &Question| match outlook {
-            _ if !matches!(question.progress, Progress::Unsent(_)) => false,
+        let is_stranded = |pending: &Pending| match outlook {
+            _ if !matches!(pending.progress, Progress::Unsent(_)) => false,
             Outlook::Connected => false,
-            Outlook::Searching => !question.waits_for_next_node(now),
-            Outlook::Refused => !question.is_in_doubt(),
+            Outlook::Searching => !pending.waits_for_next_node(now),
+            Outlook::Refused => !pending.is_in_doubt(),
         };
-        let is_over = |one: &Question| is_answered(one) || now >= one.deadline || is_stranded(one);
-        let over = self.open.iter().filter(|(_, question)| is_over(question));
+        let is_over = |one: &Pending| is_answered(one) || now >= one.deadline || is_stranded(one);
+        let over = self.open.iter().filter(|(_, pending)| is_over(pending));
         for token in Vec::from_iter(over.map(|(token, _)| *token)) {
-            let question = self.open.remove(&token).expect("it was found just now");
-            self.open_commits -= usize::from(question.lane() == Lane::Commits);
-            if is_answered(&question) {
-                self.heard.extend(question.id().filter(|_| is_reserving(&question)));
-                question.pass_on(visible);
+            let pending = self.open.remove(&token).expect("it was found just now");
+            self.open_commits -= usize::from(pending.lane() == Lane::Commits);
+            if is_answered(&pending) {
+                self.heard.extend(pending.id().filter(|_| is_reserving(&pending)));
+                pending.pass_on(visible);
             } else {
-                question.give_up(visible, trouble);
+                pending.give_up(visible, trouble);
             }
         }
         if outlook != Outlook::Connected {
@@ -323,17 +322,17 @@ impl Questions {
     fn sweep_queued(&mut self, now: Instant, trouble: Option<&str>, is_refused: bool) {
         self.sweep_at = now + AGAIN;
         let stuck_at = self.moved_at + self.timeout;
-        for question in std::mem::take(&mut self.queued) {
-            if now < queued_deadline(&question, stuck_at) && !is_refused {
-                self.queued.push_back(question);
-            } else if let (Reply::Commit(_), None) = (&question.reply, trouble) {
+        for pending in std::mem::take(&mut self.queued) {
+            if now < queued_deadline(&pending, stuck_at) && !is_refused {
+                self.queued.push_back(pending);
+            } else if let (Reply::Commit(_), None) = (&pending.reply, trouble) {
                 let cause = "the commit timed out while waiting for earlier commits of this \
                              process. Retry later";
                 let refusal = Answer::Commit(Err(CommitError::overloaded(cause)));
-                Question { progress: Progress::Answered(Index(0), refusal), ..question }
+                Pending { progress: Progress::Answered(Index(0), refusal), ..pending }
                     .pass_on(Index(0));
             } else {
-                question.give_up(Index(0), trouble);
+                pending.give_up(Index(0), trouble);
             }
         }
     }
@@ -342,8 +341,8 @@ impl Questions {
     pub(super) fn give_up(&mut self, why: &str) {
         let visible = self.database.visible_index();
         self.open_commits = 0;
-        for question in std::mem::take(&mut self.open).into_values().chain(self.queued.drain(..)) {
-            question.give_up(visible, Some(why));
+        for pending in std::mem::take(&mut self.open).into_values().chain(self.queued.drain(..)) {
+            pending.give_up(visible, Some(why));
         }
     }
 }
@@ -359,28 +358,28 @@ fn room_in(lane: Lane) -> usize {
 }
 
 /// A commit without a limit of its own waits in the queue until that is stuck.
-fn queued_deadline(question: &Question, stuck_at: Instant) -> Instant {
-    match &question.reply {
-        Reply::Commit(commit) if commit.until.is_none() => question.deadline.max(stuck_at),
-        _ => question.deadline,
+fn queued_deadline(pending: &Pending, stuck_at: Instant) -> Instant {
+    match &pending.reply {
+        Reply::Commit(commit) if commit.until.is_none() => pending.deadline.max(stuck_at),
+        _ => pending.deadline,
     }
 }
 
 /// False for a worker's commit, whose id the owner has not reserved.
-fn is_reserving(question: &Question) -> bool {
-    !matches!(&question.reply, Reply::Commit(commit) if matches!(commit.body, Body::Parcel(_)))
+fn is_reserving(pending: &Pending) -> bool {
+    !matches!(&pending.reply, Reply::Commit(commit) if matches!(commit.body, Body::Parcel(_)))
 }
 
 fn next_request(
-    question: &mut Question,
+    pending: &mut Pending,
     database: &Database,
     owner: Option<OwnerTerms>,
     now: Instant,
 ) -> Request {
-    let commit = match &mut question.reply {
+    let commit = match &mut pending.reply {
         Reply::Call(call) => return call.next_request(owner.is_some_and(|it| it.is_alone), now),
         Reply::Commit(commit) => commit,
-        _ => return question.request.clone(),
+        _ => return pending.request.clone(),
     };
     let (Some(owner), Body::Parcel(handover)) = (owner, &mut commit.body) else {
         return commit.next_request(database, false, 0);
@@ -389,10 +388,10 @@ fn next_request(
         handover.carry_over(from, to);
     }
     if commit.stage == Stage::Unwritten {
-        question.deadline += Duration::from_micros(SLOWNESS * handover.effort_us);
+        pending.deadline += Duration::from_micros(SLOWNESS * handover.effort_us);
     }
     // Rounded down, so the owner's time is over no later than the worker's.
-    let until_ms = millis(question.deadline.saturating_duration_since(owner.clock_zero));
+    let until_ms = millis(pending.deadline.saturating_duration_since(owner.clock_zero));
     commit.next_request(database, owner.names_commits, until_ms)
 }
 
@@ -411,14 +410,14 @@ fn send_request(line: &mut Line, token: u64, mut request: Request) -> io::Result
 }
 
 /// The answer in place of a node whose release would not understand the request.
-fn refusal(question: &Question, takes_changes: bool, takes_calls: bool) -> Option<Answer> {
+fn refusal(pending: &Pending, takes_changes: bool, takes_calls: bool) -> Option<Answer> {
     let older = |lack| {
         format!(
             "the guest's node runs a release that does not accept {lack} from guests. Upgrade it, \
              or visit another node"
         )
     };
-    match question.reply {
+    match pending.reply {
         Reply::Change { .. } if !takes_changes => {
             let reason = older("schema changes");
             Some(Answer::Change(Err(SchemaChangeError::Unsupported { reason })))

@@ -62,14 +62,14 @@ enum Job {
 }
 
 /// The listener's handle to the thread.
-pub(super) struct Keeper {
+pub(super) struct LogWriter {
     jobs: Sender<Job>,
     thread: Option<JoinHandle<()>>,
     pub(super) watch: DiskWatch,
     pub(super) inspector: Arc<Inspector>,
 }
 
-impl Keeper {
+impl LogWriter {
     pub(super) fn start(
         storage: Storage,
         inspector: Arc<Inspector>,
@@ -102,7 +102,7 @@ impl Keeper {
             shortage: None,
             tries: Pauses::new(Duration::from_millis(10), Duration::from_millis(500)),
         };
-        let thread = Thread::named("quorate-keeper");
+        let thread = Thread::named("quorate-log-writer");
         let thread = thread.spawn(move || keeping.run(&inbox))?;
         Ok(Self { jobs, thread: Some(thread), watch, inspector })
     }

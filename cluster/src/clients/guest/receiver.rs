@@ -1,4 +1,4 @@
-//! The guest's thread: it applies the node's commits, sends the program's questions, and starts a
+//! The guest's thread: it applies the node's commits, sends the program's requests, and starts a
 //! search for another node when its node is gone, silent or without a quorum.
 //!
 //! Twice a second it asks the node for its standing. Once the log index in the answer is visible on
@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
+use std::sync::mpsc::{self, TryRecvError, sync_channel};
 use std::time::{Duration, Instant};
 
 use quorate_engine::{Applier, Index};
@@ -18,9 +18,9 @@ use tracing::{info, warn};
 use super::GuestOptions;
 use super::conversion::SchemaChange;
 use super::copy::{Copy, parse};
-use super::desk::{Desk, millis};
 use super::error::{MORE_ROOM, TooSmall};
-use super::questions::{Outlook, Questions};
+use super::in_flight::{InFlight, Outlook};
+use super::request_queue::{RequestQueue, millis};
 use super::search::{self, Found, NotFound};
 use crate::limits::NODES_MAX;
 use crate::transport::{Line, Watch};
@@ -50,12 +50,12 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 const UNCONFIRMED_MAX: usize = 64;
 
 /// See the module.
-pub(super) struct Follower {
+pub(super) struct Receiver {
     copy: Copy,
-    desk: Arc<Desk>,
+    request_queue: Arc<RequestQueue>,
     watch: Watch,
     options: GuestOptions,
-    questions: Questions,
+    in_flight: InFlight,
     line: Option<Line>,
     node_takes_ids: bool,
     /// The address that the program gave, and those that the cluster lists.
@@ -70,25 +70,25 @@ pub(super) struct Follower {
     /// For each ping, the log index that the node answered with, and when the ping was sent.
     unconfirmed: VecDeque<(Index, Instant)>,
     troubled_since: Option<Instant>,
-    search: Option<Receiver<Result<Found, NotFound>>>,
+    search: Option<mpsc::Receiver<Result<Found, NotFound>>>,
     search_at: Instant,
     /// The pause after the next round that fails.
     pause: Duration,
 }
 
-impl Follower {
+impl Receiver {
     pub(super) fn new(
         applier: Applier,
-        desk: Arc<Desk>,
+        request_queue: Arc<RequestQueue>,
         watch: Watch,
         address: &str,
         options: GuestOptions,
     ) -> Self {
         let now = Instant::now();
         Self {
-            questions: Questions::new(applier.database().clone(), options.timeout),
+            in_flight: InFlight::new(applier.database().clone(), options.timeout),
             copy: Copy::new(applier),
-            desk,
+            request_queue,
             watch,
             options,
             line: None,
@@ -112,18 +112,18 @@ impl Follower {
         self.cluster_id = first.admitted.cluster_id;
         self.adopt(first);
         loop {
-            let mut state = self.desk.state();
+            let mut state = self.request_queue.state();
             if state.is_leaving {
                 drop(state);
                 return self.say_goodbye();
             }
-            state.questions.drain(..).for_each(|question| self.questions.add(question));
+            state.in_flight.drain(..).for_each(|pending| self.in_flight.add(pending));
             drop(state);
             let has_read = match self.talk().map_err(io::Error::downcast::<TooSmall>) {
                 Ok(has_read) => has_read,
                 Err(Ok(too_small)) => {
                     warn!(why = %too_small, "the guest has stopped following the cluster");
-                    self.desk.state().too_small = Some(too_small);
+                    self.request_queue.state().too_small = Some(too_small);
                     return;
                 }
                 Err(Err(why)) => {
@@ -135,7 +135,7 @@ impl Follower {
                 self.settle(true);
             }
             let has_moved = self.look_around();
-            let due = self.questions.next_due(Instant::now());
+            let due = self.in_flight.next_due(Instant::now());
             let left = due.map_or(TICK, |due| due.saturating_duration_since(Instant::now()));
             let timeout = if has_read || has_moved { Duration::ZERO } else { left.min(TICK) };
             if let Err(error) = self.watch.wait(timeout) {
@@ -175,11 +175,11 @@ impl Follower {
             line.send(FromGuest::Ping(millis(now - self.start)).encode())?;
         }
         if has_read {
-            self.questions.await_changes_until(now + self.options.timeout.max(PATIENCE));
+            self.in_flight.await_changes_until(now + self.options.timeout.max(PATIENCE));
         }
         let has_backlog = self.copy.catch_up()?;
         self.settle(false); // first, as it makes room for more requests
-        self.questions.send(&mut line)?;
+        self.in_flight.send(&mut line)?;
         line.flush()?;
         self.watch.add(&mut line)?;
         self.line = Some(line);
@@ -199,24 +199,24 @@ impl Follower {
             }
             FromNode::Piece(piece) => match self.copy.piece(&piece)? {
                 Some(objects) => {
-                    let mut state = self.desk.state();
+                    let mut state = self.request_queue.state();
                     state.objects = state.objects.max(objects);
                 }
                 None => {
                     self.pause = PAUSE_MIN;
                     self.settle(false); // the age is known when `visit` returns
-                    self.desk.announce(|state| state.images += 1);
+                    self.request_queue.announce(|state| state.images += 1);
                 }
             },
             FromNode::Commit(index, write_set) => self.copy.commit(index, write_set)?,
             FromNode::Reached(index) => self.copy.reach(index)?,
-            FromNode::Receiving => self.questions.excuse(Instant::now()),
+            FromNode::Receiving => self.in_flight.excuse(Instant::now()),
             FromNode::Pong(at_ms, standing) => {
                 let since_start = Duration::from_millis(at_ms).min(self.start.elapsed());
                 self.note(standing, self.start + since_start);
             }
             FromNode::Answer { token, after, answer } => {
-                self.questions.answered(token, after, answer);
+                self.in_flight.answered(token, after, answer);
             }
             FromNode::Events
             | FromNode::Named(..)
@@ -263,14 +263,14 @@ impl Follower {
             }
             self.unconfirmed.push_back((index, asked_at));
         }
-        self.desk.state().trouble = trouble;
+        self.request_queue.state().trouble = trouble;
     }
 
     /// Publishes the applied commits, and answers the threads that waited for them. `is_alone` says
     /// that the guest has no node.
     fn settle(&mut self, is_alone: bool) {
         let visible = self.copy.publish();
-        let mut state = self.desk.state();
+        let mut state = self.request_queue.state();
         while let Some((_, at)) = self.unconfirmed.front().filter(|(index, _)| *index <= visible) {
             state.confirmed_at = state.confirmed_at.max(Some(*at));
             self.unconfirmed.pop_front();
@@ -283,7 +283,7 @@ impl Follower {
             false => Outlook::Connected,
         };
         drop(state);
-        self.questions.settle(Instant::now(), trouble.as_deref(), outlook);
+        self.in_flight.settle(Instant::now(), trouble.as_deref(), outlook);
     }
 
     fn adopt(&mut self, found: Found) {
@@ -298,16 +298,16 @@ impl Follower {
             takes_ids,
         } = found;
         self.leave_node();
-        (self.classes, self.questions.node_takes_changes) = (admitted.classes, takes_changes);
-        self.questions.node_takes_calls = takes_calls;
+        (self.classes, self.in_flight.node_takes_changes) = (admitted.classes, takes_changes);
+        self.in_flight.node_takes_calls = takes_calls;
         self.node_takes_ids = takes_ids;
-        let identify = FromGuest::Identify(self.desk.client_id.0).encode();
+        let identify = FromGuest::Identify(self.request_queue.client_id.0).encode();
         let identified = if takes_ids { line.send(identify) } else { Ok(()) };
         if let Err(error) = identified.and_then(|()| self.watch.add(&mut line)) {
             return self.lose(&error.to_string());
         }
         info!(node = node.0, address, "the guest connected to a node");
-        self.desk.announce(|state| {
+        self.request_queue.announce(|state| {
             (state.node, state.address, state.is_revoked) = (Some(node), address, false);
         });
         self.note(admitted.standing, asked_at);
@@ -317,7 +317,7 @@ impl Follower {
     fn lose(&mut self, why: &str) {
         self.leave_node();
         self.wait_longer();
-        self.desk.announce(|state| {
+        self.request_queue.announce(|state| {
             let address = &state.address;
             warn!(address, why, "the guest lost its node and is looking for another");
             state.trouble = Some(format!("the guest lost its node at {address}: {why}"));
@@ -330,7 +330,7 @@ impl Follower {
         (self.line, self.troubled_since) = (None, None);
         self.unconfirmed.clear();
         self.copy.break_off();
-        self.questions.lost(u64::MAX, false); // any request may have arrived
+        self.in_flight.lost(u64::MAX, false); // any request may have arrived
     }
 
     fn wait_longer(&mut self) {
@@ -343,7 +343,7 @@ impl Follower {
         let is_troubled = self.troubled_since.is_some_and(|since| since.elapsed() >= PATIENCE);
         let is_needed =
             is_troubled || self.line.as_ref().is_none_or(|line| line.silent_for() >= PATIENCE);
-        let result = match self.search.as_ref().map(Receiver::try_recv) {
+        let result = match self.search.as_ref().map(mpsc::Receiver::try_recv) {
             None if is_needed && Instant::now() >= self.search_at => {
                 self.search = Some(self.start_search());
                 return false;
@@ -361,7 +361,7 @@ impl Follower {
                 return true;
             }
             Err(NotFound { why, is_revoked }) if self.line.is_none() => {
-                let mut state = self.desk.state();
+                let mut state = self.request_queue.state();
                 state.is_revoked = is_revoked;
                 state.trouble = Some(format!("the guest cannot find a usable node ({why})"));
             }
@@ -371,8 +371,8 @@ impl Follower {
         false
     }
 
-    fn start_search(&self) -> Receiver<Result<Found, NotFound>> {
-        let last = self.desk.state().address.clone();
+    fn start_search(&self) -> mpsc::Receiver<Result<Found, NotFound>> {
+        let last = self.request_queue.state().address.clone();
         let mut addresses = self.options.addresses.as_ref().unwrap_or(&self.listed).clone();
         if !addresses.contains(&self.given) {
             addresses.insert(0, self.given.clone());
@@ -386,12 +386,13 @@ impl Follower {
             holds: Some((self.cluster_id, self.copy.visible_index())),
             needs_current: self.line.is_some(),
         };
-        let (credentials, desk) = (self.options.credentials.clone(), Arc::clone(&self.desk));
+        let (credentials, request_queue) =
+            (self.options.credentials.clone(), Arc::clone(&self.request_queue));
         let (sender, receiver) = sync_channel(1);
         let search = move || {
-            // The follower may have ended.
+            // The receiver may have ended.
             let _ = sender.send(search::round(&addresses, DIAL, &credentials, &visit));
-            desk.wake();
+            request_queue.wake();
         };
         // If no thread starts, the sender is dropped, and the receiver reports that.
         let _ = Thread::named("quorate-search").spawn(search);
@@ -400,19 +401,19 @@ impl Follower {
 }
 
 /// Even after a panic no thread is left waiting, and the data is not reported as current.
-impl Drop for Follower {
+impl Drop for Receiver {
     fn drop(&mut self) {
         self.line = None;
-        self.desk.announce(|state| {
+        self.request_queue.announce(|state| {
             let ended = "the guest has stopped following the cluster";
             let why = state.too_small.map(|cause| format!("{ended} because {cause}. {MORE_ROOM}"));
             let why = why.as_deref().unwrap_or(ended);
-            state.questions.drain(..).for_each(|question| self.questions.add(question));
+            state.in_flight.drain(..).for_each(|pending| self.in_flight.add(pending));
             state.first_loss.get_or_insert_with(|| why.to_owned());
             (state.node, state.trouble, state.has_ended) = (None, Some(why.to_owned()), true);
         });
         // Outside of the lock, because the waker of a call may start another.
-        let why = self.desk.state().trouble.clone().unwrap_or_default();
-        self.questions.give_up(&why);
+        let why = self.request_queue.state().trouble.clone().unwrap_or_default();
+        self.in_flight.give_up(&why);
     }
 }

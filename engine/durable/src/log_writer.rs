@@ -1,4 +1,4 @@
-//! The keeper: one thread that certifies, stores, applies and answers. While it is idle, a
+//! The log writer: one thread that certifies, stores, applies and answers. While it is idle, a
 //! committing thread does that itself; see `stand_in`.
 //!
 //! During a temporary disk fault, commits wait or are refused; see `trouble`. A commit that was
@@ -49,8 +49,8 @@ const BATCH_BYTES_MAX: usize = 64 << 20;
 /// About how many bytes are read from the log at once for a backup.
 const READ_BYTES: usize = 4 << 20;
 
-/// A stored commit may lack memory because readers still hold old versions. The keeper waits for
-/// them this many times.
+/// A stored commit may lack memory because readers still hold old versions. The log writer waits
+/// for them this many times.
 const MEMORY_WAITS: u32 = 200;
 const MEMORY_WAIT: Duration = Duration::from_millis(50);
 
@@ -69,10 +69,10 @@ pub(crate) struct Files {
     pub(crate) grown_bytes: u64,
 }
 
-/// Stores the commits of a database. Dropping the keeper refuses new commits, and blocks until the
-/// submitted ones are stored.
+/// Stores the commits of a database. Dropping the log writer refuses new commits, and blocks until
+/// the submitted ones are stored.
 #[derive(Debug)]
-pub struct Keeper {
+pub struct LogWriter {
     path: Arc<Path>,
     log: Arc<Mutex<Log>>,
     thread: Option<JoinHandle<()>>,
@@ -81,14 +81,14 @@ pub struct Keeper {
     watch: FileWatch,
 }
 
-impl Keeper {
+impl LogWriter {
     pub(crate) fn start(
         path: Arc<Path>,
         applier: Applier,
         (files, schema): (Files, SchemaFile),
         watch: FileWatch,
         durability: &Durability,
-    ) -> io::Result<Keeper> {
+    ) -> io::Result<LogWriter> {
         let Files { mut log, checkpoints, grown_bytes } = files;
         log.keep_reserve(reserve::LEAST_BYTES);
         let full = reserve::shortage_of(&log);
@@ -121,20 +121,20 @@ impl Keeper {
             start: now,
             own_writes: 0,
         };
-        let desk = Arc::new(Mutex::new(Some(Box::new(storing))));
-        let (stand_in, queue) = (StandIn::new(&desk, &path), Arc::clone(&path));
-        let thread = Thread::named("quorate-keeper");
-        let thread = thread.spawn(move || run(&desk, &queue))?;
+        let request_queue = Arc::new(Mutex::new(Some(Box::new(storing))));
+        let (stand_in, queue) = (StandIn::new(&request_queue, &path), Arc::clone(&path));
+        let thread = Thread::named("quorate-log-writer");
+        let thread = thread.spawn(move || run(&request_queue, &queue))?;
         if !quorate_forks::are_threads_quiet() {
             path.stand_in.get_or_init(|| stand_in);
         }
-        Ok(Keeper { path, log, thread: Some(thread), renewing, watch })
+        Ok(LogWriter { path, log, thread: Some(thread), renewing, watch })
     }
 
-    /// A keeper that stores nothing, and only reads its log for backups.
-    pub(crate) fn refusing(path: Arc<Path>, applier: Applier, log: Log) -> Keeper {
+    /// A log writer that stores nothing, and only reads its log for backups.
+    pub(crate) fn refusing(path: Arc<Path>, applier: Applier, log: Log) -> LogWriter {
         path.fail("the database was opened read-only".to_owned());
-        Keeper {
+        LogWriter {
             path,
             log: Arc::new(Mutex::new(log)),
             thread: None,
@@ -144,9 +144,9 @@ impl Keeper {
     }
 }
 
-impl Keeper {
-    /// The outcome of a transaction, as far as the keeper knows it. Blocks while the transaction is
-    /// being stored, but not much longer than a commit waits for a failing disk.
+impl LogWriter {
+    /// The outcome of a transaction, as far as the log writer knows it. Blocks while the
+    /// transaction is being stored, but not much longer than a commit waits for a failing disk.
     pub fn fate(&self, id: TransactionId) -> Fate {
         self.path.fate(id, PATIENCE)
     }
@@ -172,7 +172,7 @@ impl Keeper {
         self.switch_schema_if(from, to, None)
     }
 
-    /// As [`Keeper::switch_schema`], but `Stale` if the condition does not hold.
+    /// As [`LogWriter::switch_schema`], but `Stale` if the condition does not hold.
     pub fn switch_schema_if(
         &self,
         from: u128,
@@ -240,7 +240,7 @@ impl Keeper {
     }
 }
 
-impl Drop for Keeper {
+impl Drop for LogWriter {
     fn drop(&mut self) {
         self.path.close();
         if let Some(thread) = self.thread.take()
@@ -252,30 +252,30 @@ impl Drop for Keeper {
 }
 
 /// Whoever holds this lock takes commits from the queue, so they keep their order. It is empty
-/// after the keeper's end, or a panic.
-type Desk = Mutex<Option<Box<Storing>>>;
+/// after the log writer's end, or a panic.
+type RequestQueue = Mutex<Option<Box<Storing>>>;
 
-/// The keeper's thread.
-fn run(desk: &Desk, path: &Path) {
+/// The log writer's thread.
+fn run(request_queue: &RequestQueue, path: &Path) {
     let mut wake_at = after(MARK_EVERY);
     loop {
         let has_work = path.wait_for_work(wake_at);
-        let mut desk = desk.lock();
-        let Some(mut storing) = desk.take() else { return };
+        let mut request_queue = request_queue.lock();
+        let Some(mut storing) = request_queue.take() else { return };
         let Some(waiting) = path.take() else { return storing.end() };
         storing.work(waiting, has_work);
-        wake_at = desk.insert(storing).wake_at();
+        wake_at = request_queue.insert(storing).wake_at();
     }
 }
 
-/// The keeper's state. Invariant: every applied commit was stored as the mode requires.
+/// The log writer's state. Invariant: every applied commit was stored as the mode requires.
 struct Storing {
     path: Arc<Path>,
     applier: Applier,
     schema: SchemaFile,
     watch: FileWatch,
     watched_at: Instant,
-    /// Shared with threads that make backups; only the keeper appends.
+    /// Shared with threads that make backups; only the log writer appends.
     log: Arc<Mutex<Log>>,
     checkpoints: Checkpoints,
     mode: Mode,

@@ -1,12 +1,12 @@
-//! A thread that waits for its commit stands in for the idle keeper, which saves two wake-ups.
+//! A thread that waits for its commit stands in for the idle log writer, which saves two wake-ups.
 //!
-//! It makes one attempt. Retries, timers, checkpoints and all long work stay with the keeper's
+//! It makes one attempt. Retries, timers, checkpoints and all long work stay with the log writer's
 //! thread, because the committer may want to look for signals while it waits.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use super::{Desk, MARK_EVERY, Storing};
+use super::{MARK_EVERY, RequestQueue, Storing};
 use crate::Mode;
 use crate::path::{Path, Waiting};
 
@@ -16,19 +16,19 @@ const BYTES_MAX: usize = 256 << 10;
 
 #[derive(Clone, Debug)]
 pub(crate) struct StandIn {
-    desk: Weak<Desk>,
+    request_queue: Weak<RequestQueue>,
     path: Weak<Path>,
     /// A forked child must never write its parent's log.
     depth: u32,
 }
 
 impl StandIn {
-    pub(super) fn new(desk: &Arc<Desk>, path: &Arc<Path>) -> StandIn {
-        let (desk, path) = (Arc::downgrade(desk), Arc::downgrade(path));
-        StandIn { desk, path, depth: quorate_forks::depth() }
+    pub(super) fn new(request_queue: &Arc<RequestQueue>, path: &Arc<Path>) -> StandIn {
+        let (request_queue, path) = (Arc::downgrade(request_queue), Arc::downgrade(path));
+        StandIn { request_queue, path, depth: quorate_forks::depth() }
     }
 
-    /// Stores the waiting commits, or wakes the keeper's thread for them.
+    /// Stores the waiting commits, or wakes the log writer's thread for them.
     pub(crate) fn store_or_wake(&self, may_sync: bool) {
         if self.store(may_sync).is_none()
             && let Some(path) = self.path.upgrade()
@@ -38,20 +38,24 @@ impl StandIn {
     }
 
     fn store(&self, may_sync: bool) -> Option<()> {
-        let desk = self.desk.upgrade().filter(|_| self.depth == quorate_forks::depth())?;
-        let mut desk = desk.try_lock()?;
-        let waiting =
-            desk.as_ref().filter(|it| it.takes_stand_in(may_sync))?.path.take_up_to(BYTES_MAX)?;
+        let request_queue =
+            self.request_queue.upgrade().filter(|_| self.depth == quorate_forks::depth())?;
+        let mut request_queue = request_queue.try_lock()?;
+        let waiting = request_queue
+            .as_ref()
+            .filter(|it| it.takes_stand_in(may_sync))?
+            .path
+            .take_up_to(BYTES_MAX)?;
         // Taken out, so that a panic drops it and every caller gets an answer.
-        let mut storing = desk.take().expect("it was there under this lock");
+        let mut storing = request_queue.take().expect("it was there under this lock");
         storing.store_once(waiting);
-        *desk = Some(storing);
+        *request_queue = Some(storing);
         Some(())
     }
 }
 
 impl Storing {
-    /// The keeper's thread keeps the next writes if the disk is slow, or if several committers
+    /// The log writer's thread keeps the next writes if the disk is slow, or if several committers
     /// share their syncs: a stand-in would rush ahead with a sync for itself.
     pub(super) fn note_write(&mut self, commits: usize, time: Duration) {
         let keeps = time > WRITE_MAX || commits > 1 && self.mode == Mode::Sync;

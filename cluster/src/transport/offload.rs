@@ -21,13 +21,13 @@ pub(super) const LOOK_EVERY_MS: Ticks = 1;
 
 /// The result of work in another thread. Dropping it lets the work end unobserved.
 #[derive(Debug)]
-pub(super) enum Aside<T> {
+pub(super) enum Offloaded<T> {
     Running(JoinHandle<T>),
     /// The system gave no thread, so the work was done at once.
     Done(Box<T>),
 }
 
-impl<T: Send + 'static> Aside<T> {
+impl<T: Send + 'static> Offloaded<T> {
     pub(super) fn start<I: Send + 'static>(input: I, work: fn(I) -> T) -> Self {
         // The input is sent once the thread runs: otherwise a failed spawn would drop it.
         let (give, given) = sync_channel(1);
@@ -75,7 +75,7 @@ impl Unsealed {
 /// payloads.
 #[derive(Debug, Default)]
 pub(super) struct Sealing {
-    running: Option<Aside<Vec<Part>>>,
+    running: Option<Offloaded<Vec<Part>>>,
     waiting: VecDeque<Unsealed>,
     waiting_bytes: usize,
 }
@@ -91,7 +91,7 @@ impl Sealing {
 
     pub(super) fn push(&mut self, message: Unsealed) {
         if self.is_empty() {
-            self.running = Some(Aside::start(message, Unsealed::seal));
+            self.running = Some(Offloaded::start(message, Unsealed::seal));
         } else {
             self.waiting_bytes += message.frame.payload_bytes();
             self.waiting.push_back(message);
@@ -124,9 +124,11 @@ impl Sealing {
 
 impl Transport {
     /// Serves the connections whose long messages are ready.
-    pub(super) fn collect_aside(&mut self) {
-        for (token, connection) in self.connections.iter_mut().filter(|it| it.1.has_work_aside()) {
-            if connection.sealing.running.as_ref().is_some_and(Aside::is_done) {
+    pub(super) fn collect_offloaded(&mut self) {
+        for (token, connection) in
+            self.connections.iter_mut().filter(|it| it.1.has_offloaded_work())
+        {
+            if connection.sealing.running.as_ref().is_some_and(Offloaded::is_done) {
                 connection.sealing.pass_on(&mut connection.outgoing);
                 self.unwritten.push(*token);
             }
