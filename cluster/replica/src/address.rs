@@ -6,7 +6,7 @@
 //!
 //! * [`Address::parse`] for a change in the cluster's log. Every node checks the change itself, and
 //!   all versions must agree, so these rules never change;
-//! * [`Address::given`] for an address that a user gives to a program. It refuses control
+//! * [`Address::given`] for an address that a user gives to an application. It refuses control
 //!   characters, which would reach other people's terminals;
 //! * [`Address::listed`] for the node list of a running cluster. It accepts every address that the
 //!   other two ever accepted: a strange address must not keep nodes apart.

@@ -1,105 +1,107 @@
-//! The flags by which a program says in its handshake what its release can do.
+//! The flags by which an application says in its handshake what its release can do.
 //!
 //! A new capability takes a free bit, and a released bit never changes its meaning. This module
 //! decides nothing: `replica::peers` draws the conclusions.
 
-/// Capability: the program reads compressed messages. A peer without it is never sent one.
+/// Capability: the application reads compressed messages. A peer without it is never sent one.
 pub const READS_COMPRESSED: u64 = 1;
 
-/// Capability: the program reads refusals that name the commit that a transaction lost to. A peer
-/// without it is sent a plain conflict.
+/// Capability: the application reads refusals that name the commit that a transaction lost to. A
+/// peer without it is sent a plain conflict.
 pub const READS_LOSSES: u64 = 2;
 
-/// Capability: the program reads a refusal for a missing secret, and whether a node is insecure. A
-/// peer without it is sent neither.
+/// Capability: the application reads a refusal for a missing secret, and whether a node is
+/// insecure. A peer without it is sent neither.
 pub const READS_SECRETS: u64 = 4;
 
-/// Capability: the program reads reports that a node's disk accepts no writes for now. A peer
+/// Capability: the application reads reports that a node's disk accepts no writes for now. A peer
 /// without it is not sent them.
 pub const READS_DISKS: u64 = 8;
 
-/// Capability: the program reads calls with their own size limit. A peer without it is sent only
-/// calls within the default limit.
+/// Capability: the application reads calls with their own size limit. A peer without it is sent
+/// only calls within the default limit.
 pub const READS_CALL_LIMITS: u64 = 16;
 
-/// Capability: the program reads the health of nodes. A peer without it is sent neither health
+/// Capability: the application reads the health of nodes. A peer without it is sent neither health
 /// checks nor their results.
 pub const READS_HEALTH: u64 = 32;
 
-/// Capability: the program reads write sets that carry only the changed bytes of a large record. A
-/// node writes them only if all other nodes are connected and have this capability.
+/// Capability: the application reads write sets that carry only the changed bytes of a large
+/// record. A node writes them only if all other nodes are connected and have this capability.
 pub const READS_PATCHES: u64 = 64;
 
 /// In an admin hello: the caller is a guest. After the welcome: the node serves the caller as a
 /// guest. A node of the first release omits the flag, and welcomes the guest as an operator.
 pub const READS_GUESTS: u64 = 128;
 
-/// Capability: the program reads write sets that reserve autoids, or whose new records have theirs
-/// already.
+/// Capability: the application reads write sets that reserve autoids, or whose new records have
+/// theirs already.
 pub const READS_AUTOIDS: u64 = 1 << 8;
 
-/// Capability: the program reads that the leader is busy with a large item, and the ranks of a node
-/// without a leader. A peer without it is sent neither.
+/// Capability: the application reads that the leader is busy with a large item, and the ranks of a
+/// node without a leader. A peer without it is sent neither.
 pub const READS_WORKING: u64 = 1 << 9;
 
-/// Capability: the program reads refusals that name roles or a revocation. As a node it also
+/// Capability: the application reads refusals that name roles or a revocation. As a node it also
 /// enforces revocations, and takes the requests about them.
 pub const READS_ROLES: u64 = 1 << 10;
 
-/// In a guest's hello and in its welcome: the program knows schema changes by guests, and refusals
-/// for lack of rights.
+/// In a guest's hello and in its welcome: the application knows schema changes by guests, and
+/// refusals for lack of rights.
 pub const READS_GUEST_CHANGES: u64 = 1 << 12;
 
 /// In a guest's hello: the guest wants only a backup. In the welcome: the node sends one.
 pub const WANTS_BACKUP: u64 = 1 << 13;
 
-/// Capability: the program reads the claims of blank nodes, and how fit a node is to lead. A peer
-/// without it is sent a plain standing, and no fitness.
+/// Capability: the application reads the claims of blank nodes, and how fit a node is to lead. A
+/// peer without it is sent a plain standing, and no fitness.
 pub const READS_CLAIMS: u64 = 1 << 15;
 
-/// In a guest's hello and in its welcome: the program knows calls and services for guests.
+/// In a guest's hello and in its welcome: the application knows calls and services for guests.
 pub const READS_GUEST_CALLS: u64 = 1 << 16;
 
-/// In a guest's hello and in its welcome: the program knows clients' ids and goodbyes.
+/// In a guest's hello and in its welcome: the application knows clients' ids and goodbyes.
 pub const READS_CLIENT_IDS: u64 = 1 << 32;
 
-/// Capability: the program reads the schema features of 0.2 (`Dictionary::has_new_words`). No node
-/// or guest without it is admitted while the cluster's schema has any.
-pub const READS_NEW_WORDS: u64 = 1 << 17;
+/// Capability: the application reads the schema features of 0.2 (`Dictionary::has_new_words`). No
+/// node or guest without it is admitted while the cluster's schema has any.
+pub const READS_SCHEMA_FEATURES: u64 = 1 << 17;
 
-/// Capability: the program tells its clock under any schema, and can reset the cluster's time.
+/// Capability: the application tells its clock under any schema, and can reset the cluster's time.
 pub const READS_CLOCKS: u64 = 1 << 18;
 
-/// Capability: the program stores the current time for the default `now`, and not the year 2262.
-/// The first release that does so has no flag for it, but is also the first with [`READS_CLOCKS`].
+/// Capability: the application stores the current time for the default `now`, and not the year
+/// 2262. The first release that does so has no flag for it, but is also the first with
+/// [`READS_CLOCKS`].
 pub const READS_DEFAULT_NOW: u64 = READS_CLOCKS;
 
-/// Capability: the program reads the votes of a node that may have lost entries. A peer without it
-/// is sent a refusal instead, and is not told that a node has no disk.
+/// Capability: the application reads the votes of a node that may have lost entries. A peer without
+/// it is sent a refusal instead, and is not told that a node has no disk.
 pub const READS_QUALIFIED_VOTES: u64 = 1 << 28;
 
-/// Capability: the program checks requests against the quorum that they leave. It reads forced
+/// Capability: the application checks requests against the quorum that they leave. It reads forced
 /// requests, the refusals of that check, and revocations that name an issuer.
 pub const READS_QUORUM_CHECKS: u64 = 1 << 23;
 
-/// Capability: the program keeps locks in its memory while it leads, and reads letters about them.
+/// Capability: the application keeps locks in its memory while it leads, and reads letters about
+/// them.
 pub const READS_LOCKS: u64 = 1 << 47;
 
-/// Capability: the program reads that a transaction waits in line at a hot record. The transactions
-/// of a peer without it get no place in a line.
+/// Capability: the application reads that a transaction waits in line at a hot record. The
+/// transactions of a peer without it get no place in a line.
 pub const READS_TURNS: u64 = 1 << 40;
 
 /// In a guest's hello: the guest converts its copy for a schema change. One without it is sent a
 /// new image.
 pub const READS_GUEST_SCHEMA_CHANGES: u64 = 1 << 41;
 
-/// Capability: the program knows read leases. None is granted while a listed node lacks it.
+/// Capability: the application knows read leases. None is granted while a listed node lacks it.
 pub const READS_LEASES: u64 = 1 << 48;
 
-/// Capability: the program reads configurations with an arbiter, and the reports of a pair.
+/// Capability: the application reads configurations with an arbiter, and the reports of a pair.
 pub const READS_PAIRS: u64 = 1 << 49;
 
-/// The capabilities that this program has as a node and as an operator.
+/// The capabilities that this application has as a node and as an operator.
 pub const READS: u64 = READS_COMPRESSED
     | READS_LOSSES
     | READS_QUALIFIED_VOTES
@@ -117,5 +119,5 @@ pub const READS: u64 = READS_COMPRESSED
     | READS_ROLES
     | READS_TURNS
     | READS_AUTOIDS
-    | READS_NEW_WORDS
+    | READS_SCHEMA_FEATURES
     | READS_WORKING;

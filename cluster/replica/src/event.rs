@@ -1,4 +1,4 @@
-//! The events that a node reports to its program, and the callbacks that receive them.
+//! The events that a node reports to its application, and the callbacks that receive them.
 //!
 //! Only the types are here; the runtime delivers the events, on its delivery thread.
 

@@ -1,4 +1,4 @@
-//! The health of one node: the figures that it gives to its program and to the other nodes.
+//! The health of one node: the figures that it gives to its application and to the other nodes.
 //!
 //! Nothing here decides anything. A figure that is wrong or late misleads an operator at worst.
 
@@ -86,7 +86,7 @@ pub struct NodeHealth {
     pub key_fingerprint: Option<String>,
     /// The arbiter of its pair; none if neither it nor its cluster has one.
     pub arbiter: Option<ArbiterStatus>,
-    /// Programs get these from [`NodeHealth::problems`].
+    /// Applications get these from [`NodeHealth::problems`].
     #[doc(hidden)]
     pub warnings: Vec<Warning>,
 }
@@ -231,7 +231,7 @@ impl Latency {
 }
 
 impl NodeHealth {
-    /// The health of a database alone. A node of a cluster replaces the figures that it has.
+    /// The health of a standalone database. A node of a cluster replaces the figures that it has.
     #[doc(hidden)]
     pub fn alone(name: &str, statistics: &Statistics, storage: StorageState) -> Self {
         let mut worker_list = statistics.workers.clone();

@@ -1,4 +1,4 @@
-//! Limits that several layers share: parameters, commits, the roster and the wire format.
+//! Limits that several layers share: parameters, commits, the member list and the wire format.
 
 use std::time::Duration;
 

@@ -21,8 +21,8 @@ pub enum ReplicaBug {
     AllLiveIgnoresOne,
     /// A batch of calls that failed certification is logged anyway.
     LostBatchLogged,
-    /// A node that installs an image keeps its old roster.
-    RosterLostInImage,
+    /// A node that installs an image keeps its old member list.
+    MemberListLostInImage,
     /// A node does not notice that a peer is in a newer epoch.
     OldEpochAccepted,
     /// A durable node sends messages before the state that they depend on is stored.

@@ -86,7 +86,8 @@ impl Denied {
     }
 }
 
-/// A program that is connected to a node and is not a node itself. All texts are [`printable`].
+/// An application that is connected to a node and is not a node itself. All texts are
+/// [`printable`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
     /// The common name in its certificate. Without a certificate, the secret that it proved, such

@@ -10,7 +10,7 @@ impl Runtime {
     /// Runs before anything is sent: see `replica::schema_features`.
     pub(super) fn keep_older_nodes_out(&mut self) {
         if let Some(transport) = &mut self.transport {
-            transport.need_words(self.replica.shuts_out_older_nodes());
+            transport.need_schema_features(self.replica.shuts_out_older_nodes());
         }
     }
 
@@ -30,7 +30,7 @@ mod tests {
     use super::super::pair::Pair;
     use super::*;
     use crate::replica::{ChangeRequest, Input};
-    use crate::wire::{READS_AUTOIDS, READS_NEW_WORDS, READS_PATCHES};
+    use crate::wire::{READS_AUTOIDS, READS_PATCHES, READS_SCHEMA_FEATURES};
 
     /// Repeats the handshake of node 1 with these capabilities.
     fn announce(runtime: &mut Runtime, reads: u64) {
@@ -61,15 +61,15 @@ mod tests {
     #[test]
     fn a_change_with_newer_schema_features_is_refused_beside_an_older_node() {
         let Pair { own, mut runtime, other: _other, _folder } = Pair::start();
-        announce(&mut runtime, !READS_NEW_WORDS);
+        announce(&mut runtime, !READS_SCHEMA_FEATURES);
         let from = own.dictionary();
         let to = from.edit().set_keep("A", Some(("x", 5))).finish().unwrap();
         let request = ChangeRequest::new(dictionary_digest(from), to, None);
         let progress = format!("{:?}", runtime.replica.change(runtime.now(), &request, true));
         assert!(progress.contains("node 1 is unreachable or runs an older release"), "{progress}");
 
-        runtime.transport().pretend_reads(NodeId(1), !READS_NEW_WORDS);
-        runtime.transport().need_words(true);
+        runtime.transport().pretend_reads(NodeId(1), !READS_SCHEMA_FEATURES);
+        runtime.transport().need_schema_features(true);
         assert!(!runtime.transport().is_up(NodeId(1)));
     }
 

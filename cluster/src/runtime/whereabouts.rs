@@ -127,8 +127,10 @@ impl Runtime {
 
     /// Warns if the cluster's list has this node elsewhere than the list that it was opened with.
     fn compare_own_address(&mut self) {
-        let roster = self.replica.roster();
-        let Some(listed) = roster.and_then(|roster| roster.get(self.own)) else { return };
+        let member_list = self.replica.member_list();
+        let Some(listed) = member_list.and_then(|member_list| member_list.get(self.own)) else {
+            return;
+        };
         if self.listed_at.as_ref() == Some(&listed.addr) {
             return;
         }

@@ -14,14 +14,14 @@ use super::{LinkEvent, Transport};
 use crate::error::RejectReason;
 use crate::tls::Who;
 use crate::wire::{
-    Card, FrameWriter, Hello, Kind, READS, READS_NEW_WORDS, VERSION, VERSION_MIN,
-    VERSION_NEW_WORDS, Welcome, encode_reject, reject_for, seen_from_here,
+    Card, FrameWriter, Hello, Kind, READS, READS_SCHEMA_FEATURES, VERSION, VERSION_MIN,
+    VERSION_SCHEMA_FEATURES, Welcome, encode_reject, reject_for, seen_from_here,
 };
 
 impl Transport {
-    /// Says whether the schema has new words. If so, the links to older nodes end.
-    pub(crate) fn need_words(&mut self, needs: bool) {
-        if std::mem::replace(&mut self.needs_words, needs) || !needs {
+    /// Says whether the schema has schema features. If so, the links to older nodes end.
+    pub(crate) fn need_schema_features(&mut self, needs: bool) {
+        if std::mem::replace(&mut self.needs_schema_features, needs) || !needs {
             return;
         }
         for node in (0..self.links.len() as u32).map(NodeId) {
@@ -42,13 +42,14 @@ impl Transport {
     }
 
     fn is_too_old(&self, reads: u64) -> bool {
-        self.needs_words && reads & READS_NEW_WORDS == 0
+        self.needs_schema_features && reads & READS_SCHEMA_FEATURES == 0
     }
 
     /// The hello in a form that a node refuses if it is too old, so that it learns the reason.
     pub(super) fn demanding(&self, mut hello: Hello) -> Hello {
-        if self.needs_words {
-            (hello.version_min, hello.version_max) = (VERSION_NEW_WORDS, VERSION_NEW_WORDS);
+        if self.needs_schema_features {
+            (hello.version_min, hello.version_max) =
+                (VERSION_SCHEMA_FEATURES, VERSION_SCHEMA_FEATURES);
         }
         hello
     }
@@ -103,7 +104,7 @@ impl Transport {
             return Err(RejectReason::VersionUnsupported { min: VERSION_MIN, max: VERSION });
         };
         if self.is_too_old(hello.reads) {
-            let (min, max) = (VERSION_NEW_WORDS, VERSION_NEW_WORDS);
+            let (min, max) = (VERSION_SCHEMA_FEATURES, VERSION_SCHEMA_FEATURES);
             return Err(RejectReason::VersionUnsupported { min, max });
         }
         if theirs.identity == ours.identity && theirs.nonce == ours.nonce {

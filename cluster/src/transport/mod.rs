@@ -199,7 +199,7 @@ pub(crate) struct Transport {
     /// The size limit of this node's segment, bytes, which handshakes also carry.
     segment_bytes: u64,
     /// The schema has words that older nodes cannot read, so none is admitted.
-    needs_words: bool,
+    needs_schema_features: bool,
     /// The process that bound this transport; a forked child has another id.
     process: u32,
     /// Reports ready sockets; `None` while a thread has taken it to wait elsewhere.
@@ -212,7 +212,7 @@ pub(crate) struct Transport {
     links: Vec<Link>,
     /// Whether the node list came from the cluster, by [`Transport::set_nodes`], and not from this
     /// node's parameters.
-    has_roster: bool,
+    has_member_list: bool,
     /// Another process that claims this node's own id.
     own_claim: Claim,
     next_token: usize,
@@ -263,10 +263,10 @@ impl Transport {
         let transport = Self {
             provenance: Provenance::default(),
             segment_bytes: 0,
-            needs_words: false,
+            needs_schema_features: false,
             process: std::process::id(),
             links: (0..).zip(&settings.addresses).map(link).collect(),
-            has_roster: false,
+            has_member_list: false,
             own_claim: Claim::default(),
             _unshared: Unshared::new(&registry),
             registry,

@@ -65,7 +65,7 @@ impl Transport {
         let count = nodes.len() as u32;
         let own = self.settings.card.identity.node;
         self.settings.card.node_count = count;
-        self.has_roster = true;
+        self.has_member_list = true;
         for (node, place) in (0..).map(NodeId).zip(nodes) {
             self.ensure_link(node);
             if node == own {
@@ -99,7 +99,7 @@ impl Transport {
         if before.0 == 0 || before == (cluster_id, epoch) {
             return;
         }
-        self.has_roster = false; // the list belonged to the previous cluster or epoch
+        self.has_member_list = false; // the list belonged to the previous cluster or epoch
         self.break_all_links();
     }
 
@@ -195,7 +195,7 @@ impl Transport {
             Place::At(_) => {}
             Place::Unlisted => {
                 let same = theirs.cluster_id == ours.cluster_id;
-                let may_know_more = theirs.cluster_id != 0 && (same || !self.has_roster);
+                let may_know_more = theirs.cluster_id != 0 && (same || !self.has_member_list);
                 if !may_know_more || node.0 as usize >= NODE_IDS_MAX {
                     return Err(RejectReason::UnknownNode { nodes: ours.node_count });
                 }

@@ -43,7 +43,8 @@ fn equal_states_are_compared_and_give_no_alarm() {
     let mut mini = Mini::start(&[1, 1, 1]);
     commit_some(&mut mini, &[0, 1, 2], "first");
     (0..3).for_each(|node| assert!(compared(&mini, node) >= 6, "node {node}"));
-    // One is replaced and joins by an image, its roster is changed, another lags and catches up.
+    // One is replaced and joins by an image, its member list is changed, another lags and catches
+    // up.
     again(&mut mini, 2, &[1, 1, 1], 999);
     let change = AdminRequest::SetRank { node: quorate_consensus::NodeId(1), rank: 2 };
     assert!(matches!(mini.operate_now(0, change), AdminAnswer::Changed { .. }));
@@ -315,7 +316,7 @@ mod planted {
     }
 
     #[test]
-    fn planted_a_change_of_the_roster_that_one_node_loses_is_found() {
+    fn planted_a_change_of_the_member_list_that_one_node_loses_is_found() {
         let mut mini = start(&[1, 1, 1], 1);
         (0..9).for_each(|number| assert_eq!(mini.commit(0, &number.to_string()).0, number + 1));
         let addr = "elsewhere:1".to_string();

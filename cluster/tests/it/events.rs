@@ -27,7 +27,7 @@ fn change(mini: &mut Mini, node: usize, request: AdminRequest) {
     mini.run(100);
 }
 
-fn roster(node: u32, rank: Option<u32>) -> ClusterEvent {
+fn member_list(node: u32, rank: Option<u32>) -> ClusterEvent {
     ClusterEvent::RosterChanged { node: NodeId(node), rank }
 }
 
@@ -45,11 +45,11 @@ fn every_node_hears_of_an_operators_change_and_of_its_taking_effect() {
     let fourth = AdminRequest::AddNode { addr: "fourth:1".into(), rank: 2 };
     let moved = AdminRequest::SetAddress { node: NodeId(2), addr: "elsewhere:1".into() };
     for (request, heard) in [
-        (set_rank(1, 3), vec![roster(1, Some(3)), rank(1, 3)]),
-        (set_rank(2, 0), vec![roster(2, Some(0)), rank(2, 0)]),
-        (set_rank(2, 1), vec![roster(2, Some(1)), rank(2, 1)]),
-        (moved, vec![roster(2, Some(1))]),
-        (fourth, vec![roster(3, Some(2))]),
+        (set_rank(1, 3), vec![member_list(1, Some(3)), rank(1, 3)]),
+        (set_rank(2, 0), vec![member_list(2, Some(0)), rank(2, 0)]),
+        (set_rank(2, 1), vec![member_list(2, Some(1)), rank(2, 1)]),
+        (moved, vec![member_list(2, Some(1))]),
+        (fourth, vec![member_list(3, Some(2))]),
     ] {
         change(&mut mini, 0, request);
         (0..3).for_each(|node| assert_eq!(of_members(&mut mini, node), heard, "node {node}"));
@@ -61,14 +61,14 @@ fn every_node_hears_of_an_operators_change_and_of_its_taking_effect() {
     for node in 0..3 {
         assert_eq!(of_members(&mut mini, node), [ClusterEvent::Joined(NodeId(3))], "node {node}");
     }
-    // The newcomer began with a list of its own, which the roster corrects.
+    // The newcomer began with a list of its own, which the member list corrects.
     let heard = of_members(&mut mini, 3);
-    assert_eq!(heard[..2], [roster(1, Some(3)), roster(2, Some(1))], "{heard:?}");
+    assert_eq!(heard[..2], [member_list(1, Some(3)), member_list(2, Some(1))], "{heard:?}");
     assert!(heard.contains(&ClusterEvent::Joined(NodeId(3))), "{heard:?}");
     change(&mut mini, 0, AdminRequest::RemoveNode { node: NodeId(3) });
     for node in 0..3 {
         let heard = of_members(&mut mini, node);
-        assert_eq!(heard, [roster(3, None), ClusterEvent::Left(NodeId(3))], "node {node}");
+        assert_eq!(heard, [member_list(3, None), ClusterEvent::Left(NodeId(3))], "node {node}");
     }
 }
 
@@ -85,13 +85,16 @@ fn a_change_that_has_to_wait_is_heard_of_before_it_counts() {
     let token = mini.operate(other, forced(set_rank(away as u32, 4)));
     mini.run(200);
     assert!(!mini.nodes[other].answers.contains_key(&token));
-    assert_eq!(of_members(&mut mini, other), [roster(away as u32, Some(4))]);
+    assert_eq!(of_members(&mut mini, other), [member_list(away as u32, Some(4))]);
     mini.link(away, leader);
     mini.link(away, other);
     mini.run_until("the effect", |mini| mini.nodes[other].answers.contains_key(&token));
     mini.run(50);
     assert_eq!(of_members(&mut mini, other), [rank(away as u32, 4)]);
-    assert_eq!(of_members(&mut mini, away), [roster(away as u32, Some(4)), rank(away as u32, 4)]);
+    assert_eq!(
+        of_members(&mut mini, away),
+        [member_list(away as u32, Some(4)), rank(away as u32, 4)]
+    );
 }
 
 #[test]

@@ -425,7 +425,8 @@ fn no_lease_is_granted_until_the_removal_of_an_older_node_is_complete() {
     let leader = mini.leader().unwrap();
     let older = NodeId(1 - leader as u32);
     let logged = |mini: &Mini| mini.nodes[leader].replica.core().unwrap().last().0;
-    let is_removed = |mini: &Mini| mini.nodes[leader].replica.roster().unwrap().is_removed(older);
+    let is_removed =
+        |mini: &Mini| mini.nodes[leader].replica.member_list().unwrap().is_removed(older);
     mini.delay_ms = 20;
     mini.operate(leader, AdminRequest::RemoveNode { node: older });
     mini.run_until("it has left the roster", is_removed);

@@ -165,7 +165,7 @@ fn a_node_comes_back_to_the_rank_that_was_set_while_it_was_down() {
 }
 
 #[test]
-fn the_roster_travels_with_an_image() {
+fn the_member_list_travels_with_an_image() {
     let mut mini = four();
     let leader = mini.leader().unwrap();
     let gone = (0..3).find(|node| *node != leader).unwrap();
@@ -548,7 +548,8 @@ fn a_removed_node_whose_vote_is_needed_is_in_reach_of_newcomers_too() {
     let mut again = settings(2, &[1, 1, 1]);
     again.identity = Identity::new(2, 999);
     mini.boot(again);
-    // The newcomer's image holds the new roster. It has no rank until it reports the installation.
+    // The newcomer's image holds the new member list. It has no rank until it reports the
+    // installation.
     mini.hold(|from, _, message| {
         let member = matches!(message, PeerMessage::Standing(Standing::Member(..)));
         from == 2 && (member || matches!(message, PeerMessage::Installed { .. }))

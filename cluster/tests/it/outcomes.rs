@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::support::mini::{Mini, has_entries, others, settings};
-use quorate_cluster::replica::{Input, PeerMessage, ReplicaSettings, Request, RosterChange};
+use quorate_cluster::replica::{Input, MemberListChange, PeerMessage, ReplicaSettings, Request};
 use quorate_cluster::{AdminRequest, OutcomeError};
 use quorate_consensus::{Identity, MessageBody, NodeId};
 use quorate_engine::{
@@ -287,7 +287,7 @@ fn a_second_copy_of_a_refused_commit_is_refused_though_it_could_be_logged_by_now
     let term = mini.nodes[leader].replica.core().unwrap().term();
     let from = mini.nodes[origin].identity;
     let id = TransactionId { origin: from.incarnation.0, sequence: 77 };
-    let change = RosterChange::Remove { node: NodeId(3) };
+    let change = MemberListChange::Remove { node: NodeId(3) };
     let request = Request::Change { low_water: 1, change };
     let submit = |copy| {
         let message = PeerMessage::Submit { term, id, copy, request: request.clone() };

@@ -82,7 +82,7 @@ fn of_two_concurrent_requests_only_the_one_that_leaves_a_quorum_passes() {
         mini.run(1_000);
         let stays = |node: &usize| mini.nodes[*node].replica.phase() == Phase::Member;
         assert_eq!([one, two].into_iter().filter(stays).count(), 1, "{detaches} detaches");
-        assert!(mini.nodes[leader].replica.roster().unwrap().iter().count() >= 3);
+        assert!(mini.nodes[leader].replica.member_list().unwrap().iter().count() >= 3);
         assert_eq!(ranks(&mini, leader).len(), 3);
         mini.commit(leader, "goes on");
     }

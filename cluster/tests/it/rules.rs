@@ -1,6 +1,6 @@
 //! Rules of expiry and derived keys in schema changes, and beside nodes that cannot read them.
 
-use quorate_cluster::wire::READS_NEW_WORDS;
+use quorate_cluster::wire::READS_SCHEMA_FEATURES;
 use quorate_cluster::{ClusterError, Database, Durability, Options};
 use quorate_consensus::NodeId;
 use quorate_engine::{Access, Isolation};
@@ -45,7 +45,7 @@ fn a_program_with_a_rule_is_refused_beside_an_older_node() {
     let mut mini = Mini::start(&RANKS);
     mini.commit_when_ready("old");
     restart(&mut mini, 2, &ttl(Some(1)), &[0, 1]);
-    mini.relink_without(2, 1, READS_NEW_WORDS);
+    mini.relink_without(2, 1, READS_SCHEMA_FEATURES);
     mini.run_until("it ends", |mini| mini.nodes[2].finished.is_some());
     assert_eq!(mini.nodes[2].finished, Some(Err(ClusterError::OlderMember { node: NodeId(1) })));
     assert_eq!(in_force(&mini, 0), None);
@@ -62,7 +62,7 @@ fn a_program_with_derived_keys_is_refused_beside_an_older_node() {
         let mut mini = Mini::start(&RANKS);
         mini.commit_when_ready("old");
         restart(&mut mini, 2, &with(members), &[0, 1]);
-        mini.relink_without(2, 1, READS_NEW_WORDS);
+        mini.relink_without(2, 1, READS_SCHEMA_FEATURES);
         mini.run_until("it ends", |mini| mini.nodes[2].finished.is_some());
         let error = mini.nodes[2].finished.clone().unwrap().unwrap_err().to_string();
         let cause = "nothing was changed: node 1 runs an older";
@@ -98,7 +98,7 @@ fn each_program_keeps_its_own_case_during_rolling_restarts() {
 fn the_leader_logs_no_rule_beside_an_older_node() {
     let mut mini = Mini::start(&RANKS);
     mini.commit_when_ready("old");
-    mini.relink_without(0, 1, READS_NEW_WORDS);
+    mini.relink_without(0, 1, READS_SCHEMA_FEATURES);
     restart(&mut mini, 2, &ttl(Some(1)), &[0, 1]);
     mini.run(5000);
     assert_eq!(in_force(&mini, 0), None);

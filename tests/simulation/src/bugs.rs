@@ -36,8 +36,8 @@ pub enum Planted {
     LostBatchLogged,
     /// A commit that waits for every live node does not wait for one of them.
     AllLiveIgnoresOne,
-    /// A node that installs an image keeps its old roster.
-    RosterLostInImage,
+    /// A node that installs an image keeps its old member list.
+    MemberListLostInImage,
     /// Nodes and frames of another epoch are taken for those of this one.
     OldEpochAccepted,
     /// A node with a disk sends a message before the state that it promises is stored.
@@ -127,7 +127,7 @@ impl Planted {
         (Planted::FenceNotRemembered, 500),
         (Planted::LostBatchLogged, 500),
         (Planted::AllLiveIgnoresOne, 500),
-        (Planted::RosterLostInImage, 200),
+        (Planted::MemberListLostInImage, 200),
         (Planted::OldEpochAccepted, 500),
         (Planted::SpeaksBeforeStored, 500),
         (Planted::SyncForgotten, 500),

@@ -4,7 +4,7 @@
 //!   of the greater.
 //! * A removed node is refused, and is told why.
 //! * An unlisted node is refused, unless it belongs to the cluster of the node that it dials, or
-//!   belongs to some cluster while the dialled node has no roster yet.
+//!   belongs to some cluster while the dialled node has no member list yet.
 //! * Two blank processes must have been started with lists of equal length.
 
 use quorate_consensus::{Identity, NodeId};
@@ -75,8 +75,8 @@ impl World {
         match ours.places.get(self.node_of(dialler)) {
             Some(Place::Listed) => {}
             Some(Place::Removed) => return Ok(Some(Refusal::Removed)),
-            // The dialler may have a newer roster.
-            _ if there.cluster_id != 0 && (here == there || !ours.has_roster) => {}
+            // The dialler may have a newer member list.
+            _ if there.cluster_id != 0 && (here == there || !ours.has_member_list) => {}
             _ => return Ok(Some(Refusal::Unlisted)),
         }
         let blank = here.cluster_id == 0 && there.cluster_id == 0;
@@ -115,7 +115,7 @@ impl World {
         if before.cluster_id == 0 || before == new {
             return Ok(());
         }
-        process.has_roster = false;
+        process.has_member_list = false;
         self.close_all(slot)
     }
 
@@ -125,7 +125,7 @@ impl World {
         self.report.reborn += 1;
         process.identity = identity;
         process.path.set_origin(process.origin());
-        process.roster_seen = None;
+        process.member_list_seen = None;
         self.close_all(slot)
     }
 

@@ -55,14 +55,15 @@ pub(crate) struct Process {
     pub(crate) claimant: Option<Claimant>,
     /// The links that it believes to be up, by node.
     pub(crate) up: BTreeMap<usize, End>,
-    /// The nodes that it dials and admits, by id: first from its start list, then from the roster.
+    /// The nodes that it dials and admits, by id: first from its start list, then from the member
+    /// list.
     pub(crate) places: Vec<Place>,
-    /// `places` comes from the cluster's roster.
-    pub(crate) has_roster: bool,
+    /// `places` comes from the cluster's member list.
+    pub(crate) has_member_list: bool,
     /// When it redials each peer that refused it, by slot.
     pub(crate) redials: BTreeMap<usize, u64>,
-    /// The log index at which its roster was last checked.
-    pub(crate) roster_seen: Option<Index>,
+    /// The log index at which its member list was last checked.
+    pub(crate) member_list_seen: Option<Index>,
     /// The stamp of its frames, without the connection's epoch.
     pub(crate) stamp: Stamp,
     pub(crate) clock: Clock,
@@ -138,9 +139,9 @@ impl Process {
             claimant: None,
             up: BTreeMap::new(),
             places: vec![Place::Listed; list.len()],
-            has_roster: false,
+            has_member_list: false,
             redials: BTreeMap::new(),
-            roster_seen: None,
+            member_list_seen: None,
             stamp: Stamp::default(),
             clock,
             wake_at: u64::MAX,
@@ -245,7 +246,7 @@ fn plant(mut settings: ReplicaSettings, bug: Option<Planted>) -> ReplicaSettings
         Some(Planted::FenceNotRemembered) => Some(ReplicaBug::FenceNotRemembered),
         Some(Planted::AllLiveIgnoresOne) => Some(ReplicaBug::AllLiveIgnoresOne),
         Some(Planted::DownNodeCounted) => Some(ReplicaBug::DownNodeCounted),
-        Some(Planted::RosterLostInImage) => Some(ReplicaBug::RosterLostInImage),
+        Some(Planted::MemberListLostInImage) => Some(ReplicaBug::MemberListLostInImage),
         Some(Planted::OldEpochAccepted) => Some(ReplicaBug::OldEpochAccepted),
         Some(Planted::SpeaksBeforeStored) => Some(ReplicaBug::SpeaksBeforeStored),
         Some(Planted::ReadyTooEarly) => Some(ReplicaBug::ReadyTooEarly),

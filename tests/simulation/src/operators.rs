@@ -2,11 +2,11 @@
 //! leaders. The results are checked against the answers that they got.
 //!
 //! * Every request is answered once, unless its process is gone.
-//! * After `Changed` the roster of the node that answered holds the change.
-//! * At equal log index all nodes hold the same roster.
-//! * Every entry of any roster was requested, and not refused.
+//! * After `Changed` the member list of the node that answered holds the change.
+//! * At equal log index all nodes hold the same member list.
+//! * Every entry of any member list was requested, and not refused.
 //! * A request that would take the quorum while a node is down is refused, and changes nothing.
-//! * At the end the configuration matches the roster.
+//! * At the end the configuration matches the member list.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use quorate_consensus::NodeId;
 use quorate_engine::{CommitPath, Index, TransactionId};
 use quorate_kit::Random;
 use quorate_replica::admin::{AdminAnswer, AdminError, AdminRequest};
-use quorate_replica::replica::{Input, MemberStatus, Phase, Roster};
+use quorate_replica::replica::{Input, MemberList, MemberStatus, Phase};
 
 use crate::judging::Place;
 use crate::node::Process;
@@ -83,8 +83,8 @@ pub(crate) struct Operators {
     /// By token.
     asked: BTreeMap<u64, Asked>,
     unsettled: BTreeSet<TransactionId>,
-    /// All rosters that ever existed, and which of them was in force at a log index.
-    rosters: Vec<Roster>,
+    /// All member lists that ever existed, and which of them was in force at a log index.
+    rosters: Vec<MemberList>,
     at: BTreeMap<(Index, u64), usize>,
     /// Removed nodes that were still running at the last sweep.
     unheard: Vec<usize>,
@@ -180,59 +180,64 @@ impl Operators {
         self.asked.iter().any(other)
     }
 
-    /// A node holds this roster at this log index. Returns the nodes that are new in it. `epoch`:
-    /// the epoch's random bits.
-    fn saw(&mut self, (index, epoch): (Index, u64), roster: &Roster) -> Result<Vec<usize>, String> {
+    /// A node holds this member list at this log index. Returns the nodes that are new in it.
+    /// `epoch`: the epoch's random bits.
+    fn saw(
+        &mut self,
+        (index, epoch): (Index, u64),
+        member_list: &MemberList,
+    ) -> Result<Vec<usize>, String> {
         if let Some(known) = self.at.get(&(index, epoch)).map(|at| &self.rosters[*at]) {
-            let same = known == roster;
-            let differ = || format!("at {index:?} two rosters: {known:?} and {roster:?}");
+            let same = known == member_list;
+            let differ = || format!("at {index:?} two rosters: {known:?} and {member_list:?}");
             return if same { Ok(Vec::new()) } else { Err(differ()) };
         }
-        let place = self.rosters.iter().rposition(|known| known == roster);
+        let place = self.rosters.iter().rposition(|known| known == member_list);
         let place = place.unwrap_or_else(|| {
-            self.rosters.push(roster.clone());
+            self.rosters.push(member_list.clone());
             self.rosters.len() - 1
         });
         self.at.insert((index, epoch), place);
-        let count = roster.next_id().0 as usize;
+        let count = member_list.next_id().0 as usize;
         let new: Vec<usize> = (self.list.len()..count).collect();
         for node in &new {
-            let known = roster.get(NodeId(*node as u32));
+            let known = member_list.get(NodeId(*node as u32));
             let gone = Listed { addr: format!("gone{node}:7000"), rank: 1 };
-            let listed = |node: &quorate_replica::replica::RosterNode| Listed {
+            let listed = |node: &quorate_replica::replica::MemberListNode| Listed {
                 addr: node.addr.clone(),
                 rank: node.rank,
             };
             self.list.push(known.map_or(gone, listed));
         }
-        let removed = (0..count).filter(|node| roster.is_removed(NodeId(*node as u32)));
+        let removed = (0..count).filter(|node| member_list.is_removed(NodeId(*node as u32)));
         self.removed.extend(removed);
         Ok(new)
     }
 
-    /// Checks all rosters that ever existed against the requests.
+    /// Checks all member lists that ever existed against the requests.
     ///
     /// # Errors
-    /// A roster has a change that was not requested, or was refused; or a node ended as removed and
-    /// was not.
+    /// A member list has a change that was not requested, or was refused; or a node ended as
+    /// removed and was not.
     pub(crate) fn explain(&self) -> Result<(), String> {
         let epochs: BTreeSet<u64> = self.at.keys().map(|(_, epoch)| *epoch).collect();
         let is_one_life = epochs.len() <= 1; // a recovery can lose a removal that one node applied
         if let Some(node) = self.left.difference(&self.removed).next().filter(|_| is_one_life) {
             return Err(format!("{node} ended as removed, and is listed"));
         }
-        for roster in &self.rosters {
-            for id in (0..roster.next_id().0).map(NodeId) {
-                self.explain_node(roster, id).map_err(|what| format!("{what} in {roster:?}"))?;
+        for member_list in &self.rosters {
+            for id in (0..member_list.next_id().0).map(NodeId) {
+                self.explain_node(member_list, id)
+                    .map_err(|what| format!("{what} in {member_list:?}"))?;
             }
         }
         Ok(())
     }
 
-    fn explain_node(&self, roster: &Roster, id: NodeId) -> Result<(), String> {
+    fn explain_node(&self, member_list: &MemberList, id: NodeId) -> Result<(), String> {
         let requests = self.asked.values().filter(|asked| asked.fate != Fate::Refused);
         let mut requests = requests.map(|asked| &asked.request);
-        let Some(node) = roster.get(id) else {
+        let Some(node) = member_list.get(id) else {
             let asked = requests.any(|r| *r == AdminRequest::RemoveNode { node: id });
             return if asked { Ok(()) } else { Err(format!("node {id} is removed, unasked")) };
         };
@@ -248,7 +253,7 @@ impl Operators {
                     rank |= *wanted == node.rank;
                 }
                 AdminRequest::SetRank { node, rank: wanted } if *node == id => {
-                    rank |= roster.rank(id) == Some(*wanted);
+                    rank |= member_list.rank(id) == Some(*wanted);
                 }
                 AdminRequest::SetAddress { node: about, addr: wanted } if *about == id => {
                     addr |= *wanted == node.addr;
@@ -280,7 +285,7 @@ impl World {
         }
         let slot = *self.rng.pick(&living);
         match self.choose_request() {
-            // Forced changes can wait in the roster, which checked ones rarely do.
+            // Forced changes can wait in the member list, which checked ones rarely do.
             Some(request) => {
                 let is_forced = rank_of(&request).is_some() && self.operators.asked.len() % 2 == 1;
                 self.ask_as(slot, request, is_forced)
@@ -323,7 +328,7 @@ impl World {
                 let is_seen = |it: &MemberStatus| it.connected && it.node.0 as usize == down;
                 status.ready && !status.members.iter().any(is_seen)
             };
-            world.nodes.iter().flatten().all(knows) && world.roster_in_force()
+            world.nodes.iter().flatten().all(knows) && world.member_list_in_force()
         };
         if self.needed_voters().is_empty() {
             return Ok(());
@@ -336,9 +341,10 @@ impl World {
         let living: Vec<usize> =
             (0..self.nodes.len()).filter(|it| self.nodes[*it].is_some()).collect();
         let (victim, asked) = (*rng.pick(&needed), *rng.pick(&living));
-        let roster = |world: &World| world.nodes[asked].as_ref()?.replica.roster().cloned();
+        let member_list =
+            |world: &World| world.nodes[asked].as_ref()?.replica.member_list().cloned();
         let phase = |world: &World| world.nodes[victim].as_ref().map(|it| it.replica.phase());
-        let (before, node) = (roster(self), NodeId(victim as u32));
+        let (before, node) = (member_list(self), NodeId(victim as u32));
         self.note(|| format!("node {victim} is taken away by mistake, while {down} is down"));
         match rng.below(3) {
             0 => self.ask(asked, AdminRequest::RemoveNode { node })?,
@@ -350,7 +356,7 @@ impl World {
         self.run_until(self.now + MISTAKE_MS, is_over)?;
         // A request to leave that is still on its way would be granted once `down` is back.
         self.run_until(self.now + 100 + 40 * self.mix.delay_ms, |_| false)?;
-        if is_over(self) && roster(self) == before && self.roster_in_force() {
+        if is_over(self) && member_list(self) == before && self.member_list_in_force() {
             return Ok(());
         }
         Err(format!(
@@ -454,7 +460,7 @@ impl World {
             }
             (request, AdminAnswer::Changed { node, .. }) => {
                 let contested = self.operators.is_contested(token, *node);
-                self.report.roster_changes += 1;
+                self.report.member_list_changes += 1;
                 match request {
                     AdminRequest::AddNode { .. } => self.report.nodes_added += 1,
                     AdminRequest::RemoveNode { .. } => self.report.nodes_removed += 1,
@@ -462,24 +468,26 @@ impl World {
                     _ => {}
                 }
                 // A node that hears of its own removal ends with the answer.
-                let roster = process.replica.roster();
-                contested || roster.is_none_or(|roster| holds(roster, request, *node))
+                let member_list = process.replica.member_list();
+                contested
+                    || member_list.is_none_or(|member_list| holds(member_list, request, *node))
             }
             _ => false,
         };
         if kept { Ok(()) } else { Err(format!("{request:?} was answered with {answer:?} in vain")) }
     }
 
-    /// The roster that the process holds now.
-    pub(crate) fn look_at_roster(&mut self, slot: usize) -> Result<(), String> {
+    /// The member list that the process holds now.
+    pub(crate) fn look_at_member_list(&mut self, slot: usize) -> Result<(), String> {
         let Some(process) = &mut self.nodes[slot] else { return Ok(()) };
         let index = process.replica.applied();
-        let Some(roster) = process.replica.roster() else { return Ok(()) };
-        if process.roster_seen.replace(index) == Some(index) {
+        let Some(member_list) = process.replica.member_list() else { return Ok(()) };
+        if process.member_list_seen.replace(index) == Some(index) {
             return Ok(());
         }
         let at = (index, process.stamp.epoch.bits);
-        let new = self.operators.saw(at, roster).map_err(|what| format!("on {slot}: {what}"))?;
+        let new =
+            self.operators.saw(at, member_list).map_err(|what| format!("on {slot}: {what}"))?;
         for slot in new {
             let wait = self.rng.between(1, 300);
             self.note(|| format!("node {slot} was added"));
@@ -491,7 +499,7 @@ impl World {
     /// A process got a new node list from the cluster.
     pub(crate) fn list_changed(&mut self, slot: usize, places: Vec<Place>) {
         let Some(process) = &mut self.nodes[slot] else { return };
-        process.has_roster = true;
+        process.has_member_list = true;
         if process.places == places {
             return;
         }
@@ -515,16 +523,17 @@ impl World {
         self.operators.left.insert(self.node_of(slot));
     }
 
-    /// Whether configuration and roster agree, and no operator waits for an answer.
-    pub(crate) fn roster_in_force(&self) -> bool {
+    /// Whether configuration and member list agree, and no operator waits for an answer.
+    pub(crate) fn member_list_in_force(&self) -> bool {
         let agrees = |process: &Process| {
-            let (Some(core), Some(roster)) = (process.replica.core(), process.replica.roster())
+            let (Some(core), Some(member_list)) =
+                (process.replica.core(), process.replica.member_list())
             else {
                 return false;
             };
             let members = core.config().current.iter().map(|m| (m.identity.node, m.rank));
             core.config().next.is_none()
-                && members.eq(roster.iter().map(|(id, listed)| (id, listed.rank)))
+                && members.eq(member_list.iter().map(|(id, listed)| (id, listed.rank)))
         };
         self.nodes.iter().flatten().all(agrees) && !self.operators.is_any_open()
     }
@@ -542,7 +551,7 @@ impl World {
         for slot in unheard.into_iter().filter(|slot| before.contains(slot)) {
             let node = self.node_of(slot);
             let knows = |process: &Process| {
-                process.has_roster && process.places.get(node) == Some(&Place::Removed)
+                process.has_member_list && process.places.get(node) == Some(&Place::Removed)
             };
             let knows = |other: &usize| self.nodes[*other].as_ref().is_some_and(knows);
             if let Some(other) = (0..self.nodes.len()).find(knows)
@@ -555,16 +564,16 @@ impl World {
     }
 }
 
-/// Whether the roster holds the requested change.
-fn holds(roster: &Roster, request: &AdminRequest, node: NodeId) -> bool {
+/// Whether the member list holds the requested change.
+fn holds(member_list: &MemberList, request: &AdminRequest, node: NodeId) -> bool {
     match request {
         AdminRequest::AddNode { addr, rank } => {
-            roster.get(node).is_some_and(|listed| listed.addr == *addr && listed.rank == *rank)
+            member_list.get(node).is_some_and(|listed| listed.addr == *addr && listed.rank == *rank)
         }
-        AdminRequest::RemoveNode { .. } => roster.is_removed(node),
-        AdminRequest::SetRank { rank, .. } => roster.rank(node) == Some(*rank),
+        AdminRequest::RemoveNode { .. } => member_list.is_removed(node),
+        AdminRequest::SetRank { rank, .. } => member_list.rank(node) == Some(*rank),
         AdminRequest::SetAddress { addr, .. } => {
-            roster.get(node).is_some_and(|listed| listed.addr == *addr)
+            member_list.get(node).is_some_and(|listed| listed.addr == *addr)
         }
         _ => false,
     }

@@ -2,9 +2,10 @@
 //!
 //! A cluster without disks that loses more than it can do without is lost, and says so: that is not
 //! a failure of the test. With operators, the configuration alone does not tell which nodes are
-//! dispensable: a rank that was requested, or is in the roster, may be in force a moment later.
-//! Lowering a rank while another voter is down, and not yet noticed, leaves a cluster that only a
-//! recovery repairs. So faults and operators act only if a quorum remains in each of these cases.
+//! dispensable: a rank that was requested, or is in the member list, may be in force a moment
+//! later. Lowering a rank while another voter is down, and not yet noticed, leaves a cluster that
+//! only a recovery repairs. So faults and operators act only if a quorum remains in each of these
+//! cases.
 
 use std::collections::BTreeMap;
 
@@ -41,8 +42,8 @@ impl World {
             |process: &&Process| process.replica.core().is_some() && self.is_current(process);
         let living = self.nodes.iter().flatten().filter(members);
         let newest = living.max_by_key(|process| process.replica.core().map(|core| core.commit()));
-        let Some((core, roster)) =
-            newest.and_then(|process| Some((process.replica.core()?, process.replica.roster()?)))
+        let Some((core, member_list)) = newest
+            .and_then(|process| Some((process.replica.core()?, process.replica.member_list()?)))
         else {
             return false;
         };
@@ -59,12 +60,12 @@ impl World {
                 voters.push(member.identity);
             }
         }
-        roster.iter().for_each(|(node, listed)| may_have(node, listed.rank));
+        member_list.iter().for_each(|(node, listed)| may_have(node, listed.rank));
         let asked = self.operators.ranks_asked(self.now);
         asked.into_iter().chain(change.and_then(rank_of)).for_each(|(node, rank)| {
             may_have(node, rank);
         });
-        for voter in voters.iter().filter(|voter| roster.is_removed(voter.node)) {
+        for voter in voters.iter().filter(|voter| member_list.is_removed(voter.node)) {
             may_have(voter.node, 0);
         }
         let (mut sure, mut lost) = (0, 0);

@@ -280,8 +280,8 @@ pub struct Report {
     pub dependencies: u64,
     /// Histories judged by the outside checker too.
     pub judged_twice: u64,
-    /// Operators' changes of the roster that were answered as done.
-    pub roster_changes: u64,
+    /// Operators' changes of the member list that were answered as done.
+    pub member_list_changes: u64,
     /// Ranks among them.
     pub ranks_changed: u64,
     /// New nodes among them.
@@ -330,7 +330,7 @@ const NOT_WITH_DISKS: [&str; 16] = [
     "doubles",
     "doubles_refused",
     "doubles_let_in",
-    "roster_changes",
+    "member_list_changes",
     "ranks_changed",
     "nodes_added",
     "nodes_removed",
@@ -411,7 +411,7 @@ impl Report {
             "dictionaries" | "restarts_in_turn" | "lost_at_return" => 20,
             "not_everywhere" => 5,
             "outcomes_fenced" | "calls_done" => 20,
-            "roster_changes" => 40,
+            "member_list_changes" => 40,
             "ranks_changed" | "nodes_added" | "transfers_done" => 10,
             "joint_leader_losses" if has_disks => 2,
             "nodes_removed" | "joint_leader_losses" => 5,
@@ -452,7 +452,7 @@ impl Report {
             joint_configs digests_compared dictionaries rejoins restarts_in_turn lost_at_return
             images_cut joint_leader_losses chains doubles doubles_refused doubles_let_in bursts
             held_up jumps segments cut_bytes corrupted replays links_ended half_open dependencies
-            judged_twice roster_changes ranks_changed nodes_added nodes_removed transfers_done
+            judged_twice member_list_changes ranks_changed nodes_added nodes_removed transfers_done
             operators_refused reborn liveness core_elections expired site_writes longest_gap_ms
         };
         fields.extend(self.epochs.fields_mut().into_iter().chain(self.disks.fields_mut()));

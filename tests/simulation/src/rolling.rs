@@ -99,7 +99,7 @@ impl World {
             self.raise_rank(slot, &mut rng)?;
             let before = self.listed_ranks();
             self.take_back(slot)?;
-            // A late request has changed the roster, which need not be in force yet.
+            // A late request has changed the member list, which need not be in force yet.
             if self.listed_ranks() != before {
                 gone = None;
                 break;
@@ -120,7 +120,7 @@ impl World {
     fn dispensable(&mut self, but: Option<usize>) -> Option<usize> {
         let (_, leader) = self.leader()?;
         let ranks: Vec<u64> = (0..self.nodes.len())
-            .map(|slot| leader.replica.roster()?.rank(NodeId(slot as u32)))
+            .map(|slot| leader.replica.member_list()?.rank(NodeId(slot as u32)))
             .map(|rank| u64::from(rank.unwrap_or(0)))
             .collect();
         let total: u64 = ranks.iter().sum();
@@ -211,10 +211,10 @@ impl World {
         is_outrun || self.report.acknowledged >= self.rolling.enough
     }
 
-    /// The node's rank in the leader's roster.
+    /// The node's rank in the leader's member list.
     fn listed_rank(&self, slot: usize) -> Option<u32> {
         let (_, leader) = self.leader()?;
-        leader.replica.roster()?.rank(NodeId(slot as u32))
+        leader.replica.member_list()?.rank(NodeId(slot as u32))
     }
 
     fn listed_ranks(&self) -> Vec<Option<u32>> {

@@ -1,6 +1,6 @@
 //! Hindrances: things outside of the procedures that keep a leader from running them.
 //!
-//! Such a leader still commits transactions and answers health checks, so only its program can
+//! Such a leader still commits transactions and answers health checks, so only its application can
 //! tell. Nothing here decides anything: callers and operators learn of it from the node's health.
 
 use std::sync::Arc;

@@ -29,7 +29,7 @@ const CALLS_MAX: usize = 8_192;
 /// Each queue may use this fraction of a budget even if a stuck queue has used up all of it.
 const RESERVE: usize = 16;
 
-/// No program's call has this name, as [`CallRequest::new`] would add a limit to it.
+/// No application's call has this name, as [`CallRequest::new`] would add a limit to it.
 const CLOCK_RESET: &str = "\0reset the clock";
 
 impl CallRequest {

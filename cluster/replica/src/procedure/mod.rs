@@ -1,4 +1,4 @@
-//! Procedures: functions that the program registers by name on every node, and the leader runs.
+//! Procedures: functions that the application registers by name on every node, and the leader runs.
 //!
 //! A call travels to the leader instead of a write set. There all waiting calls run one after
 //! another as one batch, on the newest state. The batch is certified and logged as one transaction,
@@ -274,12 +274,13 @@ pub enum CallError {
     },
 }
 
-/// Counts a call of a node as a commit is counted. A database alone counts the call's transaction.
+/// Counts a call of a node as a commit is counted. A standalone database counts the call's
+/// transaction.
 pub fn count_call(engine: &quorate_engine::Database, error: Option<&CallError>) {
     use quorate_engine::Counted;
     engine.count_call(match error {
         None | Some(CallError::ResultLost { .. }) => Counted::Commit,
-        // The first is the program's own rollback, and the second only tells a caller to wait.
+        // The first is the application's own rollback, and the second only tells a caller to wait.
         Some(CallError::Failed { .. } | CallError::Busy { .. }) => return,
         Some(CallError::Conflict) => Counted::Conflict,
         Some(_) => Counted::Failure,

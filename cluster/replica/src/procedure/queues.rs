@@ -93,7 +93,7 @@ impl Procedures {
         let mut table = self.table.write();
         let queue = table.queue(queue);
         let replaced = table.procedures.insert(name.to_owned(), (queue, procedure));
-        drop(table); // the listener must not wait for the program's destructors
+        drop(table); // the event loop must not wait for the application's destructors
         drop(replaced);
     }
 

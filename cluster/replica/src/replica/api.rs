@@ -35,7 +35,7 @@ pub struct ReplicaSettings {
     /// The node may form a cluster with other blank nodes. False if the node has lost its state: it
     /// then waits for a node that still has the state.
     pub may_form: bool,
-    /// False for a node that lacks the schema and the procedures of the cluster's programs.
+    /// False for a node that lacks the schema and the procedures of the cluster's applications.
     pub has_program: bool,
     /// The configured quorum rank of every node, by node id.
     pub ranks: Vec<u32>,
@@ -360,7 +360,7 @@ pub enum Output {
     },
     /// The requested stop or detach is impossible; the node goes on as before.
     EndRefused(ClusterError),
-    /// The listener ends. The replica takes no further part in the cluster.
+    /// The event loop ends. The replica takes no further part in the cluster.
     Finished(Result<(), ClusterError>),
 }
 
@@ -401,7 +401,7 @@ pub struct Status {
     pub leader: Option<NodeId>,
     /// Whether the node and its connected peers form a quorum, and no veto is in force.
     pub quorum: bool,
-    /// All nodes of the roster.
+    /// All nodes of the member list.
     pub members: Vec<MemberStatus>,
     /// The reasons why `ready` is false, and the nodes with a disk that currently refuses writes.
     pub waiting_for: Vec<(NodeId, String)>,
@@ -418,7 +418,7 @@ pub struct MemberStatus {
     pub node: NodeId,
     /// Its address, if an operator set one; otherwise the node list applies.
     pub addr: Option<String>,
-    /// The rank that the roster assigns to it.
+    /// The rank that the member list assigns to it.
     pub wanted_rank: u32,
     /// Its rank in the configuration in force; 0 if it is not in it.
     pub rank: u32,

@@ -81,8 +81,12 @@ impl Blank {
         let cluster_id = seed.wrapping_add(u128::from(self.proposals)).max(1);
         let cluster_id = node.backup.map_or(cluster_id, |backup| backup.cluster_id(cluster_id));
         let members = members(node);
-        debug_assert_eq!(members.len(), node.roster.iter().count(), "a genesis names all nodes");
-        let addresses = node.roster.iter().map(|(_, listed)| listed.addr.clone()).collect();
+        debug_assert_eq!(
+            members.len(),
+            node.member_list.iter().count(),
+            "a genesis names all nodes"
+        );
+        let addresses = node.member_list.iter().map(|(_, listed)| listed.addr.clone()).collect();
         let dictionary = node.applier.dictionary_digest();
         let genesis = Genesis { cluster_id, members, addresses, dictionary };
         if !proposes {
@@ -174,7 +178,7 @@ impl Blank {
             node.send(from, PeerMessage::Declined { reason });
             return Next::Fail(ClusterError::NodesDiffer { peer: from.node, node: differs });
         }
-        // The proposer may be of a release that takes this node for a plain program.
+        // The proposer may be of a release that takes this node for a plain application.
         let is_alike = node.claim().is_none() || node.founding() == Founding::Together;
         if !is_alike {
             return Next::Stay;

@@ -9,7 +9,7 @@
 //!
 //! Sweeps go up to the latest time that a quorum has reached. New records are stamped with the
 //! earliest time that a quorum has not passed. Two quorums share a member, so no stamp lies before
-//! a sweep's time, whichever nodes are away.
+//! a sweep's time, whichever nodes are down.
 
 use std::time::Duration;
 
@@ -144,7 +144,7 @@ impl Replica {
         node.now = node.now.max(now);
         let (core, has_quorum) = (member.core(), member.may_commit(node));
         let is_led = has_quorum && core.leader().is_some();
-        // The program's own schema may be about to lift a rule.
+        // The application's own schema may be about to lift a rule.
         let sweeps = is_led && core.role() == Role::Leader && node.schema_settled;
         node.exchange_clocks(unix_ns, out);
         let readings = node.readings(unix_ns);

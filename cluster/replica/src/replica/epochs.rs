@@ -190,15 +190,15 @@ impl Replica {
         debug_assert!(self.node.pending.is_empty(), "requests outlived their epoch");
         let identity = self.node.identity();
         self.node.await_voters(Vec::new()); // `recover` gives up on them
-        // Alone, this node needs a rank to decide. It gets the roster's rank when others join.
-        let rank = self.node.roster.rank(identity.node).unwrap_or(0).max(1);
+        // Alone, this node needs a rank to decide. It gets the member list's rank when others join.
+        let rank = self.node.member_list.rank(identity.node).unwrap_or(0).max(1);
         let beginning = Beginning {
             genesis,
             last,
             last_term,
             config: Config::of(vec![ConfigMember { identity, rank }]),
             stopped: Vec::new(),
-            roster: self.node.roster.clone(),
+            member_list: self.node.member_list.clone(),
             holders: Holders::default(), // a new epoch waits out all leases instead
             is_origin: true,
             stored: None,

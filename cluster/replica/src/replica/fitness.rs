@@ -1,11 +1,11 @@
 //! How fit each node is to lead, judged by the procedures that it can run.
 //!
-//! The leader runs all procedures. A program is taken to have all of them, since it may register
-//! one at any time. A node without a program has only those of libraries, and is the less fit the
-//! fewer it has. `member/succession` acts on that order.
+//! The leader runs all procedures. An application is taken to have all of them, since it may
+//! register one at any time. A node without an application has only those of libraries, and is the
+//! less fit the fewer it has. `member/succession` acts on that order.
 //!
-//! Only nodes without a program and their peers speak of this. A peer that says nothing is a
-//! program, as every node of an earlier release is.
+//! Only nodes without an application and their peers speak of this. A peer that says nothing is an
+//! application, as every node of an earlier release is.
 
 use quorate_consensus::{NodeId, Ticks};
 
@@ -26,8 +26,8 @@ fn level_of(fitness: Option<&Fitness>) -> Level {
 }
 
 impl Node {
-    /// True if this node, or one that it has met, has no program.
-    pub(super) fn knows_node_without_program(&self) -> bool {
+    /// True if this node, or one that it has met, has no application.
+    pub(super) fn knows_node_without_application(&self) -> bool {
         !self.settings.has_program || self.fitness.values().any(|peer| !peer.has_program)
     }
 
@@ -42,12 +42,12 @@ impl Node {
     /// True if a listed voter is fitter than this node, or may be: it need not be connected.
     pub(super) fn lists_fitter_voter(&self) -> bool {
         let own = self.level(self.identity().node);
-        self.roster.iter().any(|(id, listed)| listed.rank > 0 && self.level(id) > own)
+        self.member_list.iter().any(|(id, listed)| listed.rank > 0 && self.level(id) > own)
     }
 
     /// Reports this node's fitness to the peers that need it and lack it.
     pub(super) fn tell_fitness(&mut self) {
-        if !self.knows_node_without_program() {
+        if !self.knows_node_without_application() {
             return;
         }
         let (own, now) = (self.own_fitness(), self.now);

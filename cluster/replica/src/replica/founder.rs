@@ -6,13 +6,13 @@
 //! | the nodes | the founder is the lowest id among |
 //! | --- | --- |
 //! | some hold a backup | those; the backups must be equal |
-//! | some have no program | the programs, else the other nodes |
+//! | some have no application | the applications, else the other nodes |
 //!
 //! Each node decides once it is linked to all listed nodes and knows their [`Claim`]s. A claim
 //! lasts as long as its process is blank, so all nodes come to the same founder. The founder stores
 //! the beginning before it announces it, and is a member from then on, also after a restart.
 //! It commits nothing as the only voter, and is not ready until the others vote, as callers expect
-//! commits on a majority. Only a program that restores a backup goes on alone.
+//! commits on a majority. Only an application that restores a backup goes on alone.
 //!
 //! A list with removed nodes begins a cluster only from a backup. It shows that a cluster existed,
 //! which may live on in nodes that were added later.
@@ -70,19 +70,19 @@ impl HeldBackup {
 }
 
 impl Node {
-    /// The claim of this node while it is blank; none for a plain program.
+    /// The claim of this node while it is blank; none for a plain application.
     pub(super) fn claim(&self) -> Option<Claim> {
         match self.backup {
             Some(HeldBackup { index, hash, .. }) => Some(Claim::Backup { index, hash }),
             None if !self.settings.may_form || self.lists_removed() => Some(Claim::Lost),
             None if self.settings.has_program => None,
-            None => Some(Claim::NoProgram { dictionary: self.applier.dictionary_digest() }),
+            None => Some(Claim::NoApplication { dictionary: self.applier.dictionary_digest() }),
         }
     }
 
     /// True if the list that this node was started with has removed nodes.
     fn lists_removed(&self) -> bool {
-        self.roster.iter().count() < self.roster.next_id().0 as usize
+        self.member_list.iter().count() < self.member_list.next_id().0 as usize
     }
 
     /// See the module.
@@ -104,8 +104,8 @@ impl Node {
         if first(&|_, claim| claim != self.claim()).is_none() {
             return Founding::Together;
         }
-        let program = first(&|id, claim| claim.is_none() && self.peers.reads_claims(id));
-        program
+        let application = first(&|id, claim| claim.is_none() && self.peers.reads_claims(id));
+        application
             .or_else(|| first(&|_, claim| claim.is_some()))
             .map_or(Founding::NotYet, Founding::By)
     }
@@ -123,8 +123,8 @@ impl Node {
             return;
         }
         let votes = |id| committed.current.iter().any(|it| it.identity.node == id && it.rank > 0);
-        let wanted = |id| u64::from(self.roster.rank(id).unwrap_or(0));
-        let ids = || self.roster.iter().map(|(id, _)| id);
+        let wanted = |id| u64::from(self.member_list.rank(id).unwrap_or(0));
+        let ids = || self.member_list.iter().map(|(id, _)| id);
         let held: u64 = ids().filter(|id| votes(*id)).map(wanted).sum();
         let is_majority = 2 * held > ids().map(wanted).sum();
         let gives_up = is_majority && self.now >= self.founded_at + self.settings.departed_after_ms;
@@ -137,7 +137,7 @@ impl Node {
     /// The claims of all listed nodes in the order of their ids, if all are linked and blank.
     fn claims(&self) -> Option<Vec<(NodeId, Option<Claim>)>> {
         // A node that is not listed here belongs to a cluster, even if it reports itself as blank.
-        if self.links.keys().any(|id| self.roster.get(*id).is_none()) {
+        if self.links.keys().any(|id| self.member_list.get(*id).is_none()) {
             return None;
         }
         let claim = |id: NodeId| {
@@ -150,7 +150,7 @@ impl Node {
                 Standing::Member(..) | Standing::Joining { .. } => None,
             }
         };
-        self.roster.iter().map(|(id, _)| claim(id)).collect()
+        self.member_list.iter().map(|(id, _)| claim(id)).collect()
     }
 }
 

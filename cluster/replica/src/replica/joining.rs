@@ -24,7 +24,7 @@ use crate::event::ClusterEvent;
 /// A node that asked a running cluster for its state.
 pub(super) struct Joining {
     pub(super) genesis: Genesis,
-    /// The leader said that the roster does not list this node.
+    /// The leader said that the member list does not list this node.
     pub(super) unlisted: bool,
     pub(super) receiving: Option<Receiving>,
     last_asked: Ticks,
@@ -151,7 +151,7 @@ impl Replica {
             config,
             genesis,
             stopped,
-            roster,
+            member_list,
             time_ms,
             lineage,
             holders,
@@ -169,7 +169,7 @@ impl Replica {
             last_term,
             config,
             stopped,
-            roster,
+            member_list,
             holders,
             is_origin,
             stored,

@@ -1,23 +1,25 @@
 //! The cluster's schema: replicated like the data, and changed by an item of the log.
 //!
-//! Each program is opened with its own dictionary. The cluster's dictionary must serve all of them:
-//! a program must find everything that it declares, under the names it knows. If something is
-//! missing, the program's node requests a schema change (`schema_change`). The new dictionary adds
-//! the program's declarations and keeps those that the program leaves out: an older program may
-//! still search an index that a newer one no longer needs, and rely on it for unique keys.
+//! Each application is opened with its own dictionary. The cluster's dictionary must serve all of
+//! them: an application must find everything that it declares, under the names it knows. If
+//! something is missing, the application's node requests a schema change (`schema_change`). The new
+//! dictionary adds the application's declarations and keeps those that the application leaves out:
+//! an older application may still search an index that a newer one no longer needs, and rely on it
+//! for unique keys.
 //!
-//! * A program is *newer* if the cluster's records can be converted to its dictionary.
+//! * An application is *newer* if the cluster's records can be converted to its dictionary.
 //! * It is *older* if the cluster's dictionary serves it, or if its dictionary was adopted before.
 //!   In the second case, everything that it declares and that was dropped since is restored.
-//! * If each dictionary has something that the other lacks, the program gets a dictionary that
+//! * If each dictionary has something that the other lacks, the application gets a dictionary that
 //!   combines both, if there is one ([`Dictionary::with_branch`]).
-//! * Any other program is refused.
+//! * Any other application is refused.
 //!
-//! The cluster's dictionary keeps the first name of each item, even if newer programs rename it,
-//! and each node shows its program the names that the program knows. So a rename changes nothing
-//! here. A field or class that a program drops also stays while another program declares it.
+//! The cluster's dictionary keeps the first name of each item, even if newer applications rename
+//! it, and each node shows its application the names that the application knows. So a rename
+//! changes nothing here. A field or class that an application drops also stays while another
+//! application declares it.
 //!
-//! Classes and fields keep their numbers, because running programs remember them. Nodes of the
+//! Classes and fields keep their numbers, because running applications remember them. Nodes of the
 //! first release take part too: the log holds a complete dictionary, which every node applies by
 //! the same rule ([`Lineage::next`]). A dictionary that drops something, or has newer features,
 //! enters the log only when all members can read it (`schema_change`, `schema_features`).
@@ -28,8 +30,8 @@ use quorate_engine::dictionary_digest;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 use quorate_schema::{Dictionary, SchemaDiff};
 
-/// How many adopted dictionaries are remembered. A program with a forgotten dictionary is judged by
-/// its declarations alone.
+/// How many adopted dictionaries are remembered. An application with a forgotten dictionary is
+/// judged by its declarations alone.
 const BROUGHT_MAX: usize = 256;
 
 /// The cluster's dictionary as of one entry, and its history.
@@ -41,20 +43,21 @@ pub struct Lineage {
     pub brought: Vec<u128>,
 }
 
-/// How a program's dictionary relates to the cluster's.
+/// How an application's dictionary relates to the cluster's.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Verdict {
-    /// The program can work with the cluster's dictionary.
+    /// The application can work with the cluster's dictionary.
     Fits,
-    /// The program needs more than the cluster's dictionary has. This dictionary serves it, and the
-    /// cluster's records can be converted to it.
+    /// The application needs more than the cluster's dictionary has. This dictionary serves it, and
+    /// the cluster's records can be converted to it.
     Wants(Box<Dictionary>),
-    /// No dictionary serves both this program and the others. Holds the program's differences.
+    /// No dictionary serves both this application and the others. Holds the application's
+    /// differences.
     Refused(SchemaDiff),
 }
 
 impl Lineage {
-    /// The history of a cluster in which all programs have this dictionary.
+    /// The history of a cluster in which all applications have this dictionary.
     pub fn new(dictionary: Arc<Dictionary>) -> Self {
         let brought = vec![dictionary_digest(&dictionary)];
         let stored = (!dictionary.is_as_stored()).then(|| dictionary.as_stored().into_owned());
@@ -83,66 +86,68 @@ impl Lineage {
         self.brought.last().copied().unwrap_or_default()
     }
 
-    /// Compares a program's dictionary with the cluster's.
-    pub(super) fn judge(&self, program: &Dictionary) -> Verdict {
+    /// Compares an application's dictionary with the cluster's.
+    pub(super) fn judge(&self, application: &Dictionary) -> Verdict {
         let data = &*self.dictionary;
-        if let Some(refusal) = data.confusion_with(program) {
+        if let Some(refusal) = data.confusion_with(application) {
             return Verdict::Refused(refusal);
         }
-        let diff = data.diff(program);
-        let program = &*program.in_words_of(data);
-        let is_known = self.was_taken(program);
-        // An older program inserts records too, so fields that it does not know need a default. So
-        // do fields that it drops, as long as they exist.
-        if data.serves(program) && (is_known || program.diff(data).is_applicable()) {
+        let diff = data.diff(application);
+        let application = &*application.in_words_of(data);
+        let is_known = self.was_taken(application);
+        // An older application inserts records too, so fields that it does not know need a default.
+        // So do fields that it drops, as long as they exist.
+        if data.serves(application) && (is_known || application.diff(data).is_applicable()) {
             return Verdict::Fits;
         }
         let wanted = match (is_known, diff.is_applicable()) {
-            (true, _) => data.with_older(program),
+            (true, _) => data.with_older(application),
             (false, true) => {
-                // The program's own dictionary would take the rules of the others away.
-                let own = || (!data.has_expiry()).then(|| program.as_stored().into_owned());
-                data.with_newer(program).or_else(own)
+                // The application's own dictionary would take the rules of the others away.
+                let own = || (!data.has_expiry()).then(|| application.as_stored().into_owned());
+                data.with_newer(application).or_else(own)
             }
-            (false, false) => self.with_branch(program),
+            (false, false) => self.with_branch(application),
         };
         let wanted = wanted.filter(|wanted| data.diff(wanted).is_applicable());
         match wanted {
             Some(wanted) if data.diff(&wanted).is_empty() => Verdict::Fits,
             Some(wanted) => self
-                .not_taken(program, wanted)
+                .not_taken(application, wanted)
                 .map_or(Verdict::Refused(diff), |new| Verdict::Wants(Box::new(new))),
             None => Verdict::Refused(diff),
         }
     }
 
-    /// The combined dictionary for a program that is neither newer nor older. `None` if the program
-    /// may have renamed something without declaring it. That is ruled out if the program descends
-    /// from a dictionary that was adopted before.
-    fn with_branch(&self, program: &Dictionary) -> Option<Dictionary> {
+    /// The combined dictionary for an application that is neither newer nor older. `None` if the
+    /// application may have renamed something without declaring it. That is ruled out if the
+    /// application descends from a dictionary that was adopted before.
+    fn with_branch(&self, application: &Dictionary) -> Option<Dictionary> {
         let data = &*self.dictionary;
-        let joined = data.with_branch(program)?;
-        let is_branch = || program.common_with(data).iter().any(|common| self.was_taken(common));
-        (!data.may_be_renamed_in(program) || is_branch()).then_some(joined)
+        let joined = data.with_branch(application)?;
+        let is_branch =
+            || application.common_with(data).iter().any(|common| self.was_taken(common));
+        (!data.may_be_renamed_in(application) || is_branch()).then_some(joined)
     }
 
-    /// The dictionary without the items that no program needs any more, if there are any: see
-    /// [`Dictionary::reduced_to`]. `programs` holds the dictionaries of all programs, the leader's
-    /// first.
-    pub(super) fn without_unused(&self, programs: &[&Dictionary]) -> Option<Dictionary> {
-        let words: Vec<_> = programs.iter().map(|one| one.in_words_of(&self.dictionary)).collect();
-        let programs: Vec<&Dictionary> = words.iter().map(|words| &**words).collect();
-        self.not_taken(programs.first()?, self.dictionary.reduced_to(&programs)?)
+    /// The dictionary without the items that no application needs any more, if there are any: see
+    /// [`Dictionary::reduced_to`]. `applications` holds the dictionaries of all applications, the
+    /// leader's first.
+    pub(super) fn without_unused(&self, applications: &[&Dictionary]) -> Option<Dictionary> {
+        let words: Vec<_> =
+            applications.iter().map(|one| one.in_words_of(&self.dictionary)).collect();
+        let applications: Vec<&Dictionary> = words.iter().map(|words| &**words).collect();
+        self.not_taken(applications.first()?, self.dictionary.reduced_to(&applications)?)
     }
 
     fn was_taken(&self, dictionary: &Dictionary) -> bool {
         self.brought.contains(&dictionary_digest(dictionary))
     }
 
-    /// A form of `wanted` that the log accepts, since no text is adopted twice. The program's own
-    /// text is preferred, because the program is then recognized from there on.
-    fn not_taken(&self, program: &Dictionary, wanted: Dictionary) -> Option<Dictionary> {
-        let own = program.as_stored();
+    /// A form of `wanted` that the log accepts, since no text is adopted twice. The application's
+    /// own text is preferred, because the application is then recognized from there on.
+    fn not_taken(&self, application: &Dictionary, wanted: Dictionary) -> Option<Dictionary> {
+        let own = application.as_stored();
         let is_same = wanted.is_as_stored() && own.diff(&wanted).is_empty();
         if is_same && !self.was_taken(&own) {
             return Some(own.into_owned());
@@ -189,15 +194,15 @@ mod tests {
         Dictionary::parse(&text).expect("the test's own schema")
     }
 
-    fn wanted(lineage: &Lineage, program: &Dictionary) -> Lineage {
-        let Verdict::Wants(wanted) = lineage.judge(program) else { panic!("it has all") };
+    fn wanted(lineage: &Lineage, application: &Dictionary) -> Lineage {
+        let Verdict::Wants(wanted) = lineage.judge(application) else { panic!("it has all") };
         let (next, _) = lineage.next(&wanted).expect("the log takes it");
-        assert_eq!(next.judge(program), Verdict::Fits);
+        assert_eq!(next.judge(application), Verdict::Fits);
         next
     }
 
     #[test]
-    fn an_older_program_keeps_the_indexes_that_a_newer_one_leaves_out() {
+    fn an_older_application_keeps_the_indexes_that_a_newer_one_leaves_out() {
         let (first, newer) = (parse("unique hash<a> by_a;"), parse("nullable date b;"));
         let next = wanted(&Lineage::new(Arc::new(first.clone())), &newer);
         assert_eq!(next.judge(&first), Verdict::Fits);
@@ -206,14 +211,14 @@ mod tests {
     }
 
     #[test]
-    fn two_programs_never_take_turns() {
+    fn two_applications_never_take_turns() {
         let (first, indexed) = (parse(""), parse("tree<a> by_a;"));
         let next = wanted(&Lineage::new(Arc::new(first.clone())), &indexed);
         assert_eq!((next.judge(&first), next.next(&first)), (Verdict::Fits, None));
     }
 
     #[test]
-    fn a_program_of_before_gets_a_dropped_index_back() {
+    fn an_application_of_before_gets_a_dropped_index_back() {
         let (first, without) = (parse("tree<a> by_a;"), parse(""));
         let mut lineage = Lineage::new(Arc::new(first.clone()));
         for _ in 0..5 {
@@ -225,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_lacks_something_can_bring_something() {
+    fn an_application_that_lacks_something_can_bring_something() {
         let lineage = Lineage::new(Arc::new(parse("date b = 1;")));
         assert_eq!(lineage.judge(&parse("")), Verdict::Fits);
         for own in ["tree<a> by_a;", "nullable string c;", "unique hash<a> by_a; double c = 0;"] {

@@ -10,8 +10,8 @@ use quorate_engine::{Index, TransactionId};
 
 use super::holders::Holders;
 use super::lineage::Lineage;
+use super::member_list::{MemberList, MemberListChange, MemberListError};
 use super::rollback::DiskReport;
-use super::roster::{Roster, RosterChange, RosterError};
 use crate::epoch::Epoch;
 use crate::procedure::CallRequest;
 use crate::shortfall::Shortfall;
@@ -57,7 +57,7 @@ pub enum PeerMessage {
         /// Its term.
         term: Term,
     },
-    /// The receiver was taken out of the cluster's roster.
+    /// The receiver was taken out of the cluster's member list.
     Removed,
     /// The sender's operator asks for a transfer of leadership.
     Transfer {
@@ -134,7 +134,7 @@ pub enum PeerMessage {
         epoch: Epoch,
         /// The entry.
         entry: EntryIndex,
-        /// Covers the records, counters and roster after the entry, and the entry's term.
+        /// Covers the records, counters and member list after the entry, and the entry's term.
         digest: u128,
     },
     /// Asks whether the sender ever had more than its disk has now. See [`Trust`](super::Trust).
@@ -267,7 +267,7 @@ pub enum Standing {
     Claiming(Claim),
 }
 
-/// How a blank node differs from a program that starts empty.
+/// How a blank node differs from an application that starts empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Claim {
     /// It holds a backup with which the cluster is to begin.
@@ -277,8 +277,8 @@ pub enum Claim {
         /// The hash of its state.
         hash: u128,
     },
-    /// It has no program, so the schemas of programs take precedence over its own.
-    NoProgram {
+    /// It has no application, so the schemas of applications take precedence over its own.
+    NoApplication {
         /// The digest of its dictionary.
         dictionary: u128,
     },
@@ -291,7 +291,7 @@ impl Claim {
     pub fn for_earlier_releases(self) -> Standing {
         match self {
             Self::Backup { .. } => Standing::Joining { cluster_id: 0 },
-            Self::NoProgram { .. } | Self::Lost => Standing::Blank,
+            Self::NoApplication { .. } | Self::Lost => Standing::Blank,
         }
     }
 }
@@ -299,7 +299,7 @@ impl Claim {
 /// The facts by which nodes decide which of them should lead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fitness {
-    /// The node is part of a program, which may register any procedure.
+    /// The node is part of an application, which may register any procedure.
     pub has_program: bool,
     /// How many procedures it has registered.
     pub procedures: u32,
@@ -327,20 +327,20 @@ pub enum Request {
     Stop,
     /// Log that the sender, which had stopped or was declared departed, is back with its state.
     Return,
-    /// Change the roster, whatever quorum that leaves.
+    /// Change the member list, whatever quorum that leaves.
     Change {
         /// Sequences of the sender below this are settled.
         low_water: u64,
         /// The change.
-        change: RosterChange,
+        change: MemberListChange,
     },
-    /// Change the roster if the working nodes remain a quorum. A leader that does not understand
-    /// this is sent a [`Request::Change`].
+    /// Change the member list if the working nodes remain a quorum. A leader that does not
+    /// understand this is sent a [`Request::Change`].
     CheckedChange {
         /// Sequences of the sender below this are settled.
         low_water: u64,
         /// The change.
-        change: RosterChange,
+        change: MemberListChange,
     },
     /// Log that this transaction never commits, unless it has.
     Fence(TransactionId),
@@ -408,8 +408,8 @@ pub enum RefusalReason {
     Malformed,
     /// The limit of remembered fences for the transaction's origin is reached.
     FencesFull,
-    /// The roster cannot change like this.
-    Roster(RosterError),
+    /// The member list cannot change like this.
+    MemberList(MemberListError),
     /// The working nodes would be no quorum after this [`Request::CheckedChange`].
     Quorum(Shortfall),
     /// The leader's state differs from that of other members, and no quorum has the same.
@@ -471,8 +471,8 @@ pub struct ImageHead {
     pub epoch: Epoch,
     /// The members with an orderly stop or a departure in the log up to that entry.
     pub stopped: Vec<Identity>,
-    /// The roster as of that entry.
-    pub roster: Roster,
+    /// The member list as of that entry.
+    pub member_list: MemberList,
     /// The newest time that was given to a procedure, ms since the Unix epoch.
     pub time_ms: u64,
     /// The schema of the data as of that entry.

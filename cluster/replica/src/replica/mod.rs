@@ -32,6 +32,7 @@ mod joining;
 mod leases;
 mod lineage;
 mod member;
+mod member_list;
 mod membership;
 mod message;
 mod node;
@@ -45,7 +46,6 @@ mod quarantine;
 mod register;
 pub mod reserve;
 mod rollback;
-mod roster;
 mod sample;
 mod schema_change;
 mod schema_features;
@@ -93,6 +93,7 @@ pub use holders::{Holder, Holders, LEASE_MS, LEASE_WAIT_MS};
 pub use job::{Job, Worked};
 pub use lineage::Lineage;
 pub use member::DIGEST_INTERVAL;
+pub use member_list::{MemberList, MemberListChange, MemberListError, MemberListNode};
 pub use message::{
     Channel, Claim, DeclineReason, Fitness, Genesis, ImageHead, ImageId, ImagePiece, LeaseMessage,
     PairReport, PeerMessage, RefusalReason, Request, Standing,
@@ -100,7 +101,6 @@ pub use message::{
 pub use preparation::{Preparation, Prepared};
 pub use register::{NoRecord, Record};
 pub use rollback::{DiskReport, Memory, Provenance, Seen, Trust};
-pub use roster::{Roster, RosterChange, RosterError, RosterNode};
 pub use schema_change::{ChangeRequest, Progress};
 pub use schema_features::has_default_now;
 pub use stored::{Checkpoint, Persist, Stored, StoredLog};
@@ -144,8 +144,8 @@ fn as_text(trouble: &str) -> String {
 }
 
 impl Replica {
-    /// A node that has just started without state. `dictionary` is the program's dictionary, which
-    /// `applier` also has. The cluster's dictionary replaces it: see [`Lineage`].
+    /// A node that has just started without state. `dictionary` is the application's dictionary,
+    /// which `applier` also has. The cluster's dictionary replaces it: see [`Lineage`].
     pub fn new(
         settings: ReplicaSettings,
         applier: Applier,
@@ -172,7 +172,7 @@ impl Replica {
         self.node.backup = Some(HeldBackup::new(self.applied(), self.node.applier.state_hash()));
     }
 
-    /// While this is on, a program that begins a cluster with its backup does not go on alone.
+    /// While this is on, an application that begins a cluster with its backup does not go on alone.
     pub fn found_with_voters(&mut self, is_on: bool) {
         self.node.backup.iter_mut().for_each(|backup| backup.awaits_voters = is_on);
     }
@@ -283,7 +283,7 @@ impl Replica {
             genesis,
             epoch,
             stopped,
-            roster,
+            member_list,
             time_ms,
             lineage,
             holders,
@@ -300,7 +300,7 @@ impl Replica {
             last_term,
             config,
             stopped,
-            roster,
+            member_list,
             holders,
             is_origin,
             stored,
@@ -388,7 +388,7 @@ impl Replica {
         }
     }
 
-    /// The node's progress in receiving the cluster's state and converting it to the program's
+    /// The node's progress in receiving the cluster's state and converting it to the application's
     /// schema; `None` while the node waits for neither. The value changes as long as there is
     /// progress.
     pub fn headway(&self) -> Option<Headway> {
@@ -628,7 +628,8 @@ impl Replica {
         self.node.event(ClusterEvent::Formed);
         let (last, last_term) = (EntryIndex(0), Term(0));
         let addresses = genesis.addresses.iter().cloned();
-        let roster = Roster::new(addresses.zip(genesis.members.iter().map(|member| member.rank)));
+        let member_list =
+            MemberList::new(addresses.zip(genesis.members.iter().map(|member| member.rank)));
         let (stopped, stored) = (Vec::new(), None);
         let is_origin = true;
         let holders = Holders::default();
@@ -638,7 +639,7 @@ impl Replica {
             last_term,
             config,
             stopped,
-            roster,
+            member_list,
             holders,
             is_origin,
             stored,
@@ -656,7 +657,7 @@ impl Replica {
         self.node.output(Output::Stamp { cluster_id: genesis.cluster_id, epoch: Epoch::default() });
         self.node.event(ClusterEvent::Formed);
         self.begin_alone(genesis, EntryIndex(1), Term(1)); // the state counts as one entry
-        // A program that restores goes on alone. A service's clients expect a majority.
+        // An application that restores goes on alone. A service's clients expect a majority.
         if self.node.backup.is_none_or(|it| it.awaits_voters) || !self.node.settings.has_program {
             self.node.await_voters(self.node.links.keys().copied().collect());
         }

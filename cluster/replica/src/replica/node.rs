@@ -12,6 +12,7 @@ use super::engine::Engine;
 use super::founder::HeldBackup;
 use super::holders::Holder;
 use super::lineage::Lineage;
+use super::member_list::MemberList;
 use super::message::{Fitness, PeerMessage, Standing};
 use super::operator_request::{OperatorRequest, error_of_commit};
 use super::peers::Peers;
@@ -19,7 +20,6 @@ use super::pending::{Pending, RequestKind};
 use super::preparation::Preparations;
 use super::register::Register;
 use super::rollback::{Provenance, Rollback};
-use super::roster::Roster;
 use super::sample::sample;
 #[cfg(doc)]
 use super::stored::Persist;
@@ -62,7 +62,8 @@ pub(crate) struct Link {
     pub(super) clock: super::clocks::Exchange,
     /// The fitness that this node reported to the peer last, and when.
     pub(super) told_fitness: Option<(Fitness, Ticks)>,
-    /// When the link came up, or a leader without a program last saw the peer behind or unranked.
+    /// When the link came up, or a leader without an application last saw the peer behind or
+    /// unranked.
     pub(super) in_step_since: Ticks,
 }
 
@@ -81,9 +82,9 @@ pub(super) enum Ending {
 pub(crate) struct Node {
     pub(super) settings: ReplicaSettings,
     pub(super) applier: Engine,
-    /// The program's own dictionary.
+    /// The application's own dictionary.
     pub(super) brought: Arc<Dictionary>,
-    /// The program can work with the cluster's dictionary.
+    /// The application can work with the cluster's dictionary.
     pub(super) schema_settled: bool,
     /// The schema of the applied state, and its history.
     pub(super) lineage: Lineage,
@@ -125,8 +126,8 @@ pub(crate) struct Node {
     pub(super) newest_batch: u64,
     /// The cluster's epoch, as far as this node belongs to it.
     pub(super) epoch: Epoch,
-    /// The roster as of the newest applied entry; before the first, this node's own node list.
-    pub(super) roster: Roster,
+    /// The member list as of the newest applied entry; before the first, this node's own node list.
+    pub(super) member_list: MemberList,
     pub(super) ending: Ending,
     pub(super) counters: Counters,
     pub(super) now: Ticks,
@@ -156,11 +157,13 @@ impl Node {
     ) -> Self {
         let addresses = settings.addresses.iter().cloned().map(Some).chain(std::iter::repeat(None));
         let listed = settings.ranks.iter().zip(addresses);
-        let roster = Roster::new(listed.map(|(rank, addr)| (addr.unwrap_or_default(), *rank)));
-        let roster = roster.without(|id| settings.addresses.get(id).is_some_and(String::is_empty));
+        let member_list =
+            MemberList::new(listed.map(|(rank, addr)| (addr.unwrap_or_default(), *rank)));
+        let member_list =
+            member_list.without(|id| settings.addresses.get(id).is_some_and(String::is_empty));
         let rollback = Rollback::new(&settings);
         Self {
-            roster,
+            member_list,
             epoch: Epoch::default(),
             settings,
             applier: Engine::new(applier),
@@ -216,7 +219,7 @@ impl Node {
         self.lease_wanted_until = now + LEASE_IDLE_MS;
     }
 
-    /// A node without a program has no say in the name of the database, which is part of every
+    /// A node without an application has no say in the name of the database, which is part of every
     /// dictionary: it takes the name that the cluster's dictionary has.
     pub(super) fn take_name_of(&mut self, cluster: &Dictionary) {
         if self.settings.has_program || self.brought.name() == cluster.name() {
@@ -279,21 +282,21 @@ impl Node {
         }
     }
 
-    /// The nodes of the roster, with the addresses at which this node should dial them. An address
-    /// set by an operator takes precedence over this node's own list, and that over the list of the
-    /// node that formed the cluster.
+    /// The nodes of the member list, with the addresses at which this node should dial them. An
+    /// address set by an operator takes precedence over this node's own list, and that over the
+    /// list of the node that formed the cluster.
     pub(super) fn listed(&self) -> Vec<Option<NodeInfo>> {
         let own_list = |id: NodeId| {
             let addr = self.settings.addresses.get(id.0 as usize)?;
             (!addr.is_empty()).then(|| addr.clone())
         };
         let info = |id: NodeId| {
-            let node = self.roster.get(id)?;
+            let node = self.member_list.get(id)?;
             let own = own_list(id).filter(|_| !node.revised);
             let addr = own.unwrap_or_else(|| node.addr.clone());
             Some(NodeInfo { node_id: id, addr, qrank: node.rank })
         };
-        (0..self.roster.next_id().0).map(|id| info(NodeId(id))).collect()
+        (0..self.member_list.next_id().0).map(|id| info(NodeId(id))).collect()
     }
 
     pub(super) fn event(&mut self, event: ClusterEvent) {

@@ -94,7 +94,7 @@ fn apply_item(
         }
         Item::Change { id, low_water, change } => {
             applier.note(index, id, low_water);
-            let _ = head.roster.apply(&change); // an impossible change has no effect
+            let _ = head.member_list.apply(&change); // an impossible change has no effect
         }
         Item::Fence { fenced, .. } => applier.fence(index, fenced),
         Item::Dictionary(text) => {

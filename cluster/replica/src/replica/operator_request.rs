@@ -1,10 +1,10 @@
 //! An operator's request on its way through the log, and the translations between the operator's
-//! types (`admin`) and the roster's.
+//! types (`admin`) and the member list's.
 
 use quorate_consensus::Ticks;
 use quorate_engine::CommitError;
 
-use super::roster::{RosterChange, RosterError};
+use super::member_list::{MemberListChange, MemberListError};
 use crate::admin::{AdminError, AdminRequest};
 
 /// An operator's request that enters the log.
@@ -13,16 +13,17 @@ pub(super) struct OperatorRequest {
     /// Identifies the request in the answer.
     pub(super) token: u64,
     /// The requested change.
-    pub(super) change: RosterChange,
+    pub(super) change: MemberListChange,
 }
 
-/// The change of the roster that `request` asks for. Any other request comes back as the error.
-pub(super) fn roster_change(request: AdminRequest) -> Result<RosterChange, AdminRequest> {
+/// The change of the member list that `request` asks for. Any other request comes back as the
+/// error.
+pub(super) fn member_list_change(request: AdminRequest) -> Result<MemberListChange, AdminRequest> {
     match request {
-        AdminRequest::AddNode { addr, rank } => Ok(RosterChange::Add { addr, rank }),
-        AdminRequest::RemoveNode { node } => Ok(RosterChange::Remove { node }),
-        AdminRequest::SetRank { node, rank } => Ok(RosterChange::SetRank { node, rank }),
-        AdminRequest::SetAddress { node, addr } => Ok(RosterChange::SetAddress { node, addr }),
+        AdminRequest::AddNode { addr, rank } => Ok(MemberListChange::Add { addr, rank }),
+        AdminRequest::RemoveNode { node } => Ok(MemberListChange::Remove { node }),
+        AdminRequest::SetRank { node, rank } => Ok(MemberListChange::SetRank { node, rank }),
+        AdminRequest::SetAddress { node, addr } => Ok(MemberListChange::SetAddress { node, addr }),
         other => Err(other),
     }
 }
@@ -39,18 +40,22 @@ pub(super) fn error_of_commit(error: CommitError, limit_ms: Ticks) -> AdminError
 }
 
 /// Translates the leader's refusal of `change` for an operator.
-pub(super) fn error_of_refusal(error: RosterError, change: &RosterChange) -> AdminError {
+pub(super) fn error_of_refusal(error: MemberListError, change: &MemberListChange) -> AdminError {
     match error {
-        RosterError::UnknownNode { node } => AdminError::UnknownNode { node },
-        RosterError::NoRank => match change.node() {
+        MemberListError::UnknownNode { node } => AdminError::UnknownNode { node },
+        MemberListError::NoRank => match change.node() {
             Some(node) => AdminError::LastVoter { node },
             None => AdminError::Invalid { what: error.to_string() },
         },
-        RosterError::TooManyNodes { limit } => AdminError::TooManyNodes { limit: limit as usize },
-        RosterError::DuplicateAddress { node } => {
+        MemberListError::TooManyNodes { limit } => {
+            AdminError::TooManyNodes { limit: limit as usize }
+        }
+        MemberListError::DuplicateAddress { node } => {
             let addr = match change {
-                RosterChange::Add { addr, .. } | RosterChange::SetAddress { addr, .. } => addr,
-                RosterChange::Remove { .. } | RosterChange::SetRank { .. } => "",
+                MemberListChange::Add { addr, .. } | MemberListChange::SetAddress { addr, .. } => {
+                    addr
+                }
+                MemberListChange::Remove { .. } | MemberListChange::SetRank { .. } => "",
             };
             AdminError::AddressTaken { addr: addr.to_string(), node }
         }

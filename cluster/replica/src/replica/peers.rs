@@ -3,13 +3,13 @@
 //! Only this module decides what a node counts as while it cannot be asked. The record is not
 //! stored, so after a restart this node has met nobody.
 //!
-//! | capability | a node that is away | never met | why |
+//! | capability | a node that is down | never met | why |
 //! | --- | --- | --- | --- |
 //! | patches | lacks it | lacks it | a whole record does as well |
 //! | schema features of 0.2 | lacks it | lacks it | their first use shuts older nodes out |
 //! | leases, pairs | is as it was | lacks it until a grant | they must outlast a node's failure |
 //! | early autoids | is as it was | has it | there is no older form to fall back on |
-//! | the default `now` | is as it was | has it, with a warning | programs use it with a node down |
+//! | the default `now` | is as it was | has it, with a warning | applications use it with a node down |
 //! | claims, turns, qualified votes | is as it was | has it | only connected peers matter |
 //!
 //! A node that comes back as an older release can therefore meet a write set or a grant that it
@@ -88,7 +88,7 @@ impl Peers {
         Some(self.met.get(&id)?.reads? & capability != 0)
     }
 
-    /// Whether the node has the capability; `None` while it is away.
+    /// Whether the node has the capability; `None` while it is down.
     fn has(&self, id: NodeId, capability: u64) -> Option<bool> {
         let peer = self.met.get(&id).filter(|it| it.is_current && it.connected.is_some())?;
         Some(peer.reads? & capability != 0)
@@ -124,13 +124,13 @@ impl Node {
         linked.find(|id| self.peers.has(*id, capability) == Some(false))
     }
 
-    /// The same, or else a listed node that is away: it may come back as an older release.
+    /// The same, or else a listed node that is down: it may come back as an older release.
     pub(super) fn possibly_without(&self, capability: u64) -> Option<NodeId> {
         let away = || self.others().find(|id| !self.links.contains_key(id));
         self.linked_without(capability).or_else(away).or_else(|| self.last_seen_without(capability))
     }
 
-    /// A node whose last handshake lacked the capability, even if it is away or being removed.
+    /// A node whose last handshake lacked the capability, even if it is down or being removed.
     pub(super) fn last_seen_without(&self, capability: u64) -> Option<NodeId> {
         if self.peers.ever_lacked & capability == 0 {
             return None;
@@ -144,15 +144,15 @@ impl Node {
         self.others().filter(|id| self.peers.met.get(id).is_none_or(|peer| peer.reads.is_none()))
     }
 
-    /// The nodes that have left the roster but not yet the configuration. They still apply the log,
-    /// and their removal may need their votes.
+    /// The nodes that have left the member list but not yet the configuration. They still apply the
+    /// log, and their removal may need their votes.
     fn being_removed(&self) -> impl Iterator<Item = NodeId> {
         let told = self.told_nodes.iter().flatten().map(|info| info.node_id);
-        told.filter(|id| *id != self.identity().node && self.roster.is_removed(*id))
+        told.filter(|id| *id != self.identity().node && self.member_list.is_removed(*id))
     }
 
     fn others(&self) -> impl Iterator<Item = NodeId> {
-        self.roster.iter().map(|(id, _)| id).filter(|id| *id != self.identity().node)
+        self.member_list.iter().map(|(id, _)| id).filter(|id| *id != self.identity().node)
     }
 }
 

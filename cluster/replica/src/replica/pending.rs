@@ -57,7 +57,7 @@ pub(super) enum RequestKind {
     Call(Option<CallAnswer>),
     /// A query for the outcome of this transaction.
     Outcome(TransactionId),
-    /// An operator's change of the roster.
+    /// An operator's change of the member list.
     Operator(OperatorRequest),
 }
 

@@ -79,7 +79,8 @@ impl Replica {
 
     pub(super) fn remember(&mut self) {
         let node = &mut self.node;
-        if let Some(memory) = node.rollback.take_memory(&node.settings, &node.roster, node.now) {
+        if let Some(memory) = node.rollback.take_memory(&node.settings, &node.member_list, node.now)
+        {
             node.output(Output::Remember(memory));
         }
     }

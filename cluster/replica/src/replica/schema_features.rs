@@ -16,7 +16,7 @@ use quorate_schema::{ClassId, Dictionary};
 use super::message::{Claim, Standing};
 use super::node::Node;
 use super::{Replica, Stage};
-use crate::capabilities::{READS_DEFAULT_NOW, READS_NEW_WORDS};
+use crate::capabilities::{READS_DEFAULT_NOW, READS_SCHEMA_FEATURES};
 use crate::error::ClusterError;
 use crate::logging::warn;
 
@@ -30,13 +30,13 @@ const WARN_EVERY_MS: Ticks = 10_000;
 /// What the gate remembers between steps.
 #[derive(Debug, Default)]
 pub(super) struct SchemaGate {
-    /// Since when this node's program has wanted a new default `now`.
+    /// Since when this node's application has wanted a new default `now`.
     wanted_since: Option<Ticks>,
     next_warning_at: Ticks,
 }
 
 impl SchemaGate {
-    /// Whether a node that opens may ask for the schema that its program needs, or has to wait.
+    /// Whether a node that opens may ask for the schema that its application needs, or has to wait.
     ///
     /// It fails only before its first request: an earlier one may still be logged, and the error
     /// says that nothing has changed.
@@ -51,7 +51,7 @@ impl SchemaGate {
             _ => Ok(false),
         };
         if node.who_may_not_read(wanted).is_some() {
-            return refuse(node.linked_without(READS_NEW_WORDS));
+            return refuse(node.linked_without(READS_SCHEMA_FEATURES));
         }
         if !node.adds_default_now(wanted) {
             return Ok(true);
@@ -111,13 +111,13 @@ impl Node {
         let mut standings = self.links.values().map(|link| &link.standing);
         let is_restored = self.backup.is_some()
             || standings.any(|it| matches!(it, Some(Standing::Claiming(Claim::Backup { .. }))));
-        let unable = self.linked_without(READS_NEW_WORDS).filter(|_| own.has_new_words());
+        let unable = self.linked_without(READS_SCHEMA_FEATURES).filter(|_| own.has_new_words());
         let mistaken = self.linked_without(READS_DEFAULT_NOW);
         let node = unable.or(mistaken.filter(|_| !is_restored && has_default_now(own)))?;
         Some(ClusterError::OlderMember { node })
     }
 
-    /// Checks a running program's change before it is sent for the first time.
+    /// Checks a running application's change before it is sent for the first time.
     pub(super) fn check_schema_change(&self, wanted: &Dictionary) -> Result<(), SchemaChangeError> {
         let reason = if let Some(id) = self.who_may_not_read(wanted) {
             format!(
@@ -168,7 +168,7 @@ impl Node {
     /// A listed node that keeps the cluster from its first feature of 0.2: it is older, or away.
     pub(super) fn who_may_not_read(&self, wanted: &Dictionary) -> Option<NodeId> {
         let is_first = wanted.has_new_words() && !self.lineage.dictionary.has_new_words();
-        self.possibly_without(READS_NEW_WORDS).filter(|_| is_first)
+        self.possibly_without(READS_SCHEMA_FEATURES).filter(|_| is_first)
     }
 
     /// Compares fields by number, since a rename changes their names.

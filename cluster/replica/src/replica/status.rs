@@ -8,10 +8,10 @@ use super::api::{MemberStatus, Status};
 use super::founder::Founding;
 use super::joining::Joining;
 use super::member::Member;
+use super::member_list::MemberList;
 use super::membership::has_less_rank;
 use super::message::{Claim, Standing};
 use super::rollback::loss;
-use super::roster::Roster;
 use super::{Replica, Stage};
 use crate::epoch::Epoch;
 use crate::error::{ClusterError, contradicted};
@@ -108,7 +108,7 @@ impl Replica {
             let has_more = with_more == Some(node);
             (node, if has_more { why.advise("That node has the newest log") } else { why })
         };
-        let nodes = self.node.roster.iter().map(|(node, _)| node);
+        let nodes = self.node.member_list.iter().map(|(node, _)| node);
         nodes
             .filter(|node| rollback.is_suspect() && rollback.is_quarantined(*node))
             .map(describe)
@@ -141,16 +141,17 @@ impl Replica {
         }
     }
 
-    /// The roster as of the newest transaction applied here; none while the node holds no state.
-    pub fn roster(&self) -> Option<&Roster> {
-        matches!(self.stage, Stage::Member(_)).then_some(&self.node.roster)
+    /// The member list as of the newest transaction applied here; none while the node holds no
+    /// state.
+    pub fn member_list(&self) -> Option<&MemberList> {
+        matches!(self.stage, Stage::Member(_)).then_some(&self.node.member_list)
     }
 
     fn member_statuses(&self, member: Option<&Member>) -> Vec<MemberStatus> {
-        let roster = &self.node.roster;
-        let all = (0..roster.next_id().0).map(|id| self.member_status(member, NodeId(id)));
+        let member_list = &self.node.member_list;
+        let all = (0..member_list.next_id().0).map(|id| self.member_status(member, NodeId(id)));
         // A removed node votes until the others are a quorum without it.
-        all.filter(|status| !roster.is_removed(status.node) || status.rank > 0).collect()
+        all.filter(|status| !member_list.is_removed(status.node) || status.rank > 0).collect()
     }
 
     fn member_status(&self, member: Option<&Member>, node: NodeId) -> MemberStatus {
@@ -159,7 +160,7 @@ impl Replica {
         let entry = config.and_then(|members| {
             members.iter().filter(|m| m.identity.node == node).max_by_key(|m| m.rank)
         });
-        let listed = self.node.roster.get(node);
+        let listed = self.node.member_list.get(node);
         MemberStatus {
             node,
             addr: listed.filter(|listed| listed.revised).map(|listed| listed.addr.clone()),
@@ -178,13 +179,13 @@ impl Replica {
             let mut voters = config.current.iter().chain(config.next.iter().flatten());
             voters.any(|voter| voter.identity.node == node && voter.rank > 0)
         };
-        let wanted = self.node.roster.iter().filter(|(_, listed)| listed.rank > 0);
+        let wanted = self.node.member_list.iter().filter(|(_, listed)| listed.rank > 0);
         let out = wanted.map(|(node, _)| node).filter(|node| !has_rank(config, *node));
         let out: Vec<NodeId> = out.collect();
         let mut why = Message::new("not connected, and its vote may be needed");
         if !has_rank(config, node) {
             // It may have got its rank back in a part of the log that only absent nodes have.
-            return self.node.roster.rank(node).is_some_and(|rank| rank > 0).then_some(why);
+            return self.node.member_list.rank(node).is_some_and(|rank| rank > 0).then_some(why);
         }
         if !out.is_empty() {
             let log = newer.map_or(self.node_id(), |(peer, _)| peer);
@@ -205,7 +206,7 @@ impl Replica {
 
     /// The nodes that keep this blank node from forming a cluster, and why.
     fn waits_to_form(&self) -> Vec<(NodeId, Message)> {
-        let nodes = self.node.roster.iter().map(|(node, _)| node);
+        let nodes = self.node.member_list.iter().map(|(node, _)| node);
         let founder = match self.node.founding() {
             Founding::NotYet => None,
             Founding::Together => Some(NodeId(0)),
@@ -240,7 +241,7 @@ impl Replica {
         let ranks = &self.node.settings.ranks;
         let rank = |node: &NodeId| u64::from(ranks.get(node.0 as usize).copied().unwrap_or(0));
         let held: u64 = with_state.iter().map(rank).sum();
-        let total: u64 = self.node.roster.iter().map(|(node, _)| rank(&node)).sum();
+        let total: u64 = self.node.member_list.iter().map(|(node, _)| rank(&node)).sum();
         let leader = "the cluster's leader to send its state";
         if joining.receiving.is_some() || with_state.is_empty() || 2 * held > total {
             return Message::new(leader);
@@ -336,7 +337,7 @@ impl Replica {
         let own = self.node_id();
         let mut reasons = Vec::new();
         let absent = |node: &NodeId| *node != own && !self.node.links.contains_key(node);
-        for node in self.node.roster.iter().map(|(node, _)| node).filter(absent) {
+        for node in self.node.member_list.iter().map(|(node, _)| node).filter(absent) {
             let Some(mut reason) = self.why_needed(member, node) else { continue };
             if self.node.rollback.is_quarantined(node) {
                 reason = Message::new(format!(

@@ -3,9 +3,9 @@
 
 use quorate_consensus::{Config, Core, EntryIndex, LogEnd, NodeId, Role, Term};
 
+use super::member_list::MemberList;
 use super::message::Genesis;
 use super::node::Node;
-use super::roster::Roster;
 
 /// A member at one moment. An effect may step the core, so a view is made anew for each call.
 pub(crate) struct View<'a> {
@@ -15,8 +15,8 @@ pub(crate) struct View<'a> {
     pub(super) applied_entry: EntryIndex,
     pub(super) applied_term: Term,
     pub(super) applied_config: &'a Config,
-    /// While this node leads: its term, and the roster after all changes in its log.
-    pub(super) leading: Option<(Term, &'a Roster)>,
+    /// While this node leads: its term, and the member list after all changes in its log.
+    pub(super) leading: Option<(Term, &'a MemberList)>,
     /// This node has held everything that was acknowledged before its process began.
     pub(super) has_arrived: bool,
     /// The digests of the nodes' states differ, and no quorum agrees on one.

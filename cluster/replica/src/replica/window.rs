@@ -16,7 +16,7 @@ use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use super::calls::{Line, read_lines, write_lines};
 use super::holders::Holder;
-use super::roster::RosterChange;
+use super::member_list::MemberListChange;
 use crate::codec::Wire;
 
 const KIND_TRANSACTION: u8 = 0;
@@ -47,14 +47,14 @@ pub(super) enum Item<'a> {
     Departed(Identity),
     /// A node that had stopped, or was declared departed, is back with the state it kept.
     Returned(Identity),
-    /// The roster changes.
+    /// The member list changes.
     Change {
         /// The request that asked for it.
         id: TransactionId,
         /// Sequences of its origin below this are settled.
         low_water: u64,
         /// The change.
-        change: RosterChange,
+        change: MemberListChange,
     },
     /// A transaction that has not committed up to here never will.
     Fence {
@@ -233,7 +233,7 @@ fn item(bytes: &[u8]) -> Result<Item<'_>, Malformed> {
         KIND_CHANGE => Item::Change {
             id: TransactionId::decode(&mut reader)?,
             low_water: reader.u64()?,
-            change: RosterChange::decode(&mut reader)?,
+            change: MemberListChange::decode(&mut reader)?,
         },
         KIND_FENCE => {
             let (id, fenced) =
@@ -267,7 +267,7 @@ mod tests {
     fn items_come_back_as_they_went_in() {
         let identity = Identity::new(3, 77);
         let id = TransactionId { origin: 4, sequence: 9 };
-        let change = RosterChange::SetRank { node: NodeId(1), rank: 2 };
+        let change = MemberListChange::SetRank { node: NodeId(1), rank: 2 };
         let sent = [
             Item::Transaction(b"abc"),
             Item::Stopped(identity),

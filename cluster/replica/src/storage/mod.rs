@@ -358,7 +358,7 @@ impl Storage {
         has_ended && std::mem::take(&mut self.is_memory_new)
     }
 
-    /// While the memory is not stored, the node counts as a node that was away.
+    /// While the memory is not stored, the node counts as a node that was down.
     fn store_memory(&mut self) {
         self.memory.incarnation = Incarnation(self.life.incarnation);
         let stored = memory::write(&*self.disk, &self.memory);

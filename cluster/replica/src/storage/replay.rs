@@ -89,7 +89,7 @@ impl Storage {
         self.keep_bytes = bytes;
     }
 
-    /// Reads the entries after the checkpoint. `own` is the dictionary of the node's program.
+    /// Reads the entries after the checkpoint. `own` is the dictionary of the node's application.
     pub(super) fn read_entries(
         &mut self,
         stored: &mut Stored,

@@ -17,7 +17,7 @@ use super::frame::{VERSION, VERSION_MIN};
 use super::secret::{Offer, decode_offer, encode_offer};
 use crate::capabilities::{READS, READS_ROLES, READS_SECRETS};
 #[cfg(doc)]
-use crate::capabilities::{READS_COMPRESSED, READS_NEW_WORDS};
+use crate::capabilities::{READS_COMPRESSED, READS_SCHEMA_FEATURES};
 use crate::codec::{Wire, wire_enum, wire_struct};
 use crate::epoch::Epoch;
 use crate::error::RejectReason;
@@ -26,9 +26,9 @@ use crate::replica::{Channel, Provenance, Trust};
 /// The first bytes of every [`Hello`], "QUORATE1". They expose another protocol at once.
 const MAGIC: u64 = u64::from_le_bytes(*b"QUORATE1");
 
-/// In place of a protocol version: the sender needs [`READS_NEW_WORDS`], and speaks version 1.
-/// Older nodes know no refusal for that, but an unknown version makes them ask for an update.
-pub const VERSION_NEW_WORDS: u16 = 200;
+/// In place of a protocol version: the sender needs [`READS_SCHEMA_FEATURES`], and speaks version
+/// 1. Older nodes know no refusal for that, but an unknown version makes them ask for an update.
+pub const VERSION_SCHEMA_FEATURES: u16 = 200;
 
 /// A node's description of itself in the handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,7 +87,7 @@ pub struct Welcome {
 }
 
 impl Hello {
-    /// A hello that offers the protocol versions of this program.
+    /// A hello that offers the protocol versions of this application.
     pub fn new(card: Card, to: NodeId, channel: Channel) -> Self {
         let (version_min, version_max) = (VERSION_MIN, VERSION);
         let (reads, offer, provenance) = (READS, None, Some(Provenance::default()));
@@ -106,7 +106,7 @@ impl Hello {
 
     /// The newest version that both sides speak.
     pub fn common_version(&self) -> Option<u16> {
-        if self.version_min == VERSION_NEW_WORDS {
+        if self.version_min == VERSION_SCHEMA_FEATURES {
             return Some(VERSION_MIN);
         }
         let common = self.version_max.min(VERSION);
@@ -204,7 +204,7 @@ pub fn encode_reject(reason: &RejectReason, writer: &mut Writer) {
     reason.encode(writer);
 }
 
-/// The closest reason that a program with the capabilities `reads` knows.
+/// The closest reason that an application with the capabilities `reads` knows.
 pub fn reject_for(reads: u64, reason: RejectReason) -> RejectReason {
     match reason {
         RejectReason::Denied(_) if reads & READS_ROLES == 0 => RejectReason::NoOperator,
@@ -241,7 +241,7 @@ pub(super) fn decode_more_reads(reader: &mut Reader<'_>) -> u64 {
     reader.u64().unwrap_or(0) << 8
 }
 
-/// Appends the fields that older programs leave out. They have no tags, so a field is sent only
+/// Appends the fields that older applications leave out. They have no tags, so a field is sent only
 /// with all those before it.
 fn encode_tail(provenance: Option<Provenance>, segment_bytes: u64, reads: u64, out: &mut Writer) {
     let Some(provenance) = provenance else { return };

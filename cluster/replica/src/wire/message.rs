@@ -14,15 +14,15 @@ use quorate_schema::bytes::{Malformed, Reader, Writer};
 use super::core::decode_members;
 use super::frame::FrameWriter;
 use crate::capabilities::{
-    READS_CALL_LIMITS, READS_CLAIMS, READS_DISKS, READS_LEASES, READS_LOSSES, READS_NEW_WORDS,
-    READS_PAIRS, READS_QUALIFIED_VOTES, READS_QUORUM_CHECKS, READS_WORKING,
+    READS_CALL_LIMITS, READS_CLAIMS, READS_DISKS, READS_LEASES, READS_LOSSES, READS_PAIRS,
+    READS_QUALIFIED_VOTES, READS_QUORUM_CHECKS, READS_SCHEMA_FEATURES, READS_WORKING,
 };
 use crate::codec::{Sink, Wire, wire_cases, wire_enum, wire_struct};
 use crate::procedure::CallRequest;
 use crate::replica::{
     Claim, DeclineReason, DiskReport, Fitness, Genesis, Holders, ImageHead, ImageId, ImagePiece,
-    LeaseMessage, Lineage, PairReport, PeerMessage, RefusalReason, Request, Roster, RosterChange,
-    RosterError, Standing,
+    LeaseMessage, Lineage, MemberList, MemberListChange, MemberListError, PairReport, PeerMessage,
+    RefusalReason, Request, Standing,
 };
 use crate::shortfall::Shortfall;
 
@@ -50,7 +50,7 @@ fn capability_for(message: &PeerMessage) -> u64 {
     match message {
         PeerMessage::DiskTrouble(_) => READS_DISKS,
         PeerMessage::Working | PeerMessage::Ranks { .. } => READS_WORKING,
-        PeerMessage::AskClock { .. } => READS_NEW_WORDS,
+        PeerMessage::AskClock { .. } => READS_SCHEMA_FEATURES,
         PeerMessage::Stay(_) => READS_QUORUM_CHECKS,
         PeerMessage::Fitness(_) => READS_CLAIMS,
         PeerMessage::Diskless => READS_QUALIFIED_VOTES,
@@ -175,7 +175,7 @@ wire_enum!(Standing, "no such standing", {
 
 wire_enum!(Claim, "no such claim", {
     1 => Backup { index, hash },
-    2 => NoProgram { dictionary },
+    2 => NoApplication { dictionary },
     3 => Lost,
 });
 
@@ -191,12 +191,12 @@ wire_enum!(DeclineReason, "no such reason to decline", {
 wire_enum!(Request, "no such request", {
     1 => Transaction(submission),
     2 => Stop,
-    3 => Change { low_water, change: (RosterChange::encode, RosterChange::decode) },
+    3 => Change { low_water, change: (MemberListChange::encode, MemberListChange::decode) },
     4 => Fence(fenced),
     5 => Call(call: (CallRequest::encode, decode_call)),
     6 => Return,
     7 => SchemaChange(ddl: (encode_ddl, decode_ddl)),
-    15 => CheckedChange { low_water, change: (RosterChange::encode, RosterChange::decode) },
+    15 => CheckedChange { low_water, change: (MemberListChange::encode, MemberListChange::decode) },
 });
 
 wire_enum!(RefusalReason, "no such reason to refuse", {
@@ -205,7 +205,7 @@ wire_enum!(RefusalReason, "no such reason to refuse", {
     3 => SnapshotTooOld { floor },
     4 => SegmentFull { used_bytes, needed_bytes, allowed_bytes },
     5 => Malformed,
-    6 => Roster(error: (RosterError::encode, RosterError::decode)),
+    6 => MemberList(error: (MemberListError::encode, MemberListError::decode)),
     7 => FencesFull,
     8 => Disputed,
     9 => Lost { to },
@@ -240,7 +240,7 @@ impl Wire for ImageHead {
         self.genesis.encode(to);
         self.epoch.encode(to);
         self.stopped.encode(to);
-        self.roster.encode(to.writer());
+        self.member_list.encode(to.writer());
         self.time_ms.encode(to);
         self.lineage.encode(to.writer());
     }
@@ -257,7 +257,7 @@ impl Wire for ImageHead {
             genesis: Wire::decode(reader)?,
             epoch: Wire::decode(reader)?,
             stopped: Wire::decode(reader)?,
-            roster: Roster::decode(reader)?,
+            member_list: MemberList::decode(reader)?,
             time_ms: reader.u64()?,
             lineage: Lineage::decode(reader)?,
         })

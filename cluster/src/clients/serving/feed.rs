@@ -85,7 +85,7 @@ impl Feed {
     fn open(&mut self, host: &Host) -> io::Result<FromNode> {
         let waker = host.waker.clone();
         let tap = host.applier.tap(host.queue_bytes, move || waker.wake_by_ref());
-        if tap.dictionary().has_new_words() && !host.knows_words {
+        if tap.dictionary().has_new_words() && !host.knows_schema_features {
             return Err(io::Error::other(TOO_OLD)); // its next visit is told so
         }
         // Such a guest gets a new image after each schema change, so it passes here then too.

@@ -20,7 +20,7 @@ use crate::rights::{Caller, UserRole};
 use crate::transport::Line;
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Standing, Visit, stored_names};
 use crate::wire::{
-    READS_DEFAULT_NOW, READS_GUEST_CHANGES, READS_GUEST_SCHEMA_CHANGES, READS_NEW_WORDS,
+    READS_DEFAULT_NOW, READS_GUEST_CHANGES, READS_GUEST_SCHEMA_CHANGES, READS_SCHEMA_FEATURES,
     WANTS_BACKUP,
 };
 
@@ -57,7 +57,7 @@ pub(super) struct Host {
     /// Whether the guest's release reads refusals for lack of rights.
     pub(super) knows_roles: bool,
     /// Whether it reads the schema features of 0.2.
-    pub(super) knows_words: bool,
+    pub(super) knows_schema_features: bool,
     /// Whether it stores the current time for the default `now`.
     pub(super) knows_default_now: bool,
     /// Whether it converts its copy for a schema change.
@@ -105,7 +105,7 @@ impl Server {
                 queue_bytes: arrival.queue_bytes,
                 caller: arrival.line.caller().clone(),
                 knows_roles: arrival.reads & READS_GUEST_CHANGES != 0,
-                knows_words: arrival.reads & READS_NEW_WORDS != 0,
+                knows_schema_features: arrival.reads & READS_SCHEMA_FEATURES != 0,
                 knows_default_now: arrival.reads & READS_DEFAULT_NOW != 0,
                 knows_schema_changes: arrival.reads & READS_GUEST_SCHEMA_CHANGES != 0,
                 wants_backup: arrival.reads & WANTS_BACKUP != 0,
@@ -295,7 +295,7 @@ fn admit(host: &Host, visit: &Visit, (cluster_id, standing): (Option<u128>, Stan
     if let Some(denial) = host.denial(visit, dictionary) {
         return denial;
     }
-    if dictionary.has_new_words() && !host.knows_words {
+    if dictionary.has_new_words() && !host.knows_schema_features {
         return unable(TOO_OLD);
     }
     let classes = match &visit.classes {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use quorate_cluster::replica::{
     Claim, DeclineReason, DiskReport, Fitness, Genesis, Holder, Holders, ImageHead, ImageId,
-    ImagePiece, LeaseMessage, PairReport, PeerMessage, Provenance, RefusalReason, Request, Roster,
-    RosterChange, RosterError, Standing, Trust,
+    ImagePiece, LeaseMessage, MemberList, MemberListChange, MemberListError, PairReport,
+    PeerMessage, Provenance, RefusalReason, Request, Standing, Trust,
 };
 use quorate_cluster::wire::Card;
 use quorate_cluster::{CallRequest, Epoch, RejectReason};
@@ -33,36 +33,36 @@ fn addr() -> impl Strategy<Value = String> {
     (0..200u32, 1..9_999u16).prop_map(|(host, port)| format!("n{host}:{port}"))
 }
 
-fn roster() -> impl Strategy<Value = Roster> {
+fn member_list() -> impl Strategy<Value = MemberList> {
     let nodes = prop::collection::vec((addr(), 1..9u32), 1..6);
-    (nodes, prop::collection::vec(roster_change(), 0..4)).prop_map(|(nodes, changes)| {
-        let mut roster = Roster::new(nodes);
+    (nodes, prop::collection::vec(member_list_change(), 0..4)).prop_map(|(nodes, changes)| {
+        let mut member_list = MemberList::new(nodes);
         for change in &changes {
-            let _ = roster.apply(change);
+            let _ = member_list.apply(change);
         }
-        roster
+        member_list
     })
 }
 
-fn roster_change() -> impl Strategy<Value = RosterChange> {
+fn member_list_change() -> impl Strategy<Value = MemberListChange> {
     let node = || (0..8u32).prop_map(NodeId);
     prop_oneof![
-        (addr(), any::<u32>()).prop_map(|(addr, rank)| RosterChange::Add { addr, rank }),
-        node().prop_map(|node| RosterChange::Remove { node }),
-        (node(), any::<u32>()).prop_map(|(node, rank)| RosterChange::SetRank { node, rank }),
-        (node(), addr()).prop_map(|(node, addr)| RosterChange::SetAddress { node, addr }),
+        (addr(), any::<u32>()).prop_map(|(addr, rank)| MemberListChange::Add { addr, rank }),
+        node().prop_map(|node| MemberListChange::Remove { node }),
+        (node(), any::<u32>()).prop_map(|(node, rank)| MemberListChange::SetRank { node, rank }),
+        (node(), addr()).prop_map(|(node, addr)| MemberListChange::SetAddress { node, addr }),
     ]
 }
 
-fn roster_error() -> impl Strategy<Value = RosterError> {
+fn member_list_error() -> impl Strategy<Value = MemberListError> {
     prop_oneof![
-        any::<u32>().prop_map(|node| RosterError::UnknownNode { node: NodeId(node) }),
-        Just(RosterError::NoRank),
-        any::<u32>().prop_map(|limit| RosterError::TooManyNodes { limit }),
-        any::<u64>().prop_map(|limit| RosterError::RankOverflow { limit }),
-        Just(RosterError::MalformedAddress),
-        any::<u32>().prop_map(|node| RosterError::DuplicateAddress { node: NodeId(node) }),
-        Just(RosterError::Unchanged),
+        any::<u32>().prop_map(|node| MemberListError::UnknownNode { node: NodeId(node) }),
+        Just(MemberListError::NoRank),
+        any::<u32>().prop_map(|limit| MemberListError::TooManyNodes { limit }),
+        any::<u64>().prop_map(|limit| MemberListError::RankOverflow { limit }),
+        Just(MemberListError::MalformedAddress),
+        any::<u32>().prop_map(|node| MemberListError::DuplicateAddress { node: NodeId(node) }),
+        Just(MemberListError::Unchanged),
     ]
 }
 
@@ -158,7 +158,7 @@ fn refusal() -> impl Strategy<Value = RefusalReason> {
         Just(RefusalReason::Malformed),
         Just(RefusalReason::FencesFull),
         Just(RefusalReason::Disputed),
-        roster_error().prop_map(RefusalReason::Roster),
+        member_list_error().prop_map(RefusalReason::MemberList),
     ]
 }
 
@@ -175,8 +175,8 @@ fn image_id() -> impl Strategy<Value = ImageId> {
 fn image_head() -> impl Strategy<Value = ImageHead> {
     let stopped = prop::collection::vec(identity(), 0..4);
     let numbers = (1..=u64::MAX >> 1, any::<u64>());
-    (numbers, config(), (genesis(), epoch()), stopped, roster()).prop_map(
-        |((last_term, time_ms), config, (genesis, epoch), stopped, roster)| {
+    (numbers, config(), (genesis(), epoch()), stopped, member_list()).prop_map(
+        |((last_term, time_ms), config, (genesis, epoch), stopped, member_list)| {
             let last_term = Term(last_term);
             let lineage = lineage();
             let mut holders = Holders::default();
@@ -189,7 +189,7 @@ fn image_head() -> impl Strategy<Value = ImageHead> {
                 genesis,
                 epoch,
                 stopped,
-                roster,
+                member_list,
                 time_ms,
                 lineage,
                 holders,
@@ -229,7 +229,7 @@ pub(crate) fn message() -> impl Strategy<Value = PeerMessage> {
         (genesis(), epoch()).prop_map(|(genesis, epoch)| Standing::Member(genesis, epoch)),
         any::<u128>().prop_map(|cluster_id| Standing::Joining { cluster_id }),
     ];
-    let change = (any::<u64>(), roster_change())
+    let change = (any::<u64>(), member_list_change())
         .prop_map(|(low_water, change)| Request::Change { low_water, change });
     let call = (any::<u64>(), any::<u32>(), "[a-z]{0,255}", payload()).prop_map(
         |(low_water, run_limit_ms, name, args)| {
@@ -351,7 +351,7 @@ fn claim() -> impl Strategy<Value = Claim> {
     let backup = |(index, hash)| Claim::Backup { index: Index(index), hash };
     prop_oneof![
         Just(Claim::Lost),
-        any::<u128>().prop_map(|dictionary| Claim::NoProgram { dictionary }),
+        any::<u128>().prop_map(|dictionary| Claim::NoApplication { dictionary }),
         (0..1u64 << 40, any::<u128>()).prop_map(backup),
     ]
 }

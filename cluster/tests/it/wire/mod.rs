@@ -6,8 +6,8 @@ mod messages;
 use std::sync::Arc;
 
 use quorate_cluster::replica::{
-    Channel, Genesis, ImageHead, ImageId, ImagePiece, Lineage, PeerMessage, RefusalReason, Request,
-    Roster, Standing,
+    Channel, Genesis, ImageHead, ImageId, ImagePiece, Lineage, MemberList, PeerMessage,
+    RefusalReason, Request, Standing,
 };
 use quorate_cluster::wire::{
     Card, FrameWriter, Hello, Incoming, Kind, PAYLOAD_BYTES_MAX, READS, Stamp, Welcome, decode,
@@ -76,7 +76,7 @@ fn samples() -> Vec<PeerMessage> {
         genesis: genesis.clone(),
         epoch: Epoch { counter: 1, bits: 7 },
         stopped: vec![identity],
-        roster: Roster::new([("a:1".to_string(), 1)]),
+        member_list: MemberList::new([("a:1".to_string(), 1)]),
         time_ms: 5,
         lineage: lineage(),
     };
@@ -251,7 +251,7 @@ fn a_node_that_reads_no_claims_is_sent_a_standing_that_it_knows() {
     for (reads, claim, expected) in [
         (READS, backup, Standing::Claiming(backup)),
         (0, backup, Standing::Joining { cluster_id: 0 }),
-        (0, Claim::NoProgram { dictionary: 3 }, Standing::Blank),
+        (0, Claim::NoApplication { dictionary: 3 }, Standing::Blank),
         (0, Claim::Lost, Standing::Blank),
     ] {
         let mut frame = FrameWriter::new();

@@ -2,7 +2,7 @@
 //! Otherwise even a correct pair waits for `recover`. Must never ask a node whether it would go on.
 
 use quorate_consensus::{Core, LogEnd};
-use quorate_replica::replica::{Phase, Roster};
+use quorate_replica::replica::{MemberList, Phase};
 
 use crate::disks::Loss;
 use crate::node::Process;
@@ -38,19 +38,21 @@ impl World {
 
     fn is_sure_to_win(&self, slot: usize) -> bool {
         let Some(process) = &self.nodes[slot] else { return false };
-        let (Some(core), Some(roster)) = (process.replica.core(), process.replica.roster()) else {
+        let (Some(core), Some(member_list)) =
+            (process.replica.core(), process.replica.member_list())
+        else {
             return false;
         };
         let agrees = |other: &Process| {
             let is_behind = |it: &Core| end_of(it) <= end_of(core) || it.config() == core.config();
             other.replica.core().is_none_or(is_behind)
-                && other.replica.roster().is_none_or(|it| it == roster)
+                && other.replica.member_list().is_none_or(|it| it == member_list)
         };
         let mut ways = self.pair().ways.iter().enumerate();
         !self.copies.needs_peers(slot)
             && !self.pair().bereft.contains(&slot)
             && core.bound().is_none()
-            && stays_pair(core, roster)
+            && stays_pair(core, member_list)
             && self.nodes.iter().flatten().all(agrees)
             && ways.all(|(other, way)| other == slot || way.swaps == 0)
             && self.is_record_open_to(slot, core)
@@ -70,15 +72,17 @@ impl World {
     }
 }
 
-/// Whether the roster has two equal voters, and the configuration has this node as one of them.
-fn stays_pair(core: &Core, roster: &Roster) -> bool {
+/// Whether the member list has two equal voters, and the configuration has this node as one of
+/// them.
+fn stays_pair(core: &Core, member_list: &MemberList) -> bool {
     let (config, own) = (core.config(), core.identity());
     let rank = config.rank_of(own);
-    let ranks: Vec<u32> = roster.iter().map(|(_, it)| it.rank).filter(|rank| *rank > 0).collect();
+    let ranks: Vec<u32> =
+        member_list.iter().map(|(_, it)| it.rank).filter(|rank| *rank > 0).collect();
     let mut voters = config.current.iter().filter(|member| member.rank > 0);
     ranks == [rank, rank]
-        && roster.rank(own.node) == Some(rank)
-        && voters.all(|voter| roster.rank(voter.identity.node) == Some(voter.rank))
+        && member_list.rank(own.node) == Some(rank)
+        && voters.all(|voter| member_list.rank(voter.identity.node) == Some(voter.rank))
         && !config.is_joint()
 }
 

@@ -146,8 +146,9 @@ impl World {
             return Ok(());
         }
         let Some(process) = self.nodes[slot].as_ref() else { return Ok(()) };
-        let Some(roster) = process.replica.roster() else { return Ok(()) };
-        let first = roster.iter().find(|(id, _)| self.release_at(id.0 as usize) == Release::First);
+        let Some(member_list) = process.replica.member_list() else { return Ok(()) };
+        let first =
+            member_list.iter().find(|(id, _)| self.release_at(id.0 as usize) == Release::First);
         if let Some((id, _)) = first.filter(|_| process.replica.may_send_patches()) {
             return Err(format!("{slot} would write patches, which node {id} cannot read"));
         }
@@ -156,9 +157,9 @@ impl World {
 
     /// A removed node whose vote the sender does not need may stop at what it cannot read.
     fn is_dismissed(&self, sender: usize, node: Identity) -> bool {
-        let mut rosters = self.nodes.iter().flatten().filter_map(|it| it.replica.roster());
+        let mut rosters = self.nodes.iter().flatten().filter_map(|it| it.replica.member_list());
         let core = self.nodes[sender].as_ref().and_then(|it| it.replica.core());
-        rosters.any(|roster| roster.is_removed(node.node))
+        rosters.any(|member_list| member_list.is_removed(node.node))
             && core.is_none_or(|core| core.config().is_quorum(|who| who != node))
     }
 

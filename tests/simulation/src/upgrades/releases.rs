@@ -98,7 +98,7 @@ impl Release {
         use RefusalReason::*;
         match reason {
             WrongTerm | Conflict | SnapshotTooOld { .. } | SegmentFull { .. } => First,
-            Malformed | FencesFull | Roster(_) | Disputed => First,
+            Malformed | FencesFull | MemberList(_) | Disputed => First,
             Lost { .. } | Reserved { .. } => Second,
             Quorum(_) | Queued => Current,
         }

@@ -165,7 +165,7 @@ impl World {
                 (Some(process), None) | (None, Some(process)) => process,
                 _ => return None,
             };
-            // A job can hold up a change of the roster that was answered as in doubt long ago.
+            // A job can hold up a change of the member list that was answered as in doubt long ago.
             let is_at_rest = process.replica.status().ready && !process.replica.is_working();
             is_at_rest.then(|| process.database.visible_index())
         });
@@ -173,7 +173,7 @@ impl World {
         let whos = (0..self.nodes.len()).map(|slot| (slot as u64, self.lives[slot]));
         applied.all(|index| index == Some(first))
             && (0..count).filter(|node| !listed(node)).all(gone)
-            && self.roster_in_force()
+            && self.member_list_in_force()
             && self.report.acknowledged > 0
             && whos.into_iter().all(|who| self.history.open(who) == 0)
     }

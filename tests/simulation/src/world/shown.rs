@@ -74,7 +74,7 @@ impl World {
             let wait = self.rng.below(reach * self.mix.delay_ms + 1);
             self.after(wait, Event::Isolate { slot });
         }
-        self.look_at_roster(slot)?;
+        self.look_at_member_list(slot)?;
         self.count_elections(slot)?;
         let leader_commit = self.leader_commit(slot);
         let Some(process) = &self.nodes[slot] else { return Ok(()) };

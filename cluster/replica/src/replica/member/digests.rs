@@ -1,11 +1,11 @@
 //! Digests of the state, compared while the cluster runs. Equal logs produce equal states, unless
-//! memory fails or the program has a bug, and then no node may carry on unaware.
+//! memory fails or the application has a bug, and then no node may carry on unaware.
 //!
 //! At every [`DIGEST_INTERVAL`]-th entry of the log each member computes a digest of its applied
 //! state and sends it to all others. The interval counts entries rather than transactions, because
 //! every node passes each entry boundary with its whole state at hand, and an image ends at one.
 //! The digest covers all records, free lists and counters of replicated classes, the log index, the
-//! bytes used, the roster, the schema and the term of the entry.
+//! bytes used, the member list, the schema and the term of the entry.
 //!
 //! Each member judges by its applied configuration, at the newest entries for which it has a digest
 //! of its own:
@@ -221,7 +221,7 @@ impl Member {
         }
         let mut beside = Writer::new();
         beside.u64(entry.term.0);
-        node.roster.encode(&mut beside);
+        node.member_list.encode(&mut beside);
         beside.u128(node.applier.dictionary_digest());
         let digest = node.applier.digest(beside.as_slice());
         let own = Own { entry: entry.index, index: node.applier.applied(), digest };

@@ -21,11 +21,11 @@ use quorate_schema::bytes::Malformed;
 
 use super::super::api::{NEVER, is_of};
 use super::super::job::Asked;
+use super::super::member_list::{MemberList, MemberListChange};
 use super::super::membership::check_change;
 use super::super::message::{PeerMessage, RefusalReason, Request};
 use super::super::node::Node;
 use super::super::reserve;
-use super::super::roster::{Roster, RosterChange};
 use super::super::sample::sample;
 use super::super::verdict::{self, Loss};
 use super::super::window::{Item, OpenWindow, items};
@@ -48,8 +48,8 @@ pub(super) struct Leading {
     pub(super) certified: Certified,
     /// By identity: true if its last mark in the tail is a stop or departure, false for a return.
     marks: BTreeMap<Identity, bool>,
-    /// The roster after all changes in the tail.
-    pub(super) roster: Roster,
+    /// The member list after all changes in the tail.
+    pub(super) member_list: MemberList,
     pub(super) reservations: Reservations,
     /// The lines at hot records, with the requests that wait.
     pub(super) turns: Turns<(Identity, TransactionId)>,
@@ -87,7 +87,7 @@ impl Leading {
             tail: Tail::new(Index(node.applier.applied().0 + 1)),
             certified: Certified::default(),
             marks: BTreeMap::new(),
-            roster: node.roster.clone(),
+            member_list: node.member_list.clone(),
             reservations: Reservations::new(node.settings.commit_limit_ms),
             turns: Turns::default(),
             calls: Calls::new(node.logged_time_ms),
@@ -205,10 +205,10 @@ impl Leading {
         self.marks.insert(identity, has_ended);
     }
 
-    fn change(&mut self, id: TransactionId, low_water: u64, change: &RosterChange) {
+    fn change(&mut self, id: TransactionId, low_water: u64, change: &MemberListChange) {
         self.tail.note(self.tail.next(), id, low_water);
         // An impossible change has no effect, as when it is applied.
-        let _ = self.roster.apply(change);
+        let _ = self.member_list.apply(change);
     }
 
     /// Nothing with this id may be logged from here on.
@@ -423,14 +423,14 @@ impl Member {
         Ok(())
     }
 
-    /// Logs a change of the roster, if it is valid after all changes in the log.
+    /// Logs a change of the member list, if it is valid after all changes in the log.
     fn take_change(
         &mut self,
         node: &mut Node,
         from: Identity,
         term: Term,
         (id, low_water): (TransactionId, u64),
-        change: &RosterChange,
+        change: &MemberListChange,
         is_checked: bool,
     ) -> Result<(), RefusalReason> {
         self.check_term(node, term)?;
@@ -442,10 +442,10 @@ impl Member {
             node.counters.duplicates += 1;
             return Ok(()); // the log decides the outcome, as for the first copy
         }
-        let mut after = leading.roster.clone();
-        after.apply(change).map_err(RefusalReason::Roster)?;
+        let mut after = leading.member_list.clone();
+        after.apply(change).map_err(RefusalReason::MemberList)?;
         if is_checked {
-            check_change(&self.view(node), change, (&leading.roster, &after))?;
+            check_change(&self.view(node), change, (&leading.member_list, &after))?;
         }
         let leading = self.leading.as_mut().ok_or(RefusalReason::WrongTerm)?;
         leading.opened(node.now);

@@ -328,7 +328,7 @@ impl Member {
             }
             Item::Change { id, low_water, change } => {
                 node.applier.note(index, id, low_water);
-                self.change_roster(node, &change);
+                self.change_member_list(node, &change);
                 if id.origin == node.origin() {
                     done.push((id.sequence, Ok(index)));
                 }

@@ -1,12 +1,12 @@
-//! Carries out the effects of the membership, and applies changes of the roster.
+//! Carries out the effects of the membership, and applies changes of the member list.
 
 use quorate_consensus::{EntryIndex, Identity, Input as CoreInput, Member as ConfigMember};
 
 use super::super::api::Output;
+use super::super::member_list::{MemberList, MemberListChange};
 use super::super::membership::{Effect, Prospects};
 use super::super::message::PeerMessage;
 use super::super::node::{Ending, Node};
-use super::super::roster::{Roster, RosterChange};
 use super::super::window::Item;
 use super::{Member, view};
 
@@ -57,7 +57,7 @@ impl Member {
         }
     }
 
-    /// The leader admits the joiners, and brings the configuration into line with the roster.
+    /// The leader admits the joiners, and brings the configuration into line with the member list.
     pub(super) fn admit(&mut self, node: &mut Node) {
         // A state that may be wrong must get no new supporters.
         let disputed = self.digests.is_disputed();
@@ -86,26 +86,27 @@ impl Member {
         self.drive(node, CoreInput::ProposeConfig { members });
     }
 
-    /// Applies a logged change of the roster. The leader checked it against the roster after all
-    /// earlier entries, so it is valid here too. An invalid change has no effect on any node.
-    pub(super) fn change_roster(&mut self, node: &mut Node, change: &RosterChange) {
-        let before = node.roster.clone();
-        if node.roster.apply(change).is_ok() {
-            let effects = self.membership.roster_changed(&view!(self, node), &before);
+    /// Applies a logged change of the member list. The leader checked it against the member list
+    /// after all earlier entries, so it is valid here too. An invalid change has no effect on any
+    /// node.
+    pub(super) fn change_member_list(&mut self, node: &mut Node, change: &MemberListChange) {
+        let before = node.member_list.clone();
+        if node.member_list.apply(change).is_ok() {
+            let effects = self.membership.member_list_changed(&view!(self, node), &before);
             self.obey_membership(node, effects);
         }
     }
 
-    /// Takes the roster from an image.
-    pub(super) fn adopt_roster(&mut self, node: &mut Node, roster: Roster) {
-        let before = std::mem::replace(&mut node.roster, roster);
-        let effects = self.membership.roster_changed(&view!(self, node), &before);
+    /// Takes the member list from an image.
+    pub(super) fn adopt_member_list(&mut self, node: &mut Node, member_list: MemberList) {
+        let before = std::mem::replace(&mut node.member_list, member_list);
+        let effects = self.membership.member_list_changed(&view!(self, node), &before);
         self.obey_membership(node, effects);
     }
 
     /// True if the sender was taken out of the cluster; it is told so.
     pub(super) fn turned_away(&self, node: &mut Node, from: Identity) -> bool {
-        let removed = node.roster.is_removed(from.node) && !self.applied_config.contains(from);
+        let removed = node.member_list.is_removed(from.node) && !self.applied_config.contains(from);
         if removed {
             node.send(from, PeerMessage::Removed);
         }

@@ -63,12 +63,12 @@ use quorate_planted::plant;
 use super::api::NEVER;
 use super::holders::Holders;
 use super::leases::Leases;
+use super::member_list::MemberList;
 use super::membership::Membership;
 use super::message::{Genesis, PeerMessage, Request, Standing};
 use super::node::Node;
 use super::pair::Pairing;
 use super::rollback::loss::blocked_by;
-use super::roster::Roster;
 use super::sample::sample;
 use super::schema_change::{SchemaChanges, is_notice};
 use super::stored::StoredLog;
@@ -153,7 +153,7 @@ macro_rules! view {
             applied_entry: $member.applied_entry,
             applied_term: $member.applied_term,
             applied_config: &$member.applied_config,
-            leading: $member.leading.as_ref().map(|it| (it.term(), &it.roster)),
+            leading: $member.leading.as_ref().map(|it| (it.term(), &it.member_list)),
             has_arrived: $member.arrival.is_over,
             is_disputed: $member.digests.is_disputed(),
             has_ended: $member.end.is_some(),
@@ -181,7 +181,7 @@ pub(super) struct Beginning {
     pub(super) last_term: Term,
     pub(super) config: Config,
     pub(super) stopped: Vec<Identity>,
-    pub(super) roster: Roster,
+    pub(super) member_list: MemberList,
     pub(super) holders: Holders,
     /// The cluster or an epoch begins here: other nodes learn of it from this node.
     pub(super) is_origin: bool,
@@ -200,7 +200,7 @@ impl Member {
             last_term,
             config,
             stopped,
-            roster,
+            member_list,
             holders,
             is_origin,
             stored,
@@ -253,21 +253,21 @@ impl Member {
             retry_waiting: false,
             end: None,
         };
-        member.take_first_steps(node, roster, is_new);
+        member.take_first_steps(node, member_list, is_new);
         member
     }
 
     /// `is_new` if the beginning is not on the node's disk yet.
-    fn take_first_steps(&mut self, node: &mut Node, roster: Roster, is_new: bool) {
+    fn take_first_steps(&mut self, node: &mut Node, member_list: MemberList, is_new: bool) {
         node.take_name_of(&node.lineage.dictionary.clone());
-        self.adopt_roster(node, roster);
+        self.adopt_member_list(node, member_list);
         self.membership.note_end(&self.applied_config);
         if is_new {
             self.persist_beginning(node);
         } else {
             self.apply_known(node);
         }
-        self.settle_dictionary(node); // most programs have the cluster's schema
+        self.settle_dictionary(node); // most applications have the cluster's schema
         if node.vetoed {
             self.drive(node, CoreInput::Veto { on: true });
         }
@@ -602,7 +602,9 @@ impl Member {
         // A node that waits for its first rank has not joined yet; a learner that was announced
         // before stays announced.
         let is_in = |identity: Identity, rank: u32| {
-            rank > 0 || before.contains_key(&identity) || node.roster.rank(identity.node) == Some(0)
+            rank > 0
+                || before.contains_key(&identity)
+                || node.member_list.rank(identity.node) == Some(0)
         };
         let members = (self.applied_config.current.iter())
             .filter(|member| is_in(member.identity, member.rank))

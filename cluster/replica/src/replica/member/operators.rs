@@ -1,14 +1,14 @@
-//! Operators' requests to this node: changes of the roster, which travel like transactions, and
-//! transfers of leadership.
+//! Operators' requests to this node: changes of the member list, which travel like transactions,
+//! and transfers of leadership.
 
 use quorate_consensus::{Input as CoreInput, NodeId, Ticks};
 use quorate_engine::Index;
 
+use super::super::member_list::MemberListChange;
 use super::super::message::{PeerMessage, Request};
 use super::super::node::{Ending, Node};
-use super::super::operator_request::{OperatorRequest, roster_change};
+use super::super::operator_request::{OperatorRequest, member_list_change};
 use super::super::pending::{CommitWait, RequestKind};
-use super::super::roster::RosterChange;
 use super::Member;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest};
 
@@ -19,11 +19,11 @@ pub(super) struct Operators {
     handover: Option<Handover>,
 }
 
-/// A logged change of the roster that waits to take effect in the configuration.
+/// A logged change of the member list that waits to take effect in the configuration.
 #[derive(Clone, Debug)]
 struct Effect {
     token: u64,
-    change: RosterChange,
+    change: MemberListChange,
     index: Index,
     give_up_at: Ticks,
 }
@@ -60,7 +60,7 @@ impl Member {
     ) {
         debug_assert_ne!(request, AdminRequest::Recover, "the replica recovers, not its member");
         let (request, is_forced) = request.unforced();
-        let change = match roster_change(request.clone()) {
+        let change = match member_list_change(request.clone()) {
             Ok(change) => change,
             Err(AdminRequest::TransferLeadership { to }) => {
                 node.settled(sequence, None);
@@ -95,12 +95,12 @@ impl Member {
         self.give_waiting(node);
     }
 
-    /// The leader refused a change of the roster.
-    pub(super) fn roster_refused(
+    /// The leader refused a change of the member list.
+    pub(super) fn member_list_refused(
         &mut self,
         node: &mut Node,
         sequence: u64,
-        error: impl FnOnce(&RosterChange) -> AdminError,
+        error: impl FnOnce(&MemberListChange) -> AdminError,
     ) {
         let Some(ended) = node.pending.remove(sequence) else { return };
         // An operator that already got a timeout is not answered again.
@@ -136,8 +136,8 @@ impl Member {
     fn say_done(&self, node: &mut Node, done: Vec<Effect>) {
         for Effect { token, change, index, .. } in done {
             let about = match &change {
-                RosterChange::Add { addr, .. } => {
-                    let mut listed = node.roster.iter();
+                MemberListChange::Add { addr, .. } => {
+                    let mut listed = node.member_list.iter();
                     listed.find(|(_, listed)| listed.addr == *addr).map(|(id, _)| id)
                 }
                 change => change.node(),
@@ -145,9 +145,9 @@ impl Member {
             let answer = match about {
                 Some(about) => AdminAnswer::Changed { index, node: about },
                 // Added, and taken out again since.
-                None => {
-                    AdminAnswer::Refused(AdminError::UnknownNode { node: node.roster.next_id() })
-                }
+                None => AdminAnswer::Refused(AdminError::UnknownNode {
+                    node: node.member_list.next_id(),
+                }),
             };
             node.admin_answer(token, answer);
         }
@@ -160,7 +160,8 @@ impl Member {
         let own = node.identity().node;
         for effect in std::mem::take(&mut self.operators.effects) {
             // A node that is out of the configuration never receives the entry that says so.
-            if self.membership.is_removed() && effect.change == (RosterChange::Remove { node: own })
+            if self.membership.is_removed()
+                && effect.change == (MemberListChange::Remove { node: own })
             {
                 self.say_done(node, vec![effect]);
             } else {
@@ -174,18 +175,18 @@ impl Member {
     }
 
     /// True once the applied configuration reflects the change.
-    fn in_effect(&self, node: &Node, change: &RosterChange) -> bool {
+    fn in_effect(&self, node: &Node, change: &MemberListChange) -> bool {
         let config = &self.applied_config;
         let members = || config.current.iter().chain(config.next.iter().flatten());
         match change {
-            RosterChange::Add { .. } | RosterChange::SetAddress { .. } => true,
-            RosterChange::Remove { node } => {
+            MemberListChange::Add { .. } | MemberListChange::SetAddress { .. } => true,
+            MemberListChange::Remove { node } => {
                 config.next.is_none() && members().all(|member| member.identity.node != *node)
             }
-            RosterChange::SetRank { node: about, .. } => {
+            MemberListChange::SetRank { node: about, .. } => {
                 // An absent node gets its rank when it is back, and a later change may override
                 // this one.
-                let wanted = node.roster.rank(*about);
+                let wanted = node.member_list.rank(*about);
                 let away = |who| who != node.identity() && !node.is_linked(who);
                 let mut of_node = members().filter(|member| member.identity.node == *about);
                 config.next.is_none()
@@ -197,7 +198,7 @@ impl Member {
     fn begin_handover(&mut self, node: &mut Node, token: u64, to: NodeId) {
         let config = &self.core.config().current;
         let voter = config.iter().any(|m| m.identity.node == to && m.rank > 0);
-        let error = if node.roster.rank(to).is_none() {
+        let error = if node.member_list.rank(to).is_none() {
             Some(AdminError::UnknownNode { node: to })
         } else if self.operators.handover.is_some() {
             Some(AdminError::Busy)

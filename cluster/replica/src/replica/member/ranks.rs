@@ -1,6 +1,6 @@
 //! The newest ranks among the connected nodes, for status and errors while no leader is known.
 //!
-//! A node that was away has outdated ranks, by which it may even reach a quorum. The others refuse
+//! A node that was down has outdated ranks, by which it may even reach a quorum. The others refuse
 //! it their votes and wait for a node that it sees no need for. So nodes without a leader tell each
 //! other their ranks, and those of the newest log explain the wait. They must never decide a vote
 //! or a commit.

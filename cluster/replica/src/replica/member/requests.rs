@@ -200,11 +200,12 @@ impl Member {
                 node.counters.no_quorum += 1;
                 CommitError::NoQuorum { reason: DISPUTED.into() }
             }
-            RefusalReason::Roster(error) => {
-                return self.roster_refused(node, sequence, |it| error_of_refusal(error, it));
+            RefusalReason::MemberList(error) => {
+                return self.member_list_refused(node, sequence, |it| error_of_refusal(error, it));
             }
             RefusalReason::Quorum(lack) => {
-                return self.roster_refused(node, sequence, |_| AdminError::WouldLoseQuorum(lack));
+                return self
+                    .member_list_refused(node, sequence, |_| AdminError::WouldLoseQuorum(lack));
             }
             RefusalReason::Malformed => {
                 let reason =

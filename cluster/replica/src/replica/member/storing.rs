@@ -35,7 +35,7 @@ impl Member {
             genesis: self.genesis.clone(),
             epoch: node.epoch,
             stopped: self.membership.farewell().in_log(),
-            roster: node.roster.clone(),
+            member_list: node.member_list.clone(),
             time_ms: node.logged_time_ms,
             lineage: node.lineage.clone(),
             holders: self.leases.holders().clone(),

@@ -20,8 +20,8 @@ use super::super::fitness::Level;
 use super::super::node::{Ending, Node};
 use super::Member;
 
-/// A program registers its procedures after it has opened its database. One that has reported none
-/// gets this much time for that, from when it has caught up, ms.
+/// An application registers its procedures after it has opened its database. One that has reported
+/// none gets this much time for that, from when it has caught up, ms.
 const REGISTERING_MS: Ticks = 1_000;
 
 /// How often the pause between two tries doubles.
@@ -49,8 +49,11 @@ impl Succession {
 impl Member {
     /// Runs after each iteration: names the reserves, and hands over if this node is one and leads.
     pub(super) fn look_at_succession(&mut self, node: &mut Node) {
-        let reserves =
-            if node.knows_node_without_program() { self.reserves(node) } else { BTreeSet::new() };
+        let reserves = if node.knows_node_without_application() {
+            self.reserves(node)
+        } else {
+            BTreeSet::new()
+        };
         let is_reserve = reserves.contains(&node.identity());
         self.core.set_reserves(reserves);
         if !node.settings.has_program && self.is_leading() {
@@ -71,7 +74,7 @@ impl Member {
         ))
     }
 
-    /// Why a call was not run, if the leader has no program.
+    /// Why a call was not run, if the leader has no application.
     pub(super) fn why_calls_wait(&self, node: &Node) -> Option<String> {
         let leader = self.core.leader()?.node;
         (node.level(leader) < Level::MAX).then(|| {

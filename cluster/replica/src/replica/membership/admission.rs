@@ -88,7 +88,7 @@ impl Membership {
         if core.pending_config() {
             return None;
         }
-        if node.roster.rank(joiner.node).is_none() {
+        if node.member_list.rank(joiner.node).is_none() {
             self.joiners.remove(&joiner);
             let reason = DeclineReason::NotListed;
             return Some(Effect::Send(joiner, PeerMessage::Declined { reason }));
@@ -135,13 +135,13 @@ impl Membership {
         if !has_caught_up || is_stuck_peer(view, joiner) {
             return None;
         }
-        let rank = node.roster.rank(joiner.node).unwrap_or(0);
+        let rank = node.member_list.rank(joiner.node).unwrap_or(0);
         let mut members: Vec<ConfigMember> = config.clone();
         members.retain(|member| member.identity.node != joiner.node);
         members.push(ConfigMember { identity: joiner, rank });
         members.sort_by_key(|member| member.identity);
         if members == config {
-            self.joiners.remove(&joiner); // the roster gives it no rank
+            self.joiners.remove(&joiner); // the member list gives it no rank
             return None;
         }
         Some(Effect::Propose(members))
@@ -179,8 +179,8 @@ impl Membership {
         self.farewell.out_as_of = None;
     }
 
-    /// True while this node is out of the configuration, or lacks the rank that the roster gives
-    /// it.
+    /// True while this node is out of the configuration, or lacks the rank that the member list
+    /// gives it.
     pub(crate) fn wants_rank(&self, view: &View<'_>) -> bool {
         let node = view.node;
         if matches!(node.ending, Ending::Detach { .. }) {
@@ -189,7 +189,7 @@ impl Membership {
         if self.farewell.out_as_of.is_some() {
             return true;
         }
-        let wanted = node.roster.rank(node.identity().node);
+        let wanted = node.member_list.rank(node.identity().node);
         let own = view.applied_config.current.iter().find(|m| m.identity == node.identity());
         match own {
             Some(member) => member.rank == 0 && wanted.is_some_and(|rank| rank > 0),
@@ -211,12 +211,12 @@ impl Membership {
     }
 }
 
-/// True while this node's rank is below its rank in the roster, because an operator raised it
-/// while the node was away. The leader raises it as soon as the node is back. (A rank that is
+/// True while this node's rank is below its rank in the member list, because an operator raised it
+/// while the node was down. The leader raises it as soon as the node is back. (A rank that is
 /// to be lowered is no reason to wait: that can need a node that is down.)
 pub(crate) fn has_less_rank(view: &View<'_>) -> bool {
     let node = view.node;
-    let wanted = node.roster.rank(node.identity().node).unwrap_or(0);
+    let wanted = node.member_list.rank(node.identity().node).unwrap_or(0);
     let members = &view.applied_config.current;
     let own = members.iter().find(|member| member.identity == node.identity());
     own.is_some_and(|own| own.rank > 0 && own.rank < wanted)
@@ -237,7 +237,7 @@ pub(super) fn tell_outsiders(view: &View<'_>, out: &mut Vec<Effect>) {
         matches!(standing, None | Some(Standing::Member(..)))
             && !config.contains(who)
             && !view.applied_config.contains(who)
-            && node.roster.rank(who.node).is_some()
+            && node.member_list.rank(who.node).is_some()
     };
     let links = node.links.values().filter(|link| is_outside(link.identity, &link.standing));
     out.extend(links.map(|link| Effect::Send(link.identity, left(view))));

@@ -359,7 +359,7 @@ impl Membership {
         let holds = |half: &[ConfigMember]| half.iter().any(|m| m.identity == identity);
         let config = view.applied_config;
         let is_out = !holds(&config.current) && !config.next.as_deref().is_some_and(holds);
-        // A node that was taken out while it was away may have been admitted again, in a part of
+        // A node that was taken out while it was down may have been admitted again, in a part of
         // the log that it has yet to apply.
         let is_out = is_out
             && !core.config().contains(identity)

@@ -9,21 +9,21 @@
 use quorate_consensus::{Identity, Member as ConfigMember, NodeId, Ticks};
 use quorate_planted::plant;
 
+use super::super::member_list::{MemberList, MemberListChange, MemberListError};
 use super::super::message::RefusalReason;
-use super::super::roster::{Roster, RosterChange, RosterError};
 use super::super::view::View;
 use crate::shortfall::{Shortfall, Voter, with_full_disks};
 use crate::tolerance::SILENT_FROM;
 
-/// Checks a change that leads from the roster `before`, which has all logged changes, to
+/// Checks a change that leads from the member list `before`, which has all logged changes, to
 /// `after`.
 pub(crate) fn check_change(
     view: &View<'_>,
-    change: &RosterChange,
-    (before, after): (&Roster, &Roster),
+    change: &MemberListChange,
+    (before, after): (&MemberList, &MemberList),
 ) -> Result<(), RefusalReason> {
     let node = view.node;
-    let (RosterChange::Remove { node: about } | RosterChange::SetRank { node: about, .. }) =
+    let (MemberListChange::Remove { node: about } | MemberListChange::SetRank { node: about, .. }) =
         *change
     else {
         return Ok(());
@@ -32,7 +32,7 @@ pub(crate) fn check_change(
     plant!(node.settings, DownNodeCounted, return Ok(()));
     let is_left = |voter: &Voter| listed(after, *voter).rank > 0;
     if voters.iter().any(|voter| voter.node == about) && !voters.iter().any(is_left) {
-        return Err(RefusalReason::Roster(RosterError::NoRank));
+        return Err(RefusalReason::MemberList(MemberListError::NoRank));
     }
     // A higher rank for an absent node waits for that node, and the quorum stays meanwhile.
     let is_raised = |voter: &Voter| listed(after, *voter).rank > voter.rank;
@@ -49,15 +49,16 @@ pub(super) fn shortfall_after_leave(view: &View<'_>, leaver: Identity) -> Option
     if view.core.config().rank_of(leaver) == 0 {
         return None;
     }
-    let roster = view.leading.map_or(&view.node.roster, |(_, roster)| roster);
+    let member_list = view.leading.map_or(&view.node.member_list, |(_, member_list)| member_list);
     let without = |voter: Voter| Voter {
         rank: if voter.node == leaver.node { 0 } else { voter.rank },
         ..voter
     };
     let voters = voters(view);
     // The leaver goes at once, so the rest must be a quorum before logged changes apply too.
-    Shortfall::of(voters.iter().copied().map(without))
-        .or_else(|| shortfall(&voters, leaver.node, roster, |it| without(listed(roster, it))))
+    Shortfall::of(voters.iter().copied().map(without)).or_else(|| {
+        shortfall(&voters, leaver.node, member_list, |it| without(listed(member_list, it)))
+    })
 }
 
 /// The voters of the newest configuration; of a joint one, those of its new half.
@@ -81,16 +82,16 @@ fn works(view: &View<'_>, who: Identity) -> bool {
         && node.disk_troubles().all(|(ill, _)| ill != who.node)
 }
 
-/// The voter with the rank that a roster gives it.
-fn listed(roster: &Roster, voter: Voter) -> Voter {
-    Voter { rank: roster.rank(voter.node).unwrap_or(0), ..voter }
+/// The voter with the rank that a member list gives it.
+fn listed(member_list: &MemberList, voter: Voter) -> Voter {
+    Voter { rank: member_list.rank(voter.node).unwrap_or(0), ..voter }
 }
 
 /// The shortfall once the logged changes in `before` and a request about one node are in force.
 fn shortfall(
     voters: &[Voter],
     about: NodeId,
-    before: &Roster,
+    before: &MemberList,
     after: impl Fn(Voter) -> Voter,
 ) -> Option<Shortfall> {
     let count = |rank: &dyn Fn(Voter) -> Voter| Shortfall::of(voters.iter().copied().map(rank));

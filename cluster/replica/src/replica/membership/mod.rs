@@ -1,8 +1,8 @@
-//! Who belongs to the cluster. The operators' roster says who should, and the configuration of
+//! Who belongs to the cluster. The operators' member list says who should, and the configuration of
 //! consensus who does.
 //!
 //! * `admission` takes a new incarnation in, first as a learner and then with its rank.
-//! * `reconciling` brings the configuration into line with the roster.
+//! * `reconciling` brings the configuration into line with the member list.
 //! * `farewell` lets one node detach, or all nodes stop.
 //! * `guard` refuses a request that would leave no quorum.
 //!

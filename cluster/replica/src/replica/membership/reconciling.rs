@@ -1,28 +1,32 @@
-//! The roster in force: the operators' changes, and the leader's work to bring the configuration of
-//! consensus into line with it.
+//! The member list in force: the operators' changes, and the leader's work to bring the
+//! configuration of consensus into line with it.
 //!
-//! A change of the roster is logged like any transaction, and is never undone. The leader derives
-//! the configuration from it: it removes nodes that are no longer listed, and moves ranks, one safe
-//! step at a time, whenever a quorum of the next configuration is in reach. So a logged change
-//! takes effect as soon as it safely can, under any later leader too. Unless it is forced, the
-//! leader logs only a change that can take effect now (`guard`).
+//! A change of the member list is logged like any transaction, and is never undone. The leader
+//! derives the configuration from it: it removes nodes that are no longer listed, and moves ranks,
+//! one safe step at a time, whenever a quorum of the next configuration is in reach. So a logged
+//! change takes effect as soon as it safely can, under any later leader too. Unless it is forced,
+//! the leader logs only a change that can take effect now (`guard`).
 
 use quorate_consensus::{Config, EntryIndex, Identity, Member as ConfigMember, NodeId};
 
 use super::super::member::KEEP_MS;
+use super::super::member_list::MemberList;
 use super::super::message::PeerMessage;
-use super::super::roster::Roster;
 use super::super::view::View;
 use super::{Effect, Membership};
 use crate::event::{ClusterEvent, NodeInfo};
 
 impl Membership {
-    /// An entry or an image has changed the roster.
-    pub(crate) fn roster_changed(&mut self, view: &View<'_>, before: &Roster) -> Vec<Effect> {
-        let roster = &view.node.roster;
-        self.joiners.retain(|joiner, _| !roster.is_removed(joiner.node));
+    /// An entry or an image has changed the member list.
+    pub(crate) fn member_list_changed(
+        &mut self,
+        view: &View<'_>,
+        before: &MemberList,
+    ) -> Vec<Effect> {
+        let member_list = &view.node.member_list;
+        self.joiners.retain(|joiner, _| !member_list.is_removed(joiner.node));
         let mut out = vec![list_nodes(view)];
-        for (node, rank) in roster.changed_from(before) {
+        for (node, rank) in member_list.changed_from(before) {
             out.push(Effect::Event(ClusterEvent::RosterChanged { node, rank }));
         }
         out
@@ -35,7 +39,7 @@ impl Membership {
         before: &Config,
         entry: EntryIndex,
     ) -> Vec<Effect> {
-        let (config, roster) = (view.applied_config, &view.node.roster);
+        let (config, member_list) = (view.applied_config, &view.node.member_list);
         self.is_config_new = true;
         self.farewell.config_changed(before, (entry, config));
         let mut former = before.identities();
@@ -44,8 +48,8 @@ impl Membership {
         self.joiners.retain(|who, _| {
             !former.contains(who) && config.rank_of(*who) == 0 && !self.farewell.wants_out(*who)
         });
-        // No entry reaches those that are out of the roster too, so they are told.
-        former.retain(|who| roster.is_removed(who.node));
+        // No entry reaches those that are out of the member list too, so they are told.
+        former.retain(|who| member_list.is_removed(who.node));
         let own = view.node.identity();
         let peers = former.iter().filter(|who| **who != own);
         let mut out: Vec<Effect> =
@@ -53,14 +57,14 @@ impl Membership {
         if !former.is_empty() {
             out.push(list_nodes(view));
         }
-        if roster.is_removed(own.node) && !config.contains(own) {
+        if member_list.is_removed(own.node) && !config.contains(own) {
             out.extend(self.removed(view));
         }
         out
     }
 
-    /// The configurations that are closer to the roster. The leader proposes them in this order,
-    /// until the core accepts one.
+    /// The configurations that are closer to the member list. The leader proposes them in this
+    /// order, until the core accepts one.
     ///
     /// The ranks of voters are changed at once. A member that has no rank yet, or waits for the
     /// state, gets its rank by admission.
@@ -69,7 +73,7 @@ impl Membership {
         if !view.is_leading() || !core.has_committed_in_term() || core.pending_config() {
             return Vec::new();
         }
-        // Entries that are not applied yet may change the roster again.
+        // Entries that are not applied yet may change the member list again.
         if view.applied_entry < core.commit() {
             return Vec::new();
         }
@@ -86,7 +90,7 @@ impl Membership {
         };
         let given_up = self.lost_newcomers(view, &current);
         let wanted = |member: &ConfigMember| {
-            let rank = node.roster.rank(member.identity.node)?;
+            let rank = node.member_list.rank(member.identity.node)?;
             if overtaken(member) || given_up.contains(&member.identity) {
                 return None;
             }
@@ -114,7 +118,8 @@ impl Membership {
         debug_assert!(view.is_leading(), "a {:?} gives up newcomers", core.role());
         let limit = node.settings.departed_after_ms.max(KEEP_MS);
         let newcomers = current.iter().filter(|member| {
-            member.rank == 0 && node.roster.rank(member.identity.node).is_some_and(|rank| rank > 0)
+            member.rank == 0
+                && node.member_list.rank(member.identity.node).is_some_and(|rank| rank > 0)
         });
         newcomers
             .map(|member| member.identity)
@@ -123,7 +128,7 @@ impl Membership {
     }
 }
 
-/// The node list. A node that was removed from the roster stays in the list until it is
+/// The node list. A node that was removed from the member list stays in the list until it is
 /// out of the configuration too: its vote may be needed for that, and it must be notified.
 fn list_nodes(view: &View<'_>) -> Effect {
     let members = view.applied_config.identities();

@@ -42,7 +42,7 @@ impl Pairing {
 
     fn next_hold(&self, view: &View<'_>) -> Option<Hold> {
         let View { node, core, .. } = *view;
-        let has_rank = |id| node.roster.rank(id).is_some_and(|rank| rank > 0);
+        let has_rank = |id| node.member_list.rank(id).is_some_and(|rank| rank > 0);
         // Nodes of different epochs are never linked.
         let meets_peer = node.links.keys().copied().any(has_rank);
         // The winner itself may have lost the entry that gave its peer a rank again.

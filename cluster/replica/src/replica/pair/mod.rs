@@ -36,7 +36,7 @@ const START_MS: Ticks = 1_000;
 /// How long two nodes that hear each other may fail to elect a leader, beyond one election, ms.
 const LEADERLESS_MS: Ticks = 2_000;
 
-/// How much later a node without a program claims than a peer that has one, ms.
+/// How much later a node without an application claims than a peer that has one, ms.
 const RESERVE_MS: Ticks = 100;
 
 /// How often a pair with a leader is looked at, and how often its nodes repeat their reports, ms.
@@ -290,7 +290,7 @@ fn wanted_register(view: &View<'_>) -> Option<Wanted> {
     let config = core.config();
     let logged = config.arbitration();
     if config.sole_voter().is_some() {
-        let awaits_peer = node.roster.iter().filter(|(_, listed)| listed.rank > 0).count() > 1;
+        let awaits_peer = node.member_list.iter().filter(|(_, listed)| listed.rank > 0).count() > 1;
         return (logged.is_some() && !awaits_peer).then_some(Wanted::NoArbiter);
     }
     let peer = working_peer(view)?;

@@ -179,7 +179,7 @@ fn trouble(view: &View<'_>, is_registered: bool) -> Option<Trouble> {
     if register.failure.is_some() {
         return Some(Trouble::Unreachable);
     }
-    let mut ranks = node.roster.iter().map(|(_, listed)| listed.rank).filter(|rank| *rank > 0);
+    let mut ranks = node.member_list.iter().map(|(_, listed)| listed.rank).filter(|rank| *rank > 0);
     let is_pair = ranks.next() == ranks.next() && ranks.next().is_none();
     if !is_pair && !is_registered {
         return Some(Trouble::NoPair);

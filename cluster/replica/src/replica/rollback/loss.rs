@@ -81,7 +81,7 @@ pub(crate) fn risk(
     missing: Vec<NodeId>,
 ) -> QuorumReason {
     let newest = peer_with_more(node, core).unwrap_or(node.identity().node);
-    let recover_at = node.roster.get(newest).map(|it| it.addr.clone()).unwrap_or_default();
+    let recover_at = node.member_list.get(newest).map(|it| it.addr.clone()).unwrap_or_default();
     QuorumReason::CommitsAtRisk { damaged, missing, index: node.applier.applied(), recover_at }
 }
 

@@ -10,10 +10,10 @@ use quorate_planted::plant;
 
 use super::super::api::ReplicaSettings;
 use super::super::founder::is_only_voter;
+use super::super::member_list::MemberList;
 use super::super::message::{PeerMessage, Standing};
 use super::super::node::Link;
 use super::super::peers::Peers;
-use super::super::roster::Roster;
 use super::{DiskReport, Memory, Provenance, Quarantined, Rollback, Trust, displaced};
 use crate::logging::warn;
 
@@ -274,14 +274,14 @@ impl Rollback {
     pub(crate) fn take_memory(
         &mut self,
         settings: &ReplicaSettings,
-        roster: &Roster,
+        member_list: &MemberList,
         now: Ticks,
     ) -> Option<Memory> {
         if !std::mem::take(&mut self.is_unstored) || !settings.is_durable {
             return None;
         }
         self.stored_at = now;
-        self.seen.retain(|key, _| roster.get(displaced::node_of(*key)).is_some());
+        self.seen.retain(|key, _| member_list.get(displaced::node_of(*key)).is_some());
         let mut seen = self.seen.clone();
         seen.extend([displaced::mark_of(settings.identity)]);
         Some(Memory {

@@ -1,7 +1,7 @@
 //! Schema changes in a running cluster.
 //!
 //! ```text
-//!   a node with a newer program schema ------ Request::Renew --> leader: is it newer?
+//!   a node with a newer application schema ------ Request::Renew --> leader: is it newer?
 //!   every node converts its state at that index  <-- Item::Dictionary, the last of its window
 //! ```
 //!
@@ -12,12 +12,12 @@
 //! after a schema change that it has not applied, and defers all requests. If its log already has
 //! later items from another leader, it likewise defers requests until it can read those items.
 //!
-//! An index that the newer program does not declare stays while another program declares it, and so
-//! do the fields and classes that it drops. Each node with a program that needs less than the
-//! cluster has reports that program's dictionary to the leader. Once all nodes of the cluster have
-//! reported, the leader logs a dictionary without the items that none of them needs. Nodes of the
-//! first release do not report, so nothing is dropped while one is listed. A leader without a
-//! program drops nothing either.
+//! An index that the newer application does not declare stays while another application declares
+//! it, and so do the fields and classes that it drops. Each node with an application that needs
+//! less than the cluster has reports that application's dictionary to the leader. Once all nodes of
+//! the cluster have reported, the leader logs a dictionary without the items that none of them
+//! needs. Nodes of the first release do not report, so nothing is dropped while one is listed. A
+//! leader without an application drops nothing either.
 //!
 //! The request has no id and is repeated until its node sees the effect. Logging it twice does no
 //! harm, since a dictionary that was adopted before is not newer. The records can make a schema
@@ -62,15 +62,15 @@ const LOOK_AGAIN_MS: Ticks = 60_000;
 /// A drop is followed by a checkpoint while the records take no more than this.
 const SMALL_BYTES: u64 = 16 << 20;
 
-/// How often a node reports its program's dictionary while the cluster's has more, ms.
+/// How often a node reports its application's dictionary while the cluster's has more, ms.
 const TELL_MS: Ticks = 2000;
 
-/// For this long the leader trusts such a report, ms: a restarted node may run another program.
+/// For this long the leader trusts such a report, ms: a restarted node may run another application.
 const TOLD_MS: Ticks = 3 * TELL_MS;
 
-/// The prefix of a report of a program's dictionary. It is sent as a `Request::SchemaChange`, which
-/// nodes of the first release refuse because the text is not canonical.
-const PROGRAM: &str = "// The program of node ";
+/// The prefix of a report of an application's dictionary. It is sent as a `Request::SchemaChange`,
+/// which nodes of the first release refuse because the text is not canonical.
+const APPLICATION: &str = "// The program of node ";
 
 /// The bytes of records and keys that a schema change converts in a microsecond.
 const CONVERTED_BYTES_PER_US: u64 = 100;
@@ -98,9 +98,9 @@ pub(crate) struct SchemaChanges {
     /// The change that this node means to log as leader, once it is prepared.
     plan: Option<Plan>,
     gate: SchemaGate,
-    /// At the leader: the reported dictionaries of programs that need less than the cluster has,
-    /// with the time of each report.
-    programs: BTreeMap<Identity, (Ticks, Dictionary)>,
+    /// At the leader: the reported dictionaries of applications that need less than the cluster
+    /// has, with the time of each report.
+    applications: BTreeMap<Identity, (Ticks, Dictionary)>,
 }
 
 /// A logged schema change between the reading of its item and the conversion of the records.
@@ -108,7 +108,7 @@ pub(crate) struct SchemaChanges {
 pub(super) struct Conversion {
     wanted: Dictionary,
     next: Lineage,
-    /// As this node's program sees it: errors about records use the names that it knows.
+    /// As this node's application sees it: errors about records use the names that it knows.
     pub(super) dictionary: Arc<Dictionary>,
 }
 
@@ -139,7 +139,7 @@ pub(crate) enum Effect {
     },
     /// The records are converted: the node has this schema now.
     Adopt(Box<Lineage>),
-    /// The cluster's schema serves this node's program.
+    /// The cluster's schema serves this node's application.
     Settled,
     End(ClusterError),
 }
@@ -162,8 +162,8 @@ impl Conversion {
 }
 
 impl SchemaChanges {
-    /// Checks whether the cluster's dictionary serves this node's program, and requests a schema
-    /// change if the program needs more.
+    /// Checks whether the cluster's dictionary serves this node's application, and requests a
+    /// schema change if the application needs more.
     pub(super) fn settle(&mut self, view: &View<'_>) -> Option<Effect> {
         let node = view.node;
         if node.schema_settled || view.has_ended || node.applier.is_lent() {
@@ -180,8 +180,8 @@ impl SchemaChanges {
         }
     }
 
-    /// Checks periodically whether the cluster's dictionary still serves this node's program, and
-    /// whether it has more than the program needs.
+    /// Checks periodically whether the cluster's dictionary still serves this node's application,
+    /// and whether it has more than the application needs.
     pub(super) fn look_at_dictionary(&mut self, view: &View<'_>) -> Option<Effect> {
         let View { node, core, .. } = *view;
         let is_recent = |(_, at): (Term, Ticks)| node.now < at + TELL_MS;
@@ -190,16 +190,17 @@ impl SchemaChanges {
             return None;
         }
         self.asked_dictionary = Some((core.term(), node.now));
-        let (data, program) = (&node.lineage.dictionary, &node.brought);
-        let words = program.in_words_of(data);
+        let (data, application) = (&node.lineage.dictionary, &node.brought);
+        let words = application.in_words_of(data);
         if !data.serves(&words) {
             // A node of the first release changed the schema and dropped something.
-            if let Verdict::Wants(wanted) = node.lineage.judge(program) {
+            if let Verdict::Wants(wanted) = node.lineage.judge(application) {
                 return Some(Effect::Ask(wanted.to_ddl().into()));
             }
         } else if data.exceeds(&words) {
             let Identity { node: id, incarnation } = node.identity();
-            let told = format!("{PROGRAM}{}, {:x}\n{}", id.0, incarnation.0, program.to_ddl());
+            let told =
+                format!("{APPLICATION}{}, {:x}\n{}", id.0, incarnation.0, application.to_ddl());
             return Some(Effect::Ask(told.into()));
         }
         None
@@ -219,8 +220,8 @@ impl SchemaChanges {
         text: &str,
     ) -> Result<Vec<Effect>, RefusalReason> {
         let mut out = Vec::new();
-        if let Some(told) = text.strip_prefix(PROGRAM) {
-            self.note_program(view, told, &mut out)?;
+        if let Some(told) = text.strip_prefix(APPLICATION) {
+            self.note_application(view, told, &mut out)?;
         } else if text.starts_with(CHANGE) {
             self.take_request(view, tail, text, &mut out)?;
         } else {
@@ -266,16 +267,16 @@ impl SchemaChanges {
 
     /// A new leader has no reports yet.
     pub(super) fn begin_leading(&mut self) {
-        self.programs.clear();
+        self.applications.clear();
     }
 
-    /// Forgets the peer's report. Its node may restart with another program, or with the first
+    /// Forgets the peer's report. Its node may restart with another application, or with the first
     /// release, which does not report.
     pub(super) fn link_broke(&mut self, peer: Identity) {
-        self.programs.remove(&peer);
+        self.applications.remove(&peer);
     }
 
-    /// The step that this node waits for while its program's schema is not settled, for people.
+    /// The step that this node waits for while its application's schema is not settled, for people.
     pub(super) fn awaited(&self) -> Message {
         if self.too_large.is_none() {
             return Message::new("the cluster to apply this node's newer schema");
@@ -294,8 +295,9 @@ impl SchemaChanges {
         );
     }
 
-    /// A node reported its program's dictionary. Once all nodes have, the unused items are dropped.
-    fn note_program(
+    /// A node reported its application's dictionary. Once all nodes have, the unused items are
+    /// dropped.
+    fn note_application(
         &mut self,
         view: &View<'_>,
         told: &str,
@@ -305,23 +307,24 @@ impl SchemaChanges {
         if !node.settings.has_program {
             return Ok(()); // perhaps no node has one, and all indexes would seem unused
         }
-        let (identity, program) = read_program(told).ok_or(RefusalReason::Malformed)?;
-        let told = &mut self.programs;
-        told.insert(identity, (node.now, program));
+        let (identity, application) = read_application(told).ok_or(RefusalReason::Malformed)?;
+        let told = &mut self.applications;
+        told.insert(identity, (node.now, application));
         told.retain(|identity, (at, _)| {
             let is_there = *identity == node.identity() || node.is_linked(*identity);
             is_there && node.now < *at + TOLD_MS
         });
         let own = node.identity().node;
         let is_told = |id: NodeId| id == own || told.keys().any(|identity| identity.node == id);
-        if !node.roster.iter().all(|(id, _)| is_told(id)) {
+        if !node.member_list.iter().all(|(id, _)| is_told(id)) {
             return Ok(());
         }
         let others = told.iter().filter(|(identity, _)| identity.node != own);
-        let others = others.map(|(_, (_, program))| program);
-        let programs: Vec<&Dictionary> = std::iter::once(&*node.brought).chain(others).collect();
-        if let Some(wanted) = node.lineage.without_unused(&programs) {
-            // A later report logs it: a node may restart with another program meanwhile.
+        let others = others.map(|(_, (_, application))| application);
+        let applications: Vec<&Dictionary> =
+            std::iter::once(&*node.brought).chain(others).collect();
+        if let Some(wanted) = node.lineage.without_unused(&applications) {
+            // A later report logs it: a node may restart with another application meanwhile.
             self.log_dictionary(view, (&wanted, &wanted.to_ddl()), None, out);
         }
         Ok(())
@@ -397,8 +400,8 @@ fn malformed(what: &'static str) -> Malformed {
     Malformed { what, offset: 0 }
 }
 
-/// Parses the text after [`PROGRAM`]: the node, and the dictionary of its program.
-fn read_program(told: &str) -> Option<(Identity, Dictionary)> {
+/// Parses the text after [`APPLICATION`]: the node, and the dictionary of its application.
+fn read_application(told: &str) -> Option<(Identity, Dictionary)> {
     let (identity, text) = told.split_once('\n')?;
     let (node, incarnation) = identity.split_once(", ")?;
     let incarnation = Incarnation(u128::from_str_radix(incarnation, 16).ok()?);

@@ -1,4 +1,4 @@
-//! A schema change that a running program requests, instead of declaring it when it opens.
+//! A schema change that a running application requests, instead of declaring it when it opens.
 //!
 //! The change enters the log like any other schema change. The request names the
 //! dictionary that it changes, and the leader accepts it only while that is the cluster's. So a
@@ -98,8 +98,8 @@ impl SchemaChanges {
         {
             return Break(Progress::Refused(SchemaChangeError::Stale));
         }
-        let program = node.brought.in_words_of(data);
-        let is_lost = data.serves(&program) && !request.wanted.serves(&program);
+        let application = node.brought.in_words_of(data);
+        let is_lost = data.serves(&application) && !request.wanted.serves(&application);
         if is_lost || data.renames_part_of(&request.wanted, &node.brought) {
             let reason = "this node's application declares what you are dropping or renaming, and \
                           would add it again. Change the application's schema instead";

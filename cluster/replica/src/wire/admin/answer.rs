@@ -29,7 +29,8 @@ pub fn encode_admin_answer(answer: &AdminAnswer, writer: &mut Writer) {
     encode_admin_answer_for(READS, answer, writer);
 }
 
-/// As [`encode_admin_answer`], for a program that announced the capabilities `reads` in its hello.
+/// As [`encode_admin_answer`], for an application that announced the capabilities `reads` in its
+/// hello.
 pub fn encode_admin_answer_for(reads: u64, answer: &AdminAnswer, writer: &mut Writer) {
     let older = (reads & READS_ROLES == 0).then(|| without_roles(answer));
     match older.as_ref().unwrap_or(answer) {
@@ -81,7 +82,7 @@ pub fn encode_admin_answer_for(reads: u64, answer: &AdminAnswer, writer: &mut Wr
     }
 }
 
-/// An answer in the terms of a program that knows no roles.
+/// An answer in the terms of an application that knows no roles.
 fn without_roles(answer: &AdminAnswer) -> AdminAnswer {
     let mut answer = answer.clone();
     match &mut answer {

@@ -1,4 +1,5 @@
-//! The beginning of an admin connection: an operator's program says hello, and a node welcomes it.
+//! The beginning of an admin connection: an operator's application says hello, and a node welcomes
+//! it.
 
 use quorate_consensus::NodeId;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
@@ -11,16 +12,16 @@ use crate::wire::secret::{Offer, decode_offer, encode_offer};
 /// First bytes of every [`AdminHello`], "QUORADM1".
 const MAGIC: u64 = u64::from_le_bytes(*b"QUORADM1");
 
-/// The first message of an operator's program.
+/// The first message of an operator's application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AdminHello {
-    /// The oldest protocol version that the program speaks.
+    /// The oldest protocol version that the application speaks.
     pub version_min: u16,
-    /// The newest protocol version that the program speaks.
+    /// The newest protocol version that the application speaks.
     pub version_max: u16,
-    /// The program's capabilities beyond the first release.
+    /// The application's capabilities beyond the first release.
     pub reads: u64,
-    /// Present if the program has a secret.
+    /// Present if the application has a secret.
     pub offer: Option<Offer>,
 }
 
@@ -43,7 +44,7 @@ impl Default for AdminHello {
 }
 
 impl AdminHello {
-    /// A hello that offers the protocol versions of this program.
+    /// A hello that offers the protocol versions of this application.
     pub fn new(offer: Option<Offer>) -> Self {
         Self { version_min: VERSION_MIN, version_max: VERSION, reads: READS, offer }
     }

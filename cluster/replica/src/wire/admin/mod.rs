@@ -24,7 +24,7 @@ pub use request::{
     ADMIN_REQUEST_BYTES_MAX, ADMIN_TEXT_BYTES_MAX, decode_admin_request, encode_admin_request,
 };
 
-/// Reads a text of an answer and makes it printable, because programs print and log it.
+/// Reads a text of an answer and makes it printable, because applications print and log it.
 pub(super) fn text(reader: &mut Reader<'_>) -> Result<String, Malformed> {
     reader.str().map(|text| printable(text).into_owned())
 }

@@ -1,4 +1,4 @@
-//! The requests of operators. Any program that reaches a node may send these bytes.
+//! The requests of operators. Any application that reaches a node may send these bytes.
 
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
@@ -51,7 +51,7 @@ pub fn encode_admin_request(request: &AdminRequest, writer: &mut Writer) {
 ///
 /// # Errors
 ///
-/// [`Malformed`]: no operator's program sends this.
+/// [`Malformed`]: no operator's application sends this.
 pub fn decode_admin_request(bytes: &[u8]) -> Result<AdminRequest, Malformed> {
     let mut reader = Reader::new(bytes);
     let request = AdminRequest::decode(&mut reader)?;

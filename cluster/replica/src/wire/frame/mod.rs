@@ -35,10 +35,10 @@ use crate::epoch::Epoch;
 pub use incoming::Incoming;
 pub use outgoing::{FrameWriter, Outgoing, Part};
 
-/// The newest version of the protocol that this program speaks.
+/// The newest version of the protocol that this application speaks.
 pub const VERSION: u16 = 1;
 
-/// The oldest version of the protocol that this program speaks.
+/// The oldest version of the protocol that this application speaks.
 pub const VERSION_MIN: u16 = 1;
 
 /// Length of a frame's header, bytes.

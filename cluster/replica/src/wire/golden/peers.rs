@@ -16,8 +16,8 @@ use crate::error::RejectReason;
 use crate::procedure::CallRequest;
 use crate::replica::{
     Channel, DeclineReason, DiskReport, Genesis, ImageHead, ImageId, ImagePiece, Lineage,
-    PairReport, PeerMessage, Provenance, RefusalReason, Request, Roster, RosterChange, RosterError,
-    Standing, Trust,
+    MemberList, MemberListChange, MemberListError, PairReport, PeerMessage, Provenance,
+    RefusalReason, Request, Standing, Trust,
 };
 use crate::wire::{self, Card, FrameWriter, Hello, Incoming, Kind, Offer, Stamp, Welcome};
 
@@ -120,8 +120,8 @@ fn submissions() -> Vec<PeerMessage> {
         Request::Transaction(Arc::from([1, 2])),
         Request::Stop,
         Request::Return,
-        Request::Change { low_water: 1, change: RosterChange::SetRank { node: NODE, rank: 2 } },
-        Request::CheckedChange { low_water: 1, change: RosterChange::Remove { node: NODE } },
+        Request::Change { low_water: 1, change: MemberListChange::SetRank { node: NODE, rank: 2 } },
+        Request::CheckedChange { low_water: 1, change: MemberListChange::Remove { node: NODE } },
         Request::Fence(TransactionId { origin: 1, sequence: 2 }),
         Request::Call(Arc::new(call)),
         Request::SchemaChange("ddl".into()),
@@ -136,7 +136,7 @@ fn refusals() -> Vec<PeerMessage> {
         RefusalReason::SnapshotTooOld { floor: 1 },
         RefusalReason::SegmentFull { used_bytes: 1, needed_bytes: 2, allowed_bytes: 3 },
         RefusalReason::Malformed,
-        RefusalReason::Roster(RosterError::UnknownNode { node: NODE }),
+        RefusalReason::MemberList(MemberListError::UnknownNode { node: NODE }),
         RefusalReason::Quorum(SHORTFALL),
         RefusalReason::FencesFull,
         RefusalReason::Disputed,
@@ -161,7 +161,7 @@ fn piece(number: u64) -> PeerMessage {
         genesis: genesis(),
         epoch: EPOCH,
         stopped: vec![Identity::new(14, 15)],
-        roster: Roster::new([("a:1".to_owned(), 1)]),
+        member_list: MemberList::new([("a:1".to_owned(), 1)]),
         time_ms: 16,
         lineage: Lineage::new(Arc::new(dictionary)),
     };

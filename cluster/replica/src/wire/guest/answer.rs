@@ -81,7 +81,7 @@ wire_cases!(CommitError, "unknown commit error", {
     10 () => [Self::NotListening],
     11 (reason: text) => [Self::Rejected { reason }],
     12 (reason: text) => [Self::Denied { reason }],
-    13 (reason: text) => [Self::NotStored { reason }], // only from a database alone
+    13 (reason: text) => [Self::NotStored { reason }], // only from a standalone database
 } else {
     // Every other error means that nothing was written.
     other => Self::Rejected { reason: other.to_string() },
@@ -100,7 +100,7 @@ wire_cases!(SchemaChangeError, "unknown schema change error", {
     other => Self::Unsupported { reason: other.to_string() },
 });
 
-// A procedure's own messages arrive unchanged, as they do on a node, since programs parse them.
+// A procedure's own messages arrive unchanged, as they do on a node, since applications parse them.
 wire_cases!(CallError, "unknown call error", {
     1 (message) => [Self::Failed { message }],
     2 (message) => [Self::Panicked { message }],

@@ -13,7 +13,7 @@
 //!
 //! After a hello and a welcome with `WANTS_BACKUP`, `Admitted` is followed by the bytes of a backup
 //! in `Piece`s and by `Reached`, or by `Unable`. The guest sends a `Ping` once it has stored them.
-//! An empty last `Piece` says that the node's folder is encrypted.
+//! An empty last `Piece` says that the node's data directory is encrypted.
 //!
 //! Decoding trusts nothing: it allocates no more than the payload justifies, lists have limits, and
 //! text for people is made printable. Schemas, images and write sets are checked by their readers.
@@ -187,7 +187,7 @@ pub enum FromNode {
 pub struct Admitted {
     pub cluster_id: u128,
     pub name: String,
-    /// The schema, with the names that the node's program uses.
+    /// The schema, with the names that the node's application uses.
     pub ddl: String,
     /// The chosen classes, with the names that the data has on every node.
     pub classes: Option<Vec<String>>,
@@ -329,7 +329,7 @@ fn names(from: &mut Reader<'_>) -> Result<Vec<String>, Malformed> {
     decode_list(from, NAMES_MAX, "too many names", text)
 }
 
-/// Reads a text and makes it printable, because programs print and log it.
+/// Reads a text and makes it printable, because applications print and log it.
 fn text(from: &mut Reader<'_>) -> Result<String, Malformed> {
     const TEXT_BYTES_MAX: usize = 1 << 20;
     let text = from.str()?;

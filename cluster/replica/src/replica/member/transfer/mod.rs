@@ -398,7 +398,9 @@ impl Member {
             return;
         }
         node.counters.images_installed += 1;
-        let ImageHead { last_term, config, stopped, roster, time_ms, lineage, holders, .. } = head;
+        let ImageHead {
+            last_term, config, stopped, member_list, time_ms, lineage, holders, ..
+        } = head;
         node.logged_time_ms = time_ms;
         node.lineage = lineage;
         self.applied_entry = last;
@@ -407,7 +409,7 @@ impl Member {
         self.kept.clear();
         self.digests.replaced();
         self.membership.installed(&config, stopped);
-        self.adopt_roster(node, roster);
+        self.adopt_member_list(node, member_list);
         self.leases.adopt_holders(node, holders);
         self.membership.note_end(&self.applied_config);
         self.drive(node, CoreInput::InstallImage { last, last_term, config });

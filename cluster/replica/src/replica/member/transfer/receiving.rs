@@ -90,7 +90,11 @@ pub(in super::super::super) fn receive_piece(
     if !current.builder.is_complete() {
         return Ok(None);
     }
-    plant!(node.settings, RosterLostInImage, current.head.roster = node.roster.clone());
+    plant!(
+        node.settings,
+        MemberListLostInImage,
+        current.head.member_list = node.member_list.clone()
+    );
     let whole = receiving.take();
     Ok(whole.map(|Receiving { from, id, head, builder, .. }| ReceivedImage {
         from,

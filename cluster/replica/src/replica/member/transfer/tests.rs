@@ -11,7 +11,7 @@ use quorate_schema::{Dictionary, Value};
 use super::sending::{
     Due, FULL_PIECES_IN_FLIGHT, KEEP_MS, PIECES_IN_FLIGHT, PieceLimits, Sending, Word,
 };
-use crate::replica::{Genesis, ImageHead, ImageId, ImagePiece, Lineage, Roster};
+use crate::replica::{Genesis, ImageHead, ImageId, ImagePiece, Lineage, MemberList};
 
 const LIMITS: PieceLimits = PieceLimits { objects: 3, bytes: 200 };
 
@@ -46,7 +46,7 @@ fn sending(applier: &Applier) -> Sending {
         genesis: Genesis { cluster_id: 1, members, addresses: vec!["a:1".into()], dictionary: 3 },
         epoch: crate::epoch::Epoch::default(),
         stopped: Vec::new(),
-        roster: Roster::new([]),
+        member_list: MemberList::new([]),
         time_ms: 0,
         lineage: Lineage::new(Arc::clone(applier.dictionary())),
     };

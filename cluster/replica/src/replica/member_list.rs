@@ -1,13 +1,13 @@
-//! The roster: the nodes that operators have listed for the cluster, with their ranks and
+//! The member list: the nodes that operators have listed for the cluster, with their ranks and
 //! addresses. It is replicated state, changed by log entries only.
 //!
-//! The *configuration* of consensus holds the members that count now; the roster holds the nodes
-//! that should. The leader moves the configuration towards the roster in safe steps. A node that is
-//! down keeps its place in the roster, and gets its rank back when it returns, under any
-//! incarnation.
+//! The *configuration* of consensus holds the members that count now; the member list holds the
+//! nodes that should. The leader moves the configuration towards the member list in safe steps. A
+//! node that is down keeps its place in the member list, and gets its rank back when it returns,
+//! under any incarnation.
 //!
 //! Invariants: ids are never reused; some node has a rank; at most [`NODES_MAX`] nodes are listed.
-//! The roster is equal on all nodes at the same log index.
+//! The member list is equal on all nodes at the same log index.
 //!
 //! A node prefers the addresses of its own list until an operator sets one, because nodes may reach
 //! each other by different names.
@@ -23,9 +23,9 @@ use crate::limits::{NODE_IDS_MAX, NODES_MAX, RANK_TOTAL_MAX};
 /// The longest address, bytes.
 const ADDR_BYTES_MAX: usize = 512;
 
-/// One node of the roster.
+/// One node of the member list.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RosterNode {
+pub struct MemberListNode {
     /// Where it listens.
     pub addr: String,
     /// True once an operator set the address, which then overrides each node's own list.
@@ -36,13 +36,13 @@ pub struct RosterNode {
 
 /// All nodes, by id. `None` marks a removed node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Roster {
-    nodes: Vec<Option<RosterNode>>,
+pub struct MemberList {
+    nodes: Vec<Option<MemberListNode>>,
 }
 
-/// One change of the roster, as it is logged.
+/// One change of the member list, as it is logged.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RosterChange {
+pub enum MemberListChange {
     /// A new node, under the next id.
     Add {
         /// Where it listens.
@@ -71,10 +71,10 @@ pub enum RosterChange {
     },
 }
 
-/// Why a change of the roster is impossible. Nothing changed.
+/// Why a change of the member list is impossible. Nothing changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
-pub enum RosterError {
+pub enum MemberListError {
     /// No such node, or it was removed.
     #[error("node {node} is not in the member list")]
     UnknownNode {
@@ -110,14 +110,14 @@ pub enum RosterError {
     Unchanged,
 }
 
-impl Roster {
-    /// The roster a cluster begins with.
+impl MemberList {
+    /// The member list a cluster begins with.
     pub fn new(nodes: impl IntoIterator<Item = (String, u32)>) -> Self {
-        let node = |(addr, rank)| Some(RosterNode { addr, revised: false, rank });
+        let node = |(addr, rank)| Some(MemberListNode { addr, revised: false, rank });
         Self { nodes: nodes.into_iter().map(node).collect() }
     }
 
-    /// The same roster with the nodes at these positions removed.
+    /// The same member list with the nodes at these positions removed.
     pub(super) fn without(mut self, is_removed: impl Fn(usize) -> bool) -> Self {
         for (id, node) in self.nodes.iter_mut().enumerate() {
             node.take_if(|_| is_removed(id));
@@ -126,7 +126,7 @@ impl Roster {
     }
 
     /// A listed node.
-    pub fn get(&self, node: NodeId) -> Option<&RosterNode> {
+    pub fn get(&self, node: NodeId) -> Option<&MemberListNode> {
         self.nodes.get(node.0 as usize)?.as_ref()
     }
 
@@ -146,15 +146,15 @@ impl Roster {
     }
 
     /// All listed nodes.
-    pub fn iter(&self) -> impl Iterator<Item = (NodeId, &RosterNode)> {
+    pub fn iter(&self) -> impl Iterator<Item = (NodeId, &MemberListNode)> {
         let ids = (0..).map(NodeId);
         ids.zip(&self.nodes).filter_map(|(id, node)| Some((id, node.as_ref()?)))
     }
 
     /// The nodes that differ from `before`, each with its rank here, or `None` if it is not listed.
     /// Addresses that no operator set are local to each node, and are not compared.
-    pub fn changed_from(&self, before: &Roster) -> Vec<(NodeId, Option<u32>)> {
-        let same = |old: Option<&RosterNode>, new: Option<&RosterNode>| match (old, new) {
+    pub fn changed_from(&self, before: &MemberList) -> Vec<(NodeId, Option<u32>)> {
+        let same = |old: Option<&MemberListNode>, new: Option<&MemberListNode>| match (old, new) {
             (Some(old), Some(new)) => {
                 old.rank == new.rank && (old.addr == new.addr || !new.revised)
             }
@@ -167,39 +167,39 @@ impl Roster {
             .collect()
     }
 
-    /// Makes a change. The result depends only on the roster and the change, so it is the same on
-    /// every node.
+    /// Makes a change. The result depends only on the member list and the change, so it is the same
+    /// on every node.
     ///
     /// # Errors
-    /// [`RosterError`], and nothing changed.
-    pub fn apply(&mut self, change: &RosterChange) -> Result<(), RosterError> {
+    /// [`MemberListError`], and nothing changed.
+    pub fn apply(&mut self, change: &MemberListChange) -> Result<(), MemberListError> {
         let mut next = self.clone();
         next.make(change)?;
         next.check()?;
         if next == *self {
-            return Err(RosterError::Unchanged);
+            return Err(MemberListError::Unchanged);
         }
         debug_assert!(next.next_id() >= self.next_id(), "{change:?} frees an id for reuse");
         *self = next;
         Ok(())
     }
 
-    fn make(&mut self, change: &RosterChange) -> Result<(), RosterError> {
+    fn make(&mut self, change: &MemberListChange) -> Result<(), MemberListError> {
         match change {
-            RosterChange::Add { addr, rank } => {
+            MemberListChange::Add { addr, rank } => {
                 self.check_address(addr, self.next_id())?;
                 if self.nodes.len() >= NODE_IDS_MAX {
-                    return Err(RosterError::TooManyNodes { limit: NODE_IDS_MAX as u32 });
+                    return Err(MemberListError::TooManyNodes { limit: NODE_IDS_MAX as u32 });
                 }
-                let node = RosterNode { addr: addr.clone(), revised: true, rank: *rank };
+                let node = MemberListNode { addr: addr.clone(), revised: true, rank: *rank };
                 self.nodes.push(Some(node));
             }
-            RosterChange::Remove { node } => {
-                self.get(*node).ok_or(RosterError::UnknownNode { node: *node })?;
+            MemberListChange::Remove { node } => {
+                self.get(*node).ok_or(MemberListError::UnknownNode { node: *node })?;
                 self.nodes[node.0 as usize] = None;
             }
-            RosterChange::SetRank { node, rank } => self.listed(*node)?.rank = *rank,
-            RosterChange::SetAddress { node, addr } => {
+            MemberListChange::SetRank { node, rank } => self.listed(*node)?.rank = *rank,
+            MemberListChange::SetAddress { node, addr } => {
                 self.check_address(addr, *node)?;
                 let listed = self.listed(*node)?;
                 listed.addr.clone_from(addr);
@@ -209,29 +209,29 @@ impl Roster {
         Ok(())
     }
 
-    fn listed(&mut self, node: NodeId) -> Result<&mut RosterNode, RosterError> {
+    fn listed(&mut self, node: NodeId) -> Result<&mut MemberListNode, MemberListError> {
         let listed = self.nodes.get_mut(node.0 as usize).and_then(Option::as_mut);
-        listed.ok_or(RosterError::UnknownNode { node })
+        listed.ok_or(MemberListError::UnknownNode { node })
     }
 
-    fn check(&self) -> Result<(), RosterError> {
+    fn check(&self) -> Result<(), MemberListError> {
         if self.iter().count() > NODES_MAX {
-            return Err(RosterError::TooManyNodes { limit: NODES_MAX as u32 });
+            return Err(MemberListError::TooManyNodes { limit: NODES_MAX as u32 });
         }
         match self.iter().map(|(_, node)| u64::from(node.rank)).sum() {
-            0 => Err(RosterError::NoRank),
-            RANK_TOTAL_MAX.. => Err(RosterError::RankOverflow { limit: RANK_TOTAL_MAX }),
+            0 => Err(MemberListError::NoRank),
+            RANK_TOTAL_MAX.. => Err(MemberListError::RankOverflow { limit: RANK_TOTAL_MAX }),
             _ => Ok(()),
         }
     }
 
-    fn check_address(&self, addr: &str, of: NodeId) -> Result<(), RosterError> {
+    fn check_address(&self, addr: &str, of: NodeId) -> Result<(), MemberListError> {
         if addr.len() > ADDR_BYTES_MAX {
-            return Err(RosterError::MalformedAddress);
+            return Err(MemberListError::MalformedAddress);
         }
-        Address::parse(addr).map_err(|_| RosterError::MalformedAddress)?;
+        Address::parse(addr).map_err(|_| MemberListError::MalformedAddress)?;
         match self.iter().find(|(id, node)| *id != of && node.addr == addr) {
-            Some((node, _)) => Err(RosterError::DuplicateAddress { node }),
+            Some((node, _)) => Err(MemberListError::DuplicateAddress { node }),
             None => Ok(()),
         }
     }
@@ -242,7 +242,7 @@ impl Roster {
         for node in &self.nodes {
             match node {
                 None => writer.u8(0),
-                Some(RosterNode { addr, revised, rank }) => {
+                Some(MemberListNode { addr, revised, rank }) => {
                     writer.u8(1 + u8::from(*revised));
                     writer.str(addr);
                     writer.u32(*rank);
@@ -254,7 +254,7 @@ impl Roster {
     /// Reads it back.
     ///
     /// # Errors
-    /// [`Malformed`] for bytes that are no roster, or that break an invariant.
+    /// [`Malformed`] for bytes that are no member list, or that break an invariant.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let count = reader.count(1)?;
         if count > NODE_IDS_MAX {
@@ -267,18 +267,18 @@ impl Roster {
                 0 => None,
                 1 | 2 => {
                     let addr = text(reader)?;
-                    Some(RosterNode { addr, revised: kind == 2, rank: reader.u32()? })
+                    Some(MemberListNode { addr, revised: kind == 2, rank: reader.u32()? })
                 }
                 _ => return Err(reader.malformed("unknown kind of entry in a member list")),
             });
         }
-        let roster = Self { nodes };
-        roster.check().map_err(|_| reader.malformed("an invalid member list"))?;
-        Ok(roster)
+        let member_list = Self { nodes };
+        member_list.check().map_err(|_| reader.malformed("an invalid member list"))?;
+        Ok(member_list)
     }
 }
 
-impl RosterError {
+impl MemberListError {
     /// Appends its bytes.
     pub fn encode(&self, writer: &mut Writer) {
         let (code, number) = match *self {
@@ -314,7 +314,7 @@ impl RosterError {
     }
 }
 
-impl RosterChange {
+impl MemberListChange {
     /// The node that the change concerns; `None` for a new node.
     pub fn node(&self) -> Option<NodeId> {
         match self {
@@ -378,72 +378,83 @@ fn text(reader: &mut Reader<'_>) -> Result<String, Malformed> {
 mod tests {
     use super::*;
 
-    fn three() -> Roster {
-        Roster::new((0..3).map(|node| (format!("127.0.0.1:{}", 7000 + node), 1)))
+    fn three() -> MemberList {
+        MemberList::new((0..3).map(|node| (format!("127.0.0.1:{}", 7000 + node), 1)))
     }
 
-    fn add(port: u32) -> RosterChange {
-        RosterChange::Add { addr: format!("127.0.0.1:{port}"), rank: 1 }
+    fn add(port: u32) -> MemberListChange {
+        MemberListChange::Add { addr: format!("127.0.0.1:{port}"), rank: 1 }
     }
 
     #[test]
     fn ids_are_given_out_once() {
-        let mut roster = three();
-        roster.apply(&add(7003)).expect("a fourth");
-        roster.apply(&RosterChange::Remove { node: NodeId(3) }).expect("it is listed");
-        assert!(roster.is_removed(NodeId(3)) && roster.rank(NodeId(3)).is_none());
-        roster.apply(&add(7003)).expect("the address is free again");
-        assert_eq!(roster.rank(NodeId(4)), Some(1));
-        let again = roster.apply(&RosterChange::SetRank { node: NodeId(3), rank: 1 });
-        assert_eq!(again, Err(RosterError::UnknownNode { node: NodeId(3) }));
+        let mut member_list = three();
+        member_list.apply(&add(7003)).expect("a fourth");
+        member_list.apply(&MemberListChange::Remove { node: NodeId(3) }).expect("it is listed");
+        assert!(member_list.is_removed(NodeId(3)) && member_list.rank(NodeId(3)).is_none());
+        member_list.apply(&add(7003)).expect("the address is free again");
+        assert_eq!(member_list.rank(NodeId(4)), Some(1));
+        let again = member_list.apply(&MemberListChange::SetRank { node: NodeId(3), rank: 1 });
+        assert_eq!(again, Err(MemberListError::UnknownNode { node: NodeId(3) }));
     }
 
     #[test]
     fn a_change_that_leaves_no_rank_is_refused() {
-        let mut roster = three();
+        let mut member_list = three();
         for node in 0..2 {
-            roster.apply(&RosterChange::SetRank { node: NodeId(node), rank: 0 }).expect("others");
+            member_list
+                .apply(&MemberListChange::SetRank { node: NodeId(node), rank: 0 })
+                .expect("others");
         }
-        let before = roster.clone();
+        let before = member_list.clone();
         let last = [
-            RosterChange::Remove { node: NodeId(2) },
-            RosterChange::SetRank { node: NodeId(2), rank: 0 },
+            MemberListChange::Remove { node: NodeId(2) },
+            MemberListChange::SetRank { node: NodeId(2), rank: 0 },
         ];
         for change in last {
-            assert_eq!(roster.apply(&change), Err(RosterError::NoRank));
+            assert_eq!(member_list.apply(&change), Err(MemberListError::NoRank));
         }
-        assert_eq!(roster, before);
+        assert_eq!(member_list, before);
     }
 
     #[test]
     fn an_address_is_checked_and_belongs_to_one_node() {
-        let mut roster = three();
-        let taken = RosterChange::SetAddress { node: NodeId(1), addr: "127.0.0.1:7000".into() };
-        assert_eq!(roster.apply(&taken), Err(RosterError::DuplicateAddress { node: NodeId(0) }));
-        let bad = RosterChange::SetAddress { node: NodeId(1), addr: "nowhere".into() };
-        assert_eq!(roster.apply(&bad), Err(RosterError::MalformedAddress));
-        let same = RosterChange::SetRank { node: NodeId(1), rank: 1 };
-        assert_eq!(roster.apply(&same), Err(RosterError::Unchanged));
+        let mut member_list = three();
+        let taken = MemberListChange::SetAddress { node: NodeId(1), addr: "127.0.0.1:7000".into() };
+        assert_eq!(
+            member_list.apply(&taken),
+            Err(MemberListError::DuplicateAddress { node: NodeId(0) })
+        );
+        let bad = MemberListChange::SetAddress { node: NodeId(1), addr: "nowhere".into() };
+        assert_eq!(member_list.apply(&bad), Err(MemberListError::MalformedAddress));
+        let same = MemberListChange::SetRank { node: NodeId(1), rank: 1 };
+        assert_eq!(member_list.apply(&same), Err(MemberListError::Unchanged));
     }
 
     #[test]
-    fn a_roster_round_trips_and_truncated_bytes_are_refused() {
-        let mut roster = three();
-        roster.apply(&add(7003)).expect("a fourth");
-        roster.apply(&RosterChange::Remove { node: NodeId(0) }).expect("listed");
+    fn a_member_list_round_trips_and_truncated_bytes_are_refused() {
+        let mut member_list = three();
+        member_list.apply(&add(7003)).expect("a fourth");
+        member_list.apply(&MemberListChange::Remove { node: NodeId(0) }).expect("listed");
         let mut writer = Writer::new();
-        roster.encode(&mut writer);
+        member_list.encode(&mut writer);
         let bytes = writer.finish();
-        assert_eq!(Roster::decode(&mut Reader::new(&bytes)).expect("its own bytes"), roster);
+        assert_eq!(
+            MemberList::decode(&mut Reader::new(&bytes)).expect("its own bytes"),
+            member_list
+        );
         for length in 0..bytes.len() {
-            assert!(Roster::decode(&mut Reader::new(&bytes[..length])).is_err(), "cut at {length}");
+            assert!(
+                MemberList::decode(&mut Reader::new(&bytes[..length])).is_err(),
+                "cut at {length}"
+            );
         }
     }
 
     #[test]
     fn a_reason_that_needs_no_number_has_none() {
-        let decoded = |bytes: [u8; 9]| RosterError::decode(&mut Reader::new(&bytes));
-        assert_eq!(decoded([7, 0, 0, 0, 0, 0, 0, 0, 0]), Ok(RosterError::Unchanged));
+        let decoded = |bytes: [u8; 9]| MemberListError::decode(&mut Reader::new(&bytes));
+        assert_eq!(decoded([7, 0, 0, 0, 0, 0, 0, 0, 0]), Ok(MemberListError::Unchanged));
         for code in [2, 5, 7] {
             assert!(decoded([code, 2, 0, 0, 0, 0, 0, 0, 0]).is_err(), "{code}");
         }
