@@ -30,7 +30,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("cli/src/shell/dump.rs", "NAME"),
     ("cluster/", "CHANGE"),
     ("cluster/", "CLOCK_RESET"),
-    ("cluster/", "PROGRAM"),
+    ("cluster/", "APPLICATION"),
     ("engine/durable/src/schema", "HEAD"),
     ("schema/src/change/kept.rs", "NAMES"),
     ("sqlite/src/folder.rs", "PLACEHOLDER"),

@@ -43,7 +43,7 @@ pub(crate) fn no_thread(why: std::io::Error) -> Failure {
     Failure::new(QUORATE_SYSTEM, format!("cannot start a thread: {why}; nothing was changed"))
 }
 
-/// Runs work that may recurse deeply: here if the stack has room, and otherwise aside.
+/// Runs work that may recurse deeply: here if the stack has room, and otherwise in a thread.
 pub(crate) fn roomy<T: Send>(work: impl FnOnce() -> Answer<T> + Send) -> Answer<T> {
     const ROOM_BYTES: usize = 1 << 20;
     thread_local! {

@@ -429,7 +429,7 @@ fn no_lease_is_granted_until_the_removal_of_an_older_node_is_complete() {
         |mini: &Mini| mini.nodes[leader].replica.member_list().unwrap().is_removed(older);
     mini.delay_ms = 20;
     mini.operate(leader, AdminRequest::RemoveNode { node: older });
-    mini.run_until("it has left the roster", is_removed);
+    mini.run_until("it has left the list", is_removed);
     assert!(!mini.nodes[leader].replica.may_send_patches());
 
     let (before, now) = (logged(&mini), mini.now());

@@ -84,7 +84,7 @@ pub(crate) struct Operators {
     asked: BTreeMap<u64, Asked>,
     unsettled: BTreeSet<TransactionId>,
     /// All member lists that ever existed, and which of them was in force at a log index.
-    rosters: Vec<MemberList>,
+    member_lists: Vec<MemberList>,
     at: BTreeMap<(Index, u64), usize>,
     /// Removed nodes that were still running at the last sweep.
     unheard: Vec<usize>,
@@ -101,7 +101,7 @@ impl Operators {
             revived: BTreeSet::new(),
             asked: BTreeMap::new(),
             unsettled: BTreeSet::new(),
-            rosters: Vec::new(),
+            member_lists: Vec::new(),
             at: BTreeMap::new(),
             unheard: Vec::new(),
         }
@@ -187,15 +187,15 @@ impl Operators {
         (index, epoch): (Index, u64),
         member_list: &MemberList,
     ) -> Result<Vec<usize>, String> {
-        if let Some(known) = self.at.get(&(index, epoch)).map(|at| &self.rosters[*at]) {
+        if let Some(known) = self.at.get(&(index, epoch)).map(|at| &self.member_lists[*at]) {
             let same = known == member_list;
-            let differ = || format!("at {index:?} two rosters: {known:?} and {member_list:?}");
+            let differ = || format!("at {index:?} two member lists: {known:?} and {member_list:?}");
             return if same { Ok(Vec::new()) } else { Err(differ()) };
         }
-        let place = self.rosters.iter().rposition(|known| known == member_list);
+        let place = self.member_lists.iter().rposition(|known| known == member_list);
         let place = place.unwrap_or_else(|| {
-            self.rosters.push(member_list.clone());
-            self.rosters.len() - 1
+            self.member_lists.push(member_list.clone());
+            self.member_lists.len() - 1
         });
         self.at.insert((index, epoch), place);
         let count = member_list.next_id().0 as usize;
@@ -225,7 +225,7 @@ impl Operators {
         if let Some(node) = self.left.difference(&self.removed).next().filter(|_| is_one_life) {
             return Err(format!("{node} ended as removed, and is listed"));
         }
-        for member_list in &self.rosters {
+        for member_list in &self.member_lists {
             for id in (0..member_list.next_id().0).map(NodeId) {
                 self.explain_node(member_list, id)
                     .map_err(|what| format!("{what} in {member_list:?}"))?;

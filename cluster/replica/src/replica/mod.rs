@@ -768,7 +768,7 @@ impl Replica {
             return;
         }
         debug_assert_eq!(node.ending, Ending::No, "a node without state ends at once");
-        debug_assert!(!node.rollback.is_suspect(), "a node without state is in question");
+        debug_assert!(!node.rollback.is_suspect(), "a node without state is suspect");
         for output in sample(node.outbox()) {
             let is_core = matches!(output, Output::Send { message: PeerMessage::Core(_), .. });
             debug_assert!(was_member || !is_core, "a node without state sent {output:?}");

@@ -456,7 +456,7 @@ impl Node {
                 !self.rollback.is_quarantined(id),
                 "node {id} is both linked and set aside"
             );
-            debug_assert!(!self.rollback.is_suspect(), "a node in question is linked to {id}");
+            debug_assert!(!self.rollback.is_suspect(), "a suspect is linked to {id}");
         }
     }
 }

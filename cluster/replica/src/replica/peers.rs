@@ -9,7 +9,7 @@
 //! | schema features of 0.2 | lacks it | lacks it | their first use shuts older nodes out |
 //! | leases, pairs | is as it was | lacks it until a grant | they must outlast a node's failure |
 //! | early autoids | is as it was | has it | there is no older form to fall back on |
-//! | the default `now` | is as it was | has it, with a warning | applications use it with a node down |
+//! | the default `now` | is as it was | has it, with a warning | it is used with a node down |
 //! | claims, turns, qualified votes | is as it was | has it | only connected peers matter |
 //!
 //! A node that comes back as an older release can therefore meet a write set or a grant that it

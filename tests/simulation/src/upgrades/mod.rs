@@ -157,9 +157,10 @@ impl World {
 
     /// A removed node whose vote the sender does not need may stop at what it cannot read.
     fn is_dismissed(&self, sender: usize, node: Identity) -> bool {
-        let mut rosters = self.nodes.iter().flatten().filter_map(|it| it.replica.member_list());
+        let mut member_lists =
+            self.nodes.iter().flatten().filter_map(|it| it.replica.member_list());
         let core = self.nodes[sender].as_ref().and_then(|it| it.replica.core());
-        rosters.any(|member_list| member_list.is_removed(node.node))
+        member_lists.any(|member_list| member_list.is_removed(node.node))
             && core.is_none_or(|core| core.config().is_quorum(|who| who != node))
     }
 

@@ -282,7 +282,7 @@ impl Rollback {
 
     /// Records the provenance of a peer that takes part.
     fn note(&mut self, peer: Identity, says: &Provenance) {
-        debug_assert_ne!(says.trust, Trust::Suspect, "{peer:?} takes part while in question");
+        debug_assert_ne!(says.trust, Trust::Suspect, "{peer:?} takes part while suspect");
         let &Provenance { run, tag, end, trust } = says;
         let before = self.seen.get(&peer.node);
         let before = before.filter(|seen| seen.incarnation == peer.incarnation);
