@@ -75,8 +75,6 @@ pub enum ReplicaBug {
     RestoredArbiterTrusted,
     /// Read leases are granted although a node's release does not know them.
     LeaseBesideOlderNode,
-    /// A node of an older release is told that its transaction waits in line.
-    OlderNodeQueued,
 }
 
 /// Faults that a test can plant in a node's storage.

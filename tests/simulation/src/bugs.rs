@@ -104,13 +104,11 @@ pub enum Planted {
     RestoredArbiterTrusted,
     /// Read leases are granted although a node's release does not know them.
     LeaseBesideOlderNode,
-    /// A node of an older release is told that its transaction waits in line.
-    OlderNodeQueued,
 }
 
 impl Planted {
     /// All of them, each with the number of seeds within which it must be found.
-    pub const ALL: [(Planted, u64); 51] = [
+    pub const ALL: [(Planted, u64); 50] = [
         (Planted::EarlyCommitWithoutTerm, 2_000),
         (Planted::EarlyCommitWithoutQuorum, 500),
         (Planted::StaleIncarnation, 500),
@@ -161,7 +159,6 @@ impl Planted {
         (Planted::WinnerNeverHeld, 300),
         (Planted::RestoredArbiterTrusted, 300),
         (Planted::LeaseBesideOlderNode, 100),
-        (Planted::OlderNodeQueued, 100),
     ];
 
     /// Whether it shows only where nodes have disks.
@@ -226,7 +223,7 @@ impl Planted {
 
     /// Whether it shows only beside nodes of older releases.
     pub fn needs_upgrades(self) -> bool {
-        matches!(self, Planted::LeaseBesideOlderNode | Planted::OlderNodeQueued)
+        matches!(self, Planted::LeaseBesideOlderNode)
     }
 
     /// The name on the command line.

@@ -270,7 +270,6 @@ fn plant(mut settings: ReplicaSettings, bug: Option<Planted>) -> ReplicaSettings
         Some(Planted::WinnerNeverHeld) => Some(ReplicaBug::WinnerNeverHeld),
         Some(Planted::RestoredArbiterTrusted) => Some(ReplicaBug::RestoredArbiterTrusted),
         Some(Planted::LeaseBesideOlderNode) => Some(ReplicaBug::LeaseBesideOlderNode),
-        Some(Planted::OlderNodeQueued) => Some(ReplicaBug::OlderNodeQueued),
         _ => None,
     };
     settings

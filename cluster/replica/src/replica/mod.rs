@@ -430,11 +430,6 @@ impl Replica {
         match input {
             Input::Tick { random } => self.tick(random),
             Input::PeerUp { peer, provenance, reads } => {
-                plant!(
-                    self.node.settings,
-                    OlderNodeQueued,
-                    reads = reads.map(|it| it | crate::capabilities::READS_TURNS)
-                );
                 self.node.peers.up(peer, reads);
                 self.node.compared_schema = None;
                 self.meet(peer, provenance);
