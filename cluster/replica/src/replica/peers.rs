@@ -12,6 +12,8 @@
 //! | the default `now` | is as it was | has it, with a warning | it is used with a node down |
 //! | claims, turns, qualified votes | is as it was | has it | only connected peers matter |
 //!
+//! A node that is being removed counts as it was, and unless it was met only for patches.
+//!
 //! A node that comes back as an older release can therefore meet a write set or a grant that it
 //! cannot read. It stops with `CorruptWindow` before it applies any of that.
 //!

@@ -17,11 +17,12 @@
 //! # Detection
 //!
 //! In each handshake a node sends its [`Provenance`]: its *run*, which counts its starts from this
-//! disk, and the end of its log. Later it reports the committed entries that it holds. Each peer
-//! stores the newest of both ([`Seen`]). Without a rollback neither number ever goes down.
+//! disk, a random tag of its process, and the end of its log. Later it reports the newest committed
+//! entry on its disk. Each peer stores the run, the tag and that entry ([`Seen`]). Without a
+//! rollback the run only grows, and the log never ends before that entry.
 //!
-//! 1. A peer objects if a new process has no higher run than the last, or less log than it has
-//!    reported (`had_more`). The peer does not link it, so its messages already do not count there.
+//! 1. A peer objects to a new tag without a higher run, and to a log that ends before the reported
+//!    entry (`had_more`). The peer does not link it, so its messages already do not count there.
 //! 2. A peer objects to a voter that returns after another incarnation ran in its place, since the
 //!    disks were swapped (`displaced`).
 //! 3. A node suspects itself if the file of its [`Memory`] is a copy or is damaged
@@ -29,8 +30,8 @@
 //! 4. A founder that restarts as the only voter, before the first commit, suspects itself
 //!    (`start`). Its disk names no other voter, so it asks the nodes that were to join.
 //!
-//! An objection makes the node a suspect, unless it has caught up with a leader since its start.
-//! Then it lacks no commit, and is cleared at once.
+//! An objection makes the node a suspect. A node without state has nothing to lose, and becomes a
+//! new incarnation instead.
 //!
 //! # Return
 //!
@@ -38,15 +39,19 @@
 //!    questions and reports about logs. `Node::assert_invariants` checks that it has no link.
 //! 6. A leader whose quorum works without the suspect tells it to join as a new incarnation. That
 //!    is safe because a new incarnation has promised nothing, and gets its vote through the log.
-//! 7. Otherwise the suspect waits for the report of every member (`unheard_peers`). Each candidate
-//!    or leader that it may have answered is among them, so the highest reported term bounds its
+//! 7. Otherwise the suspect waits for the report of every member of the newest reported log, except
+//!    for learners and a founder's joiners that have no state (`unheard_peers`). Each candidate or
+//!    leader that it may have answered is among them, so the highest reported term bounds its
 //!    promises. It enters that term with its vote spent, and votes as if it had every entry of that
 //!    term. The rules for such votes are in the consensus core's `loss`. A node whose log was only
-//!    cut follows them too, and is never a suspect.
-//! 8. The suspicion stays on the node's disk until its log has reached the bound. The same write
-//!    that ends it makes the run jump (`skip_runs`).
-//! 9. A peer that has objected goes on objecting to each new process until it sees that jump. The
-//!    word of a cleared process is not enough: it may be killed before it has stored its suspicion.
+//!    cut follows them too. If it knows how far the cut went, it announces that end and is no
+//!    suspect.
+//! 8. An append lowers the bound to the leader's own log. The suspicion stays on the node's disk
+//!    until its stored log has reached that. The same write that ends it makes the run jump
+//!    (`skip_runs`).
+//! 9. A peer that has objected links a cleared process. But it objects to each later one until the
+//!    run is `RUNS_AHEAD` higher, since that process may be killed before it has stored its
+//!    suspicion.
 //!
 //! For example, node 2 is in run 5 and has reported entry 90. It is restored to run 3 and entry 40,
 //! and starts as run 4. Node 0 objects, as 4 is not above 5. If node 1 is up, those two have a
@@ -58,11 +63,15 @@
 //! * A whole disk is rolled back, so that its files are no copies, and no peer that saw a newer
 //!   state is connected. Each start without those peers counts as a run. Once the node has made up
 //!   for the lost runs, only its reported entries can reveal the rollback.
+//! * The objection comes only after the node has caught up with a leader. It has taken part already
+//!   and lacks no commit, so it goes from plain to cleared at once, without a bound.
+//! * The file of the memory is missing. Rule 3 then leaves the detection to the peers.
 //! * A copy is from a time when its node was the only voter, other than by rule 4. It names no
 //!   member to ask, and is cleared at once, even if other nodes got a vote later.
 //! * Rule 2 accepts a jump of a later term than the peer had when it met the other incarnation. A
 //!   peer whose term was behind even then takes an earlier jump for a new one.
-//! * With `accept_loss_after` an operator limits the wait of rule 7, and may lose commits.
+//! * With `accept_loss_after` or `recover` an operator ends the wait of rule 7, and may lose
+//!   commits.
 //! * A node of the first release cannot report, and is not waited for. Beside a release without
 //!   qualified votes, the bound of rule 7 is only the newest reported log.
 
