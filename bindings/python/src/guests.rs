@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
+use quorate::message::Worded;
 use quorate::settings::{Given, Interface, Way};
 use quorate::{AdminClientError, Canceller, GuestError, GuestOptions, GuestStatus};
 
-use crate::errors::{OrRaise, Raise, error};
+use crate::errors::{OrRaise, Raise, error, worded};
 use crate::options::{self, Place};
 
 pub(crate) fn options(
@@ -36,7 +37,7 @@ impl Raise for GuestError {
             GuestError::Database(inner) => quorate::OpenError::from(inner).raise(py),
             GuestError::UnknownClass { .. } => error(py, "UnknownNameError", self),
             GuestError::Connect(AdminClientError::Address { .. } | AdminClientError::Params(_)) => {
-                error(py, "ParameterError", self)
+                worded(py, "ParameterError", |wording| self.worded(wording))
             }
             _ => error(py, "OpenError", self),
         }

@@ -27,8 +27,8 @@ def documented(stub: str) -> str:
         if isinstance(node, ast.ClassDef) and node.name in PUBLIC:
             kind = getattr(_native, node.name)
             for method in reversed(node.body):
-                # Special methods have the interpreter's docstrings.
-                if isinstance(method, ast.FunctionDef) and not method.name.startswith("__"):
+                # Special methods have the interpreter's docstrings, and private ones need none.
+                if isinstance(method, ast.FunctionDef) and not method.name.startswith("_"):
                     _set_docstring(lines, method, getattr(kind, method.name))
             _set_docstring(lines, node, kind)
     return "\n".join(lines) + "\n"

@@ -656,8 +656,9 @@ pub enum ClusterError {
     /// This application's schema has features, such as `expires` or `nocase`, that a member cannot
     /// read.
     #[error(
-        "nothing was changed: node {node} runs an older release, which does not support expiry or \
-         nocase, vector, prefix and spatial indexes. Upgrade all nodes, then change the schema"
+        "nothing was changed: node {node} runs an older release, which lacks a feature of this \
+         schema: the default `now`, expiry, or nocase, vector, prefix or spatial indexes. Upgrade \
+         all nodes, then change the schema"
     )]
     OlderMember {
         /// The member.
