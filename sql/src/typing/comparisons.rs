@@ -125,7 +125,7 @@ impl Typer<'_> {
         let edits = self.edits.len();
         // An unreadable value equals nothing, so `=` selects no row unless it is negated.
         let was_risky = self.is_risky;
-        self.is_risky &= self.has_not || !matches!(sign, "=" | "= =");
+        self.is_risky &= self.may_negate || !matches!(sign, "=" | "= =");
         self.compare_each(left, &[right]);
         self.is_risky = was_risky;
         let has_float =

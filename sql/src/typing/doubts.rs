@@ -6,6 +6,7 @@ use quorate::schema::Type;
 use super::{Ty, stored};
 use crate::calendar::instant_ns;
 use crate::convert::{declared_type, describe, form};
+use crate::tokens::Token;
 use crate::{Error, ErrorKind, SqlValue};
 
 /// A column, and the way in which it meets a value of the caller's.
@@ -30,6 +31,14 @@ impl Doubt {
         });
         values.try_fold(None, |warning, it| Ok(warning.or(self.column.judge(&it, self.is_risky)?)))
     }
+}
+
+/// Whether the statement may select rows because a comparison is false, as `(a = b) = 0` does.
+pub(super) fn may_negate(tokens: &[Token<'_>]) -> bool {
+    let compares_result =
+        |pair: &[Token<'_>]| pair[0].is(")") && pair[1].is_any(&["IS", "=", "<", "!"]);
+    tokens.iter().any(|token| token.is_any(&["NOT", "CASE", "IIF", "EXCEPT"]))
+        || tokens.windows(2).any(compares_result)
 }
 
 impl Ty {

@@ -185,7 +185,7 @@ struct Typer<'a> {
     has_union: bool,
     /// Whether the comparison that is being read is [risky](Doubt::is_risky).
     is_risky: bool,
-    has_not: bool,
+    may_negate: bool,
     edits: Vec<Edit>,
     /// By the position of the parameter's token.
     compared: Vec<(usize, Compared)>,
@@ -279,7 +279,7 @@ impl<'a> Typer<'a> {
             named: Vec::new(),
             has_union: false,
             is_risky: false,
-            has_not: tokens.iter().any(|token| token.is("NOT")),
+            may_negate: doubts::may_negate(tokens),
             edits: Vec::new(),
             compared: Vec::new(),
             doubted: Vec::new(),

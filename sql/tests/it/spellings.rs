@@ -137,6 +137,7 @@ fn a_write_refuses_an_ambiguous_date_and_another_unreadable_value_is_reported() 
         session.execute(delete, &vec![list.as_str().into()]).unwrap_err();
         failure(&mut session, &delete.replace('?', &format!("'{list}'")));
         failure(&mut session, &format!("DELETE FROM t WHERE NOT at = '{date}'"));
+        failure(&mut session, &format!("DELETE FROM t WHERE (at = '{date}') IS FALSE"));
     }
     assert_eq!(
         ask(&mut session, "SELECT b FROM t WHERE at BETWEEN '2024-01' AND '9999-12-31'"),
