@@ -444,15 +444,11 @@ impl Opening<'_> {
                 Some(Kept { storage, inspector, stored, watch })
             }
         };
-        let procedures = Arc::<Procedures>::default();
-        let services = Arc::<Services>::default();
-        super::leader_lock::serve_as_node(&services, &shared);
-        let (inbox, known) = (Arc::clone(&shared), Arc::clone(&procedures));
-        let offered = Arc::clone(&services);
-        let made =
-            Runtime::new(checked, transport, inbox, applier, copy, known, offered, birth, disk);
+        let made = Runtime::new(checked, transport, shared.clone(), applier, copy, birth, disk);
         let starting = |source| OpenError::Io { doing: "starting the delivery thread", source };
         let mut runtime = made.map_err(starting)?;
+        let (procedures, services) = runtime.handlers();
+        super::leader_lock::serve_as_node(&services, &shared);
         if let Some(dictionary) = of_backup {
             runtime.hold_backup(dictionary, awaits_voters);
         }

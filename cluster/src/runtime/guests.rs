@@ -10,10 +10,11 @@ use mio::Token;
 use tracing::warn;
 
 use super::Runtime;
+use crate::calls::Services;
 use crate::clients::serving::{Arrival, Presence, Server};
 use crate::health::GuestInfo;
 use crate::params::ClusterParams;
-use crate::procedure::Budget;
+use crate::procedure::{Budget, Procedures};
 use crate::rights::UserRole;
 use crate::wall_clock::unix_ms;
 use crate::wire::guest::Standing;
@@ -126,6 +127,11 @@ impl Runtime {
                 "closed a guest's connection: cannot start a thread for it"
             ),
         }
+    }
+
+    /// The tables of the procedures and services that this node runs.
+    pub(crate) fn handlers(&self) -> (Arc<Procedures>, Arc<Services>) {
+        (Arc::clone(&self.runner.procedures), Arc::clone(&self.services))
     }
 
     fn guest_server(&mut self) -> std::io::Result<&Server> {

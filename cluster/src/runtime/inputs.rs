@@ -127,9 +127,7 @@ impl Runtime {
                 self.job_ended();
                 Input::Worked(worked.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
             }
-            Command::Borrow(effort_us, slot) => {
-                return self.job_thread.add_borrower(effort_us, slot);
-            }
+            Command::Borrow(effort_us, slot) => return self.job_thread.enqueue(effort_us, slot),
             Command::Prepared(prepared) => Input::Prepared(prepared),
             Command::Persisted { sequence } => Input::Persisted { sequence },
             Command::EndOfDoubt => return self.replica.end_of_doubt_is_stored(),

@@ -57,7 +57,7 @@ impl Shared {
 }
 
 impl JobThread {
-    pub(super) fn add_borrower(&mut self, effort_us: u64, is_lent: Arc<Slot<bool>>) {
+    pub(super) fn enqueue(&mut self, effort_us: u64, is_lent: Arc<Slot<bool>>) {
         self.borrowers.push_back((effort_us, is_lent));
     }
 

@@ -29,7 +29,6 @@ use super::wakeups::arrivals::ArrivalBatcher;
 use super::wakeups::linger::Linger;
 use super::wakeups::loop_loan::Lone;
 use super::whereabouts::{Patience, folder_of};
-use crate::calls::Services;
 use crate::cancel::Canceller;
 use crate::disk_watch::DiskWatch;
 use crate::epoch::Epoch;
@@ -137,8 +136,6 @@ impl Runtime {
         shared: Arc<Shared>,
         applier: Applier,
         dictionary: Arc<Dictionary>,
-        procedures: Arc<Procedures>,
-        services: Arc<Services>,
         birth: Birth,
         disk: Option<Kept>,
     ) -> std::io::Result<Self> {
@@ -146,6 +143,7 @@ impl Runtime {
         let identity = Identity { node: own, incarnation: Incarnation(birth.incarnation) };
         let past = disk.as_ref().map(|disk| disk.storage.past());
         let settings = replica_settings(checked, identity, birth.run, past);
+        let procedures = Arc::<Procedures>::default();
         let runner = Runner::new(Arc::clone(&procedures), applier.clone(), Arc::clone(&shared));
         let (log_writer, stored) = disk.map_or(Ok((None, None)), |disk| disk.start(&shared))?;
         let folder_of = stored.as_ref().and_then(|stored| folder_of(stored, identity));
@@ -171,7 +169,7 @@ impl Runtime {
             has_quorum_callback: params.quorum_callback.is_some(),
             waiting: Waiting::default(),
             runner,
-            services,
+            services: Arc::default(),
             locks: super::LeaderLocks::default(),
             timing: Timing::default(),
             job_thread: JobThread::default(),

@@ -62,7 +62,7 @@ impl Leases {
     /// The leader has answered the renewal, and renewed this grant, if any.
     pub(crate) fn renewal_answered(
         &mut self,
-        view: &View<'_>,
+        _view: &View<'_>,
         grant: Option<Index>,
     ) -> Vec<Effect> {
         let mut out = Vec::new();
@@ -72,8 +72,8 @@ impl Leases {
             out.push(Effect::Broadcast(LeaseMessage::Released { grant }));
         }
         self.holding.renewed = grant;
-        plant!(view.node.settings, LeaseFromAnswer, self.holding.asked_at = view.node.now);
-        plant!(view.node.settings, LeaseBeforeApplied, out.extend(self.renewal_applied(view)));
+        plant!(_view.node.settings, LeaseFromAnswer, self.holding.asked_at = _view.node.now);
+        plant!(_view.node.settings, LeaseBeforeApplied, out.extend(self.renewal_applied(_view)));
         out
     }
 

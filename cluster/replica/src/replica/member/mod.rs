@@ -398,9 +398,7 @@ impl Member {
             PeerMessage::Submit { term, request: Request::SchemaChange(text), .. }
                 if is_notice(&text) =>
             {
-                let effects =
-                    self.schema_changes.take_notice(&view!(self, node), from, term, &text);
-                self.obey_schema_changes(node, effects);
+                self.take_notice(node, from, term, &text);
             }
             PeerMessage::Submit { term, id, copy, request } => {
                 self.note_copy(from, term, id, copy);

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use quorate_consensus::{Term, Ticks};
+use quorate_consensus::{Identity, Term, Ticks};
 use quorate_engine::message::Message;
 use quorate_engine::{EvolveError, Index};
 use quorate_schema::bytes::Malformed;
@@ -106,6 +106,11 @@ impl Member {
         if self.schema_changes.wants_checkpoint(node) {
             self.want_checkpoint();
         }
+    }
+
+    pub(super) fn take_notice(&mut self, node: &mut Node, from: Identity, term: Term, text: &str) {
+        let effects = self.schema_changes.take_notice(&view!(self, node), from, term, text);
+        self.obey_schema_changes(node, effects);
     }
 
     /// The leader takes a request for a schema change.
