@@ -1,6 +1,6 @@
 //! One byte form for each small type, shared by frames, log entries and files.
 //!
-//! A type implements [`Wire`] once. [`wire_struct!`] and [`wire_enum!`] derive both directions from
+//! A type implements [`Wire`] once. `wire_struct!` and `wire_enum!` derive both directions from
 //! one table, so that an encoder and its decoder cannot disagree. These bytes are released formats:
 //! a table may get new rows, but a tag or the order of fields must never change.
 

@@ -91,7 +91,7 @@ pub struct NodeHealth {
     pub warnings: Vec<Warning>,
 }
 
-/// A pair's [arbiter](crate::tie_breaker::Arbiter), as one node sees it.
+/// A pair's arbiter, as one node sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ArbiterStatus {

@@ -1,7 +1,7 @@
 //! A standalone database on disk, which survives the end of its process and a power cut.
 //!
 //! ```text
-//!   transaction --> queue --> the log writer:      certify, one write, one sync, apply, answer
+//!   transaction --> queue --> the log writer:  certify, one write, one sync, apply, answer
 //!                                   |                              |
 //!                                   v                              v now and then
 //!                                  log                     checkpoint 0 or 1: an image

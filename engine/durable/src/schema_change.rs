@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   caller's thread   prepare: build indexes, convert records; commits go on
-//!   log writer's thread   entry into the log -> switch in memory -> schema file -> publish
+//!   log writer        entry into the log -> switch in memory -> schema file -> publish
 //! ```
 //!
 //! The change counts once the schema file names its log index. Until then its entry is *void*: it

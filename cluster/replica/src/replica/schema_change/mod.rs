@@ -1,7 +1,7 @@
 //! Schema changes in a running cluster.
 //!
 //! ```text
-//!   a node with a newer application schema ------ Request::Renew --> leader: is it newer?
+//!   a node with a newer schema ------- Request::SchemaChange --> leader: is it newer?
 //!   every node converts its state at that index  <-- Item::Dictionary, the last of its window
 //! ```
 //!
