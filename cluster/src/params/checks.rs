@@ -121,7 +121,7 @@ impl ClusterParams {
         let refused = |why: &str| ParamsError::Listen { addr: addr.clone(), why: why.to_owned() };
         let address = Address::given(addr).map_err(refused)?;
         if address.network() != self.nw_type {
-            return Err(refused("it does not match the network type"));
+            return Err(refused("it does not match nw_type"));
         }
         if !self.insecure && self.tls.is_none() && !address.is_local() {
             return Err(refused(&ParamsError::plain_tcp(in_rust)));
