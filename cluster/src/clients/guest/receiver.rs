@@ -117,7 +117,7 @@ impl Receiver {
                 drop(state);
                 return self.say_goodbye();
             }
-            state.in_flight.drain(..).for_each(|pending| self.in_flight.add(pending));
+            state.requests.drain(..).for_each(|pending| self.in_flight.add(pending));
             drop(state);
             let has_read = match self.talk().map_err(io::Error::downcast::<TooSmall>) {
                 Ok(has_read) => has_read,
@@ -408,7 +408,7 @@ impl Drop for Receiver {
             let ended = "the guest has stopped following the cluster";
             let why = state.too_small.map(|cause| format!("{ended} because {cause}. {MORE_ROOM}"));
             let why = why.as_deref().unwrap_or(ended);
-            state.in_flight.drain(..).for_each(|pending| self.in_flight.add(pending));
+            state.requests.drain(..).for_each(|pending| self.in_flight.add(pending));
             state.first_loss.get_or_insert_with(|| why.to_owned());
             (state.node, state.trouble, state.has_ended) = (None, Some(why.to_owned()), true);
         });

@@ -63,7 +63,7 @@ pub(crate) struct RequestQueue {
 /// Invariant: once `has_ended`, no request waits here.
 #[derive(Default)]
 pub(super) struct State {
-    pub(super) in_flight: Vec<Pending>,
+    pub(super) requests: Vec<Pending>,
     pub(super) is_leaving: bool,
     pub(super) has_ended: bool,
     /// A worker has a connection to its owner.
@@ -292,8 +292,8 @@ impl RequestQueue {
             drop(state); // a waker may ask again
             return pending.give_up(Index(0), trouble.as_deref());
         }
-        state.in_flight.push(pending);
-        let is_first = state.in_flight.len() == 1;
+        state.requests.push(pending);
+        let is_first = state.requests.len() == 1;
         drop(state);
         if is_first {
             self.wake();

@@ -260,7 +260,7 @@ impl OwnerConnection {
     /// False once the worker is dropped.
     fn take_requests(&mut self) -> bool {
         let mut state = self.request_queue.state();
-        state.in_flight.drain(..).for_each(|pending| self.in_flight.add(pending));
+        state.requests.drain(..).for_each(|pending| self.in_flight.add(pending));
         !state.is_leaving
     }
 
@@ -448,7 +448,7 @@ impl Drop for OwnerConnection {
             self.in_flight.lost(line.written_bytes(), false);
         }
         self.request_queue.announce(|state| {
-            state.in_flight.drain(..).for_each(|pending| self.in_flight.add(pending));
+            state.requests.drain(..).for_each(|pending| self.in_flight.add(pending));
             state.node = None;
             state.has_owner = false;
             state.trouble = Some(WHY.to_owned());
