@@ -30,6 +30,7 @@ use crate::limits::LIMIT_MAX;
 use crate::procedure::{CallError, CallRequest};
 use crate::rights::{AUDIT, Caller, Denied, REVOKED_CLASS, described_change};
 use crate::slot::{CommitSlot, FreshSlot, Slot};
+use crate::transport::Line;
 use crate::wire::guest::{Answer, Change, FromGuest, FromNode, Request, Standing};
 
 /// A client with more requests under way is dropped. With more reserved ids it loses the oldest.
@@ -149,6 +150,27 @@ impl Requests {
             }
         }
         Ok(())
+    }
+
+    /// Looks for a goodbye after a write has failed: the client may have closed its end since the
+    /// last read. Its other requests stay undone, as they can get no answer.
+    pub(super) fn look_for_goodbye(&mut self, line: &mut Line, failure: &io::Error) {
+        // A client that has shut only its reading side could send for ever.
+        const READS_MAX: usize = 16;
+        for _ in 0..READS_MAX {
+            if failure.kind() != io::ErrorKind::BrokenPipe || !matches!(line.read(), Ok(true)) {
+                return;
+            }
+            while let Ok(Some(payload)) = line.next_payload() {
+                match FromGuest::decode(payload) {
+                    Ok(FromGuest::Identify(id)) => {
+                        Arc::make_mut(&mut self.client).id = ClientId(id)
+                    }
+                    Ok(FromGuest::Goodbye) => self.departure = Departure::Ended,
+                    _ => {}
+                }
+            }
+        }
     }
 
     /// Answers a worker's request with the result of blocking work, or else with `refusal`.

@@ -137,6 +137,7 @@ impl Task for Stage {
             Self::Following(mut following) => match following.step(context) {
                 Ok(next) => (Self::Following(following), next),
                 Err(why) => {
+                    following.requests.look_for_goodbye(&mut following.line, &why);
                     info!(from = following.host.caller.address, %why, "a guest disconnected");
                     (Self::Leaving(following), Next::Again)
                 }

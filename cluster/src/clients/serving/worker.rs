@@ -146,6 +146,7 @@ impl Task for Stage {
                 Err(why) => {
                     let process = attached.worker.process;
                     debug!(process, %why, "a worker disconnected");
+                    attached.requests.look_for_goodbye(&mut attached.worker.line, &why);
                     if attached.requests.departure == Departure::Ended {
                         return Next::Never;
                     }
