@@ -114,7 +114,7 @@ impl Applier {
         let (index, mut writer) = (built.root.index, shared.writer.lock());
         match plan {
             Some(plan) => writer.adopt(built, &plan, &shared.dictionaries)?,
-            None => writer.install(built, self.dictionary())?,
+            None => writer.install(built)?,
         }
         shared.installed.store(index.0, Ordering::Release);
         shared.publish(&mut writer);

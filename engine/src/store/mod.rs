@@ -119,12 +119,6 @@ pub(crate) fn index_shapes(dictionary: &Dictionary, class: &ClassDef) -> Vec<Ind
     class.indexes.iter().map(shape).collect()
 }
 
-/// Lets commits pass over the tables that the replicated region has for local classes. Each class
-/// that was ever dropped leaves such a class behind.
-pub(crate) fn pass_over_local(replicated: &mut Region, dictionary: &Dictionary) {
-    replicated.set_vacant(|table| dictionary.classes()[table].local);
-}
-
 /// The position of the index by which the tables of `reader` cluster a class, if they do.
 pub(crate) fn clustering_position(
     reader: quorate_store::Reader<'_>,

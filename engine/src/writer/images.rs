@@ -10,7 +10,7 @@ use crate::certify::History;
 use crate::dictionaries::Dictionaries;
 use crate::outcome::ExactlyOnce;
 use crate::schema_change::Plan;
-use crate::store::{self, HeldSnapshot, REPLICATED, Root, Tallies, Tally};
+use crate::store::{HeldSnapshot, REPLICATED, Root, Tallies, Tally};
 use crate::{ImageError, Index};
 
 /// Everything at one moment, for an image.
@@ -44,17 +44,12 @@ impl Writer {
         Held { version, exactly_once: self.exactly_once.clone(), history }
     }
 
-    /// Switches to the built state, which has the applied `dictionary`, and keeps the local
+    /// Switches to the built state, which has the applied dictionary, and keeps the local
     /// classes. Refuses a state that is older than the current state; then nothing changes.
-    pub(crate) fn install(
-        &mut self,
-        built: Built,
-        dictionary: &Dictionary,
-    ) -> Result<(), ImageError> {
+    pub(crate) fn install(&mut self, built: Built) -> Result<(), ImageError> {
         self.expect_newer(&built)?;
         self.abandon_schema_change();
         self.replace(built);
-        store::pass_over_local(self.store.region_mut(REPLICATED), dictionary);
         self.assert_invariants();
         Ok(())
     }

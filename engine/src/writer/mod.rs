@@ -90,8 +90,7 @@ impl Writer {
         let region = |reserved_bytes| {
             store::empty_region(dictionary, (reserved_bytes, room.growth_bytes()), params.is_shared)
         };
-        let mut replicated = region(room.reserved_bytes())?;
-        store::pass_over_local(&mut replicated, dictionary);
+        let replicated = region(room.reserved_bytes())?;
         let local = region(room.reserved_local_bytes())?;
         let root = Root { lineage: store::random(), ..Root::default() };
         let mut store = quorate_store::Writer::new([replicated, local], root);

@@ -12,7 +12,7 @@ use crate::certify::History;
 use crate::dictionaries::Dictionaries;
 use crate::guest::SwitchedClass;
 use crate::schema_change::{self, NoMemory, Outdated, Plan, Preparation};
-use crate::store::{self, Given, REPLICATED};
+use crate::store::{Given, REPLICATED};
 use crate::write_set::WriteSet;
 use crate::{EvolveError, Index};
 
@@ -207,7 +207,6 @@ impl Writer {
         self.root.used_local_bytes = self.tallies[LOCAL].total().bytes;
         let id = all.keep(prepared.plan.dictionary());
         let dictionary = &all.of(id).dictionary;
-        store::pass_over_local(self.store.region_mut(REPLICATED), dictionary);
         if std::mem::replace(&mut self.root.dictionary, id) != id {
             self.local_base = self.local_base.restored(History::none(self.root.local_index));
             self.switched = self.root.index;

@@ -31,6 +31,7 @@ mod segment;
 mod slab;
 mod space;
 mod sync;
+mod tracked;
 mod tree;
 mod trie;
 mod version;

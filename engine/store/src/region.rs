@@ -28,7 +28,6 @@ mod drafts;
 use std::io;
 use std::mem::take;
 use std::num::NonZeroU32;
-use std::ops::Range;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -37,6 +36,7 @@ use crate::reader::Reader;
 use crate::rows::{Rows, outer_of};
 use crate::rubble::Rubble;
 use crate::space::{Memory, Space};
+use crate::tracked::Tracked;
 use crate::tree::{Tree, Workshop};
 use crate::trie::{BUCKET_MAX, Trie};
 use drafts::Aside;
@@ -163,12 +163,8 @@ struct Undo {
 #[derive(Debug)]
 pub struct Region {
     space: Space,
-    tables: Vec<Table>,
-    indexes: Vec<Index>,
-    /// The tables that are not vacant.
-    occupied: Vec<Range<usize>>,
-    /// Counts the changes of the list of tables and of `occupied`.
-    arrangement: u64,
+    tables: Tracked<Table>,
+    indexes: Tracked<Index>,
     aside: Aside,
     rubble: Rubble,
     seed: u64,
@@ -204,10 +200,8 @@ impl Region {
     fn in_space(tables: &[Vec<IndexShape>], space: Space, seed: u64) -> Region {
         let mut region = Region {
             space,
-            tables: Vec::new(),
-            indexes: Vec::new(),
-            occupied: Vec::new(),
-            arrangement: 0,
+            tables: Tracked::default(),
+            indexes: Tracked::default(),
             aside: Aside::default(),
             rubble: Rubble::default(),
             seed,
@@ -219,7 +213,6 @@ impl Region {
         for shapes in tables {
             push_table(&mut region.tables, &mut region.indexes, shapes);
         }
-        region.set_vacant(|_| false);
         region
     }
 
@@ -234,26 +227,16 @@ impl Region {
         self.space.take_addresses();
     }
 
-    /// Says which tables stay empty until the next [`Region::assemble`]. Publishing passes over
-    /// them, and versions show no records in them.
-    pub fn set_vacant(&mut self, is_vacant: impl Fn(usize) -> bool) {
-        self.arrangement += 1;
-        self.occupied.clear();
-        for table in (0..self.tables.len()).filter(|table| !is_vacant(*table)) {
-            match self.occupied.last_mut() {
-                Some(last) if last.end == table => last.end += 1,
-                _ => self.occupied.push(table..table + 1),
-            }
-        }
-    }
-
     /// Lets nodes and buckets have few entries, at least 2, so that small tests see large trees.
     pub fn limit_entries(&mut self, most: usize) {
         assert!(most >= 2, "a node divides into two");
         self.workshop.entries_max = most;
         self.bucket_max = most;
-        let bundles = self.tables.iter_mut().map(|table| &mut table.records.bundles);
-        bundles.filter(|bundles| bundles.are_used()).for_each(|bundles| bundles.limit_rows(most));
+        for table in 0..self.tables.len() {
+            if self.is_clustered(table) {
+                self.tables[table].records.bundles.limit_rows(most);
+            }
+        }
     }
 
     /// Makes a mistake from now on, on purpose.
@@ -655,18 +638,23 @@ impl Region {
     }
 
     /// The roots that a frozen version copies: see `version`.
-    pub(crate) fn roots(&self) -> (&[Table], &[Index]) {
+    pub(crate) fn roots(&self) -> (&Tracked<Table>, &Tracked<Index>) {
         (&self.tables, &self.indexes)
     }
 
-    /// The tables that a version must copy.
-    pub(crate) fn occupied(&self) -> &[Range<usize>] {
-        &self.occupied
+    /// See [`Space::adopt`].
+    pub(crate) fn adopt(&mut self, writer: u64, version: u64) {
+        self.space.adopt(writer, version);
+        self.tables.adopt(version);
+        self.indexes.adopt(version);
     }
 
-    /// Differs after each change of the list of tables.
-    pub(crate) fn arrangement(&self) -> u64 {
-        self.arrangement
+    /// See [`Space::begin_version`].
+    #[inline]
+    pub(crate) fn begin_version(&mut self, version: u64) {
+        self.space.begin_version(version);
+        self.tables.begin_version(version);
+        self.indexes.begin_version(version);
     }
 
     pub(crate) fn space(&self) -> &Space {
@@ -683,12 +671,16 @@ impl Region {
 }
 
 /// Appends an empty table with such indexes, and gives its number.
-fn push_table(tables: &mut Vec<Table>, indexes: &mut Vec<Index>, shapes: &[IndexShape]) -> usize {
+fn push_table(
+    tables: &mut Tracked<Table>,
+    indexes: &mut Tracked<Index>,
+    shapes: &[IndexShape],
+) -> usize {
     tables.push(Table::empty(indexes.len() as u32));
-    indexes.extend(shapes.iter().map(|shape| {
+    for shape in shapes {
         let (tree, trie) = (Tree::default(), Trie::default());
-        Index { shape: *shape, tree, trie, entries: 0, key_bytes: 0, clusters: None }
-    }));
+        indexes.push(Index { shape: *shape, tree, trie, entries: 0, key_bytes: 0, clusters: None });
+    }
     tables.len() - 1
 }
 

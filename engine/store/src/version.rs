@@ -2,8 +2,9 @@
 //! them.
 //!
 //! A version is immutable and whole: the roots of all tables and the user's metadata. The writer
-//! changes its regions, unseen by readers; [`Writer::publish`] freezes them as the next version, at
-//! a cost that does not depend on the data.
+//! changes its regions, unseen by readers; [`Writer::publish`] freezes them as the next version. It
+//! takes a version that no reader pins any more, and copies the roots that have changed since. So
+//! its cost depends neither on the data nor on the number of tables.
 //!
 //! Invariants: versions are numbered without gaps; a region that a version shows is not changed in
 //! place any more, since its space goes on with the next number; a region belongs to one writer for
@@ -37,45 +38,41 @@ struct Frozen {
     tables: Cow<'static, [Table]>,
     indexes: Cow<'static, [Index]>,
     seed: u64,
-    /// The number of the version in which the region last changed.
-    changed: u64,
-    arrangement: u64,
+    /// The number of its version.
+    number: u64,
 }
 
 impl Frozen {
-    fn of(region: &Region, changed: u64) -> Frozen {
+    #[cold]
+    fn of(region: &Region) -> Frozen {
         let (tables, indexes) = region.roots();
-        let (segment, seed) = (Arc::clone(region.space().segment()), region.seed());
-        let tables = tables.iter().map(|table| Table::empty(table.first_index)).collect();
-        let (indexes, arrangement) = (indexes.to_vec().into(), region.arrangement());
-        let mut frozen = Frozen { segment, tables, indexes, seed, changed, arrangement };
-        frozen.copy_tables(region);
-        frozen
-    }
-
-    #[inline]
-    fn copy_tables(&mut self, region: &Region) {
-        let (tables, _) = region.roots();
-        for range in region.occupied() {
-            self.tables.to_mut()[range.clone()].copy_from_slice(&tables[range.clone()]);
+        Frozen {
+            segment: Arc::clone(region.space().segment()),
+            tables: tables.to_vec().into(),
+            indexes: indexes.to_vec().into(),
+            seed: region.seed(),
+            number: region.space().version(),
         }
     }
 
+    #[inline]
     fn is_of(&self, region: &Region) -> bool {
         Arc::ptr_eq(&self.segment, region.space().segment())
     }
 
     /// Becomes the region that it was made of as that is now, which may be in another segment.
-    fn renew(&mut self, region: &Region, changed: u64) {
-        if std::mem::replace(&mut self.changed, changed) == changed {
-            return;
+    /// Gives the number of roots that it copied only because it was older than the newest version.
+    #[inline(always)]
+    fn renew(&mut self, region: &Region) -> usize {
+        let (tables, indexes) = region.roots();
+        let before = std::mem::replace(&mut self.number, region.space().version());
+        // Both lists are replaced together.
+        if !tables.is_in(before) || !self.is_of(region) {
+            *self = Frozen::of(region);
+            return 0;
         }
-        if self.arrangement == region.arrangement() && self.is_of(region) {
-            self.copy_tables(region);
-            self.indexes.to_mut().copy_from_slice(region.roots().1);
-        } else {
-            *self = Frozen::of(region, changed);
-        }
+        tables.each_changed(before, |at, table| self.tables.to_mut()[at] = *table)
+            + indexes.each_changed(before, |at, index| self.indexes.to_mut()[at] = *index)
     }
 }
 
@@ -129,11 +126,11 @@ pub struct Writer<M> {
     id: u64,
     head: Head<Version<M>>,
     regions: [Region; REGIONS],
-    /// The number of the version in which each region last changed.
-    changed: [u64; REGIONS],
     /// Versions of these regions that no reader pins any more. Publishing fills one of them, so
     /// that it allocates nothing.
     spare: Vec<Box<Version<M>>>,
+    /// The sum of the results of [`Frozen::renew`] since the last reclaim.
+    outdated_roots: usize,
     /// The numbers of the versions that were in use at the last look; kept for its memory.
     live: Vec<u64>,
     /// The number of the version being made.
@@ -148,6 +145,9 @@ pub struct Writer<M> {
 
 /// With more versions than this, publishing checks which are still needed.
 const VERSIONS_MAX: usize = 64;
+
+/// Copying this many outdated roots takes as long as a reclaim, which gives newer spare versions.
+const OUTDATED_ROOTS_MAX: usize = 32;
 
 /// How many objects of ended snapshots publishing looks at, besides twice as many as died: a long
 /// one must not stop commits when it ends.
@@ -165,14 +165,14 @@ impl<M> Writer<M> {
     pub fn new(mut regions: [Region; REGIONS], meta: M) -> Writer<M> {
         static WRITERS: AtomicU64 = AtomicU64::new(0);
         let id = WRITERS.fetch_add(1, Ordering::Relaxed) + 1;
-        regions.iter_mut().for_each(|region| region.space_mut().adopt(id, 1));
-        let first = Version::new(meta, regions.each_ref().map(|one| Frozen::of(one, 1)));
+        regions.iter_mut().for_each(|region| region.adopt(id, 1));
+        let first = Version::new(meta, regions.each_ref().map(Frozen::of));
         let mut writer = Writer {
             id,
             head: Publisher::start(1, first),
             regions,
-            changed: [1; REGIONS],
             spare: Vec::new(),
+            outdated_roots: 0,
             live: Vec::new(),
             number: 1,
             published: 1,
@@ -195,7 +195,6 @@ impl<M> Writer<M> {
 
     /// A region, to be changed. To put another one in its place, use [`Writer::replace`].
     pub fn region_mut(&mut self, region: usize) -> &mut Region {
-        self.changed[region] = self.number;
         &mut self.regions[region]
     }
 
@@ -209,7 +208,8 @@ impl<M> Writer<M> {
     /// Shows the current state to readers that pin from now on.
     pub fn publish(&mut self, meta: M) {
         let version = self.freeze(meta);
-        let word = self.exhibit.as_mut().map(|exhibit| exhibit.add(self.number, &version));
+        let word =
+            self.exhibit.as_mut().map(|exhibit| exhibit.add(self.number, &version, &self.regions));
         self.head.publish_box(self.number, version);
         if let Some((exhibit, word)) = self.exhibit.as_mut().zip(word) {
             exhibit.show(word);
@@ -229,12 +229,11 @@ impl<M> Writer<M> {
     fn freeze(&mut self, meta: M) -> Box<Version<M>> {
         self.assert_own_regions();
         let Some(mut version) = self.spare.pop() else {
-            let frozen = |region: usize| Frozen::of(&self.regions[region], self.changed[region]);
-            return Box::new(Version::new(meta, std::array::from_fn(frozen)));
+            return Box::new(Version::new(meta, self.regions.each_ref().map(Frozen::of)));
         };
         (version.meta, *version.is_ended.get_mut(), version.is_held) = (meta, false, false);
-        for (region, frozen) in version.regions.iter_mut().enumerate() {
-            frozen.renew(&self.regions[region], self.changed[region]);
+        for (frozen, region) in version.regions.iter_mut().zip(&self.regions) {
+            self.outdated_roots += frozen.renew(region);
         }
         version
     }
@@ -242,12 +241,13 @@ impl<M> Writer<M> {
     fn go_on(&mut self) {
         self.number += 1;
         for region in &mut self.regions {
-            region.space_mut().begin_version(self.number);
+            region.begin_version(self.number);
             if region.has_rubble() {
                 region.clear_rubble(CLEARED_AT_ONCE);
             }
         }
-        let is_due = self.regions.iter().any(|region| region.space().wants_reclaim());
+        let is_due = self.regions.iter().any(|region| region.space().wants_reclaim())
+            || self.outdated_roots > OUTDATED_ROOTS_MAX;
         let has_replaced = self.replaced.last().is_some_and(|last| last.death + 1 == self.number);
         if is_due || has_replaced || self.head.versions() > VERSIONS_MAX {
             self.reclaim_up_to(SETTLED_AT_ONCE);
@@ -276,6 +276,7 @@ impl<M> Writer<M> {
 
     fn reclaim_up_to(&mut self, objects: usize) {
         self.assert_own_regions();
+        self.outdated_roots = 0;
         let foreign = |live: &mut Vec<u64>| self.exhibit.iter().for_each(|it| it.pinned(live));
         self.head.reclaim_into(&mut self.live, &mut self.spare, foreign);
         if let Some(exhibit) = &mut self.exhibit {
@@ -301,8 +302,7 @@ impl<M> Writer<M> {
     /// If the region belonged to a writer before, this one or another; if this writer is
     /// shared, and the region is not.
     pub fn replace(&mut self, region: usize, mut with: Region) -> Region {
-        with.space_mut().adopt(self.id, self.number);
-        self.changed[region] = self.number;
+        with.adopt(self.id, self.number);
         self.spare.clear();
         self.replaced.push(Replaced::new(&self.regions[region], self.number));
         std::mem::replace(&mut self.regions[region], with)

@@ -9,6 +9,7 @@ use std::mem::take;
 use super::{Index, Region, Table, indexes_in};
 use crate::rubble::{Piece, Values};
 use crate::space::Space;
+use crate::tracked::Tracked;
 
 /// The table from which a part is taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,14 +68,14 @@ impl Region {
             }
             assert_eq!(is_clustered, records.bundles.are_used(), "clustering of table {number}");
         }
-        let mut old = (tables, indexes);
+        let version = self.space.version();
+        let mut old = (Tracked::new(tables, version), Tracked::new(indexes, version));
         std::mem::swap(&mut self.tables, &mut old.0);
         std::mem::swap(&mut self.indexes, &mut old.1);
         let is_used = |table, part| used.contains(&(Origin::Shown(table), part));
         let pieces = unused(&mut self.space, (&old.0, &old.1), is_used);
-        self.rubble.add(self.space.version(), pieces);
+        self.rubble.add(version, pieces);
         self.drop_unused_drafts(|draft, part| used.contains(&(Origin::Draft(draft), part)));
-        self.set_vacant(|_| false);
     }
 
     /// Drops all drafts; publishing frees their memory bit by bit.

@@ -10,6 +10,7 @@ use std::mem::swap;
 
 use super::{Index, IndexShape, Region, Table, push_table};
 use crate::reader::Reader;
+use crate::tracked::Tracked;
 
 /// Smaller drafts are not worth joining the free places of the region.
 const SPARING_FROM_BYTES: u64 = 1 << 20;
@@ -18,8 +19,8 @@ const SPARING_FROM_BYTES: u64 = 1 << 20;
 /// the shown tables.
 #[derive(Debug, Default)]
 pub(super) struct Aside {
-    pub(super) tables: Vec<Table>,
-    pub(super) indexes: Vec<Index>,
+    pub(super) tables: Tracked<Table>,
+    pub(super) indexes: Tracked<Index>,
     /// The version in which the objects of drafts are born.
     pub(super) birth: u64,
     /// The memory that the drafts take.

@@ -12,6 +12,7 @@ use super::super::{Frozen, REGIONS, VERSIONS_MAX, Version, Writer};
 use super::layout::{Block, Board, MetaWords, Note, ROOTS_BYTES, Slots, era_of, word};
 use crate::mapping::{Others, is_mapped_for_writing};
 use crate::pins::Slot;
+use crate::region::Region;
 use crate::segment::Segment;
 use crate::space::Space;
 
@@ -91,9 +92,15 @@ impl Chute {
 impl<M> Exhibit<M> {
     /// Writes the block of a version, and returns the word for [`Exhibit::show`].
     #[inline]
-    pub(crate) fn add(&mut self, number: u64, version: &Version<M>) -> usize {
+    pub(crate) fn add(
+        &mut self,
+        number: u64,
+        version: &Version<M>,
+        regions: &[Region; REGIONS],
+    ) -> usize {
         let head = (number, (self.words)(&version.meta), self.note);
-        let block = Block::write(&mut self.roots, self.spare.pop(), head, &version.regions);
+        let block =
+            Block::write(&mut self.roots, self.spare.pop(), head, &version.regions, regions);
         let is_known = |(now, known): (_, &Weak<_>)| Arc::as_ptr(now) == known.as_ptr();
         if !self.segments_of(&version.regions).into_iter().zip(&self.segments).all(is_known) {
             self.begin_era(&version.regions).expect(NO_BUFFER);
@@ -209,7 +216,7 @@ impl<M> Writer<M> {
         };
         let newest = self.version(self.published);
         exhibit.begin_era(&newest.regions)?;
-        let word = exhibit.add(self.published, newest);
+        let word = exhibit.add(self.published, newest, &self.regions);
         exhibit.show(word);
         self.exhibit = Some(Box::new(exhibit));
         Ok(())

@@ -7,18 +7,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use quorate_forks::Descriptor;
-use zerocopy::{FromBytes, FromZeros, Immutable, IntoBytes};
+use zerocopy::{FromBytes, Immutable, IntoBytes};
 
 use super::super::{Frozen, REGIONS};
 use crate::mapping::{Mapping, Others};
 use crate::pins::Slot;
-use crate::region::{Index, Table};
+use crate::region::{Index, Region, Table};
 use crate::segment::{Address, Object, Segment, UNIT_BYTES};
 use crate::space::Space;
+use crate::tracked::Tracked;
 
 /// Count this up with any change of an object in a segment, of a root, of this module, or of the
 /// messages between a worker and its owner.
-const REVISION: u32 = 4;
+const REVISION: u32 = 5;
 
 /// The most sessions that one worker can have at a time.
 pub const SESSIONS_MAX: usize = (1 << 16) - 1;
@@ -149,20 +150,19 @@ pub(super) struct Header {
 
 impl Object for Header {}
 
-#[derive(Clone, Copy, PartialEq, Eq, FromBytes, IntoBytes, Immutable)]
+#[derive(Clone, Copy, FromBytes, IntoBytes, Immutable)]
 #[repr(C)]
 struct Part {
     seed: u64,
-    changed: u64,
     tables: u32,
     indexes: u32,
 }
 
 impl Part {
     #[inline]
-    fn of(Frozen { seed, changed, tables, indexes, .. }: &Frozen) -> Part {
+    fn of(Frozen { seed, tables, indexes, .. }: &Frozen) -> Part {
         let (tables, indexes) = (tables.len() as u32, indexes.len() as u32);
-        Part { seed: *seed, changed: *changed, tables, indexes }
+        Part { seed: *seed, tables, indexes }
     }
 
     #[inline]
@@ -201,13 +201,15 @@ pub(super) struct Block {
 }
 
 impl Block {
-    /// Fills a spare block if that has the right size, else a new one.
+    /// Fills a spare block if that has the right size, else a new one. The `sources` of the regions
+    /// know which roots of the spare block are outdated.
     #[inline]
     pub(super) fn write(
         roots: &mut Space,
         spare: Option<Block>,
         (number, meta, note): (u64, MetaWords, Note),
         regions: &[Frozen; REGIONS],
+        sources: &[Region; REGIONS],
     ) -> Block {
         let parts = regions.each_ref().map(Part::of);
         let block = match spare {
@@ -216,19 +218,17 @@ impl Block {
         };
         // SAFETY: a block begins with a header, and was made in this version.
         let header = unsafe { roots.edit::<Header>(block.at) };
-        (header.number, header.meta, header.note) = (number, meta, note);
-        let before = std::mem::replace(&mut header.regions, parts);
+        let before = std::mem::replace(&mut header.number, number);
+        (header.meta, header.note, header.regions) = (meta, note, parts);
         let start = roots.segment().at(block.at, block.units() as usize * UNIT_BYTES);
         let mut offset = size_of::<Header>();
         for (region, Frozen { tables, indexes, .. }) in regions.iter().enumerate() {
-            if before[region] != parts[region] {
-                // SAFETY: the part has room for exactly these, at a multiple of 8 bytes.
-                unsafe {
-                    let to = start.add(offset).cast::<Table>();
-                    to.copy_from_nonoverlapping(tables.as_ptr(), tables.len());
-                    let to = to.add(tables.len()).cast::<Index>();
-                    to.copy_from_nonoverlapping(indexes.as_ptr(), indexes.len());
-                }
+            let (table_changes, index_changes) = sources[region].roots();
+            // SAFETY: the part has room for exactly these, at a multiple of 8 bytes.
+            unsafe {
+                let to = start.add(offset).cast::<Table>();
+                renew(to, before, tables, table_changes);
+                renew(to.add(tables.len()).cast::<Index>(), before, indexes, index_changes);
             }
             offset += block.bytes[region];
         }
@@ -244,7 +244,7 @@ impl Block {
         assert!(roots.ensure(u64::from(block.units()) * UNIT_BYTES as u64), "{NO_MEMORY}");
         block.at = roots.create_bytes(block.units());
         // SAFETY: it was made just now, with room for a header.
-        unsafe { roots.edit::<Header>(block.at) }.regions.zero();
+        unsafe { roots.edit::<Header>(block.at) }.number = 0;
         block
     }
 
@@ -254,6 +254,25 @@ impl Block {
 
     pub(super) fn free(self, roots: &mut Space) {
         roots.retire(self.at, self.units());
+    }
+}
+
+/// Makes the list at `to`, which is that of the version `before`, equal to `roots`.
+///
+/// # Safety
+///
+/// `to` has room for all `roots`, and only the caller uses it.
+#[inline(always)]
+unsafe fn renew<T: Copy>(to: *mut T, before: u64, roots: &[T], changes: &Tracked<T>) {
+    if changes.is_in(before) {
+        changes.each_changed(before, |at, _| {
+            let root = roots[at];
+            // SAFETY: it is one of the roots.
+            unsafe { to.add(at).write(root) };
+        });
+    } else {
+        // SAFETY: says the caller.
+        unsafe { to.copy_from_nonoverlapping(roots.as_ptr(), roots.len()) };
     }
 }
 

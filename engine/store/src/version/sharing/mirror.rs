@@ -250,5 +250,5 @@ impl<M: Send + Sync + 'static> Remote<Version<M>> for Lens<M> {
 
 fn without_tables(segment: Arc<Segment>) -> Frozen {
     let (tables, indexes) = Default::default();
-    Frozen { segment, tables, indexes, seed: 0, changed: 0, arrangement: 0 }
+    Frozen { segment, tables, indexes, seed: 0, number: 0 }
 }
