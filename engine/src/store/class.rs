@@ -46,10 +46,10 @@ impl<'s> ClassView<'s> {
         self.reader.record_again(self.table(), id)
     }
 
-    /// Prefetches the memory that a change of the record in a place will copy.
-    #[inline]
-    pub(crate) fn prefetch_change(&self, id: u64) {
-        self.reader.prefetch_change(self.table(), id);
+    /// [`ClassView::place_again`], and prefetches the memory that a change of it will copy.
+    #[inline(always)]
+    pub(crate) fn place_to_change(&self, id: u64) -> Option<Stored<'s>> {
+        self.reader.record_to_change(self.table(), id)
     }
 
     /// The first record from a place on.

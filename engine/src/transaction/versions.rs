@@ -37,7 +37,7 @@ impl Transaction<'_> {
             Some(written) => return Some((self.own_image(class, handle, written)?, Vec::new())),
             None => {}
         }
-        let stored = self.table(class).place_again(handle.id);
+        let stored = self.table(class).place_to_change(handle.id);
         let image = stored.filter(|stored| stored.creation == handle.creation)?.image;
         Some((Image::Snapshot(image), kept::long_fields(self.dictionary(), class, image)))
     }
@@ -64,8 +64,7 @@ impl Transaction<'_> {
             old.creation == handle.creation && old.image.len() < kept::RECORD_MIN_BYTES
         };
         let table = self.table(class);
-        let Some(old) = table.place_again(handle.id).filter(is_plain) else { return false };
-        table.prefetch_change(handle.id);
+        let Some(old) = table.place_to_change(handle.id).filter(is_plain) else { return false };
         let layout = self.dictionary.layout(class.id);
         overlay.update_plainly(class, handle, old.image.len(), |to| {
             let start = to.len();

@@ -213,9 +213,6 @@ impl<'c> Transaction<'c> {
     ) -> Result<(Image<'_>, Replacement<'c>), Error> {
         self.note_record(handle);
         let (image, kept) = self.version(class, handle).ok_or(Error::Gone(handle))?;
-        if !handle.is_provisional() {
-            self.table(class).prefetch_change(handle.id);
-        }
         let (dictionary, layout) = (self.dictionary(), self.dictionary().layout(class.id));
         let mut new = self.updated(class, handle, (&image, kept), changes)?;
         let has_new_keys = self.changes_keys(class, changes, (&image, &new.image));

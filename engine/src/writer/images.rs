@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use quorate_schema::Dictionary;
 use quorate_store::Region;
 
 use super::{Limited, Writer};

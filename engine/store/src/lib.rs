@@ -18,6 +18,7 @@ mod cycles;
 mod entries;
 mod machine;
 mod mapping;
+mod mark;
 mod pages;
 mod pins;
 #[cfg(feature = "planted-bugs")]
@@ -28,6 +29,8 @@ mod region;
 mod rows;
 mod rubble;
 mod segment;
+#[cfg(loom)]
+mod shadow;
 mod slab;
 mod space;
 mod sync;

@@ -16,4 +16,10 @@ pub enum Bug {
     RowNotMoved,
     /// A row keeps its home when it goes to the second half of a bundle.
     HomeKept,
+    /// Readers take the rows above their mark too.
+    RowMarkIgnored,
+    /// Readers take the entries of a trie above their mark too.
+    TrieMarkIgnored,
+    /// A place that is used again is written in place, like a new one.
+    ReusedInPlace,
 }

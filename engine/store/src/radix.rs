@@ -8,8 +8,9 @@
 //! key reads as 0, whether there is a node for it or not.
 #![allow(unsafe_code)]
 
-use zerocopy::{FromBytes, Immutable, IntoBytes};
+use zerocopy::{FromBytes, FromZeros, IntoBytes};
 
+use crate::mark::Word32;
 use crate::rubble::{Piece, Values};
 use crate::segment::{Address, Object, Segment};
 use crate::space::Space;
@@ -28,33 +29,37 @@ pub(crate) struct Radix {
     levels: u32,
 }
 
-#[derive(FromBytes, IntoBytes, Immutable)]
+#[derive(FromBytes, IntoBytes)]
 #[repr(C)]
 struct Node {
     birth: u64,
     reserved: u64,
     /// Addresses of nodes, on the last level values.
-    slots: [u32; WAYS],
+    slots: [Word32; WAYS],
 }
 
 impl Object for Node {}
-
-const EMPTY: Node = Node { birth: 0, reserved: 0, slots: [0; WAYS] };
 
 fn slot_of(key: u64, level: u32) -> usize {
     (key >> (level * BITS)) as usize % WAYS
 }
 
 fn node(segment: &Segment, at: Address) -> &Node {
-    // SAFETY: radix nodes are made in `set` only, and lead to radix nodes; the caller holds a
-    // frozen version or the space itself, so nothing changes meanwhile.
+    // SAFETY: radix nodes are made here only, and lead to radix nodes; the caller holds a frozen
+    // version or the space itself, so at most `append` stores to a slot meanwhile.
     unsafe { segment.get(at) }
 }
 
 /// The value of `key` in its node, which [`Radix::prefetch`] gave; 0 if it has none.
 #[inline]
 pub(crate) fn value_in(segment: &Segment, at: Address, key: u64) -> u32 {
-    if at.is_none() { 0 } else { node(segment, at).slots[slot_of(key, 0)] }
+    if at.is_none() { 0 } else { node(segment, at).slots[slot_of(key, 0)].load() }
+}
+
+/// Prefetches the cache line that [`value_in`] will read.
+#[inline]
+pub(crate) fn prefetch_in(segment: &Segment, at: Address, key: u64) {
+    segment.prefetch(at, std::mem::offset_of!(Node, slots) + 4 * slot_of(key, 0));
 }
 
 fn edit(space: &mut Space, at: Address) -> &mut Node {
@@ -70,9 +75,14 @@ pub(crate) fn take_apart(
     pieces: &mut Vec<Piece>,
 ) {
     let segment = space.segment();
-    let slots = node(segment, at).slots.iter().enumerate().filter(|(_, value)| **value > 0);
+    let slots = node(segment, at)
+        .slots
+        .iter()
+        .map(Word32::load)
+        .enumerate()
+        .filter(|(_, value)| *value > 0);
     pieces.extend(slots.filter_map(|(slot, value)| {
-        let at = Address(*value);
+        let at = Address(value);
         let piece = match values {
             _ if level > 0 => Piece::Radix { at, level: level - 1, values },
             Values::Pages => Piece::Page(at),
@@ -119,12 +129,16 @@ impl Radix {
     /// The node in which the value of `key` stands, if it has one.
     #[inline]
     fn last_node(&self, segment: &Segment, key: u64) -> Address {
-        if !self.holds(key) {
-            return Address::NONE;
-        }
+        if self.holds(key) { self.node_within(segment, key) } else { Address::NONE }
+    }
+
+    /// The node for [`value_in`], if `key` or a greater one was ever set.
+    #[inline(always)]
+    pub(crate) fn node_within(&self, segment: &Segment, key: u64) -> Address {
+        debug_assert!(self.holds(key), "key {key} is beyond {} levels", self.levels);
         let mut at = self.root;
         for level in (1..self.levels).rev() {
-            at = Address(node(segment, at).slots[slot_of(key, level)]);
+            at = Address(node(segment, at).slots[slot_of(key, level)].load());
             if at.is_none() {
                 break;
             }
@@ -137,37 +151,83 @@ impl Radix {
     #[inline]
     pub(crate) fn prefetch(&self, segment: &Segment, key: u64) -> Address {
         let at = self.last_node(segment, key);
-        segment.prefetch(at, std::mem::offset_of!(Node, slots) + 4 * slot_of(key, 0));
+        prefetch_in(segment, at, key);
         at
     }
 
     /// Gives `key` a value, 0 for none; gives the one it had.
     pub(crate) fn set(&mut self, space: &mut Space, key: u64, value: u32) -> u32 {
-        assert!(key <= KEY_MAX, "no more than 2^32 places fit into a segment");
-        while !self.holds(key) {
-            let mut above = EMPTY;
-            above.slots[0] = self.root.0;
-            self.root = space.create(&above);
-            self.levels += 1;
-        }
+        self.reach(space, key);
+        self.set_within(space, key, value)
+    }
+
+    /// [`Radix::set`], if `key` or a greater one was ever set.
+    #[inline(always)]
+    pub(crate) fn set_within(&mut self, space: &mut Space, key: u64, value: u32) -> u32 {
+        debug_assert!(self.holds(key), "key {key} is beyond {} levels", self.levels);
         self.root = own(space, self.root);
         let mut at = self.root;
         for level in (1..self.levels).rev() {
             let slot = slot_of(key, level);
-            let below = Address(edit(space, at).slots[slot]);
-            let owned = if below.is_none() { space.create(&EMPTY) } else { own(space, below) };
-            edit(space, at).slots[slot] = owned.0;
+            let below = Address(edit(space, at).slots[slot].load());
+            let owned = if below.is_none() { create(space) } else { own(space, below) };
+            edit(space, at).slots[slot].set(owned.0);
             at = owned;
         }
-        std::mem::replace(&mut edit(space, at).slots[slot_of(key, 0)], value)
+        let slot = &mut edit(space, at).slots[slot_of(key, 0)];
+        let old = slot.load();
+        slot.set(value);
+        old
+    }
+
+    /// [`Radix::set`] of a key above all that were ever set. It copies no node, so readers must
+    /// never ask for a key above the greatest of their version: see `mark`.
+    pub(crate) fn append(&mut self, space: &mut Space, key: u64, value: u32) {
+        self.reach(space, key);
+        let mut at = self.root;
+        for level in (1..self.levels).rev() {
+            let slot = slot_of(key, level);
+            let mut below = Address(node(space.segment(), at).slots[slot].load());
+            if below.is_none() {
+                // The greatest earlier key has its nodes, so all keys of this one are above it.
+                below = create(space);
+                node(space.segment(), at).slots[slot].store(below.0);
+            }
+            at = below;
+        }
+        let slot = &node(space.segment(), at).slots[slot_of(key, 0)];
+        debug_assert_eq!(slot.load(), 0, "key {key} was set before");
+        slot.store(value);
+    }
+
+    /// Adds levels until `key` fits.
+    #[inline]
+    fn reach(&mut self, space: &mut Space, key: u64) {
+        assert!(key <= KEY_MAX, "no more than 2^32 places fit into a segment");
+        while !self.holds(key) {
+            let above = create(space);
+            edit(space, above).slots[0].set(self.root.0);
+            self.root = above;
+            self.levels += 1;
+        }
     }
 
     /// The first key from `from` on that has a value, with it.
     pub(crate) fn next_from(&self, segment: &Segment, from: u64) -> Option<(u64, u32)> {
-        if !self.holds(from) {
+        self.next_between(segment, from, KEY_MAX)
+    }
+
+    /// [`Radix::next_from`] that reads no slot of the keys above `last`.
+    pub(crate) fn next_between(
+        &self,
+        segment: &Segment,
+        from: u64,
+        last: u64,
+    ) -> Option<(u64, u32)> {
+        if !self.holds(from) || from > last {
             return None;
         }
-        self.next_below(segment, self.root, self.levels - 1, from)
+        self.next_below(segment, self.root, self.levels - 1, from, last)
     }
 
     fn next_below(
@@ -176,16 +236,24 @@ impl Radix {
         at: Address,
         level: u32,
         from: u64,
+        last: u64,
     ) -> Option<(u64, u32)> {
         let slots = &node(segment, at).slots;
         let first = slot_of(from, level);
         let base = from >> ((level + 1) * BITS) << ((level + 1) * BITS);
-        for (slot, value) in slots.iter().enumerate().skip(first).filter(|(_, value)| **value > 0) {
+        for (slot, value) in slots.iter().enumerate().skip(first) {
             let start = base | (slot as u64) << (level * BITS);
-            if level == 0 {
-                return Some((start, *value));
+            if start > last {
+                break;
             }
-            let below = self.next_below(segment, Address(*value), level - 1, start.max(from));
+            let value = value.load();
+            if value == 0 {
+                continue;
+            }
+            if level == 0 {
+                return Some((start, value));
+            }
+            let below = self.next_below(segment, Address(value), level - 1, start.max(from), last);
             if below.is_some() {
                 return below;
             }
@@ -212,13 +280,14 @@ impl Radix {
         let slots = &node(segment, at).slots;
         let last = slot_of(to, level);
         let base = to >> ((level + 1) * BITS) << ((level + 1) * BITS);
-        for slot in (0..=last).rev().filter(|slot| slots[*slot] > 0) {
+        for slot in (0..=last).rev().filter(|slot| slots[*slot].load() > 0) {
             let start = base | (slot as u64) << (level * BITS);
             if level == 0 {
-                return Some((start, slots[slot]));
+                return Some((start, slots[slot].load()));
             }
             let end = start | ((1 << (level * BITS)) - 1);
-            let below = self.last_below(segment, Address(slots[slot]), level - 1, end.min(to));
+            let below =
+                self.last_below(segment, Address(slots[slot].load()), level - 1, end.min(to));
             if below.is_some() {
                 return below;
             }
@@ -227,6 +296,12 @@ impl Radix {
     }
 }
 
+#[cold]
+fn create(space: &mut Space) -> Address {
+    space.create(&Node::new_zeroed())
+}
+
+#[inline(always)]
 fn own(space: &mut Space, at: Address) -> Address {
     // SAFETY: as in `node`.
     unsafe { space.own::<Node>(at) }

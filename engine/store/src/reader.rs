@@ -57,10 +57,10 @@ impl<'s> Reader<'s> {
         self.tables[table].records.get_again(self.segment, id)
     }
 
-    /// Prefetches the memory that a change of this record will copy.
-    #[inline]
-    pub fn prefetch_change(&self, table: usize, id: u64) {
-        self.tables[table].records.prefetch_change(self.segment, id);
+    /// [`Reader::record_again`], and prefetches the memory that a change of it will copy.
+    #[inline(always)]
+    pub fn record_to_change(&self, table: usize, id: u64) -> Option<Stored<'s>> {
+        self.tables[table].records.get_to_change(self.segment, id)
     }
 
     /// The first record from `id` on.

@@ -112,6 +112,12 @@ enum Step {
         old: Option<usize>,
         is_removed: bool,
     },
+    /// As `Record`, for a short row that left its page tidy.
+    Row {
+        table: usize,
+        id: u64,
+        old: Option<usize>,
+    },
     /// A whole page of new records.
     Page {
         table: usize,
@@ -383,11 +389,7 @@ impl Region {
         let (mut steps, mut kept) = (take(&mut self.undo.steps), take(&mut self.undo.kept));
         let mut untidy: Option<(usize, u64, bool)> = None;
         for step in steps.drain(..) {
-            let (table, id, old, is_removed) = match step {
-                Step::Record { table, id, old, is_removed } => (table, id, old, is_removed),
-                Step::Page { table, first } => (table, first, None, false),
-                _ => continue,
-            };
+            let Step::Record { table, id, old, is_removed } = step else { continue };
             if let Some((outer, units)) = old.and_then(|old| outer_of(kept_at(&kept, old))) {
                 self.space.retire(outer, units);
             }
@@ -419,7 +421,10 @@ impl Region {
         // Pages are tidied only now: an earlier step may refill a page that undoing a later step
         // emptied.
         for step in &steps {
-            if let Step::Record { table, id, .. } | Step::Page { table, first: id } = step {
+            if let Step::Record { table, id, .. }
+            | Step::Row { table, id, .. }
+            | Step::Page { table, first: id } = step
+            {
                 self.tables[*table].records.tidy(&mut self.space, *id, true);
             }
         }
@@ -427,7 +432,7 @@ impl Region {
 
     fn take_back(&mut self, step: &Step, kept: &[u8]) {
         match *step {
-            Step::Record { table, id, old, .. } => {
+            Step::Record { table, id, old, .. } | Step::Row { table, id, old } => {
                 let Region { space, tables, .. } = self;
                 let Table { records, live, .. } = &mut tables[table];
                 let new = records.row(space.segment(), id);
@@ -444,7 +449,7 @@ impl Region {
             }
             Step::Page { table, first } => {
                 for id in (first..first + Rows::PAGE as u64).rev() {
-                    self.take_back(&Step::Record { table, id, old: None, is_removed: false }, kept);
+                    self.take_back(&Step::Row { table, id, old: None }, kept);
                 }
             }
             Step::PlaceFreed { table } => {
@@ -472,6 +477,7 @@ impl Region {
         }
     }
 
+    #[inline(always)]
     fn note(&mut self, step: Step) {
         if self.undo.is_on {
             self.undo.steps.push(step);
@@ -480,7 +486,12 @@ impl Region {
 
     /// Puts a record in its place, instead of the one there if there is one.
     pub fn put_record(&mut self, table: usize, id: u64, creation: u64, image: &[u8]) {
-        self.change_record(table, id, Some((creation, image)));
+        let Table { records, live, .. } = &mut self.tables[table];
+        if !records.append(&mut self.space, id, creation, image) {
+            return self.change_record(table, id, Some((creation, image)));
+        }
+        *live += 1;
+        self.note(Step::Row { table, id, old: None });
     }
 
     /// Takes a record away; its place stays unused until [`Region::push_free`].

@@ -18,6 +18,8 @@
 //! A page is *regular* if it has four rows as long as those of the table's first page. While all
 //! pages are, the record of an index entry is read without the header: a line of the cache less.
 //!
+//! A record with a new highest id is written into its page in place: see `mark`.
+//!
 //! A clustered table has no pages: its rows stand in `bundles`.
 //!
 //! Invariants: `held` has a bit for each record that is there; there are at least as many rows as
@@ -33,9 +35,13 @@ mod runs;
 
 use std::ops::Range;
 
-use crate::radix::{Radix, value_in};
+use quorate_planted::plant;
+use zerocopy::{FromBytes, IntoBytes};
+
+use crate::mark::Word64;
+use crate::radix::{Radix, prefetch_in, value_in};
 use crate::rubble::{Piece, Values};
-use crate::segment::{Address, Segment, UNIT_BYTES};
+use crate::segment::{Address, Object, Segment, UNIT_BYTES};
 use crate::space::Space;
 use bundles::Bundles;
 pub(crate) use bundles::{Walk, take_bundle_apart};
@@ -75,6 +81,8 @@ pub struct Stored<'s> {
 pub(crate) struct Rows {
     /// By number: the ids divided by [`PLACES`].
     pages: Radix,
+    /// One more than the mark: no page ever had a record from this id on.
+    end: u64,
     /// How long the rows of the page made last are.
     usual_bytes: u32,
     /// How long the longest rows ever were.
@@ -101,6 +109,16 @@ impl Spot {
         Spot { page, place: (id % PLACES as u64) as u8 }
     }
 }
+
+/// The bytes of a page before its rows.
+#[derive(FromBytes, IntoBytes)]
+#[repr(C)]
+struct PageStart {
+    birth: u64,
+    head: Word64,
+}
+
+impl Object for PageStart {}
 
 /// The header of a page.
 #[derive(Clone, Copy, Debug)]
@@ -136,17 +154,21 @@ impl Head {
         self.bytes().div_ceil(UNIT_BYTES) as u32
     }
 
-    fn encoded(self) -> [u8; 8] {
+    fn encoded(self) -> u64 {
         let (held, rows) = (u64::from(self.held), self.rows as u64);
-        (self.row_bytes as u64 | held << 32 | rows << 40).to_le_bytes()
+        self.row_bytes as u64 | held << 32 | rows << 40
     }
 }
 
 #[inline]
+fn head_word(segment: &Segment, page: Address) -> &Word64 {
+    // SAFETY: addresses in the table of pages are of pages, which live as long as the table does.
+    &unsafe { segment.get::<PageStart>(page) }.head
+}
+
+#[inline]
 fn head(segment: &Segment, page: Address) -> Head {
-    // SAFETY: addresses in the table of pages are of pages, which are at rest as the table is.
-    let bytes = unsafe { segment.bytes(page, 8, 8) };
-    let word = u64::from_le_bytes(bytes.try_into().expect("eight bytes were asked for"));
+    let word = head_word(segment, page).load();
     Head {
         row_bytes: word as u32 as usize,
         held: (word >> 32) as u8,
@@ -166,6 +188,7 @@ fn edit_bytes(space: &mut Space, at: Address, bytes: usize) -> &mut [u8] {
 }
 
 /// A page or a bundle, or a copy in its place, that may be changed.
+#[inline(always)]
 fn own_object(space: &mut Space, at: Address, units: u32) -> Address {
     // SAFETY: its table names it, so it is live, and its header gives its size.
     unsafe { space.own_units(at, units) }
@@ -174,7 +197,7 @@ fn own_object(space: &mut Space, at: Address, units: u32) -> Address {
 /// Some bytes of a page or a bundle.
 #[inline]
 fn bytes_of(segment: &Segment, at: Address, start: usize, length: usize) -> &[u8] {
-    // SAFETY: its header says that it is that long, and it is at rest as its table is.
+    // SAFETY: its header says that it is that long, and its rows up to the mark are at rest.
     unsafe { segment.bytes(at, start, length) }
 }
 
@@ -194,6 +217,14 @@ fn row_header(row: &[u8]) -> (u64, usize, bool) {
     let (creation, rest) = row.split_first_chunk().expect("rows have a header");
     let length = u32::from_ne_bytes(*rest.first_chunk().expect("rows have a header"));
     (u64::from_ne_bytes(*creation), (length & !OUTER) as usize, length & OUTER != 0)
+}
+
+/// Fills a row that is exactly long enough.
+#[inline(always)]
+fn fill_row(row: &mut [u8], creation: u64, length: u32, bytes: &[u8]) {
+    row[..8].copy_from_slice(&creation.to_ne_bytes());
+    row[8..ROW_HEADER_BYTES].copy_from_slice(&length.to_ne_bytes());
+    row[ROW_HEADER_BYTES..].copy_from_slice(bytes);
 }
 
 /// The object of a row that has one, and its size in units.
@@ -244,10 +275,31 @@ impl Rows {
         tables.saturating_add(pages).saturating_add(pages / 2)
     }
 
-    /// Where the record with this id is, if it is there.
-    #[inline]
+    /// Where the record with this id is, if it is there. An id above the mark has no page.
+    #[inline(always)]
     pub(crate) fn spot(&self, segment: &Segment, id: u64) -> Spot {
-        Spot::of(Address(self.pages.get(segment, id / PLACES as u64)), id)
+        self.spot_in(segment, self.node_of(segment, id), id)
+    }
+
+    /// The node of the page table for an id up to the mark.
+    #[inline(always)]
+    fn node_of(&self, segment: &Segment, id: u64) -> Address {
+        if id >= self.end {
+            return Address::NONE;
+        }
+        self.pages.node_within(segment, id / PLACES as u64)
+    }
+
+    /// Where the writer would put a record. An id above the mark may belong to the last page.
+    #[inline]
+    fn spot_for(&self, segment: &Segment, id: u64) -> Spot {
+        Spot::of(self.spot(segment, id - id % PLACES as u64).page, id)
+    }
+
+    /// Lets its readers take all rows of the last page.
+    #[cfg(feature = "planted-bugs")]
+    pub(crate) fn ignore_mark(&mut self) {
+        self.end = self.end.next_multiple_of(PLACES as u64);
     }
 
     /// Prefetches the lines that reading the record at a spot will touch.
@@ -263,7 +315,9 @@ impl Rows {
     /// Prefetches the slot of an id in the page table. Gives its node, for [`Rows::spot_in`].
     #[inline]
     pub(crate) fn prefetch_spot(&self, segment: &Segment, id: u64) -> Address {
-        self.pages.prefetch(segment, id / PLACES as u64)
+        let node = self.node_of(segment, id);
+        prefetch_in(segment, node, id / PLACES as u64);
+        node
     }
 
     /// [`Rows::spot`], if the node that names the page is known.
@@ -284,7 +338,7 @@ impl Rows {
             return None;
         }
         let start = head.start(place);
-        // SAFETY: it is a page with this header, at rest as the table is.
+        // SAFETY: it is a page with this header, and a row up to the mark is at rest.
         let (creation, length, is_outer) =
             row_header(unsafe { segment.bytes(page, start, ROW_HEADER_BYTES) });
         if is_outer {
@@ -322,7 +376,7 @@ impl Rows {
         if !head.holds(place) {
             return None;
         }
-        // SAFETY: it is a page with this header, at rest as the table is.
+        // SAFETY: it is a page with this header, and a row up to the mark is at rest.
         let row = unsafe { segment.bytes(spot.page, head.start(place), head.row_bytes) };
         let (_, length, is_outer) = row_header(row);
         Some(&row[..ROW_HEADER_BYTES + if is_outer { size_of::<Address>() } else { length }])
@@ -385,7 +439,7 @@ impl Rows {
             return false;
         }
         let needed = rounded(ROW_HEADER_BYTES + length);
-        let Spot { page, place } = self.spot(segment, id);
+        let Spot { page, place } = self.spot_for(segment, id);
         if page.is_none() {
             return true;
         }
@@ -406,17 +460,51 @@ impl Rows {
             let parts = [&creation.to_ne_bytes()[..], &length.to_ne_bytes(), bytes];
             return self.bundles.write(space, id, &parts);
         }
-        let (page, head) = self.make_room(space, id, rounded(ROW_HEADER_BYTES + bytes.len()));
-        let start = head.start((id % PLACES as u64) as usize);
-        let row = &mut edit(space, page, head)[start..start + head.row_bytes];
-        row[..8].copy_from_slice(&creation.to_ne_bytes());
-        row[8..ROW_HEADER_BYTES].copy_from_slice(&length.to_ne_bytes());
-        row[ROW_HEADER_BYTES..ROW_HEADER_BYTES + bytes.len()].copy_from_slice(bytes);
+        let spot = self.spot_for(space.segment(), id);
+        let row_bytes = ROW_HEADER_BYTES + bytes.len();
+        let is_above = id >= self.end;
+        plant!(space, ReusedInPlace, is_above = self.at(space.segment(), spot).is_none());
+        if is_above && !spot.page.is_none() {
+            let head = head(space.segment(), spot.page);
+            if head.rows == PLACES && row_bytes <= head.row_bytes {
+                return self.write_in_place(space, id, (spot, head), creation, length, bytes);
+            }
+        }
+        let (page, head) = self.make_room(space, id, spot, rounded(row_bytes));
+        let row = &mut edit(space, page, head)[head.start(spot.place.into())..][..row_bytes];
+        fill_row(row, creation, length, bytes);
+        self.end = self.end.max(id + 1);
+    }
+
+    /// Writes a row above the mark into a page that has a place for it, and raises the mark.
+    #[inline(always)]
+    fn write_in_place(
+        &mut self,
+        space: &mut Space,
+        id: u64,
+        (Spot { page, place }, head): (Spot, Head),
+        creation: u64,
+        length: u32,
+        bytes: &[u8],
+    ) {
+        let row_bytes = ROW_HEADER_BYTES + bytes.len();
+        assert!(head.rows == PLACES && row_bytes <= head.row_bytes, "row {id} would move others");
+        // SAFETY: it is a page with this header, and no frozen version has so high an id.
+        let row = unsafe { space.above_mark(page, head.start(place.into()), row_bytes) };
+        fill_row(row, creation, length, bytes);
+        let held = head.held | 1 << place;
+        head_word(space.segment(), page).store(Head { held, ..head }.encoded());
+        self.end = self.end.max(id + 1);
     }
 
     /// A page that may be changed and has a row of `row_bytes` at the place of `id`.
-    fn make_room(&mut self, space: &mut Space, id: u64, row_bytes: usize) -> (Address, Head) {
-        let Spot { page, place } = self.spot(space.segment(), id);
+    fn make_room(
+        &mut self,
+        space: &mut Space,
+        id: u64,
+        Spot { page, place }: Spot,
+        row_bytes: usize,
+    ) -> (Address, Head) {
         let place = usize::from(place);
         if page.is_none() {
             // A table that is being filled continues behind a full page; other inserts fill gaps.
@@ -438,7 +526,7 @@ impl Rows {
                         (new.start(place), PAGE_HEADER_BYTES + old.count() * old.row_bytes);
                     bytes.copy_within(start..end, start + old.row_bytes);
                 }
-                bytes[8..16].copy_from_slice(&new.encoded());
+                bytes[8..16].copy_from_slice(&new.encoded().to_ne_bytes());
             }
             return (page, new);
         }
@@ -460,8 +548,12 @@ impl Rows {
         }
         self.irregular += u32::from(!self.is_regular(head));
         let page = self.runs.create(space, id / PLACES as u64, head, self.irregular == 0);
-        edit(space, page, head)[8..16].copy_from_slice(&head.encoded());
-        self.pages.set(space, id / PLACES as u64, page.0);
+        edit(space, page, head)[8..16].copy_from_slice(&head.encoded().to_ne_bytes());
+        if id - id % PLACES as u64 >= self.end {
+            self.pages.append(space, id / PLACES as u64, page.0);
+        } else {
+            self.pages.set(space, id / PLACES as u64, page.0);
+        }
         self.usual_bytes = head.row_bytes as u32;
         self.longest_bytes = self.longest_bytes.max(self.usual_bytes);
         page
@@ -486,10 +578,11 @@ impl Rows {
         space.retire(page, head.units());
     }
 
+    #[inline(always)]
     fn own(&mut self, space: &mut Space, id: u64, page: Address, head: Head) -> Address {
         let owned = own_object(space, page, head.units());
         if owned != page {
-            self.pages.set(space, id / PLACES as u64, owned.0);
+            self.pages.set_within(space, id / PLACES as u64, owned.0);
         }
         owned
     }
@@ -510,7 +603,7 @@ impl Rows {
             let (start, end) = (old.start(place), PAGE_HEADER_BYTES + old.count() * old.row_bytes);
             bytes.copy_within(start + old.row_bytes..end, start);
         }
-        bytes[8..16].copy_from_slice(&new.encoded());
+        bytes[8..16].copy_from_slice(&new.encoded().to_ne_bytes());
     }
 
     /// True if two ids have the same page.
@@ -521,7 +614,7 @@ impl Rows {
     /// After a committed change of a record: shrinks its page to fit the remaining rows, and frees
     /// an empty page.
     pub(crate) fn tidy(&mut self, space: &mut Space, id: u64, is_removed: bool) {
-        let Spot { page, .. } = self.spot(space.segment(), id);
+        let Spot { mut page, .. } = self.spot(space.segment(), id);
         if page.is_none() {
             return;
         }
@@ -533,6 +626,8 @@ impl Rows {
         let mut rows = self.measure(space.segment(), page);
         while old.row_bytes > ROW_MIN && is_too_long(rows.longest, rows.count, rows.bytes) {
             self.move_out(space, id - id % PLACES as u64 + u64::from(rows.longest_place));
+            // A page that was only written above the mark has been copied now.
+            page = self.spot(space.segment(), id).page;
             rows = self.measure(space.segment(), page);
         }
         let is_sparse = is_removed && 2 * rows.count <= old.rows;
@@ -573,9 +668,10 @@ impl Rows {
         if self.bundles.are_used() {
             return self.bundles.next_from(segment, id);
         }
+        let last = self.end.checked_sub(1)? / PLACES as u64;
         let (mut number, mut places) = (id / PLACES as u64, u8::MAX << (id % PLACES as u64));
         loop {
-            let (found, page) = self.pages.next_from(segment, number)?;
+            let (found, page) = self.pages.next_between(segment, number, last)?;
             let places_there = if found == number { places } else { u8::MAX };
             let held = head(segment, Address(page)).held & places_there;
             if held != 0 {
@@ -590,6 +686,7 @@ impl Rows {
         if self.bundles.are_used() {
             return self.bundles.last_to(segment, id);
         }
+        let id = id.min(self.end.checked_sub(1)?);
         let above = u8::MAX << (id % PLACES as u64) << 1;
         let (mut number, mut places) = (id / PLACES as u64, !above);
         loop {
@@ -610,8 +707,11 @@ impl Rows {
         page: Address,
         place: u32,
     ) -> Option<(u64, Stored<'s>)> {
-        let stored = self.at(segment, Spot { page, place: place as u8 })?;
-        Some((number * PLACES as u64 + u64::from(place), stored))
+        let id = number * PLACES as u64 + u64::from(place);
+        if id >= self.end {
+            return None;
+        }
+        Some((id, self.at(segment, Spot::of(page, id))?))
     }
 
     /// Adds the roots of all its objects to `pieces`. No copy of it may be changed afterwards.

@@ -53,7 +53,7 @@ impl Address {
 }
 
 /// Plain data that begins with the number of the version it was born in.
-pub(crate) trait Object: FromBytes + IntoBytes + Immutable + Sized {
+pub(crate) trait Object: FromBytes + IntoBytes + Sized {
     /// Its size in units, rounded up.
     const UNITS: u32 = size_of::<Self>().div_ceil(UNIT_BYTES) as u32;
 }
@@ -245,6 +245,12 @@ impl Segment {
         unsafe { mark(start, units as usize * UNIT_BYTES) };
     }
 
+    #[inline(always)]
+    fn show_loom(&self, _at: Address, _offset: usize, _length: usize, _is_write: bool) {
+        #[cfg(loom)]
+        crate::shadow::access(_at.0 as usize * UNIT_BYTES + _offset, _length, _is_write);
+    }
+
     /// Its size, in units.
     pub(crate) fn units(&self) -> u32 {
         self.units
@@ -263,10 +269,11 @@ impl Segment {
     ///
     /// # Safety
     ///
-    /// There is an object of this type, and it is neither changed nor freed while the reference
-    /// lives.
+    /// There is an object of this type. While the reference lives it is not freed, and nothing in
+    /// it changes but the words of `mark`.
     #[inline]
     pub(crate) unsafe fn get<T: Object>(&self, at: Address) -> &T {
+        self.show_loom(at, 0, size_of::<T>(), false);
         // SAFETY: it is there and at rest, says the caller; 16 bytes are alignment enough for all
         // objects, and any bytes are a valid one.
         unsafe { &*self.at(at, size_of::<T>()).cast::<T>() }
@@ -279,6 +286,7 @@ impl Segment {
     /// There is an object of this type, and no other reference to it exists while this one lives.
     #[allow(clippy::mut_from_ref)] // it changes the memory behind the segment, not the segment
     pub(crate) unsafe fn get_mut<T: Object>(&self, at: Address) -> &mut T {
+        self.show_loom(at, 0, size_of::<T>(), true);
         // SAFETY: as in `get`; that it is the only reference says the caller.
         unsafe { &mut *self.at(at, size_of::<T>()).cast::<T>() }
     }
@@ -287,9 +295,10 @@ impl Segment {
     ///
     /// # Safety
     ///
-    /// The object is that long, and it is neither changed nor freed while the reference lives.
+    /// The object is that long. While the reference lives it is not freed, and these bytes stay.
     pub(crate) unsafe fn bytes(&self, at: Address, offset: usize, length: usize) -> &[u8] {
-        // SAFETY: inside of one object at rest, says the caller.
+        self.show_loom(at, offset, length, false);
+        // SAFETY: inside of one object, and at rest, says the caller.
         unsafe { std::slice::from_raw_parts(self.at(at, offset + length).add(offset), length) }
     }
 
@@ -297,10 +306,11 @@ impl Segment {
     ///
     /// # Safety
     ///
-    /// The object is that long, and no other reference to it exists while this one lives.
+    /// The object is that long, and no other reference to these bytes exists while this one lives.
     #[allow(clippy::mut_from_ref)] // as `get_mut`
     pub(crate) unsafe fn bytes_mut(&self, at: Address, offset: usize, length: usize) -> &mut [u8] {
-        // SAFETY: inside of one object that only the caller uses.
+        self.show_loom(at, offset, length, true);
+        // SAFETY: inside of one object, and only the caller uses them.
         unsafe { std::slice::from_raw_parts_mut(self.at(at, offset + length).add(offset), length) }
     }
 
@@ -313,6 +323,7 @@ impl Segment {
     pub(crate) unsafe fn copy(&self, from: Address, to: Address, units: u32) {
         let bytes = units as usize * UNIT_BYTES;
         let (source, target) = (self.at(from, bytes), self.at(to, bytes));
+        self.show_loom(to, 0, bytes, true);
         // SAFETY: two different places given out by the slab, which never overlap.
         unsafe { std::ptr::copy_nonoverlapping(source, target, bytes) };
     }

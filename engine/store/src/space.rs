@@ -4,7 +4,7 @@
 //! Versions are numbered. An object is *born* in the version that is being made when it is
 //! allocated, and *dies* in the one whose making removes it; every version in `birth..death` can
 //! see it. So no reader sees an object born in the version being made, and it is changed in place.
-//! Any other object is copied first and dies.
+//! Any other object is copied first and dies, unless it is only added to: see `mark`.
 //!
 //! Reclamation is exact, without reference counts and grace periods. A dead object is needed as
 //! long as a live snapshot `s` has `birth <= s < death`. It waits in the list of the newest such
@@ -24,7 +24,7 @@
 //! not, since its move needs a file descriptor, which the program may have used up.
 //!
 //! Invariants:
-//! 1. no byte of an object changes once a version that can see it is frozen;
+//! 1. no byte that a frozen version can return changes;
 //! 2. an object is freed once, when no live snapshot can see it;
 //! 3. only the owner of the space allocates, copies, or frees.
 #![allow(unsafe_code)]
@@ -273,8 +273,9 @@ impl Space {
     /// A new object like `object`, born now.
     pub(crate) fn create<T: Object>(&mut self, object: &T) -> Address {
         let at = self.take(T::UNITS);
-        // SAFETY: the slab gave this place out just now, and it is large enough.
-        unsafe { self.segment.bytes_mut(at, 0, size_of::<T>()) }.copy_from_slice(object.as_bytes());
+        // SAFETY: the slab gave this place out just now, and it is large enough. The model
+        // is plain data, and no other thread has it.
+        unsafe { std::ptr::copy_nonoverlapping(object, self.segment.get_mut(at), 1) };
         self.set_birth(at);
         at
     }
@@ -420,6 +421,22 @@ impl Space {
         debug_assert_eq!(self.birth(at), self.version, "an older version would change");
         // SAFETY: as in `edit`.
         unsafe { self.segment.bytes_mut(at, 0, bytes) }
+    }
+
+    /// `length` bytes from `start` on of an object that frozen versions may share.
+    ///
+    /// # Safety
+    ///
+    /// There is a live object, long enough. These bytes are above the mark: see `mark`.
+    #[inline]
+    pub(crate) unsafe fn above_mark(
+        &mut self,
+        at: Address,
+        start: usize,
+        length: usize,
+    ) -> &mut [u8] {
+        // SAFETY: no reader refers to them, and the result borrows the space.
+        unsafe { self.segment.bytes_mut(at, start, length) }
     }
 
     /// Copies bytes from one place of an object to a place of another, which was born in this

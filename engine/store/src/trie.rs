@@ -12,6 +12,8 @@
 //! A bucket is eight lines of the cache. An entry stands in the line that the last three bits of
 //! its hash name, or where that is full in one of the next ones: a lookup mostly waits for one.
 //!
+//! An entry with a new highest id is added to its bucket in place: see `mark`.
+//!
 //! The trie knows hashes and ids, not keys: the caller compares the record. At its maximum depth a
 //! full bucket refuses; hashes are keyed at random, so that needs 63 keys equal in 30 bits that no
 //! user can choose. The caller keeps refused entries elsewhere.
@@ -23,8 +25,9 @@
 
 use std::hint::select_unpredictable;
 
-use zerocopy::{FromBytes, Immutable, IntoBytes};
+use zerocopy::{FromBytes, FromZeros, Immutable, IntoBytes};
 
+use crate::mark::{Word32, Word64};
 use crate::rubble::Piece;
 use crate::segment::{Address, Object, Segment};
 use crate::space::Space;
@@ -46,6 +49,8 @@ pub(crate) struct Trie {
     root: Address,
     /// How many inner nodes and buckets there are.
     nodes: u32,
+    /// The highest id that it ever had.
+    mark: u32,
 }
 
 #[derive(FromBytes, IntoBytes, Immutable)]
@@ -58,25 +63,53 @@ struct Inner {
     ways: [u32; WAYS],
 }
 
-#[derive(FromBytes, IntoBytes, Immutable)]
+#[derive(FromBytes, IntoBytes)]
 #[repr(C)]
 pub(crate) struct Bucket {
     birth: u64,
-    count: u32,
+    count: Word32,
     /// How often the 32 ways of its inner node were halved for it: it serves 32 >> depth.
     depth: u32,
-    entries: [Entry; BUCKET_MAX],
+    entries: [Word64; BUCKET_MAX],
 }
 
-#[derive(Clone, Copy, FromBytes, IntoBytes, Immutable)]
-#[repr(C)]
-struct Entry {
-    hash: u32,
-    /// 0 where there is no entry.
-    id: u32,
-}
+/// A hash and an id in one word. A reader that saw only half of a new entry could take it for an
+/// older one with the same hash.
+#[derive(Clone, Copy)]
+struct Entry(u64);
 
-const NO_ENTRY: Entry = Entry { hash: 0, id: 0 };
+impl Entry {
+    #[inline]
+    fn new(hash: u32, id: u32) -> Entry {
+        Entry(u64::from(id) << 32 | u64::from(hash))
+    }
+
+    #[inline]
+    fn at(word: &Word64) -> Entry {
+        Entry(word.load())
+    }
+
+    #[inline]
+    fn hash(self) -> u32 {
+        self.0 as u32
+    }
+
+    #[inline]
+    fn id(self) -> u32 {
+        (self.0 >> 32) as u32
+    }
+
+    #[inline]
+    fn is_none(self) -> bool {
+        self.0 == 0
+    }
+
+    /// True if it is an entry, and a version with this mark has it.
+    #[inline]
+    fn is_up_to(self, mark: u32) -> bool {
+        self.id().wrapping_sub(1) < mark
+    }
+}
 
 /// Entries in a line of the cache, where the header takes the place of two.
 const LINE: usize = 8;
@@ -97,7 +130,8 @@ fn inner(segment: &Segment, at: Address) -> &Inner {
 
 #[inline]
 fn bucket(segment: &Segment, at: Address) -> &Bucket {
-    // SAFETY: ways with their bit in `buckets` lead to buckets; for the rest see `inner`.
+    // SAFETY: ways with their bit in `buckets` lead to buckets. The caller holds a frozen version
+    // or the space itself, so at most `push` stores to its words meanwhile.
     unsafe { segment.get(at) }
 }
 
@@ -158,58 +192,86 @@ fn home(hash: u32) -> usize {
 }
 
 impl Bucket {
-    fn new(depth: u32) -> Bucket {
-        Bucket { birth: 0, count: 0, depth, entries: [NO_ENTRY; BUCKET_MAX] }
+    #[inline]
+    fn count(&self) -> usize {
+        self.count.load() as usize
     }
 
-    /// Adds an entry; there is room for it.
-    fn push(&mut self, hash: u32, id: u32) {
+    /// Adds an entry; there is room for it. The bucket is owned, or the id is above the mark.
+    #[inline]
+    fn push(&self, hash: u32, id: u32) {
         debug_assert!(id != 0, "0 is no id");
-        let mut places = (home(hash)..home(hash) + LINES).flat_map(places);
-        let free = places.find(|at| self.entries[*at].id == 0);
-        self.entries[free.expect("a bucket that is full is halved")] = Entry { hash, id };
-        self.count += 1;
+        let count = self.count();
+        assert!(count < BUCKET_MAX, "a bucket that is full is halved");
+        let mut at = places(home(hash)).start;
+        while !Entry::at(&self.entries[at]).is_none() {
+            at = if at + 1 == BUCKET_MAX { 0 } else { at + 1 };
+        }
+        self.entries[at].store(Entry::new(hash, id).0);
+        self.count.store(count as u32 + 1);
     }
 
     /// The id that [`Candidates`] gives first.
-    #[inline]
-    fn first(&self, hash: u32) -> Option<u32> {
+    #[inline(always)]
+    fn first(&self, hash: u32, mark: u32) -> Option<u32> {
         // Which place has the hash cannot be predicted, so the line is read without a branch. The
         // first line is shorter: it repeats two of its places rather than touch the next line.
         let end = (home(hash) + 1) * LINE - HEADER;
         let (low, high) = (end.saturating_sub(LINE), end - (LINE - HEADER));
-        let line = self.entries[low..low + HEADER].iter().chain(&self.entries[high..end]);
-        let pick = |id, entry: &Entry| select_unpredictable(entry.hash == hash, entry.id, id);
-        match line.rev().fold(0, pick) {
-            0 => self.first_anywhere(hash),
-            id => Some(id),
+        let line = self.entries[low..low + HEADER].iter().chain(&self.entries[high..end - 1]);
+        let pick = |other, entry: Entry| select_unpredictable(entry.hash() == hash, entry, other);
+        let found = line.rev().map(Entry::at).fold(Entry::at(&self.entries[end - 1]), pick);
+        if found.hash() == hash && found.is_up_to(mark) {
+            return Some(found.id());
         }
+        // No entry of the line has the hash, and its last place is empty, so none has overflowed.
+        if found.is_none() && hash != 0 {
+            return None;
+        }
+        self.first_anywhere(hash, mark)
     }
 
     #[inline(never)]
-    fn first_anywhere(&self, hash: u32) -> Option<u32> {
-        Candidates::new(Some(self), hash).next()
+    fn first_anywhere(&self, hash: u32, mark: u32) -> Option<u32> {
+        Candidates::new(Some(self), hash, mark).next()
     }
 
-    fn entries(&self) -> impl Iterator<Item = (u32, u32)> + '_ {
-        let entries = self.entries.iter().filter(|entry| entry.id != 0);
-        entries.map(|entry| (entry.hash, entry.id))
+    fn entries(&self) -> impl Iterator<Item = Entry> + '_ {
+        self.entries.iter().map(Entry::at).filter(|entry| !entry.is_none())
     }
 
     /// Takes the entry at a place away.
     fn remove(&mut self, at: usize) {
         let line = places((at + HEADER) / LINE);
-        let was_full = self.entries[line].iter().all(|entry| entry.id != 0);
-        self.entries[at] = NO_ENTRY;
-        self.count -= 1;
+        let was_full = !self.entries[line].iter().map(Entry::at).any(Entry::is_none);
+        self.entries[at].set(0);
+        self.count.set(self.count.load() - 1);
         if was_full {
             // Entries that found no room here stand farther on, where no search would look any
             // more.
-            let all = std::mem::replace(&mut self.entries, [NO_ENTRY; BUCKET_MAX]);
-            self.count = 0;
-            let all = all.iter().filter(|entry| entry.id != 0);
-            all.for_each(|entry| self.push(entry.hash, entry.id));
+            [*self] = self.spread(|_| 0);
         }
+    }
+
+    /// Buckets like this one, each with the entries for which `choose` gives its position.
+    #[inline]
+    fn spread<const N: usize>(&self, choose: impl Fn(Entry) -> usize) -> [Bucket; N] {
+        let mut buckets = <[Bucket; N]>::new_zeroed();
+        // The used places of each line, so that no entry has to search for an empty one.
+        let mut used = [std::array::from_fn::<_, LINES, _>(|line| LINE - places(line).len()); N];
+        for entry in self.entries() {
+            let (which, mut line) = (choose(entry), home(entry.hash()));
+            while used[which][line] == LINE {
+                line = (line + 1) % LINES;
+            }
+            buckets[which].entries[line * LINE + used[which][line] - HEADER].set(entry.0);
+            used[which][line] += 1;
+        }
+        for (bucket, used) in buckets.iter_mut().zip(used) {
+            (bucket.birth, bucket.depth) = (self.birth, self.depth);
+            bucket.count.set((used.iter().sum::<usize>() - HEADER) as u32);
+        }
+        buckets
     }
 }
 
@@ -218,6 +280,7 @@ impl Bucket {
 pub(crate) struct Candidates<'s> {
     bucket: Option<&'s Bucket>,
     hash: u32,
+    mark: u32,
     /// The line to look at next, and how many there may be yet.
     next_line: usize,
     lines_left: usize,
@@ -226,8 +289,8 @@ pub(crate) struct Candidates<'s> {
 }
 
 impl<'s> Candidates<'s> {
-    fn new(bucket: Option<&'s Bucket>, hash: u32) -> Candidates<'s> {
-        Candidates { bucket, hash, next_line: home(hash), lines_left: LINES, found: 0 }
+    fn new(bucket: Option<&'s Bucket>, hash: u32, mark: u32) -> Candidates<'s> {
+        Candidates { bucket, hash, mark, next_line: home(hash), lines_left: LINES, found: 0 }
     }
 
     /// The next place with the hash, and the id there.
@@ -239,16 +302,18 @@ impl<'s> Candidates<'s> {
                 return None;
             }
             let mut is_full = true;
-            for (bit, entry) in bucket.entries[places(self.next_line)].iter().enumerate() {
-                self.found |= u32::from((entry.hash == self.hash) & (entry.id != 0)) << bit;
-                is_full &= entry.id != 0;
+            let line = bucket.entries[places(self.next_line)].iter().map(Entry::at);
+            for (bit, entry) in line.enumerate() {
+                let is_it = (entry.hash() == self.hash) & entry.is_up_to(self.mark);
+                self.found |= u32::from(is_it) << bit;
+                is_full &= !entry.is_none();
             }
             self.next_line += 1;
             self.lines_left = if is_full { self.lines_left - 1 } else { 0 };
         }
         let place = places(self.next_line - 1).start + self.found.trailing_zeros() as usize;
         self.found &= self.found - 1;
-        Some((place, bucket.entries[place].id))
+        Some((place, Entry::at(&bucket.entries[place]).id()))
     }
 }
 
@@ -284,13 +349,13 @@ impl Trie {
     #[inline]
     pub(crate) fn candidates<'s>(&self, segment: &'s Segment, hash: u32) -> Candidates<'s> {
         let bucket = self.bucket_of(segment, hash).map(|at| bucket(segment, at));
-        Candidates::new(bucket, hash)
+        Candidates::new(bucket, hash, self.mark)
     }
 
     /// The first of [`Trie::candidates`].
     #[inline]
     pub(crate) fn first(&self, segment: &Segment, hash: u32) -> Option<u32> {
-        bucket(segment, self.bucket_of(segment, hash)?).first(hash)
+        bucket(segment, self.bucket_of(segment, hash)?).first(hash, self.mark)
     }
 
     /// The first id that may be that of each hash, all at once: the processor waits for the memory
@@ -315,7 +380,7 @@ impl Trie {
                 count += 1;
             }
             for (place, hash, at) in &buckets[..count] {
-                found(*place, at.and_then(|at| bucket(segment, at).first(*hash)));
+                found(*place, at.and_then(|at| bucket(segment, at).first(*hash, self.mark)));
             }
             if count < AT_ONCE {
                 return;
@@ -350,9 +415,29 @@ impl Trie {
     }
 
     /// Adds an entry, which must not be there; false if its bucket is full at the maximum depth.
+    #[inline(always)]
     pub(crate) fn insert(&mut self, space: &mut Space, hash: u32, id: u32, most: usize) -> bool {
+        if id > self.mark {
+            self.mark = id;
+            let found = self.bucket_of(space.segment(), hash).map(|at| bucket(space.segment(), at));
+            if let Some(bucket) = found.filter(|bucket| bucket.count() < most.min(BUCKET_MAX)) {
+                bucket.push(hash, id);
+                return true;
+            }
+        }
+        self.insert_in_copy(space, hash, id, most)
+    }
+
+    /// Lets its readers take all entries.
+    #[cfg(feature = "planted-bugs")]
+    pub(crate) fn ignore_mark(&mut self) {
+        self.mark = u32::MAX;
+    }
+
+    #[inline(never)]
+    fn insert_in_copy(&mut self, space: &mut Space, hash: u32, id: u32, most: usize) -> bool {
         if self.root.is_none() {
-            let bucket = space.create(&Bucket::new(0));
+            let bucket = space.create(&Bucket::new_zeroed());
             let root = Inner::all(bucket);
             self.root = space.create(&root);
             self.nodes = 2;
@@ -363,7 +448,7 @@ impl Trie {
             let way = way_of(hash, level);
             let (count, depth) = {
                 let bucket = bucket(space.segment(), at);
-                (bucket.count as usize, bucket.depth)
+                (bucket.count(), bucket.depth)
             };
             if count < most.min(BUCKET_MAX) {
                 edit_bucket(space, at).push(hash, id);
@@ -464,12 +549,8 @@ fn halve(space: &mut Space, node: Address, way: usize, at: Address, level: u32) 
     let full = edit_bucket(space, at);
     let ways = group(way, full.depth);
     let middle = ways.start + ways.len() / 2;
-    let depth = full.depth + 1;
-    let (mut low, mut high) = (Bucket::new(depth), Bucket::new(depth));
-    for (hash, id) in full.entries() {
-        if way_of(hash, level) < middle { low.push(hash, id) } else { high.push(hash, id) }
-    }
-    low.birth = full.birth;
+    full.depth += 1;
+    let [low, high] = full.spread(|entry| usize::from(way_of(entry.hash(), level) >= middle));
     *full = low;
     let high = space.create(&high);
     edit_inner(space, node).lead(middle..ways.end, high);
@@ -482,7 +563,7 @@ fn join(space: &mut Space, node: Address, way: usize, at: Address) -> u32 {
     for spared in 0.. {
         let (count, depth) = {
             let bucket = bucket(space.segment(), at);
-            (bucket.count, bucket.depth)
+            (bucket.count(), bucket.depth)
         };
         if depth == 0 {
             return spared;
@@ -495,14 +576,14 @@ fn join(space: &mut Space, node: Address, way: usize, at: Address) -> u32 {
             return spared;
         }
         let sibling = bucket(space.segment(), other);
-        if sibling.depth != depth || (sibling.count + count) as usize > BUCKET_MAX / 2 {
+        if sibling.depth != depth || sibling.count() + count > BUCKET_MAX / 2 {
             return spared;
         }
-        let moved: Vec<(u32, u32)> = sibling.entries().collect();
+        let moved: Vec<Entry> = sibling.entries().collect();
         space.retire(other, Bucket::UNITS);
         let joined = edit_bucket(space, at);
         joined.depth -= 1;
-        moved.into_iter().for_each(|(hash, id)| joined.push(hash, id));
+        moved.into_iter().for_each(|entry| joined.push(entry.hash(), entry.id()));
         edit_inner(space, node).lead(group(way, depth - 1), at);
     }
     unreachable!("a bucket serves at most all ways")
@@ -519,8 +600,9 @@ mod tests {
         #[test]
         fn a_bucket_finds_its_entries(
             steps in prop::collection::vec((any::<bool>(), 0..16_u32, 1..99_u32), 1..300),
+            mark in 0..150_u32,
         ) {
-            let mut bucket = Bucket::new(0);
+            let mut bucket = Bucket::new_zeroed();
             let mut model: Vec<(u32, u32)> = Vec::new();
             for (is_new, hash, id) in steps {
                 // Half of all belong to two lines, so that these are full most of the time.
@@ -530,19 +612,19 @@ mod tests {
                     bucket.push(hash, id);
                     model.push((hash, id));
                 } else if let Some(here) = here {
-                    let mut candidates = Candidates::new(Some(&bucket), hash);
+                    let mut candidates = Candidates::new(Some(&bucket), hash, u32::MAX);
                     let mut places = std::iter::from_fn(|| candidates.next_place());
                     let place = places.find(|(_, found)| *found == id);
                     let (place, _) = place.expect("it is there");
                     bucket.remove(place);
                     model.swap_remove(here);
                 }
-                prop_assert_eq!(bucket.count as usize, model.len());
+                prop_assert_eq!(bucket.count(), model.len());
                 for hash in 0..16 {
-                    let mut found: Vec<u32> = Candidates::new(Some(&bucket), hash).collect();
-                    prop_assert_eq!(bucket.first(hash), found.first().copied());
+                    let mut found: Vec<u32> = Candidates::new(Some(&bucket), hash, mark).collect();
+                    prop_assert_eq!(bucket.first(hash, mark), found.first().copied());
                     let ids = model.iter().filter(|entry| entry.0 == hash).map(|entry| entry.1);
-                    let mut expected: Vec<u32> = ids.collect();
+                    let mut expected: Vec<u32> = ids.filter(|id| *id <= mark).collect();
                     found.sort_unstable();
                     expected.sort_unstable();
                     prop_assert_eq!(found, expected);

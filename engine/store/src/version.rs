@@ -6,9 +6,9 @@
 //! takes a version that no reader pins any more, and copies the roots that have changed since. So
 //! its cost depends neither on the data nor on the number of tables.
 //!
-//! Invariants: versions are numbered without gaps; a region that a version shows is not changed in
-//! place any more, since its space goes on with the next number; a region belongs to one writer for
-//! ever, because only that one knows which snapshots see it.
+//! Invariants: versions are numbered without gaps; what a version shows is not changed in place any
+//! more, since its space goes on with the next number; a region belongs to one writer for ever,
+//! because only that one knows which snapshots see it.
 
 mod old;
 pub(crate) mod sharing;
@@ -17,6 +17,8 @@ use std::borrow::Cow;
 use std::mem::needs_drop;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use quorate_planted::plant;
 
 use crate::pins::{Head, Held, Paused, Pinned, Publisher, Session};
 use crate::reader::Reader;
@@ -228,12 +230,19 @@ impl<M> Writer<M> {
 
     fn freeze(&mut self, meta: M) -> Box<Version<M>> {
         self.assert_own_regions();
-        let Some(mut version) = self.spare.pop() else {
-            return Box::new(Version::new(meta, self.regions.each_ref().map(Frozen::of)));
+        let mut version = match self.spare.pop() {
+            Some(mut spare) => {
+                (spare.meta, *spare.is_ended.get_mut(), spare.is_held) = (meta, false, false);
+                spare
+            }
+            None => Box::new(Version::new(meta, self.regions.each_ref().map(Frozen::of))),
         };
-        (version.meta, *version.is_ended.get_mut(), version.is_held) = (meta, false, false);
         for (frozen, region) in version.regions.iter_mut().zip(&self.regions) {
             self.outdated_roots += frozen.renew(region);
+            plant!(region.space(), RowMarkIgnored, frozen.tables.to_mut()[0].records.ignore_mark());
+            plant!(region.space(), TrieMarkIgnored, {
+                frozen.indexes.to_mut().iter_mut().for_each(|index| index.trie.ignore_mark());
+            });
         }
         version
     }

@@ -175,7 +175,9 @@ fn statistics_name_the_oldest_snapshot() {
     let mut reader = db.connect().unwrap();
     let snapshot = reader.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
     insert();
-    insert();
+    assert_eq!(db.statistics().retired_bytes, 0, "an insert copies no page");
+    let (first, _) = snapshot.scan("Thing").unwrap().next().unwrap();
+    db.transact(Isolation::Snapshot, |tx| tx.delete(first)).unwrap();
     assert_eq!(db.statistics().oldest_snapshot, Index(1));
     assert!(db.statistics().retired_bytes > 0);
     snapshot.rollback();

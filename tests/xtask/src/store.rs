@@ -34,11 +34,11 @@ const VALGRIND: &str = "--config=target.'cfg(unix)'.runner = \
 const CHECKS: &[Check] = &[
     Check {
         name: "loom",
-        what: "pins in every interleaving of threads; without its fence the writer must fail",
+        what: "pins and marks in every interleaving of threads; the planted bugs must be found",
         is_usual: true,
         install: || true,
         cargo: process::cargo,
-        commands: &[&["--test=pins"], &["--test=pins", "--features=planted-bugs"]],
+        commands: &[&["--test=pins"], &["--test=pins", "--test=marks", "--features=planted-bugs"]],
         variables: &[
             ("RUSTFLAGS", "--cfg loom"),
             ("CARGO_TARGET_DIR", "target/loom"),

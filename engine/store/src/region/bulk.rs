@@ -4,21 +4,41 @@
 use std::ops::Range;
 
 use super::{Region, Step, keep};
-use crate::rows::{Rows, outer_of};
+use crate::rows::{Rows, Stored, outer_of};
 
 impl Region {
     /// [`Region::put_record`] for a record that is there and has this creation.
     pub fn update_record(&mut self, table: usize, id: u64, creation: u64, image: &[u8]) {
-        let Region { space, tables, undo, .. } = self;
-        let note = |row: &[u8]| {
-            if undo.is_on {
-                let old = Some(keep(&mut undo.kept, row));
-                undo.steps.push(Step::Record { table, id, old, is_removed: false });
-            }
-        };
-        if !tables[table].records.overwrite(space, id, image, note) {
+        if !self.overwrite_record(table, id, image, |_| true) {
             self.put_record(table, id, creation, image);
         }
+    }
+
+    /// Gives a short record another image of its length, if `agrees` says so after it has seen the
+    /// old one. False, and nothing changes, otherwise; `agrees` may not have been asked then.
+    #[inline(always)]
+    pub fn overwrite_record(
+        &mut self,
+        table: usize,
+        id: u64,
+        image: &[u8],
+        agrees: impl FnOnce(Stored<'_>) -> bool,
+    ) -> bool {
+        let Region { space, tables, undo, .. } = self;
+        tables[table].records.overwrite(
+            space,
+            id,
+            image,
+            #[inline(always)]
+            |old, row| {
+                let is_agreed = agrees(old);
+                if is_agreed && undo.is_on {
+                    let old = Some(keep(&mut undo.kept, row));
+                    undo.steps.push(Step::Row { table, id, old });
+                }
+                is_agreed
+            },
+        )
     }
 
     /// Gives a long record a new image without another copy of it: `new`, with places of the old

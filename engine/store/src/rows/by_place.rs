@@ -26,6 +26,10 @@ impl<'s> ByPlace<'s> {
     #[inline(always)]
     pub fn after(&mut self, id: u64) -> Option<(u64, Stored<'s>)> {
         let (id, segment, rows) = (id + 1, self.segment, self.rows);
+        // The remembered page may have rows above the mark.
+        if id >= rows.end {
+            return rows.next_from(segment, id);
+        }
         if id / PLACES as u64 != self.number {
             self.number = id / PLACES as u64;
             self.page = rows.spot(segment, id).page;
