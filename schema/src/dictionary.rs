@@ -12,6 +12,7 @@
 //! * a replicated class refers to no local one.
 
 use crate::change::past::Past;
+use crate::class_names::ClassNames;
 use crate::clustering::Clustering;
 use crate::ddl::spelled;
 use crate::derived::Recipes;
@@ -44,6 +45,7 @@ pub struct FieldId(pub u32);
 pub struct Dictionary {
     pub(crate) name: String,
     pub(crate) classes: Vec<ClassDef>,
+    pub(crate) class_names: ClassNames,
     pub(crate) enums: Vec<EnumDef>,
     pub(crate) structs: Vec<StructDef>,
     /// Where each index lives: (class, position in the class), by [`IndexId`].
@@ -233,6 +235,7 @@ impl Dictionary {
         let (past, clustering) = (Past::default(), Clustering::none(classes.len()));
         Dictionary {
             name,
+            class_names: ClassNames::of(&classes),
             classes,
             enums,
             structs,
@@ -279,7 +282,7 @@ impl Dictionary {
 
     /// The class with this name.
     pub fn class_by_name(&self, name: &str) -> Option<&ClassDef> {
-        self.classes.iter().find(|class| class.name == name)
+        self.class_names.find(&self.classes, name)
     }
 
     /// The class with the name of `other`, a class of another dictionary.

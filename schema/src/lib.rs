@@ -17,6 +17,7 @@ pub mod bytes;
 #[doc(hidden)]
 pub mod calendar;
 mod change;
+mod class_names;
 mod clustering;
 mod convert;
 mod ddl;
