@@ -34,7 +34,7 @@ pub(crate) fn outcome(id: TransactionId, visible: Index) -> Outcome {
 pub(crate) fn commit(
     shared: &Shared,
     dictionary: &Dictionary,
-    mut write_set: WriteSet<'_>,
+    write_set: &mut WriteSet<'_>,
     (reads, local_reads): (&ReadSet, &ReadSet),
     (snapshot, open_writer): (Pinned<'_>, Option<OpenWriter<'_>>),
 ) -> Result<(Index, TransactionId, Vec<Given>), Refusal> {
@@ -45,7 +45,7 @@ pub(crate) fn commit(
     let footprint_of = |set: &WriteSet<'_>| set.footprint_in(dictionary, shared.key_points);
     // Computed before the lock is taken, so that other writers need not wait for it.
     let is_overtaken = shared.visible.load(Ordering::Relaxed) != read.index.0;
-    let mut footprint = is_overtaken.then(|| footprint_of(&write_set));
+    let mut footprint = is_overtaken.then(|| footprint_of(write_set));
     let mut writer = shared.writer.lock();
     writer.expect_dictionary(read)?;
     let index = writer.root().index.next();
@@ -57,19 +57,19 @@ pub(crate) fn commit(
     let verdict = if writer.root().index == write_set.snapshot {
         writer.expect_room(write_set.byte_delta)
     } else {
-        let footprint = footprint.get_or_insert_with(|| footprint_of(&write_set));
+        let footprint = footprint.get_or_insert_with(|| footprint_of(write_set));
         writer.decide_at_once(write_set.snapshot, write_set.isolation, footprint, reads)
     };
-    let verdict = verdict.or_else(|refusal| writer.try_reserve(refusal, None, &write_set));
-    shared.expiry.review(verdict, &writer.sweeps, (write_set.snapshot, &write_set, reads))?;
+    let verdict = verdict.or_else(|refusal| writer.try_reserve(refusal, None, write_set));
+    shared.expiry.review(verdict, &writer.sweeps, (write_set.snapshot, write_set, reads))?;
     drop((snapshot, open_writer));
-    writer.make_room(&write_set)?;
+    writer.make_room(write_set)?;
     let given = writer
-        .apply_unobserved(dictionary, index, &write_set)
+        .apply_unobserved(dictionary, index, write_set)
         .expect("a write set that was certified under this lock fits the state");
     shared.publish(&mut writer);
     if !shared.forget_history(&mut writer, || true) {
-        writer.observe_alone(&footprint.unwrap_or_else(|| footprint_of(&write_set)));
+        writer.observe_alone(&footprint.unwrap_or_else(|| footprint_of(write_set)));
     }
     Ok((index, id, given))
 }

@@ -453,7 +453,7 @@ impl Shared {
     }
 
     /// Ends the oldest readers if they keep too much memory. True if the database stays crowded.
-    #[inline]
+    #[inline(always)]
     fn limit_readers(&self, writer: &mut Writer) -> bool {
         let is_crowded = writer.limit_readers();
         if self.is_crowded.0.load(Ordering::Relaxed) != is_crowded {
@@ -487,6 +487,7 @@ impl Shared {
 
     /// Forgets the history if no transaction can need it and `is_idle` reports that no submission
     /// is pending. `writer` is this database's writer.
+    #[inline(always)]
     pub(crate) fn forget_history(
         &self,
         writer: &mut Writer,

@@ -12,6 +12,8 @@
 use quorate_schema::{ClassId, Dictionary, IndexId};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64, xxh3_64_with_seed, xxh3_128, xxh3_128_with_seed};
 
+use crate::Handle;
+
 const POINT_RECORD: u8 = 1;
 const POINT_UNIQUE_KEY: u8 = 2;
 const POINT_MEMBERSHIP: u8 = 3;
@@ -69,9 +71,25 @@ pub(crate) fn kept_point(class: ClassId) -> u64 {
 
 /// One record's term of the state hash.
 pub(crate) fn record_digest(class: ClassId, id: u64, creation: u64, image: &[u8]) -> u128 {
+    xxh3_128_with_seed(image, record_seed(class, id, creation))
+}
+
+/// What a new image of a record adds to the state hash.
+#[inline(always)]
+pub(crate) fn update_digest(
+    Handle { class, id, creation }: Handle,
+    old: &[u8],
+    new: &[u8],
+) -> u128 {
+    let seed = record_seed(class, id, creation);
+    xxh3_128_with_seed(new, seed).wrapping_sub(xxh3_128_with_seed(old, seed))
+}
+
+#[inline(always)]
+fn record_seed(class: ClassId, id: u64, creation: u64) -> u64 {
     // Class 4, id 8, creation 8 and four zeros, put together as the words that are hashed.
     let words = [u64::from(class.0) | id << 32, id >> 32 | creation << 32, creation >> 32];
-    xxh3_128_with_seed(image, xxh3_64(words.map(u64::to_le_bytes).as_flattened()))
+    xxh3_64(words.map(u64::to_le_bytes).as_flattened())
 }
 
 /// The term of the state hash for one place in the free list of a class.

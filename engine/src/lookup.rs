@@ -27,7 +27,9 @@ pub struct Lookup {
 /// The facts about an index that lookups need, computed once for each dictionary.
 pub(crate) struct Indexed {
     position: usize,
-    is_single: bool,
+    pub(crate) is_single: bool,
+    /// The position of a tree whose keys are equal exactly if these are: itself, or its twin.
+    pub(crate) tree: Option<usize>,
     /// False if it is not unique, or is a tree with the same key as a unique hash index, which is
     /// faster to check.
     pub(crate) needs_check: bool,
@@ -41,7 +43,8 @@ impl Indexed {
         let indexed = |(position, index)| {
             let is_single = ClassView::is_single(dictionary, index);
             let form = dictionary.key_form(index).filter(|_| is_single);
-            Indexed { position, is_single, needs_check: needs_check(dictionary, index), form }
+            let (tree, needs_check) = (tree_of(dictionary, index), needs_check(dictionary, index));
+            Indexed { position, is_single, tree, needs_check, form }
         };
         let classes = dictionary.classes().iter();
         classes.flat_map(|class| class.indexes.iter().enumerate()).map(indexed).collect()
@@ -49,15 +52,25 @@ impl Indexed {
 }
 
 fn needs_check(dictionary: &Dictionary, index: &IndexDef) -> bool {
-    let is_twin = |other: &IndexDef| {
-        let paths = other.parts.iter().map(|part| &part.path);
-        other.unique
-            && other.kind == IndexKind::Hash
-            && paths.eq(index.parts.iter().map(|part| &part.path))
-            && dictionary.is_plain(index)
-    };
     let all = &dictionary.classes()[index.class.0 as usize].indexes;
-    index.unique && (index.kind == IndexKind::Hash || !all.iter().any(is_twin))
+    index.unique && !all.iter().any(|other| are_twins(dictionary, index, other))
+}
+
+fn tree_of(dictionary: &Dictionary, index: &IndexDef) -> Option<usize> {
+    let all = &dictionary.classes()[index.class.0 as usize].indexes;
+    all.iter().position(|other| match index.kind {
+        IndexKind::Tree => other.id == index.id,
+        IndexKind::Hash => dictionary.is_plain(index) && are_twins(dictionary, other, index),
+    })
+}
+
+/// True for a plain tree and a unique hash index of the same fields.
+fn are_twins(dictionary: &Dictionary, tree: &IndexDef, hash: &IndexDef) -> bool {
+    let paths = hash.parts.iter().map(|part| &part.path);
+    (tree.kind, hash.kind) == (IndexKind::Tree, IndexKind::Hash)
+        && hash.unique
+        && paths.eq(tree.parts.iter().map(|part| &part.path))
+        && dictionary.is_plain(tree)
 }
 
 impl Lookup {

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use crate::{Access, CommitError, Committed, Connection, Error, Isolation, Transaction};
+use crate::{
+    Access, CommitError, CommitOptions, Committed, Connection, Error, Isolation, Transaction,
+};
 
 /// The first attempts only yield to other threads, without a pause.
 const EAGER_ATTEMPTS: u32 = 4;
@@ -20,17 +22,24 @@ pub(crate) fn transact<R>(
     let mut attempts = 0;
     let mut series = 0;
     loop {
-        let transaction = connection.begin(Access::ReadWrite, isolation)?;
+        // It stays in its `Result`, since moving it takes long.
+        let mut begun = connection.begin_into(Access::ReadWrite, isolation, |begun| begun);
+        let transaction = match begun {
+            Ok(ref mut transaction) => transaction,
+            Err(error) => return Err(error.into()),
+        };
         if limit > 1 {
             series = transaction.will_retry(series, attempts);
         }
-        let result = body(&transaction)?;
+        let result = body(transaction)?;
         attempts += 1;
-        match transaction.commit() {
+        let last = match transaction.commit_and_wait(CommitOptions::default()) {
             Ok(committed) => return Ok((result, committed)),
-            Err(last) if last.is_retryable() => give_up_or_wait(attempts, limit, last)?,
+            Err(last) if last.is_retryable() => last,
             Err(error) => return Err(error.into()),
-        }
+        };
+        drop(begun); // its snapshot would keep old versions during the pause
+        give_up_or_wait(attempts, limit, last)?;
     }
 }
 

@@ -96,7 +96,7 @@ impl Applier {
     fn replay_decoded(&self, decoded: &[WriteSet<'_>]) -> Result<(), Malformed> {
         let (shared, dictionary) = (&self.database.shared, self.dictionary());
         let mut writer = shared.writer.lock();
-        writer.look_ahead(dictionary, decoded);
+        writer.look_ahead(decoded);
         let replayed = decoded.iter().try_for_each(|write_set| {
             if writer.make_room(write_set).is_err() {
                 shared.publish(&mut writer); // frees the older versions without readers

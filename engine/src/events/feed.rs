@@ -156,7 +156,7 @@ impl Feed {
 
     /// Before `write_set` is applied, copies the wanted records that it changes or deletes. Returns
     /// at once if there is no subscriber.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn note(&self, at: At, write_set: &WriteSet<'_>, region: &Region) -> Noted {
         if self.sinks.is_empty() {
             return Noted::default();
@@ -164,6 +164,7 @@ impl Feed {
         self.note_wanted(at, write_set, region.reader())
     }
 
+    #[inline(never)]
     fn note_wanted(&self, at: At, write_set: &WriteSet<'_>, reader: Reader<'_>) -> Noted {
         let mut noted = Noted::default();
         let mut bytes = 0;
@@ -200,7 +201,7 @@ impl Feed {
     }
 
     /// Stages the events of an applied write set. `noted` is the result of [`Feed::note`] for it.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn stage(
         &mut self,
         at: At,
@@ -214,6 +215,7 @@ impl Feed {
         }
     }
 
+    #[inline(never)]
     fn stage_wanted(
         &mut self,
         at: At,

@@ -138,7 +138,7 @@ impl Shared {
 impl Expiry {
     /// Passes on the certifier's verdict on a write set, unless it is a sweep that must give way.
     /// `snapshot` is in the order of the write set's kind of classes.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn review(
         &self,
         verdict: Result<(), Refusal>,

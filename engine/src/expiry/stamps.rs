@@ -21,13 +21,14 @@ impl Expiry {
         let Some(now) = self.time_for(dictionary, draft.kind, &draft.inserts)? else {
             return Ok(());
         };
-        for insert in &mut draft.inserts {
+        let WriteSet { inserts, byte_delta, .. } = &mut **draft;
+        for insert in inserts.iter_mut() {
             let Some(image) = stamped(dictionary, insert, &now) else { continue };
             let class = &dictionary.classes()[insert.class.0 as usize];
             if dictionary.has_element_index(class.id) {
-                draft.byte_delta += record_bytes(&image) - record_bytes(&insert.image);
+                *byte_delta += record_bytes(&image) - record_bytes(&insert.image);
             } else {
-                draft.byte_delta += total_bytes(dictionary, class, &image)
+                *byte_delta += total_bytes(dictionary, class, &image)
                     - total_bytes(dictionary, class, &insert.image);
             }
             *insert = Insert::new(dictionary, class.id, image.into(), None);

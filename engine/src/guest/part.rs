@@ -15,7 +15,7 @@ use crate::elements::order;
 use crate::keys::{entry_bytes, record_bytes};
 use crate::store::{ClassView, Given};
 use crate::write_set::{
-    Change, ChangeWriter, Draft, Insert, Kind, Listed, Rekeyed, WriteSet, kept, stamp,
+    Change, ChangeWriter, Draft, Insert, Inserts, Kind, Listed, Rekeyed, WriteSet, kept, stamp,
 };
 
 /// The part of an applied write set; `None` if it changes no chosen class. `given` has the numbers
@@ -42,20 +42,12 @@ pub(super) fn of(
     }
     let inserts = whole.inserts.iter().filter(|insert| is_chosen(insert.class));
     let additions = whole.additions.iter().filter(|addition| is_chosen(addition.class));
-    let mut draft = Draft {
-        kind: Kind::Replicated,
-        is_expiry: whole.is_expiry,
-        isolation: whole.isolation,
-        snapshot: whole.snapshot,
-        byte_delta: 0,
-        implied_bytes: 0,
-        dependencies: Vec::new(),
-        changes: changes.finish(),
-        inserts: inserts.map(|insert| numbers.insert(insert)).collect(),
-        additions: additions.cloned().collect(),
-        counters: whole.counters.iter().filter(|one| is_chosen(one.class)).copied().collect(),
-        listed: None,
-    };
+    let mut draft = Draft::new(Kind::Replicated, whole.isolation, whole.snapshot);
+    draft.is_expiry = whole.is_expiry;
+    draft.changes = changes.finish();
+    draft.inserts = Inserts::Many(inserts.map(|insert| numbers.insert(insert)).collect());
+    draft.additions = additions.cloned().collect();
+    draft.counters = whole.counters.iter().filter(|one| is_chosen(one.class)).copied().collect();
     if let Some(listed) = &whole.listed {
         let changes = listed.changes.iter().filter(|one| is_chosen(one.class));
         draft.list(dictionary, changes.map(|one| numbers.rekeyed(one)).collect());

@@ -10,6 +10,9 @@
 //! An update that awaits no number and changes no key is stored in step 1 already, while its record
 //! is in the cache. No other step depends on it.
 //!
+//! The common runs have a loop each: updates that keep their keys and their length, read in place
+//! from the bytes of the write set, and inserts into one class. Every path uses them.
+//!
 //! A write set that contradicts the state is refused as [`Malformed`]: no correct leader admits it.
 //! The region logs how to undo each change, and a refusal undoes them all, so it leaves no trace.
 
@@ -17,18 +20,16 @@ use std::borrow::Cow;
 
 use quorate_planted::plant;
 use quorate_schema::bytes::Malformed;
-use quorate_schema::{
-    ClassDef, ClassId, Dictionary, FieldId, IndexKind, Key, Patch, PatchWhat, RecordRef,
-};
-use quorate_store::{Region, Stored};
+use quorate_schema::{ClassDef, ClassId, Dictionary, FieldId, Key, Patch, PatchWhat, RecordRef};
+use quorate_store::{IndexShape, Region, Stored};
 use smallvec::SmallVec;
 
 use super::large::{LARGE_BYTES, LargeDigests, RecordId, Touched, digest_of};
 use super::{ClassView, Tallies};
 use crate::Handle;
-use crate::digest::{free_digest, record_digest};
+use crate::digest::{free_digest, record_digest, update_digest};
 use crate::elements::{Difference, by_position};
-use crate::keys::{entry_bytes, key_of, record_bytes};
+use crate::keys::{entry_bytes, has_key, key_of, record_bytes};
 use crate::write_set::{
     Addition, Change, Changes, Counter, Insert, Listed, Rekeyed, WriteSet, kept, operated,
 };
@@ -87,13 +88,12 @@ struct Leaving {
 
 /// Prefetches the index nodes that the inserts of many small write sets will read. Larger write
 /// sets prefetch for themselves: see [`Step::insert_run`].
-pub(crate) fn look_ahead(region: &Region, dictionary: &Dictionary, write_sets: &[WriteSet<'_>]) {
+pub(crate) fn look_ahead(region: &Region, write_sets: &[WriteSet<'_>]) {
     let small = write_sets.iter().filter(|write_set| write_set.inserts.len() < WORTH_IT);
-    let inserts: Vec<&Insert<'_>> = small.flat_map(|write_set| &*write_set.inserts).collect();
-    for class in dictionary.classes() {
-        let inserts = inserts.iter().filter(|insert| insert.class == class.id);
-        let inserts: Vec<&Insert<'_>> = inserts.copied().collect();
-        prefetch_keys(ClassView::new(region.reader(), class.id), &inserts);
+    let mut inserts: Vec<&Insert<'_>> = small.flat_map(|write_set| &*write_set.inserts).collect();
+    inserts.sort_by_key(|insert| insert.class);
+    for run in inserts.chunk_by(|a, b| a.class == b.class) {
+        prefetch_keys(ClassView::new(region.reader(), run[0].class), run);
     }
 }
 
@@ -108,6 +108,7 @@ fn prefetch_keys(view: ClassView<'_>, inserts: &[&Insert<'_>]) {
 }
 
 impl<'r, 'd> Step<'r, 'd> {
+    #[inline(always)]
     pub(crate) fn new(region: &'r mut Region, dictionary: &'d Dictionary, creation: u64) -> Self {
         assert!(creation > 0, "0 is the empty database, no transaction");
         let (large, touched) = (None, Touched::default());
@@ -128,18 +129,19 @@ impl<'r, 'd> Step<'r, 'd> {
     }
 
     /// Applies `write_set`; on an error the region is unchanged.
+    #[inline(always)]
     pub(crate) fn run(&mut self, write_set: &WriteSet<'_>) -> Result<Vec<Given>, Malformed> {
-        if write_set.is_own {
-            // It was made from this state, so nothing will have to be taken back.
-            self.is_own = cfg!(not(debug_assertions));
-            return Ok(self.apply(write_set).expect("a write set made here fits the state"));
+        self.is_own = write_set.is_own && cfg!(not(debug_assertions));
+        // An own one was made from this state, so nothing will have to be taken back.
+        if !write_set.is_own {
+            self.region.begin();
         }
-        self.region.begin();
         let applied = self.apply(write_set);
-        if applied.is_ok() {
-            self.region.commit();
-        } else {
-            self.region.rollback();
+        match (&applied, write_set.is_own) {
+            (Ok(_), true) => {}
+            (Ok(_), false) => self.region.commit(),
+            (Err(error), true) => panic!("a write set made here does not fit the state: {error}"),
+            (Err(_), false) => self.region.rollback(),
         }
         applied
     }
@@ -153,20 +155,21 @@ impl<'r, 'd> Step<'r, 'd> {
     }
 
     /// Adds each class's share of an applied write set to its tally. Gives the amount to add to the
-    /// root's digest, and the large records.
-    #[inline]
-    pub(crate) fn finish(self, tallies: &mut Tallies) -> (u128, Touched) {
+    /// root's digest, and the large records if it touched any.
+    #[inline(always)]
+    pub(crate) fn finish(&mut self, tallies: &mut Tallies) -> (u128, Option<Touched>) {
         let (mut bytes, mut digest) = (0, 0_u128);
-        for (class, bytes_then, digest_then) in self.left {
+        for &(class, bytes_then, digest_then) in &self.left {
             tallies.add(class, bytes_then - bytes, digest_then.wrapping_sub(digest));
             (bytes, digest) = (bytes_then, digest_then);
         }
         tallies.add(self.class, self.byte_delta - bytes, self.digest.wrapping_sub(digest));
-        (self.digest, self.touched)
+        let has_large = !self.touched.gone.is_empty() || !self.touched.written.is_empty();
+        (self.digest, has_large.then(|| std::mem::take(&mut self.touched)))
     }
 
     /// From now on the sums change for this class.
-    #[inline]
+    #[inline(always)]
     fn enter(&mut self, class: ClassId) {
         let before = std::mem::replace(&mut self.class, class);
         if before != class && (self.byte_delta != 0 || self.digest != 0 || !self.left.is_empty()) {
@@ -174,38 +177,17 @@ impl<'r, 'd> Step<'r, 'd> {
         }
     }
 
+    #[inline(always)]
     fn apply(&mut self, write_set: &WriteSet<'_>) -> Result<Vec<Given>, Malformed> {
         if let Some(listed) = &write_set.listed {
             self.give_up_listed(listed, &write_set.changes)?;
         }
         let has_inserts = !write_set.inserts.is_empty();
-        let mut has_late_updates = false;
-        for change in write_set.changes.iter() {
-            self.enter(change.class);
-            self.give_up(&change)?;
-            match change.image {
-                Some(_) if self.is_late(&change, has_inserts) => has_late_updates = true,
-                Some(image) => self.rewrite_as(&change, image.into())?,
-                None => {}
-            }
-        }
-        let runs = || write_set.inserts.chunk_by(|a, b| a.class == b.class);
-        let mut given = Vec::with_capacity(write_set.inserts.len());
-        write_set.counters.iter().for_each(|counter| self.raise(counter, &mut given));
-        runs().for_each(|run| self.give_numbers(run, &mut given));
-        if has_late_updates {
-            self.update_late(&write_set.changes, has_inserts, &given)?;
-        }
-        let mut rest = &given[..];
-        for run in runs().flat_map(|run| run.chunks(crate::write_set::KEYED_INSERTS_MAX)) {
-            let run = &*Insert::keyed(self.dictionary, run);
-            let own = rest.split_off(..run.len()).expect("each insert got its numbers");
-            self.enter(run[0].class);
-            if run.len() < WORTH_IT || self.region.is_clustered(run[0].class.0 as usize) {
-                self.insert_each(run, own, &given)?;
-            } else {
-                self.insert_run(run, own, &given)?;
-            }
+        let has_late_updates =
+            !write_set.changes.is_empty() && self.change_all(&write_set.changes, has_inserts)?;
+        let mut given = Vec::new();
+        if has_inserts || has_late_updates || !write_set.counters.is_empty() {
+            given = self.number_and_store(write_set, has_late_updates)?;
         }
         if let Some(listed) = &write_set.listed {
             self.put_listed(listed, &write_set.changes, &given)?;
@@ -219,22 +201,106 @@ impl<'r, 'd> Step<'r, 'd> {
         }
         if cfg!(debug_assertions) {
             let mut changed: Vec<_> = write_set.changes.iter().map(|it| it.class).collect();
+            changed.extend(write_set.inserts.iter().map(|insert| insert.class));
             changed.dedup();
-            for class in changed.into_iter().chain(runs().map(|run| run[0].class)) {
+            for class in changed {
                 self.view(class).assert_invariants(self.dictionary, self.class(class));
             }
         }
         Ok(given)
     }
 
+    /// Step 1. True if some updates have to wait for step 3.
+    #[inline(never)]
+    fn change_all(&mut self, changes: &Changes<'_>, has_inserts: bool) -> Result<bool, Malformed> {
+        let (mut rest, mut has_late_updates) = (changes.iter(), false);
+        loop {
+            rest.take_plain(
+                #[inline(always)]
+                |record, image| {
+                    !self.awaits_numbers(record.class, has_inserts) && self.overwrite(record, image)
+                },
+            );
+            let Some(change) = rest.next() else { return Ok(has_late_updates) };
+            has_late_updates |= self.change(&change, has_inserts)?;
+        }
+    }
+
+    /// Stores a plain update of a short record that keeps its length. False, and nothing changes,
+    /// for any other update and for a wrong one: [`Step::change`] stores or refuses those.
+    #[inline(always)]
+    fn overwrite(&mut self, record: Handle, image: &[u8]) -> bool {
+        self.enter(record.class);
+        let (class, table) = (self.class(record.class), record.class.0 as usize);
+        self.region.overwrite_record(
+            table,
+            record.id,
+            image,
+            #[inline(always)]
+            |old| {
+                debug_assert!(image.len() < LARGE_BYTES, "a large record has its digest elsewhere");
+                let fits = old.creation == record.creation
+                    && (self.is_own
+                        || check_keys(self.dictionary, class, &Change::plain(record, image), old)
+                            .is_ok());
+                if fits && !class.local {
+                    self.digest = self.digest.wrapping_add(update_digest(record, old.image, image));
+                }
+                fits
+            },
+        )
+    }
+
+    /// Step 1 of any change. True if it is an update that has to wait for step 3.
+    #[inline(never)]
+    fn change(&mut self, change: &Change<'_>, has_inserts: bool) -> Result<bool, Malformed> {
+        self.enter(change.class);
+        self.give_up(change)?;
+        let Some(image) = change.image else { return Ok(false) };
+        let is_late = self.is_late(change, has_inserts);
+        if !is_late {
+            self.rewrite_as(change, image.into())?;
+        }
+        Ok(is_late)
+    }
+
+    /// Steps 2 and 3.
+    #[inline(never)]
+    fn number_and_store(
+        &mut self,
+        write_set: &WriteSet<'_>,
+        has_late_updates: bool,
+    ) -> Result<Vec<Given>, Malformed> {
+        let inserts = &*write_set.inserts;
+        let mut given = Vec::with_capacity(inserts.len());
+        write_set.counters.iter().for_each(|counter| self.raise(counter, &mut given));
+        for run in inserts.chunk_by(|a, b| a.class == b.class) {
+            self.give_numbers(run, &mut given);
+        }
+        if has_late_updates {
+            self.update_late(&write_set.changes, !inserts.is_empty(), &given)?;
+        }
+        if inserts.len() < WORTH_IT {
+            self.insert_each(inserts, &given[..inserts.len()], &given)?;
+        } else {
+            self.insert_runs(inserts, &given)?;
+        }
+        Ok(given)
+    }
+
+    /// True if an image may name new records, whose numbers come in step 2.
+    #[inline(always)]
+    fn awaits_numbers(&self, class: ClassId, has_inserts: bool) -> bool {
+        has_inserts && self.dictionary.layout(class).may_need_patches()
+    }
+
     /// True if an update has to wait for step 3.
     #[inline]
     fn is_late(&self, change: &Change<'_>, has_inserts: bool) -> bool {
-        change.removes_keys()
-            || has_inserts && self.dictionary.layout(change.class).may_need_patches()
+        change.removes_keys() || self.awaits_numbers(change.class, has_inserts)
     }
 
-    /// Step 1 of one change: removes its old keys and, for a delete, its record.
+    /// Removes the old keys of a change and, for a delete, its record.
     #[inline(always)]
     fn give_up(&mut self, change: &Change<'_>) -> Result<(), Malformed> {
         let (class, table) = (self.class(change.class), change.class.0 as usize);
@@ -306,16 +372,7 @@ impl<'r, 'd> Step<'r, 'd> {
         for (&Rekeyed { class, ref entries, .. }, id, autoid) in updates.chain(inserts) {
             self.enter(class);
             for &(position, ref key) in &entries.gained {
-                let (view, index) = (self.view(class), &self.class(class).indexes[position]);
-                let bytes = patched(&key.bytes, &key.patches, given, autoid);
-                let is_held =
-                    || view.ids_of(self.dictionary, index, position, &bytes).next().is_some();
-                if index.unique && !key.has_null && !self.is_own && is_held()
-                    || !self.region.try_add_entry(class.0 as usize, position, &bytes, id)
-                {
-                    return Err(refused(KEY_HELD));
-                }
-                self.byte_delta += entry_bytes(&bytes);
+                self.put_key(class, position, id, key, given, autoid)?;
             }
         }
         Ok(())
@@ -348,6 +405,7 @@ impl<'r, 'd> Step<'r, 'd> {
         }));
     }
 
+    #[inline(never)]
     fn reuse_place(&mut self, class: ClassId) -> u64 {
         let id = self.take_place(class);
         plant!(self, FreeListOrder, {
@@ -440,6 +498,7 @@ impl<'r, 'd> Step<'r, 'd> {
     }
 
     /// Step 3 of an insert.
+    #[inline(always)]
     fn insert(
         &mut self,
         insert: &Insert<'_>,
@@ -461,24 +520,39 @@ impl<'r, 'd> Step<'r, 'd> {
         Ok(())
     }
 
-    /// Step 3 of inserts into one class, record by record.
+    /// Step 3 of inserts, record by record.
+    #[inline(always)]
     fn insert_each(
         &mut self,
-        run: &[Insert<'_>],
+        inserts: &[Insert<'_>],
         own: &[Given],
         given: &[Given],
     ) -> Result<(), Malformed> {
-        debug_assert_eq!(run.len(), own.len(), "each insert needs its numbers");
-        let class = run[0].class;
-        for (inserts, own) in run.chunks(SIDE_BY_SIDE).zip(own.chunks(SIDE_BY_SIDE)) {
-            if inserts.len() >= WORTH_IT {
+        debug_assert_eq!(inserts.len(), own.len(), "each insert needs its numbers");
+        for (insert, own) in inserts.iter().zip(own) {
+            self.enter(insert.class);
+            self.insert(insert, own, given)?;
+        }
+        Ok(())
+    }
+
+    /// Step 3 of many inserts, class by class.
+    #[inline(never)]
+    fn insert_runs(&mut self, inserts: &[Insert<'_>], given: &[Given]) -> Result<(), Malformed> {
+        let (runs, mut rest) = (inserts.chunk_by(|a, b| a.class == b.class), given);
+        for run in runs.flat_map(|run| run.chunks(crate::write_set::KEYED_INSERTS_MAX)) {
+            let (class, run) = (run[0].class, &*Insert::keyed(self.dictionary, run));
+            let own = rest.split_off(..run.len()).expect("each insert got its numbers");
+            if run.len() >= WORTH_IT && !self.region.is_clustered(class.0 as usize) {
+                self.enter(class);
+                self.insert_run(run, own, given)?;
+                continue;
+            }
+            for (inserts, own) in run.chunks(SIDE_BY_SIDE).zip(own.chunks(SIDE_BY_SIDE)) {
                 let ahead: SmallVec<[&Insert<'_>; SIDE_BY_SIDE]> = inserts.iter().collect();
                 prefetch_keys(self.view(class), &ahead);
+                self.insert_each(inserts, own, given)?;
             }
-            inserts
-                .iter()
-                .zip(own)
-                .try_for_each(|(insert, own)| self.insert(insert, own, given))?;
         }
         Ok(())
     }
@@ -505,8 +579,8 @@ impl<'r, 'd> Step<'r, 'd> {
         self.region.put_new_records(table, self.creation, &column);
         for (position, index) in class.indexes[..run[0].added.len()].iter().enumerate() {
             // A unique index with a nullable part has to look for each key by itself.
-            let is_single = ClassView::is_single(self.dictionary, index);
-            if index.kind == IndexKind::Hash || index.unique && !is_single {
+            let IndexShape { is_ordered, is_single } = self.region.shape(table, position);
+            if !is_single && (index.unique || !is_ordered) {
                 self.put_keys(position, run, own, given)?;
                 continue;
             }
@@ -516,7 +590,19 @@ impl<'r, 'd> Step<'r, 'd> {
                 self.byte_delta += entry_bytes(bytes);
                 (patched(bytes, patches, given, own.autoid), own.id)
             }));
-            if !self.region.try_add_entries(table, position, &column) {
+            let are_added = if is_ordered {
+                self.region.try_add_entries(table, position, &column)
+            } else {
+                let has_key =
+                    |image: &[u8], key: &[u8]| has_key(self.dictionary, index, image, key);
+                self.region.try_add_hashed(
+                    table,
+                    position,
+                    &column,
+                    (!self.is_own).then_some(has_key),
+                )
+            };
+            if !are_added {
                 return Err(refused(KEY_HELD));
             }
         }
@@ -544,6 +630,7 @@ impl<'r, 'd> Step<'r, 'd> {
     }
 
     /// Step 4 of one record.
+    #[inline(never)]
     fn add(&mut self, addition: &Addition) -> Result<(), Malformed> {
         debug_assert!(!addition.operations.is_empty(), "an addition without an operation");
         let class = self.class(addition.class);
@@ -571,6 +658,7 @@ impl<'r, 'd> Step<'r, 'd> {
         Ok(())
     }
 
+    #[inline(always)]
     fn put_key(
         &mut self,
         class: ClassId,
@@ -581,29 +669,30 @@ impl<'r, 'd> Step<'r, 'd> {
         autoid: Option<u64>,
     ) -> Result<(), Malformed> {
         debug_assert!(id > 0, "places count from 1");
-        let index = &self.class(class).indexes[position];
         let bytes = patched(&key.bytes, &key.patches, given, autoid);
-        let (table, held) = (class.0 as usize, refused(KEY_HELD));
-        if index.kind == IndexKind::Tree && ClassView::is_single(self.dictionary, index) {
-            // A duplicate would be at the same place, so one search both checks and inserts.
-            if !self.region.try_add_entry(table, position, &bytes, id) {
-                return Err(held);
-            }
-        } else {
-            if index.unique && !key.has_null && !self.is_own {
-                let view = self.view(class);
-                if view.ids_of(self.dictionary, index, position, &bytes).next().is_some() {
-                    return Err(held);
-                }
-            }
-            self.region.add_entry(table, position, &bytes, id);
+        if !self.is_own && !key.has_null && self.hides_duplicate(class, position, &bytes)
+            || !self.region.try_add_entry(class.0 as usize, position, &bytes, id)
+        {
+            return Err(refused(KEY_HELD));
         }
         self.byte_delta += entry_bytes(&bytes);
         Ok(())
     }
 
+    /// True if a unique index has this key, and adding the entry would not show that. In a single
+    /// tree a duplicate is at the same place, so one search both checks and inserts.
+    #[inline(never)]
+    fn hides_duplicate(&self, class: ClassId, position: usize, key: &[u8]) -> bool {
+        let (view, index) = (self.view(class), &self.class(class).indexes[position]);
+        let IndexShape { is_ordered, is_single } = self.region.shape(class.0 as usize, position);
+        if is_single {
+            return !is_ordered && view.find(self.dictionary, index, position, key).is_some();
+        }
+        index.unique && view.ids_of(self.dictionary, index, position, key).next().is_some()
+    }
+
     /// Adds a record that is about to be stored to the sums.
-    #[inline]
+    #[inline(always)]
     fn count_record(&mut self, class: ClassId, id: u64, creation: u64, image: &[u8]) {
         debug_assert!(
             (1..=self.creation).contains(&creation),
@@ -656,6 +745,7 @@ impl<'r, 'd> Step<'r, 'd> {
 
 /// Checks that a change removes only keys of the old image, that an update removes exactly the keys
 /// that its new image lacks, and that an autoid stays the same.
+#[inline(never)]
 fn check_keys(
     dictionary: &Dictionary,
     class: &ClassDef,
@@ -690,7 +780,7 @@ fn check_keys(
 }
 
 /// `bytes` with all numbers put in that were not known before.
-#[inline]
+#[inline(always)]
 fn patched<'b>(
     bytes: &'b [u8],
     patches: &[Patch],
@@ -698,8 +788,14 @@ fn patched<'b>(
     autoid: Option<u64>,
 ) -> Cow<'b, [u8]> {
     if patches.is_empty() {
-        return Cow::Borrowed(bytes);
+        bytes.into()
+    } else {
+        patched_copy(bytes, patches, given, autoid).into()
     }
+}
+
+#[inline(never)]
+fn patched_copy(bytes: &[u8], patches: &[Patch], given: &[Given], autoid: Option<u64>) -> Vec<u8> {
     let mut bytes = bytes.to_vec();
     for patch in patches {
         let value = match patch.what {
@@ -709,5 +805,5 @@ fn patched<'b>(
         };
         patch.apply(&mut bytes, value);
     }
-    Cow::Owned(bytes)
+    bytes
 }

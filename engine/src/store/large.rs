@@ -69,16 +69,13 @@ impl LargeDigests {
 
     /// Notes a write set that is applied to `tables`. Gives an amount to add to the root's digest,
     /// and adds it to `tallies`.
-    #[inline]
+    #[inline(never)]
     pub(crate) fn note(
         &mut self,
         touched: Touched,
         tables: Reader<'_>,
         tallies: &mut Tallies,
     ) -> u128 {
-        if touched.gone.is_empty() && touched.written.is_empty() {
-            return 0;
-        }
         let mut left = Vec::new();
         for record in touched.gone {
             self.known.remove(&record);

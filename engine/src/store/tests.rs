@@ -15,7 +15,7 @@ use super::{ClassView, HeldSnapshot, REPLICATED, Root, Step, check, class_in, em
 use crate::Handle;
 use crate::keys::{key_of, total_bytes};
 use crate::write_set::{
-    Addition, ChangeWriter, Draft, Insert, Operation, Operator, Removed, WriteSet,
+    Addition, ChangeWriter, Draft, Insert, Inserts, Operation, Operator, Removed, WriteSet,
 };
 
 /// The class is declared twice, so that tables have neighbours; the second is clustered.
@@ -253,7 +253,8 @@ impl Draft<'_> {
         let class = &dictionary.classes()[class.0 as usize];
         self.byte_delta += total_bytes(dictionary, class, &encoded.image);
         let image = Cow::Owned(encoded.image);
-        self.inserts.push(Insert::new(dictionary, class.id, image, None));
+        let new = Insert::new(dictionary, class.id, image, None);
+        self.inserts = Inserts::Many([&self.inserts[..], &[new]].concat());
     }
 
     fn write(

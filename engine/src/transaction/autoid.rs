@@ -66,8 +66,11 @@ impl Numbering {
     }
 
     /// The transaction is about to be submitted.
+    #[inline(always)]
     pub(super) fn spend(&mut self) {
-        self.loans.drain(..).for_each(Loan::spend);
+        if !self.loans.is_empty() {
+            self.loans.drain(..).for_each(Loan::spend);
+        }
     }
 
     /// A rollback has brought back a new record, which may be pending.
@@ -224,7 +227,9 @@ impl<'c> Transaction<'c> {
         if inserts == 0 {
             return;
         }
-        for class in self.dictionary().classes().iter().filter(|class| class.autoid.is_some()) {
+        let classes = self.state.borrow().overlay.inserted_classes();
+        let classes = classes.into_iter().map(|class| &self.dictionary.classes()[class.0 as usize]);
+        for class in classes.filter(|class| class.autoid.is_some()) {
             let owner = self.owner(class);
             if self.shared.autoids.free(owner).is_empty() {
                 continue;
@@ -232,7 +237,7 @@ impl<'c> Transaction<'c> {
             if inserts <= FILLED_MAX {
                 // After a refusal the applier gives the numbers.
                 let _ = self.number_pending(class, u64::MAX, false);
-            } else if self.state.borrow().overlay.has_inserted(class.id) {
+            } else {
                 self.shared.autoids.take(owner, u64::MAX, 0, 0);
             }
         }
@@ -313,9 +318,9 @@ impl<'c> Transaction<'c> {
             if own.snapshot.meta.dictionary != owner.dictionary {
                 return Err(CommitError::SnapshotTooOld { floor: own.snapshot() }.into());
             }
-            let mut state = own.state.take();
+            let state = own.state.get_mut();
             (state.overlay.kind, state.overlay.reserves) = (Some(kind_of(class)), Some(counter));
-            let submitted = own.commit_writes(state, CommitOptions::default());
+            let submitted = own.commit_writes(CommitOptions::default());
             drop(own); // its snapshot would keep old versions during the wait
             let committed = match submitted.and_then(crate::CommitHandle::wait) {
                 // A guest learns only from this answer that its cluster has an older node.

@@ -114,11 +114,12 @@ impl<'a> Batch<'a> {
         let write_set = if state.overlay.is_empty() {
             Vec::new()
         } else {
-            let mut draft = self.transaction.draft(&state.overlay);
+            let mut draft = self.transaction.empty_draft(&state.overlay);
+            self.transaction.fill_draft(&state.overlay, &mut draft);
             if self.transaction.dictionary.has_expiry() {
                 self.transaction.heed_expiry(&mut draft, None)?;
             }
-            expect_at_most(draft.written_bytes(), MAX_WRITE_SET_BYTES)?;
+            expect_at_most(draft.measure(), MAX_WRITE_SET_BYTES)?;
             let mut bytes = draft.encode();
             stamp(&mut bytes, id, low_water);
             bytes

@@ -4,11 +4,13 @@
 //!
 //! | its writes | form |
 //! | --- | --- |
-//! | one plain update: see [`put_plain`] | the bytes that the write set will have |
+//! | plain updates: see [`put_plain`] | the bytes that the write set will have |
 //! | one delete | a bit in [`Deleted`] |
 //! | any others | a [`Changed`] |
 //!
 //! A list in order is searched by halving, and a short list linearly. Any other gets a hash table.
+//! A filter spares most searches for records that are not there.
+//!
 //! Invariants: `places` is empty, or has the position of every entry; the `start`s of the entries
 //! ascend.
 
@@ -23,10 +25,13 @@ use super::load::KEPT_BYTES;
 use super::overlay::{Changed, Own};
 use crate::Handle;
 use crate::hashing::MultiplyHasher;
-use crate::write_set::{self, MAX_WRITE_SET_BYTES, plain_at, put_plain};
+use crate::write_set::{self, MAX_WRITE_SET_BYTES, plain_at, plain_image_mut, put_plain};
 
 /// The longest list that is searched linearly.
-const SEARCHED_MAX: usize = 8;
+const SEARCHED_MAX: usize = if cfg!(test) { 8 } else { 128 };
+
+/// With 16 bits for each record of such a list, few searches are in vain.
+const FILTER_WORDS: usize = 32;
 
 /// The written records of the snapshot.
 #[derive(Debug, Default)]
@@ -34,6 +39,10 @@ pub(super) struct Changes {
     /// In the order of their first writes.
     list: Vec<Entry>,
     places: HashMap<(ClassId, u64), u32, BuildHasherDefault<MultiplyHasher>>,
+    /// A bit for each record of the list, by the last bits of its id.
+    filter: [u64; FILTER_WORDS],
+    /// The sum of that of the entries.
+    growth_bytes: i64,
     /// Set once a record came out of order.
     is_unsorted: bool,
     /// Set once a record needed a [`Changed`].
@@ -108,6 +117,8 @@ impl Changes {
         Changes {
             list: Vec::new(),
             places: HashMap::with_hasher(BuildHasherDefault::new()),
+            filter: [0; FILTER_WORDS],
+            growth_bytes: 0,
             is_unsorted: false,
             has_others: false,
             encoded: Vec::new(),
@@ -149,12 +160,16 @@ impl Changes {
         self.is_unsorted && self.list.len() > SEARCHED_MAX
     }
 
-    #[inline]
+    #[inline(always)]
     fn position(&self, record: &(ClassId, u64)) -> Option<usize> {
+        if self.filter[filter_word(record.1)] >> (record.1 % 64) & 1 == 0 {
+            return None;
+        }
         let last = self.list.last()?;
         if !self.is_unsorted && last.record() < *record { None } else { self.search(record) }
     }
 
+    #[inline(never)]
     fn search(&self, record: &(ClassId, u64)) -> Option<usize> {
         if !self.places.is_empty() {
             self.places.get(record).map(|at| *at as usize)
@@ -165,7 +180,7 @@ impl Changes {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn contains_key(&self, record: &(ClassId, u64)) -> bool {
         self.position(record).is_some() || self.deleted.contains(record.0, record.1)
     }
@@ -229,11 +244,47 @@ impl Changes {
         Some(bytes)
     }
 
+    /// The position and the image of a record that has only plain updates.
+    #[inline]
+    pub(super) fn plain(&self, record: Handle) -> Option<(usize, &[u8])> {
+        let at = self.position(&(record.class, record.id))?;
+        let Written::Plain { encoded, .. } = self.written(&self.list[at]) else { return None };
+        let (found, image) = plain_at(encoded);
+        (found == record).then_some((at, image))
+    }
+
+    /// Gives the plain update at a position another image. False, and nothing changes, if the
+    /// bytes of other records would have to move.
+    #[inline]
+    pub(super) fn replace_plain(&mut self, at: usize, image: &[u8]) -> bool {
+        let start = self.list[at].start as usize;
+        let old = plain_image_mut(&mut self.encoded[start..]);
+        if old.len() == image.len() {
+            old.copy_from_slice(image);
+            return true;
+        }
+        if at + 1 < self.list.len() {
+            return false;
+        }
+        let growth_bytes = image.len() as i64 - old.len() as i64;
+        self.list[at].growth_bytes += growth_bytes;
+        self.growth_bytes += growth_bytes;
+        let (record, _) = plain_at(&self.encoded[start..]);
+        self.encoded.truncate(start);
+        put_plain(&mut self.encoded, record, |to| {
+            to.extend_from_slice(image);
+            true
+        });
+        true
+    }
+
     #[inline(always)]
     fn append(&mut self, entry: Entry) {
         let record = entry.record();
         debug_assert!(!self.contains_key(&record), "{record:?} is written already");
         self.is_unsorted |= self.list.last().is_some_and(|last| last.record() > record);
+        self.filter[filter_word(entry.id)] |= 1 << (entry.id % 64);
+        self.growth_bytes += entry.growth_bytes;
         self.list.push(entry);
         if self.needs_table() || !self.places.is_empty() {
             self.complete_table();
@@ -256,6 +307,7 @@ impl Changes {
     /// Removes the record that [`Changes::last`] shows.
     pub(super) fn pop(&mut self) {
         if let Some(last) = self.list.pop() {
+            self.growth_bytes -= last.growth_bytes;
             self.places.remove(&last.record());
             self.encoded.truncate(last.start as usize);
         }
@@ -271,33 +323,34 @@ impl Changes {
     #[inline]
     pub(super) fn as_written(&self) -> Option<(write_set::Changes<'_>, i64)> {
         (!self.is_unsorted && !self.has_others && self.deleted.is_empty()).then(|| {
-            let growth_bytes = self.list.iter().map(|entry| entry.growth_bytes).sum();
-            (write_set::Changes::of_plain(&self.encoded, self.list.len()), growth_bytes)
+            (write_set::Changes::of_plain(&self.encoded, self.list.len()), self.growth_bytes)
         })
     }
 
     /// Visits all records in the order of class and id.
     #[inline]
     pub(super) fn in_order<'c>(&'c self, mut show: impl FnMut((ClassId, u64), Written<'c>)) {
-        let mut deleted = self.deleted.in_order().peekable();
-        let mut show_entry = |entry: &'c Entry| {
-            while let Some(record) = deleted.next_if(|record| *record < entry.record()) {
+        let mut sorted = Vec::new();
+        if self.is_unsorted {
+            // Places have 32 bits. One word has a place and a position, and sorts without a branch.
+            sorted
+                .extend(self.list.iter().enumerate().map(|(at, entry)| entry.id << 32 | at as u64));
+            sorted.sort_unstable();
+            if self.list.iter().any(|entry| entry.class != self.list[0].class) {
+                sorted.sort_by_key(|number| self.list[*number as u32 as usize].class);
+            }
+        }
+        let mut deleted = self.deleted.in_order();
+        let mut next_deleted = deleted.next();
+        for rank in 0..self.list.len() {
+            let entry = &self.list[sorted.get(rank).map_or(rank, |number| *number as u32 as usize)];
+            while let Some(record) = next_deleted.filter(|record| *record < entry.record()) {
                 show(record, Written::Deleted);
+                next_deleted = deleted.next();
             }
             show(entry.record(), self.written(entry));
-        };
-        if self.is_unsorted {
-            // One number has a record and its position, and is compared without a branch.
-            let number = |(entry, at): (&Entry, u32)| {
-                u128::from(entry.class.0) << 96 | u128::from(entry.id) << 32 | u128::from(at)
-            };
-            let mut sorted: Vec<u128> = self.list.iter().zip(0..).map(number).collect();
-            sorted.sort_unstable();
-            sorted.into_iter().for_each(|number| show_entry(&self.list[number as u32 as usize]));
-        } else {
-            self.list.iter().for_each(show_entry);
         }
-        deleted.for_each(|record| show(record, Written::Deleted));
+        next_deleted.into_iter().chain(deleted).for_each(|record| show(record, Written::Deleted));
     }
 
     /// Empties it, and keeps the memory of a list of usual length.
@@ -307,12 +360,22 @@ impl Changes {
         if self.list.capacity() > KEPT || self.encoded.capacity() > KEPT_BYTES {
             *self = Changes::new();
         }
+        // The bit of a record that was taken back may stay, which only costs a search.
+        for entry in &self.list {
+            self.filter[filter_word(entry.id)] = 0;
+        }
+        self.growth_bytes = 0;
         self.list.clear();
         self.places.clear();
         self.encoded.clear();
         self.deleted.clear();
         (self.is_unsorted, self.has_others) = (false, false);
     }
+}
+
+#[inline(always)]
+fn filter_word(id: u64) -> usize {
+    id as usize / 64 % FILTER_WORDS
 }
 
 #[cfg(test)]
@@ -351,6 +414,12 @@ mod tests {
                         changes.deleted.remove(class.id, id);
                         model.remove(&record);
                     }
+                    10.. if changes.plain(handle).is_some() => {
+                        let (at, old) = changes.plain(handle).expect("it was just found");
+                        let fits = old.len() == image.len() || at + 1 == changes.listed();
+                        prop_assert_eq!(changes.replace_plain(at, &image), fits);
+                        model.extend(fits.then_some((record, Some(image))));
+                    }
                     _ if model.contains_key(&record) => {
                         prop_assert!(changes.get_mut(&record).is_some());
                     }
@@ -376,7 +445,9 @@ mod tests {
                 prop_assert_eq!(&all, &Vec::from_iter(model.clone()));
                 let deleted = all.iter().filter(|(of, image)| of.0 == class.id && image.is_none());
                 prop_assert_eq!(changes.deleted_of(class.id), deleted.count());
-                if let Some((encoded, _)) = changes.as_written() {
+                if let Some((encoded, growth_bytes)) = changes.as_written() {
+                    let bytes = model.values().flatten().map(Vec::len).sum::<usize>();
+                    prop_assert_eq!(growth_bytes as usize, bytes);
                     let read =
                         encoded.iter().map(|it| ((it.class, it.id), it.image.map(Vec::from)));
                     prop_assert_eq!(Vec::from_iter(read), all);

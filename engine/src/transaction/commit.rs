@@ -2,9 +2,13 @@
 
 use std::borrow::Cow;
 
+use quorate_schema::Dictionary;
+
 use super::handle::Underway;
 use super::{Numbers, Pinned, State, Transaction};
 use crate::clock::Age;
+use crate::database::Shared;
+use crate::open_writers::OpenWriter;
 use crate::released_texts::OLDER_NODE;
 use crate::store::Given;
 use crate::workers::{Parcel, hand_over};
@@ -80,15 +84,13 @@ impl Transaction<'_> {
     /// A transaction that wrote nothing always succeeds immediately. For the errors see
     /// [`CommitError`]. After `InDoubt` the transaction may still commit, and after `NotEverywhere`
     /// it has committed; after any other error it has no effect.
-    pub fn commit(self) -> Result<Committed, CommitError> {
-        self.commit_with(CommitOptions::default())
+    pub fn commit(mut self) -> Result<Committed, CommitError> {
+        self.commit_and_wait(CommitOptions::default())
     }
 
     /// As [`Transaction::commit`], with another acknowledgement or time limit.
     pub fn commit_with(mut self, options: CommitOptions) -> Result<Committed, CommitError> {
-        let handle = self.begin_commit(CommitOptions { is_awaited: true, ..options });
-        drop(self); // its snapshot would keep old versions during the wait
-        handle?.wait()
+        self.commit_and_wait(options)
     }
 
     /// Submits the commit and returns a handle that waits for its outcome. So one thread can have
@@ -106,67 +108,90 @@ impl Transaction<'_> {
     ///
     /// The errors of [`Transaction::commit`] that this node detects locally. Nothing was submitted.
     pub fn commit_async(mut self, options: CommitOptions) -> Result<CommitHandle, CommitError> {
-        self.begin_commit(options)
+        self.begin_commit(options, CommitHandle::done, |_, handle| Ok(handle))
     }
 
     /// The transaction is of no use afterwards. It is borrowed, since moving it takes long.
+    #[inline(never)]
+    pub(crate) fn commit_and_wait(
+        &mut self,
+        options: CommitOptions,
+    ) -> Result<Committed, CommitError> {
+        self.begin_commit(
+            CommitOptions { is_awaited: true, ..options },
+            |done| done,
+            |this, handle| {
+                // Its snapshot would keep old versions during the wait.
+                this.snapshot = Pinned::Ended(this.snapshot());
+                this.open_writer = None;
+                handle.wait()
+            },
+        )
+    }
+
+    /// Gives the result of `done` if the commit needs no other thread, else that of `pending`.
     #[inline(always)]
-    fn begin_commit(&mut self, options: CommitOptions) -> Result<CommitHandle, CommitError> {
+    fn begin_commit<R>(
+        &mut self,
+        options: CommitOptions,
+        done: impl FnOnce(Committed) -> R,
+        pending: impl FnOnce(&mut Self, CommitHandle) -> Result<R, CommitError>,
+    ) -> Result<R, CommitError> {
         self.use_spare_autoids();
-        let (mut state, counters) = (self.state.take(), &self.shared.counters);
-        if state.overlay.is_empty() {
+        let counters = &self.shared.counters;
+        if self.state.get_mut().overlay.is_empty() {
             // The program may keep the number of a record that it has deleted again.
-            state.overlay.numbering.spend();
-            return Ok(CommitHandle::done(committed(&state, self.snapshot().into(), None, None)));
+            self.state.get_mut().overlay.numbering.spend();
+            return Ok(done(committed(&self.state.borrow(), self.snapshot().into(), None, None)));
         }
-        let result = self.commit_writes(state, options);
+        if self.is_alone() {
+            let result = self.commit_writes_alone(options);
+            counters.count(&result);
+            return result.map(done);
+        }
+        let result = self.commit_writes(options);
         match &result {
             Err(_) => counters.count(&result),
             Ok(handle) if handle.is_done() => counters.count(&result),
             Ok(_) => {} // counted with its outcome
         }
-        result
+        pending(self, result?)
     }
 
+    /// True if it writes replicated classes of a standalone database in memory.
+    #[inline(always)]
+    fn is_alone(&self) -> bool {
+        self.state.borrow().overlay.kind == Some(Kind::Replicated)
+            && self.shared.commit_path.is_none()
+            && self.shared.attached.is_none()
+    }
+
+    #[inline(always)]
+    fn commit_writes_alone(&mut self, options: CommitOptions) -> Result<Committed, CommitError> {
+        self.prepare_commit()?;
+        let state = self.state.borrow();
+        let mut draft = self.empty_draft(&state.overlay);
+        self.complete_draft(&state, &mut draft, options)?;
+        let pins = (&mut self.snapshot, &mut self.open_writer);
+        commit_alone((self.shared, self.dictionary), pins, &state, &mut draft, options)
+    }
+
+    #[inline(never)]
     pub(super) fn commit_writes(
         &mut self,
-        mut state: State,
         options: CommitOptions,
     ) -> Result<CommitHandle, CommitError> {
-        debug_assert_eq!(
-            self.access,
-            crate::Access::ReadWrite,
-            "a read-only transaction has writes"
-        );
-        debug_assert!(
-            self.is_certified() || state.reads.is_empty(),
-            "reads that are not certified"
-        );
-        self.age.map_or(Ok(()), Age::check)?;
-        if self.shared.is_inherited() {
-            return Err(CommitError::Denied { reason: FORKED.to_owned() });
+        if self.is_alone() {
+            return self.commit_writes_alone(options).map(CommitHandle::done);
         }
-        self.resume()?;
-        self.expect_same_history()?;
-        state.read_targets();
-        if !self.may_leave_unsorted(&state) {
-            state.reads.normalise();
-            state.local_reads.normalise();
-        }
-        state.overlay.numbering.spend();
-        let mut draft = self.draft(&state.overlay);
-        if self.dictionary.has_expiry() {
-            self.heed_expiry(&mut draft, options.limit)?;
-        }
-        expect_at_most(draft.written_bytes(), MAX_WRITE_SET_BYTES)?;
-        expect_at_most(state.reads_bytes(), MAX_READS_BYTES)?;
+        self.prepare_commit()?;
+        let state = self.state.take();
+        let mut draft = self.empty_draft(&state.overlay);
+        self.complete_draft(&state, &mut draft, options)?;
         if self.shared.attached.is_some() {
             return self.hand_to_owner(&state, &draft, options);
         }
         match draft.kind {
-            Kind::Replicated if self.shared.commit_path.is_none() => {
-                self.commit_alone(&state, &draft, options).map(CommitHandle::done)
-            }
             Kind::Replicated => {
                 let write_set = self.encode_unless_lost(&state, draft)?;
                 self.submit(state, write_set, options)
@@ -175,9 +200,53 @@ impl Transaction<'_> {
         }
     }
 
+    /// Refuses a transaction that may not commit any more, and completes its reads.
+    #[inline(always)]
+    fn prepare_commit(&mut self) -> Result<(), CommitError> {
+        debug_assert_eq!(
+            self.access,
+            crate::Access::ReadWrite,
+            "a read-only transaction has writes"
+        );
+        debug_assert!(
+            self.is_certified() || self.state.borrow().reads.is_empty(),
+            "reads that are not certified"
+        );
+        self.age.map_or(Ok(()), Age::check)?;
+        if self.shared.is_inherited() {
+            return Err(CommitError::Denied { reason: FORKED.to_owned() });
+        }
+        self.resume()?;
+        self.expect_same_history()?;
+        let state = &mut *self.state.borrow_mut();
+        state.read_targets();
+        if !self.may_leave_unsorted(state) {
+            state.reads.normalise();
+            state.local_reads.normalise();
+        }
+        state.overlay.numbering.spend();
+        Ok(())
+    }
+
+    /// Fills the draft, and refuses a transaction that is too large.
+    #[inline(always)]
+    fn complete_draft<'s>(
+        &self,
+        state: &'s State,
+        draft: &mut Draft<'s>,
+        options: CommitOptions,
+    ) -> Result<(), CommitError> {
+        self.fill_draft(&state.overlay, draft);
+        if self.dictionary.has_expiry() {
+            self.heed_expiry(draft, options.limit)?;
+        }
+        expect_at_most(draft.measure(), MAX_WRITE_SET_BYTES)?;
+        expect_at_most(state.reads_bytes(), MAX_READS_BYTES)
+    }
+
     /// Points that do not travel are seldom looked at, so sorting them would not pay. Ranges that
     /// overlap would each be searched, and a sweep's pause goes by the number of points.
-    #[inline]
+    #[inline(always)]
     fn may_leave_unsorted(&self, state: &State) -> bool {
         self.shared.commit_path.is_none()
             && self.shared.attached.is_none()
@@ -237,38 +306,11 @@ impl Transaction<'_> {
         checked.map_err(Refusal::into_commit_error)
     }
 
-    /// Commits in a standalone database in memory, where no log needs the whole write set as bytes.
-    #[inline(always)]
-    pub(super) fn commit_alone(
-        &mut self,
-        state: &State,
-        draft: &Draft<'_>,
-        options: CommitOptions,
-    ) -> Result<Committed, CommitError> {
-        debug_assert_eq!(draft.kind, Kind::Replicated, "local classes have their own order");
-        debug_assert!(self.shared.commit_path.is_none(), "the commit path would be bypassed");
-        let (shared, dictionary, open_writer) =
-            (self.shared, self.dictionary, self.open_writer.take());
-        let snapshot = std::mem::replace(&mut self.snapshot, Pinned::Ended(draft.snapshot));
-        let reads = (&state.reads, &state.local_reads);
-        let done = alone::commit(
-            shared,
-            dictionary,
-            draft.write_set(dictionary),
-            reads,
-            (snapshot, open_writer),
-        );
-        let (index, id, given) = done.map_err(Refusal::into_commit_error)?;
-        let all = (options.acknowledge == Acknowledge::AllLive).then(|| vec![ALONE]);
-        let acknowledged = Acknowledged { index, applied_by: all };
-        Ok(committed(state, acknowledged, Some(id), Some(given)))
-    }
-
     /// The write set for the commit path, unless this node knows that it would be refused.
     pub(super) fn encode_unless_lost(
         &self,
         state: &State,
-        draft: Draft<'_>,
+        mut draft: Draft<'_>,
     ) -> Result<Vec<u8>, CommitError> {
         debug_assert_eq!(draft.kind, Kind::Replicated, "local classes would leave this node");
         let path = self.shared.commit_path.as_ref().expect(NOT_ALONE);
@@ -283,7 +325,7 @@ impl Transaction<'_> {
             + draft.listed.as_deref().map_or(0, Listed::entry_count);
         let is_short = changes + state.reads.encoded_bytes() / 8 <= EARLY_USES_MAX;
         if self.retries.get().attempts == 0 && is_short {
-            self.abort_early(&draft, &state.reads)?;
+            self.abort_early(&mut draft, &state.reads)?;
         }
         Ok(draft.encode())
     }
@@ -331,7 +373,7 @@ impl Transaction<'_> {
     }
 
     /// Certifies against the state applied here, so that a certain loser is not sent to the leader.
-    fn abort_early(&self, draft: &Draft<'_>, reads: &ReadSet) -> Result<(), CommitError> {
+    fn abort_early(&self, draft: &mut Draft<'_>, reads: &ReadSet) -> Result<(), CommitError> {
         let shared = self.shared;
         let write_set = draft.write_set(self.dictionary());
         let footprint = write_set.footprint_in(self.dictionary(), shared.key_points);
@@ -339,13 +381,13 @@ impl Transaction<'_> {
         let decided = writer.expect_dictionary(&self.snapshot.meta).and_then(|()| {
             writer.decide_at_once(self.snapshot(), self.isolation, &footprint, reads)
         });
-        let decided = decided.or_else(|refusal| writer.try_reserve(refusal, None, &write_set));
+        let decided = decided.or_else(|refusal| writer.try_reserve(refusal, None, write_set));
         if decided.is_err() && writer.root().index.0 > shared.visible.load(Ordering::Acquire) {
             // The winning commit may not be visible yet. The commit path waits for that.
             return Ok(());
         }
         if decided == Err(Refusal::Conflict)
-            && !writer.sweeps.winners(self.snapshot(), &write_set, reads).is_empty()
+            && !writer.sweeps.winners(self.snapshot(), write_set, reads).is_empty()
         {
             // Sweeps give way only to a loser that the leader has seen.
             return Ok(());
@@ -376,6 +418,26 @@ impl Transaction<'_> {
         let given = applied.map_err(Refusal::into_commit_error)?;
         Ok(committed(state, index.into(), None, Some(given)))
     }
+}
+
+/// Commits in a standalone database in memory, where no log needs the whole write set as bytes.
+#[inline(always)]
+pub(super) fn commit_alone(
+    (shared, dictionary): (&Shared, &Dictionary),
+    (snapshot, open_writer): (&mut Pinned<'_>, &mut Option<OpenWriter<'_>>),
+    state: &State,
+    draft: &mut Draft<'_>,
+    options: CommitOptions,
+) -> Result<Committed, CommitError> {
+    debug_assert_eq!(draft.kind, Kind::Replicated, "local classes have their own order");
+    debug_assert!(shared.commit_path.is_none(), "the commit path would be bypassed");
+    let pins = (std::mem::replace(snapshot, Pinned::Ended(draft.snapshot)), open_writer.take());
+    let reads = (&state.reads, &state.local_reads);
+    let done = alone::commit(shared, dictionary, draft.write_set(dictionary), reads, pins);
+    let (index, id, given) = done.map_err(Refusal::into_commit_error)?;
+    let all = (options.acknowledge == Acknowledge::AllLive).then(|| vec![ALONE]);
+    let acknowledged = Acknowledged { index, applied_by: all };
+    Ok(committed(state, acknowledged, Some(id), Some(given)))
 }
 
 #[inline(always)]

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use quorate_schema::{ClassDef, ClassId, Dictionary, Key, PatchWhat};
+use quorate_schema::{ClassDef, ClassId, Dictionary, Key, PatchWhat, Reference};
 
 use super::changes::Written;
 use super::overlay::{Changed, Overlay, Own};
@@ -10,17 +10,17 @@ use super::{Numbers, Transaction};
 use crate::Handle;
 use crate::elements::by_position;
 use crate::keys::{entry_bytes, key_of, record_bytes};
-use crate::write_set::{Addition, ChangeWriter, Counter, Draft, Insert, Removed, kept};
+use crate::write_set::{Addition, ChangeWriter, Counter, Draft, Insert, Inserts, Removed, kept};
 
 impl Transaction<'_> {
     #[inline(always)]
-    pub(super) fn draft<'o>(&self, overlay: &'o Overlay) -> Draft<'o> {
-        let mut draft = Draft {
-            kind: overlay.kind.expect("the overlay is not empty"),
-            isolation: self.isolation,
-            snapshot: self.snapshot(),
-            ..Draft::nothing()
-        };
+    pub(super) fn empty_draft<'o>(&self, overlay: &Overlay) -> Draft<'o> {
+        Draft::new(overlay.kind.expect("the overlay is not empty"), self.isolation, self.snapshot())
+    }
+
+    /// The draft is filled where it stays, since moving it takes long.
+    #[inline(always)]
+    pub(super) fn fill_draft<'o>(&self, overlay: &'o Overlay, draft: &mut Draft<'o>) {
         if !overlay.dependencies.is_empty() {
             draft.dependencies.extend(&overlay.dependencies);
             draft.dependencies.sort_unstable();
@@ -28,13 +28,13 @@ impl Transaction<'_> {
         }
         match overlay.changed.as_written() {
             Some(written) => (draft.changes, draft.byte_delta) = written,
-            None => self.draft_changes(overlay, &mut draft),
+            None => self.draft_changes(overlay, draft),
         }
         if overlay.inserted_count() > 0 {
-            draft_inserts(self.dictionary, overlay, &mut draft);
+            draft_inserts(self.dictionary, overlay, draft);
         }
         if self.dictionary.has_derived_keys() {
-            self.list_entries(&mut draft);
+            self.list_entries(draft);
         }
         if !overlay.numbering.is_unused() {
             draft.counters = Counter::beyond(self.dictionary, &draft.inserts);
@@ -43,43 +43,47 @@ impl Transaction<'_> {
         }
         debug_assert_eq!(draft.inserts.len(), overlay.inserted_count(), "an insert is lost");
         draft.assert_invariants();
-        draft
     }
 
     #[inline(never)]
     fn draft_changes(&self, overlay: &Overlay, draft: &mut Draft<'_>) {
         let (dictionary, places) = (self.dictionary, overlay.inserted_numbers());
         let mut to = ChangeWriter::with_capacity(overlay.changed.estimated_bytes());
-        overlay.changed.in_order(|(class, id), written| match written {
-            Written::Plain { encoded, growth_bytes } => {
-                to.copy_plain(encoded);
-                draft.byte_delta += growth_bytes;
-            }
-            Written::Changed(&Changed { creation, ref new, added: Some(ref operations) }) => {
-                debug_assert!(
-                    new.as_ref().is_some_and(|new| new.keys.is_none()),
-                    "the additions to record {id} deleted it or changed a key"
-                );
-                draft.additions.push(Addition {
-                    class,
-                    id,
-                    creation,
-                    operations: operations.clone(),
-                });
-            }
-            Written::Changed(Changed { new: Some(new), .. }) => {
-                self.draft_update(id, new, &places, (&mut to, draft));
-            }
-            Written::Changed(_) | Written::Deleted => {
-                let class = &dictionary.classes()[class.0 as usize];
-                let old = self.table(class).place_again(id).expect("it was there to be deleted");
-                let record = Handle { class: class.id, id, creation: old.creation };
-                draft.byte_delta += put_delete(&mut to, dictionary, record, old.image);
-            }
-        });
+        overlay.changed.in_order(
+            #[inline(always)]
+            |(class, id), written| match written {
+                Written::Plain { encoded, growth_bytes } => {
+                    to.copy_plain(encoded);
+                    draft.byte_delta += growth_bytes;
+                }
+                Written::Changed(&Changed { creation, ref new, added: Some(ref operations) }) => {
+                    debug_assert!(
+                        new.as_ref().is_some_and(|new| new.keys.is_none()),
+                        "the additions to record {id} deleted it or changed a key"
+                    );
+                    draft.additions.push(Addition {
+                        class,
+                        id,
+                        creation,
+                        operations: operations.clone(),
+                    });
+                }
+                Written::Changed(Changed { new: Some(new), .. }) => {
+                    self.draft_update(id, new, &places, (&mut to, draft));
+                }
+                Written::Changed(_) | Written::Deleted => {
+                    let class = &dictionary.classes()[class.0 as usize];
+                    let old =
+                        self.table(class).place_again(id).expect("it was there to be deleted");
+                    let record = Handle { class: class.id, id, creation: old.creation };
+                    draft.byte_delta += put_delete(&mut to, dictionary, record, old.image);
+                }
+            },
+        );
         draft.changes = to.finish();
     }
 
+    #[inline(never)]
     fn draft_update(
         &self,
         id: u64,
@@ -144,29 +148,42 @@ pub(super) fn put_delete(
 
 #[inline(never)]
 fn draft_inserts<'o>(dictionary: &Dictionary, overlay: &'o Overlay, draft: &mut Draft<'o>) {
-    let (places, mut bytes) = (overlay.inserted_numbers(), 0);
-    let mut insert = |class: ClassId, image: &'o [u8], keys: &'o [Key]| {
-        bytes += record_bytes(image) + keys.iter().map(|key| entry_bytes(&key.bytes)).sum::<i64>();
-        if !dictionary.layout(class).may_need_patches() {
+    let (load, count) = (&overlay.load, overlay.inserted_count());
+    let mut to = InsertMaker { dictionary, places: overlay.inserted_numbers(), bytes: 0 };
+    draft.inserts = if count == 1 && !load.is_empty() {
+        Inserts::One(to.insert(load.class, &load.records.images, &load.records.keys))
+    } else {
+        let mut inserts = Vec::with_capacity(count);
+        for own in overlay.unpacked() {
+            let keys = own.keys.as_deref().expect("new records have keys of their own");
+            debug_assert_eq!(own.creation, Reference::PROVISIONAL, "an old record is inserted");
+            inserts.push(to.insert(own.class, &own.image, keys));
+        }
+        inserts.extend(load.iter().map(|(_, image, keys)| to.insert(load.class, image, keys)));
+        Inserts::Many(inserts)
+    };
+    draft.byte_delta += to.bytes;
+}
+
+/// Makes inserts of own records, and adds up the bytes that they will use.
+struct InsertMaker<'d> {
+    dictionary: &'d Dictionary,
+    places: Numbers,
+    bytes: i64,
+}
+
+impl InsertMaker<'_> {
+    #[inline(always)]
+    fn insert<'o>(&mut self, class: ClassId, image: &'o [u8], keys: &'o [Key]) -> Insert<'o> {
+        self.bytes +=
+            record_bytes(image) + keys.iter().map(|key| entry_bytes(&key.bytes)).sum::<i64>();
+        if !self.dictionary.layout(class).may_need_patches() {
             return Insert { class, image: image.into(), patches: Vec::new(), added: keys.into() };
         }
-        let image = numbered(dictionary, class, image, &places);
+        let image = numbered(self.dictionary, class, image, &self.places);
         let keys = matches!(image, Cow::Borrowed(_)).then_some(keys);
-        Insert::new(dictionary, class, image, keys)
-    };
-    draft.inserts = Vec::with_capacity(overlay.inserted_count());
-    for own in overlay.unpacked() {
-        let keys = own.keys.as_deref().expect("new records have keys of their own");
-        debug_assert_eq!(
-            own.creation,
-            quorate_schema::Reference::PROVISIONAL,
-            "a committed record is inserted"
-        );
-        draft.inserts.push(insert(own.class, &own.image, keys));
+        Insert::new(self.dictionary, class, image, keys)
     }
-    let load = &overlay.load;
-    draft.inserts.extend(load.iter().map(|(_, image, keys)| insert(load.class, image, keys)));
-    draft.byte_delta += bytes;
 }
 
 /// The image of an own record, naming other own records by their places in the write set.

@@ -10,8 +10,8 @@ use std::sync::atomic::Ordering;
 
 use quorate_planted::plant;
 use quorate_schema::{
-    ClassDef, Dictionary, FieldDef, IndexDef, IndexKind, Key, PatchWhat, RecordRef, Reference,
-    Value, ValueError,
+    ClassDef, Dictionary, FieldDef, IndexDef, Key, PatchWhat, RecordRef, Reference, Value,
+    ValueError,
 };
 use smallvec::SmallVec;
 
@@ -52,10 +52,6 @@ struct Links {
 }
 
 impl Group {
-    pub(super) const fn new() -> Group {
-        Group { records: NewRecords::new(), links: Vec::new() }
-    }
-
     /// Makes the keys of its records up to the first that an index refuses, and drops the rest.
     #[inline(never)]
     fn make_checked_keys(
@@ -119,35 +115,48 @@ impl<'c> Transaction<'c> {
         rows: impl IntoIterator<Item = R>,
     ) -> Result<Vec<Handle>, Error> {
         let class = self.class(class)?;
-        // For each field its position in a row, or its default. The last position counts.
-        let mut sources: Vec<Result<usize, Value>> =
-            self.dictionary().initial_values(class).into_iter().map(Err).collect();
-        for (position, field) in fields.iter().enumerate() {
-            sources[self.field(class, field)?.0 as usize] = Ok(position);
-        }
+        let is_in_order = class.fields.iter().map(|field| &field.name).eq(fields);
+        let sources = if is_in_order { Vec::new() } else { self.sources(class, fields)? };
         let mut rows = rows.into_iter().fuse();
         // The hint may be wrong, so it reserves little.
         let mut handles = Vec::with_capacity(rows.size_hint().0.min(1 << 16));
         // The code that makes a row may delete a record. So references are checked only after all
         // rows of a group are made.
         let may_refer = self.dictionary().layout(class.id).may_need_patches();
-        let mut taken: Vec<R> = Vec::new();
-        loop {
-            taken.extend(rows.by_ref().take(if may_refer { GROUP } else { 1 }));
-            if taken.is_empty() {
-                return Ok(handles);
-            }
+        while let Some(first) = rows.next() {
+            let taken: Option<Vec<R>> = may_refer.then(|| rows.by_ref().take(GROUP - 1).collect());
             self.expect_time()?;
             let encode = |group: &mut Group, indexes: &[IndexDef]| {
-                taken.drain(..).chain(&mut rows).take(GROUP).try_for_each(|row| {
+                let mut encode = |row: &R| {
                     self.encode_row((class, indexes), (&sources, fields.len()), row.as_ref(), group)
-                })
+                };
+                encode(&first)?;
+                match &taken {
+                    Some(taken) => taken.iter().try_for_each(encode),
+                    None => rows.by_ref().take(GROUP - 1).try_for_each(|row| encode(&row)),
+                }
             };
             handles.extend(self.insert_group(class, encode)?.map(|number| handle(class, number)));
         }
+        Ok(handles)
     }
 
-    #[inline]
+    /// For each field its position in a row, or its default. The last position counts.
+    fn sources(
+        &self,
+        class: &ClassDef,
+        fields: &[&str],
+    ) -> Result<Vec<Result<usize, Value>>, Error> {
+        let mut sources: Vec<_> =
+            self.dictionary().initial_values(class).into_iter().map(Err).collect();
+        for (position, field) in fields.iter().enumerate() {
+            sources[self.field(class, field)?.0 as usize] = Ok(position);
+        }
+        Ok(sources)
+    }
+
+    /// Without `sources` the row has all fields in their order.
+    #[inline(never)]
     fn encode_row(
         &self,
         (class, indexes): (&ClassDef, &[IndexDef]),
@@ -159,9 +168,10 @@ impl<'c> Transaction<'c> {
             let (place, got) = (class.name.clone(), row.len());
             return Err(ValueError::WrongLength { place, expected, got }.into());
         }
-        let values = sources.iter().map(|source| match source {
-            Ok(position) => &row[*position],
-            Err(default) => default,
+        let values = (0..class.fields.len()).map(|field| match sources.get(field) {
+            None => &row[field],
+            Some(Ok(position)) => &row[*position],
+            Some(Err(default)) => default,
         });
         self.encode((class, indexes), values, group)
     }
@@ -187,7 +197,7 @@ impl<'c> Transaction<'c> {
     ) -> Result<std::ops::Range<u64>, Error> {
         self.expect_room(class, 0, 0)?;
         // It is taken out, since rows are the program's code and may use the transaction.
-        let mut group = std::mem::take(&mut self.state.borrow_mut().overlay.group);
+        let mut group = self.state.borrow_mut().overlay.group.take().unwrap_or_default();
         debug_assert_eq!(group.records.len() + group.links.len(), 0, "the last group is left over");
         let is_checked = self.dictionary.checks_keys(class.id);
         let mut encoded = encode(&mut group, if is_checked { &[] } else { &class.indexes });
@@ -210,9 +220,11 @@ impl<'c> Transaction<'c> {
             let overlay = &mut *self.state.borrow_mut().overlay;
             overlay.load.take(class, first, &mut group.records);
             (overlay.next_number, overlay.kind) = (numbers.end, Some(kind_of(class)));
-            for (number, Links { targets, refers_to }) in (first..).zip(group.links.drain(..)) {
-                overlay.dependencies.extend(targets);
-                overlay.refer(class.id, RecordKey::Provisional(number), refers_to);
+            if links > 0 {
+                for (number, Links { targets, refers_to }) in (first..).zip(group.links.drain(..)) {
+                    overlay.dependencies.extend(targets);
+                    overlay.refer(class.id, RecordKey::Provisional(number), refers_to);
+                }
             }
         } else {
             self.insert_each(class, &mut group)?;
@@ -222,7 +234,7 @@ impl<'c> Transaction<'c> {
             self.state.borrow().overlay.assert_invariants();
         }
         group.records.clear();
-        self.state.borrow_mut().overlay.group = group;
+        self.state.borrow_mut().overlay.group = Some(group);
         encoded.map(|()| numbers)
     }
 
@@ -279,17 +291,18 @@ impl<'c> Transaction<'c> {
         if overlay.load.class != class.id {
             overlay.unpack_load();
         }
-        let (table, indexes) = (self.table(class), class.indexes.len());
         let is_short = |row| new.image(row).len() <= LOADED_MAX_BYTES;
-        let may = overlay.undo.marks.is_empty()
-            && (new.images.len() <= LOADED_MAX_BYTES || (0..new.len()).all(is_short))
-            && class.indexes.iter().all(|index| overlay.has_only_loaded(index.id))
-            && class.indexes.iter().enumerate().all(|(position, index)| {
-                plant!(self.shared.params, LoadUnchecked, return true);
-                !self.known.indexes[index.id.0 as usize].needs_check
-                    || overlay.load.admits(new, position, indexes)
-                        && self.are_free(table, (index, position), new, indexes)
-            });
+        let mut may = overlay.undo.marks.is_empty()
+            && (new.images.len() <= LOADED_MAX_BYTES || (0..new.len()).all(is_short));
+        let indexes = class.indexes.len();
+        for (position, index) in class.indexes.iter().enumerate() {
+            may = may && overlay.has_only_loaded(index.id);
+            plant!(self.shared.params, LoadUnchecked, continue);
+            if may && self.known.indexes[index.id.0 as usize].needs_check {
+                may = overlay.load.admits(new, position, indexes)
+                    && self.are_free(self.table(class), (index, position), new, indexes);
+            }
+        }
         if !may {
             overlay.unpack_load();
         }
@@ -297,6 +310,7 @@ impl<'c> Transaction<'c> {
     }
 
     /// True if the snapshot certainly has none of the new keys of one unique index.
+    #[inline(always)]
     fn are_free(
         &self,
         table: ClassView<'_>,
@@ -305,28 +319,42 @@ impl<'c> Transaction<'c> {
         indexes: usize,
     ) -> bool {
         debug_assert!(index.unique, "index {} accepts every key", index.name);
-        let is_free =
-            |key: &[u8]| table.ids_of(self.dictionary(), index, position, key).next().is_none();
-        if new.len() == 1 {
+        if new.len() == 1 && self.known.indexes[index.id.0 as usize].is_single {
             let key = &new.keys[position];
-            return is_always_free(key) || is_free(&key.bytes);
+            return is_always_free(key)
+                || table.find(self.dictionary, index, position, &key.bytes).is_none();
         }
-        let keys = new.keys.iter().skip(position).step_by(indexes);
-        let keys = keys.filter(|key| !is_always_free(key)).map(|key| &key.bytes[..]);
-        let keys: SmallVec<[&[u8]; GROUP]> = keys.collect();
-        if index.kind == IndexKind::Tree && keys.len() > 1 {
-            let mut entries = table.ordered(position);
+        self.are_all_free(table, (index, position), new, indexes)
+    }
+
+    #[inline(never)]
+    fn are_all_free(
+        &self,
+        table: ClassView<'_>,
+        (index, position): (&IndexDef, usize),
+        new: &NewRecords,
+        indexes: usize,
+    ) -> bool {
+        let known = &self.known.indexes[index.id.0 as usize];
+        let keys_in = |position: usize| {
+            let keys = new.keys.chunks_exact(indexes).map(move |keys| &keys[position]);
+            keys.filter(|key| !is_always_free(key)).map(|key| &key.bytes[..])
+        };
+        // Keys above the greatest need no lookup, which in a hash index would miss the cache.
+        if let Some(tree) = known.tree.filter(|_| new.len() > 1) {
+            let mut entries = table.ordered(tree);
             let greatest = if entries.last() { entries.key() } else { return true };
-            if keys.iter().all(|key| is_before(greatest, key)) {
+            if keys_in(tree).all(|key| is_before(greatest, key)) {
                 return true;
             }
         }
-        if keys.len() > 1 && ClassView::is_single(self.dictionary(), index) {
+        let keys: SmallVec<[&[u8]; GROUP]> = keys_in(position).collect();
+        if known.is_single {
             let mut found = [None; GROUP];
             table.first_candidates(position, &keys, &mut found[..keys.len()]);
             return found.iter().all(Option::is_none);
         }
-        keys.into_iter().all(is_free)
+        keys.iter().all(|key| table.ids_of(self.dictionary, index, position, key).next().is_none())
     }
 
     /// Checks and inserts the records of a group one by one, up to the first that is refused.

@@ -56,6 +56,7 @@ impl NewRecords {
         &self.keys[row * indexes..][..indexes]
     }
 
+    #[inline(always)]
     pub(super) fn clear(&mut self) {
         let lists =
             self.ends.capacity() * size_of::<usize>() + self.keys.capacity() * size_of::<Key>();
@@ -135,12 +136,15 @@ impl Load {
 
     /// Notes the keys of `new` in one unique index. False if a key may be a duplicate; the load
     /// must be unpacked then.
+    #[inline(always)]
     pub(super) fn admits(&mut self, new: &NewRecords, position: usize, indexes: usize) -> bool {
         debug_assert!(position < indexes, "index {position} of {indexes}");
         debug_assert!(self.is_empty() || self.indexes.len() == indexes, "a load of another class");
-        if self.is_empty() && new.len() == 1 {
-            return true;
-        }
+        self.is_empty() && new.len() == 1 || self.admits_further(new, position, indexes)
+    }
+
+    #[inline(never)]
+    fn admits_further(&mut self, new: &NewRecords, position: usize, indexes: usize) -> bool {
         if self.seen.len() <= position {
             self.seen.resize_with(position + 1, Seen::default);
         }
@@ -163,13 +167,19 @@ impl Load {
     }
 
     /// Appends all records of `new`. `number` is the provisional number of the first of them.
+    #[inline(always)]
     pub(super) fn take(&mut self, class: &ClassDef, number: u64, new: &mut NewRecords) {
+        const SWAPPED_BYTES: usize = 4096;
         debug_assert!(new.len() > 0, "an empty group would leave indexes of {} here", class.name);
         new.assert_invariants(class.indexes.len());
         if self.is_empty() {
             let first_index = class.indexes.first().map_or(0, |index| index.id.0);
             self.indexes = first_index..first_index + class.indexes.len() as u32;
             (self.class, self.first) = (class.id, number);
+            // A large buffer stays here, or the thread would come to keep two.
+            if self.records.images.capacity() <= SWAPPED_BYTES {
+                return std::mem::swap(&mut self.records, new);
+            }
         }
         let records = &mut self.records;
         assert_eq!((self.class, self.first + records.len() as u64), (class.id, number));

@@ -149,7 +149,7 @@ pub(super) struct Overlay {
     /// The reservation of autoids, in a transaction that is made for nothing else.
     pub(super) reserves: Option<Counter>,
     /// Memory in which new records and new versions are encoded.
-    pub(super) group: Group,
+    pub(super) group: Option<Box<Group>>,
     pub(super) buffer: Vec<u8>,
 }
 
@@ -174,7 +174,7 @@ static NOTHING_WRITTEN: Overlay = Overlay {
     undo: UndoLog::new(),
     numbering: Numbering::new(),
     reserves: None,
-    group: Group::new(),
+    group: None,
     buffer: Vec::new(),
 };
 
@@ -280,7 +280,9 @@ impl Overlay {
     /// Empties it, and keeps it for this thread's next transaction.
     fn recycle(mut self: Box<Self>) {
         let Overlay { load, changed, buffer, .. } = &mut *self;
-        load.clear();
+        if !load.is_empty() {
+            load.clear();
+        }
         changed.clear();
         if buffer.capacity() > KEPT_BYTES {
             *buffer = Vec::new();
@@ -358,10 +360,12 @@ impl Overlay {
         self.changed.get(&(class, id)).is_some_and(Written::is_deleted)
     }
 
-    /// True if a new record is of this class.
-    pub(super) fn has_inserted(&self, class: ClassId) -> bool {
-        !self.load.is_empty() && self.load.class == class
-            || self.unpacked().any(|own| own.class == class)
+    /// The classes of the new records, in order.
+    pub(super) fn inserted_classes(&self) -> BTreeSet<ClassId> {
+        let mut classes = BTreeSet::new();
+        classes.extend(self.unpacked().map(|own| own.class));
+        classes.extend((!self.load.is_empty()).then_some(self.load.class));
+        classes
     }
 
     /// The provisional numbers of the new records, in order.
@@ -512,6 +516,28 @@ impl Overlay {
         self.kind = Some(kind_of(class));
         self.assert_invariants();
         true
+    }
+
+    /// Writes a further plain update of a record, unless `update` refuses. It gets the present
+    /// image, and appends the new one.
+    #[inline(never)]
+    pub(super) fn update_again(
+        &mut self,
+        record: Handle,
+        update: impl FnOnce(&[u8], &mut Vec<u8>) -> bool,
+    ) -> bool {
+        // A rollback to the newest mark needs the images from before it.
+        let marked = self.undo.marks.last().map_or(0, |mark| mark.listed);
+        let Some((at, old)) = self.changed.plain(record).filter(|(at, _)| *at >= marked) else {
+            return false;
+        };
+        let old_bytes = old.len() as u64;
+        self.buffer.clear();
+        let is_done = update(old, &mut self.buffer) && self.changed.replace_plain(at, &self.buffer);
+        if is_done {
+            self.size.image_bytes = self.size.image_bytes - old_bytes + self.buffer.len() as u64;
+        }
+        is_done
     }
 
     /// Deletes an unwritten record of the snapshot, with its entries.

@@ -8,6 +8,7 @@ use quorate_planted::plant;
 use quorate_schema::{ClassDef, ClassId};
 use quorate_store::Stored;
 
+use super::commit::commit_alone;
 use super::drafting::put_delete;
 use super::{RetryHistory, State, Transaction, kind_of};
 use crate::digest::kept_point;
@@ -67,8 +68,8 @@ impl Transaction<'_> {
         records: impl Iterator<Item = (u64, Stored<'s>)>,
         pace: Pace,
     ) -> (Draft<'static>, bool) {
-        let (kind, snapshot) = (kind_of(class), self.snapshot());
-        let mut draft = Draft { kind, snapshot, is_expiry: true, ..Draft::nothing() };
+        let mut draft = Draft::new(kind_of(class), crate::Isolation::Snapshot, self.snapshot());
+        draft.is_expiry = true;
         let mut records = records.skip(pace.skipped);
         let (mut chosen, mut bytes) = (Vec::new(), 0);
         for (id, old) in records.by_ref().take(pace.most) {
@@ -91,14 +92,16 @@ impl Transaction<'_> {
         (draft, records.next().is_some())
     }
 
-    fn commit_sweep(mut self, draft: Draft<'_>) -> Result<(), CommitError> {
+    fn commit_sweep(mut self, mut draft: Draft<'_>) -> Result<(), CommitError> {
         let (state, options) = (State::default(), CommitOptions::default());
         self.expect_same_history()?;
-        super::commit::expect_at_most(draft.written_bytes(), crate::MAX_WRITE_SET_BYTES)?;
+        super::commit::expect_at_most(draft.measure(), crate::MAX_WRITE_SET_BYTES)?;
         match draft.kind {
             Kind::Local => self.commit_local(&state, &draft).map(drop),
             Kind::Replicated if self.shared.commit_path.is_none() => {
-                self.commit_alone(&state, &draft, options).map(drop)
+                let pins = (&mut self.snapshot, &mut self.open_writer);
+                commit_alone((self.shared, self.dictionary), pins, &state, &mut draft, options)
+                    .map(drop)
             }
             Kind::Replicated => {
                 let write_set = self.encode_unless_lost(&state, draft)?;

@@ -42,8 +42,8 @@ impl Transaction<'_> {
         Some((Image::Snapshot(image), kept::long_fields(self.dictionary(), class, image)))
     }
 
-    /// Makes an update that is plain and the first write of a short record: it goes straight into
-    /// the bytes of the write set. False for any other and for any error, and nothing is written.
+    /// Makes a plain update of a short record that has no other writes: it goes straight into the
+    /// bytes of the write set. False for any other and for any error, and nothing is written.
     ///
     /// None of the changed fields may hold references.
     #[inline(always)]
@@ -54,24 +54,40 @@ impl Transaction<'_> {
         changes: &[(FieldId, V)],
     ) -> bool {
         let overlay = &mut *self.state.borrow_mut().overlay;
-        if handle.is_provisional() || overlay.changed.contains_key(&(class.id, handle.id)) {
+        if handle.is_provisional() || changes.iter().any(|(_, value)| is_long(value.borrow())) {
             return false;
         }
-        if changes.iter().any(|(_, value)| is_long(value.borrow())) {
-            return false;
+        if overlay.changed.contains_key(&(class.id, handle.id)) {
+            return overlay
+                .update_again(handle, |old, to| self.put_update(class, old, changes, to));
         }
         let is_plain = |old: &Stored<'_>| {
             old.creation == handle.creation && old.image.len() < kept::RECORD_MIN_BYTES
         };
         let table = self.table(class);
         let Some(old) = table.place_to_change(handle.id).filter(is_plain) else { return false };
-        let layout = self.dictionary.layout(class.id);
-        overlay.update_plainly(class, handle, old.image.len(), |to| {
-            let start = to.len();
-            layout.update_to(self.dictionary, old.image, changes, to).is_ok()
-                && to.len() - start < kept::RECORD_MIN_BYTES
-                && !self.changes_keys(class, changes, (old.image, &to[start..]))
-        })
+        overlay.update_plainly(
+            class,
+            handle,
+            old.image.len(),
+            #[inline(always)]
+            |to| self.put_update(class, old.image, changes, to),
+        )
+    }
+
+    /// Appends the changed image, and says whether that update is plain.
+    #[inline(always)]
+    fn put_update<V: Borrow<Value>>(
+        &self,
+        class: &ClassDef,
+        old: &[u8],
+        changes: &[(FieldId, V)],
+        to: &mut Vec<u8>,
+    ) -> bool {
+        let start = to.len();
+        self.dictionary.layout(class.id).update_to(self.dictionary, old, changes, to).is_ok()
+            && to.len() - start < kept::RECORD_MIN_BYTES
+            && !self.changes_keys(class, changes, (old, &to[start..]))
     }
 
     /// True if a changed field is part of an index, and differs between the two images.
@@ -83,10 +99,14 @@ impl Transaction<'_> {
         (old, new): (&[u8], &[u8]),
     ) -> bool {
         let is_indexed = &self.known.classes[class.id.0 as usize].is_indexed;
-        changes.iter().any(|&(field, _)| {
-            is_indexed[field.0 as usize]
+        for &(field, _) in changes {
+            if is_indexed[field.0 as usize]
                 && !self.dictionary.layout(class.id).has_same(field, old, new)
-        })
+            {
+                return true;
+            }
+        }
+        false
     }
 
     /// Applies `changes` to a result of [`Transaction::version`]. The new version has no keys.

@@ -412,7 +412,9 @@ impl<'c> Transaction<'c> {
     /// The class of a handle; [`Error::Gone`] for a handle from another dictionary.
     #[inline(always)]
     pub(super) fn class_of(&self, handle: Handle) -> Result<&'c ClassDef, Error> {
-        let class = self.dictionary().class(handle.class).ok_or(Error::Gone(handle))?;
+        let Some(class) = self.dictionary().class(handle.class) else {
+            return Err(Error::Gone(handle));
+        };
         self.shared.chosen.expect(class)?;
         Ok(class)
     }

@@ -81,11 +81,6 @@ impl<'a> Changes<'a> {
     }
 
     #[inline]
-    pub(super) fn borrowed(&self) -> Changes<'_> {
-        Changes::checked(&self.bytes, self.totals)
-    }
-
-    #[inline]
     pub(super) fn as_bytes(&self) -> &[u8] {
         &self.bytes
     }
@@ -98,6 +93,11 @@ impl<'a> Changes<'a> {
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
         self.totals.changes == 0
+    }
+
+    #[inline]
+    pub(crate) fn first_class(&self) -> Option<ClassId> {
+        self.bytes.first_chunk().map(|head| record_in(head).class)
     }
 
     pub(crate) fn first(&self) -> Option<Change<'_>> {
@@ -114,13 +114,26 @@ impl<'a> Changes<'a> {
 #[derive(Clone, Debug)]
 pub(crate) struct Iter<'a>(&'a [u8]);
 
+impl<'a> Iter<'a> {
+    /// Passes over the plain updates at the front, for as long as `take` takes them.
+    #[inline(always)]
+    pub(crate) fn take_plain(&mut self, mut take: impl FnMut(Handle, &'a [u8]) -> bool) {
+        while let Some((head @ [UPDATE, ..], mut rest)) = self.0.split_first_chunk::<HEAD_BYTES>() {
+            let image = take_items(&mut rest, 1);
+            if take_count(&mut rest) > 0 || !take(record_in(head), image) {
+                return;
+            }
+            self.0 = rest;
+        }
+    }
+}
+
 impl<'a> Iterator for Iter<'a> {
     type Item = Change<'a>;
 
     #[inline(always)]
     fn next(&mut self) -> Option<Change<'a>> {
         let (head, mut rest) = self.0.split_first_chunk::<HEAD_BYTES>()?;
-        let word = |at: usize| u64::from_le_bytes(*head[at..].first_chunk().expect(WHOLE));
         let image = (head[0] != DELETE).then(|| take_items(&mut rest, 1));
         let kept = if head[0] == PATCH { take_items(&mut rest, size_of::<FieldId>()) } else { &[] };
         let keys = take_count(&mut rest);
@@ -129,10 +142,16 @@ impl<'a> Iterator for Iter<'a> {
             take_removed(&mut rest);
         }
         self.0 = rest;
-        let (class, id, creation) = (ClassId(word(1) as u32), word(5), word(13));
+        let Handle { class, id, creation } = record_in(head);
         let removed = &start[..start.len() - rest.len()];
         Some(Change { class, id, creation, image, kept, removed })
     }
+}
+
+#[inline(always)]
+fn record_in(head: &[u8; HEAD_BYTES]) -> Handle {
+    let word = |at: usize| u64::from_le_bytes(*head[at..].first_chunk().expect(WHOLE));
+    Handle { class: ClassId(word(1) as u32), id: word(5), creation: word(13) }
 }
 
 #[inline(always)]
@@ -157,6 +176,11 @@ fn take_removed<'a>(bytes: &mut &'a [u8]) -> Removed<'a> {
 }
 
 impl<'a> Change<'a> {
+    #[inline]
+    pub(crate) fn plain(Handle { class, id, creation }: Handle, image: &'a [u8]) -> Change<'a> {
+        Change { class, id, creation, image: Some(image), kept: &[], removed: &[] }
+    }
+
     #[inline]
     pub(crate) fn handle(&self) -> Handle {
         Handle { class: self.class, id: self.id, creation: self.creation }
@@ -223,17 +247,29 @@ pub(crate) fn put_plain(
     put_image: impl FnOnce(&mut Vec<u8>) -> bool,
 ) -> Option<usize> {
     let start = to.len();
-    put_head(to, UPDATE, record);
-    to.extend_from_slice(&count_bytes(0));
+    begin_plain(to, record);
     let image_start = to.len();
     if !put_image(to) {
         to.truncate(start);
         return None;
     }
+    Some(end_plain(to, image_start))
+}
+
+/// Inlined into a long function, each append would become a call of `memcpy`.
+#[inline(never)]
+fn begin_plain(to: &mut Vec<u8>, record: Handle) {
+    put_head(to, UPDATE, record);
+    to.extend_from_slice(&count_bytes(0));
+}
+
+/// Gives the length of the image.
+#[inline(never)]
+fn end_plain(to: &mut Vec<u8>, image_start: usize) -> usize {
     let length = to.len() - image_start;
     to[image_start - COUNT_BYTES..image_start].copy_from_slice(&count_bytes(length));
     to.extend_from_slice(&count_bytes(0));
-    Some(length)
+    length
 }
 
 /// The record and the image of the plain update at the start of `bytes`.
@@ -241,6 +277,13 @@ pub(crate) fn put_plain(
 pub(crate) fn plain_at(bytes: &[u8]) -> (Handle, &[u8]) {
     let change = Iter(bytes).next().expect(WHOLE);
     (change.handle(), change.image.expect("it is an update"))
+}
+
+/// The image of [`plain_at`], to be overwritten.
+#[inline]
+pub(crate) fn plain_image_mut(bytes: &mut [u8]) -> &mut [u8] {
+    let length = take_count(&mut &bytes[HEAD_BYTES..]);
+    &mut bytes[HEAD_BYTES + COUNT_BYTES..][..length]
 }
 
 /// Writes changes, which must come in order.

@@ -9,8 +9,6 @@
 //! References to earlier records are not checked, `Handle::NOTHING` among them: a reference to a
 //! missing record dangles, like a reference to a deleted record.
 
-use std::borrow::Cow;
-
 use quorate_schema::bytes::{Malformed, Reader};
 use quorate_schema::{ClassDef, ClassId, Dictionary, FieldId, Patch, PatchWhat, Reference};
 
@@ -40,7 +38,7 @@ pub(super) fn decode<'a>(
     let mut write_set = header(&mut from, kind)?;
     write_set.encoded_bytes = bytes.len() as u64;
     for _ in 0..from.count(8)? {
-        write_set.dependencies.to_mut().push(from.u64()?);
+        write_set.dependencies.push(from.u64()?);
     }
     let (count, start) = (from.count(25)?, from.offset());
     let mut seen =
@@ -51,8 +49,14 @@ pub(super) fn decode<'a>(
     write_set.changes = Changes::checked(&bytes[start..from.offset()], seen.totals);
     let count = from.count(8)?;
     let is_keyed = count <= KEYED_INSERTS_MAX;
-    let inserts = (0..count).map(|_| insert(&mut from, dictionary, kind, is_keyed));
-    write_set.inserts = Inserts::Own(inserts.collect::<Result<_, _>>()?);
+    let mut next = || insert(&mut from, dictionary, kind, is_keyed);
+    match count {
+        0 => {}
+        1 => write_set.inserts = Inserts::One(next()?),
+        _ => {
+            write_set.inserts = Inserts::Many((0..count).map(|_| next()).collect::<Result<_, _>>()?)
+        }
+    }
     if !is_keyed {
         let keys = write_set.inserts.iter().flat_map(|insert| insert.keys(dictionary));
         write_set.unmade_key_bytes = keys.map(|key| key.bytes.len() as u64).sum();
@@ -63,14 +67,14 @@ pub(super) fn decode<'a>(
         if write_set.additions.last().is_some_and(|last| (last.class, last.id) >= place) {
             return Err(from.malformed("additions out of order"));
         }
-        write_set.additions.to_mut().push(addition);
+        write_set.additions.push(addition);
     }
     if adds_to_changed(&write_set.additions, &write_set.changes) {
         return Err(from.malformed("an addition to a record that is changed too"));
     }
     if bytes[0] == VERSION_WITH_COUNTERS {
         for _ in 0..from.count(Counter::BYTES)? {
-            write_set.counters.to_mut().push(counter(&mut from, dictionary, kind)?);
+            write_set.counters.push(counter(&mut from, dictionary, kind)?);
         }
     }
     if dictionary.has_derived_keys() || bytes[1] & LISTED != 0 {
@@ -131,11 +135,11 @@ fn header<'a>(from: &mut Reader<'_>, kind: Kind) -> Result<WriteSet<'a>, Malform
         isolation,
         is_expiry: flags & EXPIRY != 0,
         byte_delta,
-        dependencies: Cow::Borrowed(&[]),
+        dependencies: Vec::new(),
         changes: Changes::default(),
-        inserts: Inserts::Lent(&[]),
-        additions: Cow::Borrowed(&[]),
-        counters: Cow::Borrowed(&[]),
+        inserts: Inserts::Many(Vec::new()),
+        additions: Vec::new(),
+        counters: Vec::new(),
         listed: None,
         encoded_bytes: 0,
         unmade_key_bytes: 0,

@@ -1,7 +1,7 @@
 //! Writing a write set: the parts a transaction gathered, and their encoding.
 
 use std::borrow::Cow;
-use std::sync::Arc;
+use std::ops::{Deref, DerefMut};
 
 use quorate_schema::bytes::Writer;
 use quorate_schema::{ClassId, Dictionary, Key};
@@ -18,21 +18,26 @@ use crate::{Index, Isolation, TransactionId};
 #[derive(Clone, Debug)]
 pub(crate) struct Draft<'o> {
     pub(crate) kind: Kind,
-    pub(crate) is_expiry: bool,
-    pub(crate) isolation: Isolation,
-    pub(crate) snapshot: Index,
-    pub(crate) byte_delta: i64,
     /// The length of all kept fields, and the weight of the listed keys of inserts.
     pub(crate) implied_bytes: usize,
-    pub(crate) dependencies: Vec<u64>,
-    pub(crate) changes: Changes<'o>,
-    pub(crate) inserts: Vec<Insert<'o>>,
-    /// In order of (class, id), each once, none among the changes.
-    pub(crate) additions: Vec<Addition>,
-    /// In order of class, each once.
-    pub(crate) counters: Vec<Counter>,
-    /// See [`Draft::list`].
-    pub(crate) listed: Option<Arc<Listed>>,
+    /// It lacks its length until [`Draft::measure`].
+    parts: WriteSet<'o>,
+}
+
+impl<'o> Deref for Draft<'o> {
+    type Target = WriteSet<'o>;
+
+    #[inline]
+    fn deref(&self) -> &WriteSet<'o> {
+        &self.parts
+    }
+}
+
+impl DerefMut for Draft<'_> {
+    #[inline]
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.parts
+    }
 }
 
 /// Bytes of the header with the counts of the four lists.
@@ -41,23 +46,32 @@ pub(crate) const HEADER_BYTES: usize = 3 + 16 + 8 + 8 + 8 + 8 + 4 * 4;
 /// Bytes of one operation of an addition.
 pub(super) const OPERATION_BYTES: usize = 4 + 1 + 16;
 
-impl Draft<'_> {
-    #[inline]
+impl<'o> Draft<'o> {
     pub(crate) fn nothing() -> Self {
-        Draft {
-            kind: Kind::Replicated,
+        Draft::new(Kind::Replicated, Isolation::Snapshot, Index(0))
+    }
+
+    /// A draft that changes nothing yet.
+    #[inline(always)]
+    pub(crate) fn new(kind: Kind, isolation: Isolation, snapshot: Index) -> Self {
+        let parts = WriteSet {
+            id: TransactionId { origin: 0, sequence: 1 },
+            low_water: 0,
+            snapshot,
+            isolation,
             is_expiry: false,
-            isolation: Isolation::Snapshot,
-            snapshot: Index(0),
             byte_delta: 0,
-            implied_bytes: 0,
             dependencies: Vec::new(),
             changes: Changes::default(),
-            inserts: Vec::new(),
+            inserts: Inserts::Many(Vec::new()),
             additions: Vec::new(),
             counters: Vec::new(),
             listed: None,
-        }
+            encoded_bytes: 0,
+            unmade_key_bytes: 0,
+            is_own: true,
+        };
+        Draft { kind, implied_bytes: 0, parts }
     }
 
     /// In debug builds, panics if the lists are not in the order that the decoder demands.
@@ -69,14 +83,17 @@ impl Draft<'_> {
         debug_assert!(!adds_to_changed(&self.additions, &self.changes), "a record is in both");
     }
 
-    /// The size that is limited: implied bytes count, since every node makes them.
-    #[inline]
-    pub(crate) fn written_bytes(&self) -> usize {
-        self.encoded_bytes() + self.implied_bytes
+    /// Notes its length, once it is complete. Gives the size that is limited: implied bytes count,
+    /// since every node makes them.
+    #[inline(always)]
+    pub(crate) fn measure(&mut self) -> usize {
+        let bytes = self.encoded_bytes();
+        self.parts.encoded_bytes = bytes as u64;
+        bytes + self.implied_bytes
     }
 
     /// The size of the encoding, in bytes; exact.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn encoded_bytes(&self) -> usize {
         let addition =
             |addition: &Addition| 4 + 8 + 8 + 4 + OPERATION_BYTES * addition.operations.len();
@@ -107,7 +124,7 @@ impl Draft<'_> {
         put_count(&mut to, self.changes.len());
         to.raw(self.changes.as_bytes());
         put_count(&mut to, self.inserts.len());
-        for insert in &self.inserts {
+        for insert in &*self.inserts {
             to.u32(insert.class.0);
             to.bytes(&insert.image);
         }
@@ -128,31 +145,15 @@ impl Draft<'_> {
     /// The write set that [`WriteSet::decode`] would read from its encoding, built without encoding
     /// it. For a caller that uses it at once and needs no bytes for a log.
     #[inline(always)]
-    pub(crate) fn write_set(&self, dictionary: &Dictionary) -> WriteSet<'_> {
-        let write_set = WriteSet {
-            id: TransactionId { origin: 0, sequence: 1 },
-            low_water: 0,
-            snapshot: self.snapshot,
-            isolation: self.isolation,
-            is_expiry: self.is_expiry,
-            byte_delta: self.byte_delta,
-            dependencies: Cow::Borrowed(&self.dependencies),
-            changes: self.changes.borrowed(),
-            inserts: Inserts::Lent(&self.inserts),
-            additions: Cow::Borrowed(&self.additions),
-            counters: Cow::Borrowed(&self.counters),
-            listed: self.listed.clone(),
-            encoded_bytes: self.encoded_bytes() as u64,
-            unmade_key_bytes: 0,
-            is_own: true,
-        };
+    pub(crate) fn write_set(&mut self, dictionary: &Dictionary) -> &mut WriteSet<'o> {
+        debug_assert_eq!(self.parts.encoded_bytes, self.encoded_bytes() as u64, "not measured");
         if cfg!(debug_assertions) && self.changes.len() + self.inserts.len() <= KEYED_INSERTS_MAX {
             let bytes = self.encode();
             let decoded = super::decode::decode(&bytes, dictionary, self.kind);
             let decoded = decoded.map(|decoded| WriteSet { is_own: true, ..decoded });
-            assert_eq!(decoded.as_ref(), Ok(&write_set), "there are two readings of one draft");
+            assert_eq!(decoded.as_ref(), Ok(&self.parts), "there are two readings of one draft");
         }
-        write_set
+        &mut self.parts
     }
 }
 
@@ -228,17 +229,17 @@ impl<'a> Insert<'a> {
 
     /// Inserts into one class, with all their keys in `added`.
     #[inline]
-    pub(crate) fn keyed(dictionary: &Dictionary, run: &'a [Insert<'a>]) -> Inserts<'a> {
+    pub(crate) fn keyed(dictionary: &Dictionary, run: &'a [Insert<'a>]) -> Cow<'a, [Insert<'a>]> {
         let class = run[0].class;
         if run[0].added.len() == dictionary.classes()[class.0 as usize].indexes.len()
             || dictionary.has_element_index(class)
         {
-            return Inserts::Lent(run);
+            return Cow::Borrowed(run);
         }
         let keyed = |insert: &'a Insert<'a>| {
             Insert::new(dictionary, class, Cow::Borrowed(&insert.image), None)
         };
-        Inserts::Own(run.iter().map(keyed).collect())
+        run.iter().map(keyed).collect()
     }
 }
 

@@ -70,7 +70,7 @@ impl Draft<'_> {
             self.implied_bytes -= old.implied_bytes();
         }
         self.listed = Listed::new(dictionary, changes, &self.inserts, MAX_WRITE_SET_BYTES);
-        if let Some(new) = &self.listed {
+        if let Some(new) = self.listed.clone() {
             self.byte_delta += new.byte_delta();
             self.implied_bytes += new.implied_bytes();
         }

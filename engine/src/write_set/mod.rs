@@ -40,7 +40,7 @@ mod submission;
 mod tests;
 
 use std::borrow::Cow;
-use std::ops::Deref;
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use quorate_schema::bytes::Malformed;
@@ -51,7 +51,9 @@ use crate::digest::{KeyPoints, kept_point, membership_point, record_point};
 use crate::elements::by_position;
 use crate::{Footprint, Index, Isolation, TransactionId};
 
-pub(crate) use changes::{Change, ChangeWriter, Changes, Removed, plain_at, put_plain};
+pub(crate) use changes::{
+    Change, ChangeWriter, Changes, Removed, plain_at, plain_image_mut, put_plain,
+};
 pub(crate) use counter::{AUTOID_MAX, Counter, RESERVED_MAX};
 pub(crate) use draft::{Draft, stamp};
 pub(crate) use effort::changed_records;
@@ -107,11 +109,13 @@ pub struct WriteSet<'a> {
     /// A sweep made it, so it only deletes.
     pub(crate) is_expiry: bool,
     pub(crate) byte_delta: i64,
-    pub(crate) dependencies: Cow<'a, [u64]>,
+    pub(crate) dependencies: Vec<u64>,
     pub(crate) changes: Changes<'a>,
     pub(crate) inserts: Inserts<'a>,
-    pub(crate) additions: Cow<'a, [Addition]>,
-    pub(crate) counters: Cow<'a, [Counter]>,
+    /// In order of (class, id), each once, none among the changes.
+    pub(crate) additions: Vec<Addition>,
+    /// In order of class, each once.
+    pub(crate) counters: Vec<Counter>,
     /// The entries of the classes whose changes and inserts have no keys themselves.
     pub(crate) listed: Option<Arc<Listed>>,
     /// How long its encoding is.
@@ -132,11 +136,11 @@ pub(crate) struct Insert<'a> {
     pub(crate) added: Cow<'a, [Key]>,
 }
 
-/// New records: owned, or borrowed from the draft.
+/// New records. A single one, as most write sets have, needs no allocation.
 #[derive(Clone, Debug)]
 pub(crate) enum Inserts<'a> {
-    Own(Vec<Insert<'a>>),
-    Lent(&'a [Insert<'a>]),
+    One(Insert<'a>),
+    Many(Vec<Insert<'a>>),
 }
 
 impl<'a> Deref for Inserts<'a> {
@@ -144,8 +148,17 @@ impl<'a> Deref for Inserts<'a> {
 
     fn deref(&self) -> &[Insert<'a>] {
         match self {
-            Inserts::Own(inserts) => inserts,
-            Inserts::Lent(inserts) => inserts,
+            Inserts::One(insert) => std::slice::from_ref(insert),
+            Inserts::Many(inserts) => inserts,
+        }
+    }
+}
+
+impl DerefMut for Inserts<'_> {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        match self {
+            Inserts::One(insert) => std::slice::from_mut(insert),
+            Inserts::Many(inserts) => inserts,
         }
     }
 }

@@ -23,21 +23,23 @@ fn values(row: i64) -> [Value; 2] {
 }
 
 fn draft(dictionary: &Dictionary, rows: impl Iterator<Item = i64>) -> Draft<'static> {
-    let mut draft = Draft::nothing();
+    let (mut draft, mut inserts) = (Draft::nothing(), Vec::new());
     for row in rows {
         let image = dictionary.layout(ClassId(0)).encode(dictionary, &values(row)).unwrap().image;
         let insert = Insert::new(dictionary, ClassId(0), image.into(), None);
         let entries: i64 = insert.added.iter().map(|key| entry_bytes(&key.bytes)).sum();
         draft.byte_delta += record_bytes(&insert.image) + entries;
-        draft.inserts.push(insert);
+        inserts.push(insert);
     }
+    draft.inserts = super::Inserts::Many(inserts);
+    draft.measure();
     draft
 }
 
 #[test]
 fn a_large_write_set_holds_no_keys_and_has_the_same_footprint() {
     let dictionary = &Dictionary::parse(SCHEMA).unwrap();
-    let draft = draft(dictionary, 0..COUNT);
+    let mut draft = draft(dictionary, 0..COUNT);
     let bytes = draft.encode();
     let decoded = WriteSet::decode(&bytes, dictionary).unwrap();
     assert!(decoded.inserts.iter().all(|insert| insert.added.is_empty()));

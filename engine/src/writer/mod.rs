@@ -189,6 +189,7 @@ impl Writer {
     }
 
     /// Publishes the newest state to new readers, and returns its log index.
+    #[inline(always)]
     pub(crate) fn publish(&mut self) -> Index {
         assert!(!self.is_applying, "a write set was applied in part");
         self.store.publish(self.root);
@@ -278,6 +279,7 @@ impl Writer {
 
     /// [`Writer::decide_at_once`] for a transaction that read the newest state, and so has no
     /// rival.
+    #[inline(always)]
     pub(crate) fn expect_room(&mut self, byte_delta: i64) -> Result<(), Refusal> {
         certify::check_budget(&self.base, &self.no_tail, byte_delta, self.budget())?;
         self.expect_memory(byte_delta)
@@ -348,6 +350,7 @@ impl Writer {
     }
 
     /// Refuses a write if memory is short. Old versions that are still read take memory too.
+    #[inline(always)]
     fn expect_memory(&mut self, byte_delta: i64) -> Result<(), Refusal> {
         let memory_bytes = self.memory_bytes();
         if byte_delta < 0 || self.store.memory().used_bytes <= memory_bytes {
@@ -440,6 +443,7 @@ impl Writer {
     }
 
     /// As [`Writer::forget_history`], but taps continue.
+    #[inline(always)]
     pub(crate) fn drop_history(&mut self) {
         self.base.restart(self.root.index);
         self.assert_invariants();
@@ -464,8 +468,8 @@ impl Writer {
     }
 
     /// Prefetches the memory that applying these write sets will read.
-    pub(crate) fn look_ahead(&self, dictionary: &Dictionary, write_sets: &[WriteSet<'_>]) {
-        store::look_ahead(self.store.region(REPLICATED), dictionary, write_sets);
+    pub(crate) fn look_ahead(&self, write_sets: &[WriteSet<'_>]) {
+        store::look_ahead(self.store.region(REPLICATED), write_sets);
     }
 
     /// As [`Writer::apply`]; the history must be brought up to date before the lock is released.
@@ -504,9 +508,11 @@ impl Writer {
         let given = given?;
         debug_assert!(given.len() >= write_set.inserts.len(), "an insert got no numbers");
         let tallies = &mut self.tallies[REPLICATED];
-        let (digest, touched) = step.finish(tallies);
+        let (mut digest, touched) = step.finish(tallies);
         let region = self.store.region(REPLICATED);
-        let digest = digest.wrapping_add(self.large.note(touched, region.reader(), tallies));
+        if let Some(touched) = touched {
+            digest = digest.wrapping_add(self.large.note(touched, region.reader(), tallies));
+        }
         self.root.digest = self.root.digest.wrapping_add(digest);
         self.feed.stage(at, write_set, noted, &given, region);
         self.root.index = index;
@@ -571,20 +577,39 @@ impl Writer {
         write_set: &WriteSet<'_>,
         most_bytes: u64,
     ) -> Result<(), Refusal> {
+        // Most write sets have one short record, which needs no list of tables.
+        if let Some((ClassId(class), bytes)) = one_record(write_set)
+            && bytes <= SHORT_BYTES
+            && self.store.region_mut(region).ensure(&[(class as usize, 1)], bytes)
+        {
+            return Ok(());
+        }
+        self.make_room_for_any(region, write_set, most_bytes)
+    }
+
+    #[inline(never)]
+    fn make_room_for_any(
+        &mut self,
+        region: usize,
+        write_set: &WriteSet<'_>,
+        most_bytes: u64,
+    ) -> Result<(), Refusal> {
         let reader = self.store.region(region).reader();
         let old_bytes = |ClassId(class), id: u64| {
             reader.record(class as usize, id).map_or(0, |old| old.image.len() as u64)
         };
-        let mut bytes = write_set.encoded_bytes;
-        // Long keys are stored outside the tree nodes, and may be stored again as separators.
-        bytes += 2 * (write_set.unmade_key_bytes + write_set.changes.totals.new_key_bytes as u64);
-        let key_bytes =
-            |keys: &[Key]| keys.iter().map(|key| 2 * key.bytes.len() as u64).sum::<u64>();
+        let mut bytes = known_bytes(write_set);
         let mut changes: SmallVec<[(usize, u64); 4]> = SmallVec::new();
         // An addition and a patch rewrite the whole record.
-        for change in write_set.changes.iter() {
+        let mut rest = write_set.changes.iter();
+        while let Some(change) = rest.next() {
             bytes += if change.is_patch() { old_bytes(change.class, change.id) } else { 0 };
-            count(&mut changes, change.class, 1);
+            let mut records = 1;
+            rest.take_plain(|next, _| {
+                records += usize::from(next.class == change.class);
+                next.class == change.class
+            });
+            count(&mut changes, change.class, records);
         }
         for addition in write_set.additions.iter() {
             bytes += old_bytes(addition.class, addition.id);
@@ -596,7 +621,7 @@ impl Writer {
         }
         let more =
             write_set.listed.as_ref().map_or(0, |it| it.growth_bytes(self.store.region(region)));
-        if bytes > 4096 {
+        if bytes > SHORT_BYTES {
             // A large write set frees dropped tables faster than publishing does, to reuse them.
             self.store.clear_rubble((bytes / 256) as usize);
         }
@@ -661,6 +686,36 @@ impl Writer {
         self.skip(index);
         plant!(self.params, ExactlyOnceForgotten, return);
         self.exactly_once.fence(id, index);
+    }
+}
+
+/// A write set up to this length frees no dropped tables before it is applied.
+const SHORT_BYTES: u64 = 4096;
+
+/// The bytes that a write set may store, without old images and the keys that its inserts have.
+#[inline(always)]
+fn known_bytes(write_set: &WriteSet<'_>) -> u64 {
+    let key_bytes = write_set.unmade_key_bytes + write_set.changes.totals.new_key_bytes as u64;
+    write_set.encoded_bytes + 2 * key_bytes
+}
+
+/// Long keys are stored outside the tree nodes, and may be stored again as separators.
+#[inline(always)]
+fn key_bytes(keys: &[Key]) -> u64 {
+    keys.iter().map(|key| 2 * key.bytes.len() as u64).sum()
+}
+
+/// The class and the bytes to store, if a write set has one record and needs no old image.
+#[inline(always)]
+fn one_record(write_set: &WriteSet<'_>) -> Option<(ClassId, u64)> {
+    let WriteSet { changes, inserts, additions, listed, .. } = write_set;
+    if changes.totals.has_patches || !additions.is_empty() || listed.is_some() {
+        return None;
+    }
+    match (changes.len(), &**inserts) {
+        (1, []) => Some((changes.first_class()?, known_bytes(write_set))),
+        (0, [insert]) => Some((insert.class, known_bytes(write_set) + key_bytes(&insert.added))),
+        _ => None,
     }
 }
 

@@ -43,7 +43,7 @@ impl Readers {
 impl Writer {
     /// Ends the oldest readers if old versions take too much memory. True if the database is
     /// crowded all the same.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn limit_readers(&mut self) -> bool {
         if self.store.old_bytes() > FEW_BYTES {
             return self.look_at_readers();
@@ -52,6 +52,7 @@ impl Writer {
         false
     }
 
+    #[inline(never)]
     fn look_at_readers(&mut self) -> bool {
         let limit_bytes = self.old_bytes_max();
         if self.store.old_bytes() > limit_bytes {

@@ -146,7 +146,7 @@ impl Writer {
     }
 
     /// To be called before a write set is applied to a region; [`Writer::follow`] comes after it.
-    #[inline]
+    #[inline(always)]
     pub(super) fn outdated(&mut self, number: usize, write_set: &WriteSet<'_>) -> Option<Outdated> {
         let preparation = self.preparation.as_ref()?;
         Some(preparation.outdated((number, self.store.region_mut(number)), write_set))

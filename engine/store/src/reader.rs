@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::entries::Entries;
 use crate::region::{Index, IndexShape, Table};
 use crate::rows::{ByPlace, Stored};
-use crate::segment::Segment;
+use crate::segment::{Address, Segment};
 use crate::tree::Cursor;
 use crate::trie::Candidates;
 
@@ -226,11 +226,12 @@ impl<'s> Reader<'s> {
         let records = &self.tables[table].records;
         for (keys, found) in keys.chunks(AT_ONCE).zip(found.chunks_mut(AT_ONCE)) {
             let mut ids = [0; AT_ONCE]; // which no record has
+            let mut nodes = [Address::NONE; AT_ONCE];
             self.first_ids(table, position, keys, |at, id| {
                 ids[at] = id.unwrap_or_default().into();
-                records.prefetch_spot(self.segment, ids[at]);
+                nodes[at] = records.prefetch_spot(self.segment, ids[at]);
             });
-            records.listed_many(self.segment, &ids, found);
+            records.listed_many(self.segment, &ids, &nodes, found);
         }
     }
 

@@ -267,7 +267,7 @@ impl Region {
     /// keys added and removed. False: there is no room, and nothing was changed.
     ///
     /// The promise holds until the next call.
-    #[inline]
+    #[inline(always)]
     pub fn ensure(&mut self, changes: &[(usize, u64)], bytes: u64) -> bool {
         self.ensure_with(changes, bytes, 0)
     }
@@ -286,7 +286,7 @@ impl Region {
 
     /// [`Region::ensure`] for records with several entries in one index: `more` is the sum of their
     /// [`Region::entries_bytes`].
-    #[inline]
+    #[inline(always)]
     pub fn ensure_with(&mut self, changes: &[(usize, u64)], bytes: u64, more: u64) -> bool {
         if let ([(table, 1)], 0) = (changes, more)
             && let Some(ample) = self.ample_bytes(*table, bytes)
@@ -326,11 +326,14 @@ impl Region {
         if self.is_clustered(table) || bytes > RECORD_BYTES {
             return None;
         }
-        let indexes = self.indexes_of(table).iter();
-        let indexes = indexes.map(|index| INDEX_BYTES + index.tree.way_bytes());
-        Some(RECORD_BYTES + 2 * bytes + indexes.sum::<u64>())
+        let mut ample_bytes = RECORD_BYTES + 2 * bytes;
+        for index in self.indexes_of(table) {
+            ample_bytes += INDEX_BYTES + index.tree.way_bytes();
+        }
+        Some(ample_bytes)
     }
 
+    #[inline(never)]
     fn ensure_exactly(&mut self, changes: &[(usize, u64)], bytes: u64, more: u64) -> bool {
         let has_bundles = changes.iter().any(|(table, _)| self.is_clustered(*table));
         self.promise(changes, bytes, more, true)
@@ -499,6 +502,7 @@ impl Region {
         self.change_record(table, id, None);
     }
 
+    #[inline(never)]
     fn change_record(&mut self, table: usize, id: u64, new: Option<(u64, &[u8])>) {
         let Region { space, tables, undo, .. } = self;
         let Table { records, live, .. } = &mut tables[table];
@@ -533,6 +537,7 @@ impl Region {
     }
 
     /// A place for a new record: the one freed last, else a new one.
+    #[inline(always)]
     pub fn take_place(&mut self, table: usize) -> u64 {
         let head = &mut self.tables[table];
         let Some(top) = head.free_count.checked_sub(1) else {
@@ -570,8 +575,15 @@ impl Region {
         (table.next_id, table.next_autoid) = (next_id, next_autoid);
     }
 
+    #[inline(always)]
     fn index_of(&self, table: usize, position: usize) -> usize {
         self.tables[table].first_index as usize + position
+    }
+
+    /// The kind of an index of a table.
+    #[inline]
+    pub fn shape(&self, table: usize, position: usize) -> IndexShape {
+        self.indexes[self.index_of(table, position)].shape
     }
 
     /// Adds the entry of a record to an index of its table.
@@ -579,6 +591,7 @@ impl Region {
     /// # Panics
     ///
     /// If it is there, or if the index is single and has the key.
+    #[inline(always)]
     pub fn add_entry(&mut self, table: usize, position: usize, key: &[u8], id: u64) {
         let added = self.try_add_entry(table, position, key, id);
         assert!(added, "record {id} of table {table} has its entry in index {position} twice");
@@ -586,6 +599,7 @@ impl Region {
 
     /// [`Region::add_entry`], but false, and nothing changes, if it is there, or if the index is
     /// single and ordered and has the key.
+    #[inline(always)]
     pub fn try_add_entry(&mut self, table: usize, position: usize, key: &[u8], id: u64) -> bool {
         let index = self.index_of(table, position);
         let added = self.change_entry(index, key, id, true);
@@ -625,19 +639,21 @@ impl Region {
                 return true;
             }
         }
-        self.key.clear();
-        if is_ordered {
-            self.key.extend_from_slice(key);
+        let entry = if is_ordered && is_single && index.clusters.is_none() {
+            key
         } else {
-            self.key.extend_from_slice(&hash.to_be_bytes());
-        }
-        if !(is_ordered && is_single) {
-            self.key.extend_from_slice(&value.to_be_bytes());
-        }
+            self.key.clear();
+            let hash = hash.to_be_bytes();
+            self.key.extend_from_slice(if is_ordered { key } else { &hash });
+            if !(is_ordered && is_single) {
+                self.key.extend_from_slice(&value.to_be_bytes());
+            }
+            &self.key
+        };
         let done = if is_new {
-            index.tree.insert(space, workshop, &self.key, value)
+            index.tree.insert(space, workshop, entry, value)
         } else {
-            index.tree.remove(space, workshop, &self.key).is_some()
+            index.tree.remove(space, workshop, entry).is_some()
         };
         if done {
             index.count(key, is_new);

@@ -327,7 +327,7 @@ impl Rows {
     }
 
     /// The record at a spot.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn at<'s>(&self, segment: &'s Segment, spot: Spot) -> Option<Stored<'s>> {
         let Spot { page, place } = spot;
         if page.is_none() {

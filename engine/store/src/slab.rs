@@ -87,6 +87,7 @@ pub(crate) struct Slab {
 }
 
 /// The smallest class whose objects have at least this number of units.
+#[inline(always)]
 fn class_of(units: u32) -> usize {
     debug_assert!(units > 0, "an object has a size");
     if units <= SMALL {
@@ -98,6 +99,7 @@ fn class_of(units: u32) -> usize {
 }
 
 /// How many units the objects of a class have.
+#[inline(always)]
 fn units_of(class: usize) -> u32 {
     let class = class as u32;
     if class < SMALL {
@@ -108,8 +110,9 @@ fn units_of(class: usize) -> u32 {
 }
 
 /// The units that an object of this size takes in its class.
+#[inline(always)]
 pub(crate) fn taken_by(units: u32) -> u32 {
-    units_of(class_of(units))
+    if units <= SMALL { units } else { units_of(class_of(units)) }
 }
 
 /// Ranges of units, by start and length, with neighbours made one.
@@ -196,9 +199,9 @@ impl Slab {
     }
 
     /// A place for an object of `units`; if `ensure` promised it, there is one.
+    #[inline(always)]
     pub(crate) fn take(&mut self, units: u32) -> Option<Address> {
-        let class = class_of(units);
-        let units = units_of(class);
+        let (class, units) = (class_of(units), taken_by(units));
         let at = match self.free[class].pop() {
             Some(at) => {
                 self.free_units -= u64::from(units);
@@ -209,10 +212,12 @@ impl Slab {
         };
         self.used_units += u64::from(units);
         self.peak_units = self.peak_units.max(self.used_units);
-        self.drawn_units += u64::from(units);
-        // Without this check a wrong promise would go unnoticed while memory is plentiful.
-        let (drawn, promised) = (self.drawn_units, self.promised_units);
-        debug_assert!(drawn <= promised, "{drawn} units taken, {promised} made sure of");
+        if cfg!(debug_assertions) {
+            // Without this check a wrong promise would go unnoticed while memory is plentiful.
+            self.drawn_units += u64::from(units);
+            let (drawn, promised) = (self.drawn_units, self.promised_units);
+            assert!(drawn <= promised, "{drawn} units taken, {promised} made sure of");
+        }
         Some(at)
     }
 
@@ -233,6 +238,7 @@ impl Slab {
     }
 
     /// A place for an object of a class without free ones.
+    #[inline(never)]
     fn cut(&mut self, units: u32) -> Option<Address> {
         self.end_trim_if_grown();
         if self.is_scattered()
@@ -285,15 +291,24 @@ impl Slab {
 
     /// Takes back the place of an object of `units`.
     pub(crate) fn give(&mut self, at: Address, units: u32) {
-        let class = class_of(units);
-        let units = u64::from(units_of(class));
-        self.used_units -= units;
-        self.free_units += units;
-        self.drawn_units = self.drawn_units.saturating_sub(units);
-        self.free[class].push(at.0);
-        if let Some(given) = &mut self.given_since_vain {
-            *given += units;
+        self.give_all([(at, units)]);
+    }
+
+    /// [`Slab::give`] of many objects. Gives the units that they took.
+    #[inline]
+    pub(crate) fn give_all(&mut self, objects: impl IntoIterator<Item = (Address, u32)>) -> u64 {
+        let mut all_units = 0;
+        for (at, units) in objects {
+            all_units += u64::from(taken_by(units));
+            self.free[class_of(units)].push(at.0);
         }
+        self.used_units -= all_units;
+        self.free_units += all_units;
+        self.drawn_units = self.drawn_units.saturating_sub(all_units);
+        if let Some(given) = &mut self.given_since_vain {
+            *given += all_units;
+        }
+        all_units
     }
 
     /// Makes sure that objects of `units` together can be taken; false if there is no such room.

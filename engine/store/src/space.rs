@@ -314,13 +314,14 @@ impl Space {
     /// # Panics
     ///
     /// If [`Space::ensure`] did not promise it and there is none.
+    #[inline(always)]
     fn take(&mut self, units: u32) -> Address {
         let at = self.slab.take(units).unwrap_or_else(|| self.take_unpromised(units));
         self.open(at, units);
         at
     }
 
-    #[inline]
+    #[inline(always)]
     fn open(&mut self, at: Address, units: u32) {
         debug_assert!(at.0 + units <= self.slab.touched_units(), "a move would lose this object");
         if at.0 + units > self.huge_units {
@@ -372,6 +373,7 @@ impl Space {
     /// # Safety
     ///
     /// There is a live object of this type.
+    #[inline(always)]
     pub(crate) unsafe fn own<T: Object>(&mut self, at: Address) -> Address {
         // SAFETY: it is of this type, says the caller, and so as long.
         unsafe { self.own_units(at, T::UNITS) }
@@ -382,6 +384,7 @@ impl Space {
     /// # Safety
     ///
     /// There is a live object of this size.
+    #[inline(always)]
     pub(crate) unsafe fn own_units(&mut self, at: Address, units: u32) -> Address {
         if self.birth(at) == self.version {
             return at;
@@ -460,6 +463,7 @@ impl Space {
     }
 
     /// The object at `at`, of `units`, is in no version from this one on.
+    #[inline(always)]
     pub(crate) fn retire(&mut self, at: Address, units: u32) {
         let birth = self.birth(at).max(self.floor);
         if birth >= self.version {
@@ -470,13 +474,9 @@ impl Space {
         self.retired.push(Dead { at, units, birth, death: self.version });
     }
 
+    #[inline(never)]
     fn free(&mut self, at: Address, units: u32) {
-        if cfg!(debug_assertions) {
-            let bytes = units as usize * UNIT_BYTES;
-            // SAFETY: no version can see the object any more, and it is that long.
-            unsafe { self.segment.bytes_mut(at, 0, bytes) }.fill(POISON);
-        }
-        self.segment.close(at, units);
+        poison(&self.segment, at, units);
         self.slab.give(at, units);
     }
 
@@ -532,9 +532,18 @@ impl Space {
         self.new_retired_units = 0;
         let mut retired = std::mem::take(&mut self.retired);
         let mut left = most.saturating_add(2 * retired.len());
-        for dead in retired.drain(..) {
-            self.settle(dead, live, dead.death);
+        // Mostly no reader is older than the newest death, and nothing has to wait.
+        let (oldest, mut freed) = (live.first().copied().unwrap_or(u64::MAX), 0);
+        let unseen = retired.iter().take_while(|dead| dead.death <= oldest).map(|dead| {
+            poison(&self.segment, dead.at, dead.units);
+            freed += 1;
+            (dead.at, dead.units)
+        });
+        self.retired_units -= self.slab.give_all(unseen);
+        for dead in &retired[freed..] {
+            self.settle(*dead, live, dead.death);
         }
+        retired.clear();
         retired.shrink_to(KEPT_OBJECTS);
         self.retired = retired;
         let is_over = |snapshot: &u64| live.binary_search(snapshot).is_err();
@@ -591,6 +600,16 @@ impl Space {
             touched_bytes: bytes(self.slab.touched_units().into()),
         }
     }
+}
+
+/// Makes a later read of an object show, in the builds that check. No version can see it any more.
+#[inline(always)]
+fn poison(segment: &Segment, at: Address, units: u32) {
+    if cfg!(debug_assertions) {
+        // SAFETY: nothing refers to the object, and it is that long.
+        unsafe { segment.bytes_mut(at, 0, units as usize * UNIT_BYTES) }.fill(POISON);
+    }
+    segment.close(at, units);
 }
 
 fn units_in(bytes: u64) -> u32 {

@@ -16,6 +16,10 @@ pub(crate) struct Tracked<T> {
     items: Vec<T>,
     links: Vec<Link>,
     newest: u32,
+    /// The last version in which an item changed.
+    changed: u64,
+    /// An item that is known to have changed in this version, if any.
+    noted: usize,
     /// The version that is being made; 0 while no version shows the list.
     version: u64,
     /// Earlier versions have another list.
@@ -36,7 +40,15 @@ impl<T> Tracked<T> {
     /// A list that versions show from `version` on.
     pub(crate) fn new(items: Vec<T>, version: u64) -> Tracked<T> {
         let links = vec![UNCHANGED; items.len()];
-        Tracked { items, links, newest: NONE, version, first_version: version }
+        Tracked {
+            items,
+            links,
+            newest: NONE,
+            changed: 0,
+            noted: usize::MAX,
+            version,
+            first_version: version,
+        }
     }
 
     pub(crate) fn push(&mut self, item: T) {
@@ -53,6 +65,7 @@ impl<T> Tracked<T> {
     #[inline]
     pub(crate) fn begin_version(&mut self, version: u64) {
         self.version = version;
+        self.noted = usize::MAX;
     }
 
     /// True if `version` has a copy of this list, perhaps an outdated one.
@@ -66,6 +79,9 @@ impl<T> Tracked<T> {
     #[inline(always)]
     pub(crate) fn each_changed(&self, version: u64, mut show: impl FnMut(usize, &T)) -> usize {
         debug_assert!(self.is_in(version), "version {version} has another list");
+        if self.changed <= version {
+            return 0;
+        }
         let (mut at, mut earlier) = (self.newest as usize, 0);
         while let Some(link) = self.links.get(at).filter(|link| link.changed > version) {
             show(at, &self.items[at]);
@@ -76,8 +92,13 @@ impl<T> Tracked<T> {
     }
 
     #[inline(never)]
-    fn move_to_front(&mut self, at: usize) {
-        let Link { newer, older, .. } = self.links[at];
+    fn note(&mut self, at: usize) {
+        let Link { changed, newer, older } = self.links[at];
+        self.links[at].changed = self.version;
+        (self.changed, self.noted) = (self.version, at);
+        if self.newest as usize == at || changed == self.version {
+            return;
+        }
         if let Some(link) = self.links.get_mut(newer as usize) {
             link.older = older;
         }
@@ -119,9 +140,8 @@ impl<T> Index<usize> for Tracked<T> {
 impl<T> IndexMut<usize> for Tracked<T> {
     #[inline(always)]
     fn index_mut(&mut self, at: usize) -> &mut T {
-        let before = std::mem::replace(&mut self.links[at].changed, self.version);
-        if self.newest as usize != at && before != self.version {
-            self.move_to_front(at);
+        if self.noted != at {
+            self.note(at);
         }
         &mut self.items[at]
     }

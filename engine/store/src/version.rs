@@ -228,6 +228,7 @@ impl<M> Writer<M> {
         held
     }
 
+    #[inline(always)]
     fn freeze(&mut self, meta: M) -> Box<Version<M>> {
         self.assert_own_regions();
         let mut version = match self.spare.pop() {
@@ -247,6 +248,7 @@ impl<M> Writer<M> {
         version
     }
 
+    #[inline(always)]
     fn go_on(&mut self) {
         self.number += 1;
         for region in &mut self.regions {
@@ -283,6 +285,7 @@ impl<M> Writer<M> {
         }
     }
 
+    #[inline(never)]
     fn reclaim_up_to(&mut self, objects: usize) {
         self.assert_own_regions();
         self.outdated_roots = 0;

@@ -163,7 +163,19 @@ impl Run<'_> {
 
 fn step() -> impl Strategy<Value = Step> {
     use Write::*;
-    let writes = vec![Insert, Insert, Delete, Set("id"), Set("rank"), Add, Add, Max, Refer];
+    let writes = vec![
+        Insert,
+        Insert,
+        Delete,
+        Set("id"),
+        Set("rank"),
+        Set("sum"),
+        Set("sum"),
+        Add,
+        Add,
+        Max,
+        Refer,
+    ];
     let leaf = prop_oneof![
         24 => (prop::sample::select(writes), 0..IDS, 0..IDS).prop_map(Step::Write),
         4 => Just(Step::Savepoint),
@@ -268,5 +280,39 @@ fn a_paused_rollback_brings_back_records_that_searches_have_passed() {
         tx.rollback_to(&savepoint).unwrap();
         tx.resume().unwrap();
         assert_eq!(take_first(&tx), k.into());
+    }
+}
+
+#[test]
+fn repeated_updates_of_any_length_go_back_to_each_savepoint() {
+    let ddl = "declare database d; class T { string text; list; };";
+    let db =
+        Database::open("d", Dictionary::parse(ddl).unwrap(), DatabaseParams::default()).unwrap();
+    db.transact(Isolation::Snapshot, |tx| tx.insert_many("T", &[], [[], []])).unwrap();
+    let texts = |tx: &Transaction<'_>| -> Vec<Value> {
+        tx.scan("T").unwrap().map(|(_, record)| record.value("text").unwrap()).collect()
+    };
+    let (mut con, mut random) = (db.connect().unwrap(), quorate_kit::Random::new(1));
+    let mut model = vec![Value::from(""); 2];
+    for _ in 0..500 {
+        let (tx, mut points) = (begin(&mut con), Vec::new());
+        for step in 0..8 {
+            assert_eq!(texts(&tx), model);
+            match random.below(6) as usize {
+                0 => points.push((tx.savepoint(), model.clone())),
+                1 => {
+                    let Some((point, then)) = points.last() else { continue };
+                    tx.rollback_to(point).unwrap();
+                    model.clone_from(then);
+                }
+                choice => {
+                    let (handle, _) = tx.scan("T").unwrap().nth(choice % 2).unwrap();
+                    model[choice % 2] = step.to_string().repeat(choice / 2).into();
+                    tx.update_fields(handle, &[("text", model[choice % 2].clone())]).unwrap();
+                }
+            }
+        }
+        tx.commit().unwrap();
+        db.check().unwrap();
     }
 }

@@ -105,6 +105,7 @@ impl Layout {
     /// # Panics
     ///
     /// As [`Layout::update`].
+    #[inline(never)]
     pub fn update_to<V: Borrow<Value>>(
         &self,
         dictionary: &Dictionary,
@@ -251,14 +252,19 @@ impl<'a> Encoder<'a> {
     /// [`Encoder::field`] of a value that is [`simple`]; false for any other.
     #[inline(always)]
     fn simple_field(&mut self, slot: &Slot, value: &Value) -> bool {
-        let put = |bytes: &[u8]| match slot.place {
-            Place::Variable(number) => {
-                self.image.extend_from_slice(bytes);
-                self.end_variable(number);
-            }
-            _ => self.put_fixed(slot, bytes),
-        };
-        simple(&slot.ty, value, put).is_some()
+        simple(
+            &slot.ty,
+            value,
+            #[inline(always)]
+            |bytes| match slot.place {
+                Place::Variable(number) => {
+                    self.image.extend_from_slice(bytes);
+                    self.end_variable(number);
+                }
+                _ => self.put_fixed(slot, bytes),
+            },
+        )
+        .is_some()
     }
 
     fn field(

@@ -3,6 +3,8 @@
 
 use std::ops::Range;
 
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
 use super::{Region, Step, keep};
 use crate::rows::{Rows, Stored, outer_of};
 
@@ -100,6 +102,65 @@ impl Region {
         }
         head.live += Rows::PAGE as u64;
         self.note(Step::Page { table, first });
+        true
+    }
+
+    /// [`Region::add_entry`] of each key with its id, in a single index by hash. The records are
+    /// there already, and `has_key` says whether an image has a key; none if the keys are known to
+    /// be free. False if a key is taken: the entries before it are added then, and none after it.
+    ///
+    /// # Panics
+    ///
+    /// If the index is of another kind.
+    pub fn try_add_hashed<K: AsRef<[u8]>>(
+        &mut self,
+        table: usize,
+        position: usize,
+        entries: &[(K, u64)],
+        has_key: Option<impl Fn(&[u8], &[u8]) -> bool>,
+    ) -> bool {
+        /// The buckets of so many keys arrive from memory together.
+        const AT_ONCE: usize = 16;
+        let (number, shape) = (self.index_of(table, position), self.shape(table, position));
+        assert!(shape.is_single && !shape.is_ordered, "an index of {shape:?} has no buckets");
+        for entries in entries.chunks(AT_ONCE) {
+            let mut hashes = [0; AT_ONCE];
+            for (hash, (key, _)) in hashes.iter_mut().zip(entries) {
+                *hash = (xxh3_64_with_seed(key.as_ref(), self.seed) >> 32) as u32;
+                self.indexes[number].trie.prefetch(self.space.segment(), *hash);
+            }
+            for (hash, (key, id)) in hashes.into_iter().zip(entries) {
+                let key = key.as_ref();
+                if let Some(has_key) = &has_key
+                    && self
+                        .reader()
+                        .find(table, position, key, |image| has_key(image, key))
+                        .is_some()
+                {
+                    return false;
+                }
+                if !self.add_to_trie(number, hash, key, *id) {
+                    self.add_entry(table, position, key, *id);
+                }
+            }
+        }
+        true
+    }
+
+    /// False, and nothing is added, if the bucket is full for good.
+    #[inline(always)]
+    fn add_to_trie(&mut self, number: usize, hash: u32, key: &[u8], id: u64) -> bool {
+        let Region { space, indexes, undo, .. } = self;
+        let index = &mut indexes[number];
+        let value = u32::try_from(id).expect("places are counted in 32 bits");
+        if !index.trie.insert(space, hash, value, self.bucket_max) {
+            return false;
+        }
+        index.count(key, true);
+        if undo.is_on {
+            let key = keep(&mut undo.kept, key);
+            undo.steps.push(Step::EntryAdded { index: number, key, id });
+        }
         true
     }
 

@@ -7,7 +7,7 @@ use super::{
     Head, PAGE_HEADER_BYTES, PLACES, ROW_HEADER_BYTES, Rows, Spot, Stored, bytes_of, head,
     row_header,
 };
-use crate::segment::Segment;
+use crate::segment::{Address, Segment};
 
 impl Rows {
     pub(super) fn is_regular(&self, head: Head) -> bool {
@@ -53,19 +53,23 @@ impl Rows {
     }
 
     /// The listed records with these ids, and none for the id 0. The lookups go on side by side.
+    /// `nodes` are the results of [`Rows::prefetch_spot`].
     pub(crate) fn listed_many<'s, const MOST: usize>(
         &self,
         segment: &'s Segment,
         ids: &[u64; MOST],
+        nodes: &[Address; MOST],
         found: &mut [Option<(u64, Stored<'s>)>],
     ) {
         if self.bundles.are_used() {
             return self.bundles.get_many(segment, ids, found);
         }
         let mut spots = [Spot::default(); MOST];
-        for (spot, id) in spots.iter_mut().zip(ids).filter(|(_, id)| **id > 0) {
-            *spot = self.spot(segment, *id);
-            self.prefetch_listed(segment, *spot);
+        for ((spot, id), node) in spots.iter_mut().zip(ids).zip(nodes) {
+            if *id > 0 {
+                *spot = self.spot_in(segment, *node, *id);
+                self.prefetch_listed(segment, *spot);
+            }
         }
         for (found, (id, spot)) in found.iter_mut().zip(ids.iter().zip(spots)) {
             *found = self.listed_at(segment, spot).map(|record| (*id, record));

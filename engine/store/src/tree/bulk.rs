@@ -1,4 +1,4 @@
-//! Inserting many keys into a tree.
+//! Inserting keys into leaves that have room, mostly many at once.
 //!
 //! Keys behind the greatest one are appended to the last leaf without a search. Other keys go down
 //! in step, so that their leaves arrive from memory together, and each then follows the children
@@ -7,7 +7,8 @@
 
 use super::node::NewKey;
 use super::{
-    IN_STEP, INLINE_MAX, Tree, Workshop, child_of, edit, kept_by_append, node, own, prefetch,
+    ENTRIES_MAX, IN_STEP, INLINE_MAX, Tree, Workshop, child_of, edit, kept_by_append, node, own,
+    prefetch,
 };
 use crate::segment::{Address, Segment};
 use crate::space::Space;
@@ -39,6 +40,39 @@ impl Tree {
             }
         }
         done
+    }
+
+    /// Adds a short key whose leaf has room. False, and nothing is added, for any other key.
+    #[inline(always)]
+    pub(super) fn insert_into_room(
+        &mut self,
+        space: &mut Space,
+        workshop: &Workshop,
+        key: &[u8],
+        value: u32,
+    ) -> bool {
+        if key.len() > INLINE_MAX || !(1..=WAY_LEVELS + 1).contains(&self.levels) {
+            return false;
+        }
+        let segment: &Segment = space.segment();
+        let (mut here, mut way, mut is_last) = (node(segment, self.root), 0, true);
+        for level in 0..self.levels - 1 {
+            let child = child_of(here, segment, key);
+            is_last &= child + 1 == here.count();
+            way |= (child as Way) << (8 * level);
+            here = node(segment, Address(here.value(child)));
+        }
+        if here.count() >= workshop.entries_max.min(ENTRIES_MAX) {
+            return false;
+        }
+        let (rank, false) = here.rank(segment, key) else { return false };
+        is_last &= rank == here.count();
+        let leaf = self.own_way(space, way);
+        let is_put = put(space, workshop, (leaf, rank), key, value);
+        if is_put {
+            self.is_appended_to = is_last;
+        }
+        is_put
     }
 
     /// Appends keys to the last leaf while they ascend and fit. Gives their number.
@@ -135,6 +169,7 @@ impl Tree {
     }
 
     /// Owns the nodes on a way; gives its leaf.
+    #[inline(always)]
     fn own_way(&mut self, space: &mut Space, way: Way) -> Address {
         self.root = own(space, self.root);
         let mut at = self.root;

@@ -81,6 +81,7 @@ fn edit(space: &mut Space, at: Address) -> &mut Node {
     unsafe { space.edit(at) }
 }
 
+#[inline(always)]
 fn own(space: &mut Space, at: Address) -> Address {
     // SAFETY: as in `node`.
     unsafe { space.own::<Node>(at) }
@@ -312,6 +313,19 @@ impl Tree {
 
     /// Adds a key; false, and nothing changes, if it is there.
     pub(crate) fn insert(
+        &mut self,
+        space: &mut Space,
+        workshop: &mut Workshop,
+        key: &[u8],
+        value: u32,
+    ) -> bool {
+        self.insert_into_room(space, workshop, key, value)
+            || self.insert_on_path(space, workshop, key, value)
+    }
+
+    /// [`Tree::insert`] that can move entries between nodes, and so notes the whole path.
+    #[inline(never)]
+    fn insert_on_path(
         &mut self,
         space: &mut Space,
         workshop: &mut Workshop,

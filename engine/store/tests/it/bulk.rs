@@ -116,3 +116,30 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_run_of_hashed_keys_ends_at_a_duplicate_and_can_be_taken_back() {
+    let shape = IndexShape { is_ordered: false, is_single: true };
+    let mut region = Region::new(&[vec![shape]], 16 << 20, 1).unwrap();
+    let has_key = Some(|image: &[u8], key: &[u8]| image == key);
+    // A record is its own key. The first run is good; the others repeat an old key or a new one.
+    for (ids, last_key, is_added) in
+        [(1..100, 100, true), (101..200, 7, false), (101..200, 199, false)]
+    {
+        let mut run: Vec<_> = ids.clone().map(|id: u64| (id.to_le_bytes(), id)).collect();
+        run.push((u64::to_le_bytes(last_key), ids.end));
+        assert!(region.ensure(&[(0, 100)], 1600));
+        region.begin();
+        region.put_new_records(0, 1, &run);
+        assert_eq!(region.try_add_hashed(0, 0, &run, has_key), is_added);
+        if is_added {
+            region.commit()
+        } else {
+            region.rollback()
+        }
+        for id in 1..=200_u64 {
+            let found = region.reader().find(0, 0, &id.to_le_bytes(), |_| true);
+            assert_eq!(found.map(|(id, _)| id), (id <= 100).then_some(id));
+        }
+    }
+}
