@@ -28,7 +28,7 @@ pub struct Lookup {
 pub(crate) struct Indexed {
     position: usize,
     pub(crate) is_single: bool,
-    /// The position of a tree whose keys are equal exactly if these are: itself, or its twin.
+    /// The position of a tree of the same fields: itself, or the twin of a unique hash index.
     pub(crate) tree: Option<usize>,
     /// False if it is not unique, or is a tree with the same key as a unique hash index, which is
     /// faster to check.

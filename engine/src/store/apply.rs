@@ -578,7 +578,7 @@ impl<'r, 'd> Step<'r, 'd> {
         }));
         self.region.put_new_records(table, self.creation, &column);
         for (position, index) in class.indexes[..run[0].added.len()].iter().enumerate() {
-            // A unique index with a nullable part has to look for each key by itself.
+            // Hashes that may repeat, and unique keys with a nullable part, go in one by one.
             let IndexShape { is_ordered, is_single } = self.region.shape(table, position);
             if !is_single && (index.unique || !is_ordered) {
                 self.put_keys(position, run, own, given)?;

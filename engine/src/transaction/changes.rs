@@ -30,7 +30,7 @@ use crate::write_set::{self, MAX_WRITE_SET_BYTES, plain_at, plain_image_mut, put
 /// The longest list that is searched linearly.
 const SEARCHED_MAX: usize = if cfg!(test) { 8 } else { 128 };
 
-/// With 16 bits for each record of such a list, few searches are in vain.
+/// With 2048 bits for those 128 records, few searches are in vain.
 const FILTER_WORDS: usize = 32;
 
 /// The written records of the snapshot.
@@ -41,7 +41,7 @@ pub(super) struct Changes {
     places: HashMap<(ClassId, u64), u32, BuildHasherDefault<MultiplyHasher>>,
     /// A bit for each record of the list, by the last bits of its id.
     filter: [u64; FILTER_WORDS],
-    /// The sum of that of the entries.
+    /// The sum of the entries' `growth_bytes`.
     growth_bytes: i64,
     /// Set once a record came out of order.
     is_unsorted: bool,

@@ -131,6 +131,7 @@ impl<'c> Transaction<'c> {
                     self.encode_row((class, indexes), (&sources, fields.len()), row.as_ref(), group)
                 };
                 encode(&first)?;
+                drop(first); // the next row may borrow the same buffer
                 match &taken {
                     Some(taken) => taken.iter().try_for_each(encode),
                     None => rows.by_ref().take(GROUP - 1).try_for_each(|row| encode(&row)),

@@ -87,14 +87,14 @@ impl<'o> Draft<'o> {
     /// since every node makes them.
     #[inline(always)]
     pub(crate) fn measure(&mut self) -> usize {
-        let bytes = self.encoded_bytes();
+        let bytes = self.count_bytes();
         self.parts.encoded_bytes = bytes as u64;
         bytes + self.implied_bytes
     }
 
     /// The size of the encoding, in bytes; exact.
     #[inline(always)]
-    pub(crate) fn encoded_bytes(&self) -> usize {
+    fn count_bytes(&self) -> usize {
         let addition =
             |addition: &Addition| 4 + 8 + 8 + 4 + OPERATION_BYTES * addition.operations.len();
         HEADER_BYTES
@@ -108,7 +108,7 @@ impl<'o> Draft<'o> {
 
     /// The bytes of the write set, valid but with a placeholder id: see [`stamp`].
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut to = Writer::with_capacity(self.encoded_bytes());
+        let mut to = Writer::with_capacity(self.count_bytes());
         to.u8(version(self.changes.totals.has_patches, &self.counters));
         to.u8(u8::from(self.kind == Kind::Local) | if self.is_expiry { EXPIRY } else { 0 });
         to.u8(match self.isolation {
@@ -138,15 +138,16 @@ impl<'o> Draft<'o> {
             Some(listed) => listed.finish(to),
             None => to.finish(),
         };
-        debug_assert_eq!(bytes.len(), self.encoded_bytes(), "the size was foretold wrongly");
+        debug_assert_eq!(bytes.len(), self.count_bytes(), "the size was foretold wrongly");
         bytes
     }
 
     /// The write set that [`WriteSet::decode`] would read from its encoding, built without encoding
-    /// it. For a caller that uses it at once and needs no bytes for a log.
+    /// it. For a caller that uses it at once and needs no bytes for a log. [`Draft::measure`] comes
+    /// first.
     #[inline(always)]
     pub(crate) fn write_set(&mut self, dictionary: &Dictionary) -> &mut WriteSet<'o> {
-        debug_assert_eq!(self.parts.encoded_bytes, self.encoded_bytes() as u64, "not measured");
+        debug_assert_eq!(self.parts.encoded_bytes, self.count_bytes() as u64, "not measured");
         if cfg!(debug_assertions) && self.changes.len() + self.inserts.len() <= KEYED_INSERTS_MAX {
             let bytes = self.encode();
             let decoded = super::decode::decode(&bytes, dictionary, self.kind);

@@ -19,14 +19,14 @@
 //!
 //! Readers may load the last three meanwhile, so they are the words of this module. Relaxed order
 //! is enough: a reader needs only what was stored before its version was published, and its pin
-//! orders that.
+//! orders that. It is also required: a worker's mapping is read-only, which allows no other loads.
 //!
 //! Invariants:
 //! 1. a mark never falls, not even in a rollback, so a place that is used again is copied;
 //! 2. a reader compares with its mark *before* it follows an address. What is above the mark may be
 //!    half written, or freed already, since no pin of an older version keeps it.
 //!
-//! An object that was just written is therefore not always owned: see `Space::own`.
+//! An object that was just written is therefore not always owned: see `Rows::tidy`.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 

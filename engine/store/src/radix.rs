@@ -6,6 +6,8 @@
 //!
 //! It never shrinks: places are used again, and an empty one costs 4 bytes. Invariant: an absent
 //! key reads as 0, whether there is a node for it or not.
+//!
+//! It knows no mark. The user of [`Radix::append`] keeps one, and checks it before every read.
 #![allow(unsafe_code)]
 
 use zerocopy::{FromBytes, FromZeros, IntoBytes};
@@ -50,7 +52,7 @@ fn node(segment: &Segment, at: Address) -> &Node {
     unsafe { segment.get(at) }
 }
 
-/// The value of `key` in its node, which [`Radix::prefetch`] gave; 0 if it has none.
+/// The value of `key` in its node of the last level; 0 if it has none.
 #[inline]
 pub(crate) fn value_in(segment: &Segment, at: Address, key: u64) -> u32 {
     if at.is_none() { 0 } else { node(segment, at).slots[slot_of(key, 0)].load() }

@@ -112,7 +112,7 @@ enum Step {
         old: Option<usize>,
         is_removed: bool,
     },
-    /// As `Record`, for a short row that left its page tidy.
+    /// As `Record`, for a short row that adds no waste to its page.
     Row {
         table: usize,
         id: u64,

@@ -233,7 +233,7 @@ impl Space {
         }
     }
 
-    /// Everything there is now is seen by `version - 1` and never changes again.
+    /// Everything there is now is seen by `version - 1` and changes only above the mark.
     pub(crate) fn begin_version(&mut self, version: u64) {
         assert!(version > self.version, "version {version} behind {}", self.version);
         self.version = version;
@@ -273,7 +273,7 @@ impl Space {
     /// A new object like `object`, born now.
     pub(crate) fn create<T: Object>(&mut self, object: &T) -> Address {
         let at = self.take(T::UNITS);
-        // SAFETY: the slab gave this place out just now, and it is large enough. The model
+        // SAFETY: the slab gave this place out just now, and it is large enough. `object`
         // is plain data, and no other thread has it.
         unsafe { std::ptr::copy_nonoverlapping(object, self.segment.get_mut(at), 1) };
         self.set_birth(at);

@@ -51,6 +51,7 @@ impl<T> Tracked<T> {
         }
     }
 
+    /// Earlier versions have another list from now on.
     pub(crate) fn push(&mut self, item: T) {
         self.items.push(item);
         self.links.push(UNCHANGED);

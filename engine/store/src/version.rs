@@ -4,7 +4,7 @@
 //! A version is immutable and whole: the roots of all tables and the user's metadata. The writer
 //! changes its regions, unseen by readers; [`Writer::publish`] freezes them as the next version. It
 //! takes a version that no reader pins any more, and copies the roots that have changed since. So
-//! its cost depends neither on the data nor on the number of tables.
+//! its cost depends neither on the data nor on the number of tables, unless readers pin all versions.
 //!
 //! Invariants: versions are numbered without gaps; what a version shows is not changed in place any
 //! more, since its space goes on with the next number; a region belongs to one writer for ever,
@@ -148,6 +148,11 @@ pub struct Writer<M> {
 /// With more versions than this, publishing checks which are still needed.
 const VERSIONS_MAX: usize = 64;
 
+/// Each version has a copy of all roots, so a large schema makes do with fewer versions: down to
+/// this many, as long as they have more roots together than [`COPIED_ROOTS_MAX`].
+const VERSIONS_MIN: usize = 6;
+const COPIED_ROOTS_MAX: usize = 256;
+
 /// Copying this many outdated roots takes as long as a reclaim, which gives newer spare versions.
 const OUTDATED_ROOTS_MAX: usize = 32;
 
@@ -260,9 +265,20 @@ impl<M> Writer<M> {
         let is_due = self.regions.iter().any(|region| region.space().wants_reclaim())
             || self.outdated_roots > OUTDATED_ROOTS_MAX;
         let has_replaced = self.replaced.last().is_some_and(|last| last.death + 1 == self.number);
-        if is_due || has_replaced || self.head.versions() > VERSIONS_MAX {
+        if is_due || has_replaced || self.has_enough_versions() {
             self.reclaim_up_to(SETTLED_AT_ONCE);
         }
+    }
+
+    /// True if old versions should be used again before another one is allocated.
+    #[inline(always)]
+    fn has_enough_versions(&self) -> bool {
+        let versions = self.head.versions();
+        let roots = |region: &Region| region.roots().0.len() + region.roots().1.len();
+        versions > VERSIONS_MAX
+            || self.spare.is_empty()
+                && versions >= VERSIONS_MIN
+                && versions * self.regions.iter().map(roots).sum::<usize>() > COPIED_ROOTS_MAX
     }
 
     /// Frees all objects that no reader can see any more. Publishing does that too, bit by bit.

@@ -12,8 +12,8 @@ impl Rows {
     /// The number of records that [`Rows::put_page`] takes.
     pub(crate) const PAGE: usize = PLACES;
 
-    /// Puts a short record above the mark. False, and nothing changes, for any other, and if its
-    /// page might need [`Rows::tidy`] afterwards.
+    /// Puts a short record above the mark. False, and nothing changes, for any other, and if it
+    /// would not fill its row. So it adds no waste for [`Rows::tidy`] to remove.
     #[inline(always)]
     pub(crate) fn append(
         &mut self,

@@ -142,3 +142,14 @@ fn inserts_above_the_mark_copy_nothing() {
     }
     assert_eq!(writer.memory().retired_bytes, 0);
 }
+
+#[test]
+fn inserts_that_retire_nothing_keep_few_copies_of_many_roots() {
+    let mut writer = new_writer(false);
+    for number in 1..200 {
+        assert!(writer.region_mut(0).ensure(&[(0, 1)], 400));
+        insert(writer.region_mut(0), 0, number);
+        writer.publish(number);
+        assert!(writer.live_versions() <= 6, "{} versions", writer.live_versions());
+    }
+}
