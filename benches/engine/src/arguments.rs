@@ -56,7 +56,11 @@ pub(crate) struct Arguments {
 #[derive(Subcommand)]
 pub(crate) enum Command {
     /// Instructions of single operations of Quorate, by callgrind.
-    Instructions,
+    Instructions {
+        /// Fails if a count is more than 5 % above the stored one, and stores nothing.
+        #[arg(long)]
+        check: bool,
+    },
     /// Commits on disk beside SQLite and RocksDB, by 1, 8 and 64 threads.
     Durable,
     /// An attached worker process beside its owner, LMDB and Redis.
@@ -103,7 +107,7 @@ impl Arguments {
 
     /// The folder for the results. The counts of instructions are a baseline, so they are kept.
     pub(crate) fn folder(&self) -> &Path {
-        let is_published = matches!(self.command, Some(Command::Instructions));
+        let is_published = matches!(self.command, Some(Command::Instructions { .. }));
         let default = if is_published { PUBLISHED } else { UNPUBLISHED };
         self.results.as_deref().unwrap_or(Path::new(default))
     }

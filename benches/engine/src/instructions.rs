@@ -1,6 +1,6 @@
 //! How many instructions single operations of Quorate take, counted by callgrind.
 //!
-//! A count hardly depends on the machine or its load, so CI can compare it with the last one. It
+//! A count hardly depends on the machine or its load, so CI holds it to a ceiling. It
 //! ignores the cost of cache misses: it finds a longer path, not a slower one. Callgrind counts
 //! only inside [`counted_calls`], and writes a file whenever that returns.
 
@@ -12,7 +12,7 @@ use quorate_bench_report::{Row, table, write};
 
 use crate::Failure;
 use crate::contender::Session;
-use crate::contenders;
+use crate::contenders::quorate::{Client, Indexes, Quorate};
 use crate::data::{BALANCE, Chance, Data, Value, key, value};
 use crate::workloads::SCAN;
 
@@ -24,7 +24,10 @@ const RECORDS: u64 = 10_000;
 /// How often each operation is done; the figure is for one.
 const TIMES: u64 = 200;
 
-type Once = fn(&mut dyn Session, &Data, &mut Chance);
+/// A ceiling, as a multiple of the stored count.
+const CEILING: f64 = 1.05;
+
+type Once = fn(&mut Client, &Data, &mut Chance);
 
 const OPERATIONS: &[(&str, Once)] = &[
     ("read by tree index", |session, data, chance| {
@@ -39,7 +42,7 @@ const OPERATIONS: &[(&str, Once)] = &[
     ("scan 100", |session, data, chance| {
         session.scan(data.scan_start(chance), SCAN);
     }),
-    ("update", |session, data, chance| session.update(&[record(data.key(chance))])),
+    ("update", update),
     ("update 100 in a transaction", |session, data, chance| {
         session.update(&[(); 100].map(|()| record(data.key(chance))));
     }),
@@ -47,14 +50,42 @@ const OPERATIONS: &[(&str, Once)] = &[
         let (from, to) = (data.key(chance), data.key(chance));
         session.transfer(from, to, 1);
     }),
-    ("insert", |session, data, chance| {
-        // In so few draws no random number repeats or hits a loaded record.
-        session.insert(&[record(key(data.records + (chance.next() >> 1)))]);
+    ("insert", insert),
+    ("set two fields", |session, data, chance| {
+        let (key, value) = record(data.key(chance));
+        session.set_both(key, &value);
     }),
 ];
 
-/// Runs this program under callgrind, and writes and prints the counts.
-pub(crate) fn count(results: &Path) -> Result<(), Failure> {
+const BESIDE_OTHERS: &[(&str, Once)] =
+    &[("update beside 200 classes", update), ("insert beside 200 classes", insert)];
+
+/// Prints the counts, and stores them as the baseline.
+pub(crate) fn store(results: &Path) -> Result<(), Failure> {
+    Ok(write(results, "instructions", &count()?)?)
+}
+
+/// Prints the counts, and fails if one is above its ceiling.
+pub(crate) fn check(results: &Path) -> Result<(), Failure> {
+    let stored = fs::read_to_string(results.join("instructions.json"))?;
+    let stored: Vec<serde_json::Value> = serde_json::from_str(&stored)?;
+    let excess = |row: &Row| {
+        let before = stored.iter().find(|stored| stored["workload"] == *row.workload);
+        let before = before.and_then(|stored| stored["median"].as_f64()).unwrap_or(0.0);
+        (row.median > CEILING * before)
+            .then(|| format!("{} ({before} -> {})", row.workload, row.median))
+    };
+    let excesses: Vec<String> = count()?.iter().filter_map(excess).collect();
+    if excesses.is_empty() {
+        return Ok(());
+    }
+    let advice =
+        "If that is intended, store the counts with `cargo xtask bench engine instructions`";
+    Err(format!("too many instructions: {}. {advice}", excesses.join(", ")).into())
+}
+
+/// Runs this program under callgrind.
+fn count() -> Result<Vec<Row>, Failure> {
     let folder = tempfile::tempdir()?;
     let output = folder.path().join("counted");
     let function = concat!(module_path!(), "::counted_calls");
@@ -71,33 +102,50 @@ pub(crate) fn count(results: &Path) -> Result<(), Failure> {
         return Err("the counted process failed; it said why above".into());
     }
     let mut counts = Vec::new();
-    for (number, (operation, _)) in OPERATIONS.iter().enumerate() {
+    for (number, (operation, _)) in OPERATIONS.iter().chain(BESIDE_OTHERS).enumerate() {
         let text = fs::read_to_string(format!("{}.{}", output.display(), number + 1))?;
         let total = text.lines().find_map(|line| line.strip_prefix("totals: "));
         let total: u64 = total.ok_or("callgrind wrote no total")?.trim().parse()?;
         counts.push(Row::new(*operation, "quorate", "instructions", [(total / TIMES) as f64]));
     }
     print!("{}", table::markdown(&counts));
-    Ok(write(results, "instructions", &counts)?)
+    Ok(counts)
 }
 
 /// The process that callgrind watches: loads the records, and does each operation [`TIMES`] times.
 pub(crate) fn counted() -> Result<(), Failure> {
     let data = Data::new(RECORDS, SCAN);
-    let contender = (contenders::ALL[0].open)(RECORDS, Path::new(""));
-    let mut session = contender.session(0, 1);
-    session.insert(&(0..RECORDS).map(|number| record(key(number))).collect::<Vec<_>>());
-    for (_, once) in OPERATIONS {
-        let mut chance = Chance::new(0);
-        once(&mut *session, &data, &mut chance); // keeps one-time costs out of the count
-        counted_calls(&mut *session, &data, &mut chance, *once);
+    for (indexes, operations) in
+        [(Indexes::HashAndTree, OPERATIONS), (Indexes::BesideOthers, BESIDE_OTHERS)]
+    {
+        let contender = Quorate::open(RECORDS, indexes);
+        let mut session = contender.connect();
+        session.insert(&(0..RECORDS).map(|number| record(key(number))).collect::<Vec<_>>());
+        if indexes == Indexes::BesideOthers {
+            // The first commits make the spare versions, with all roots.
+            (0..TIMES).for_each(|seed| update(&mut session, &data, &mut Chance::new(seed)));
+        }
+        for (_, once) in operations {
+            let mut chance = Chance::new(0);
+            once(&mut session, &data, &mut chance); // keeps one-time costs out of the count
+            counted_calls(&mut session, &data, &mut chance, *once);
+        }
     }
     Ok(())
 }
 
 #[inline(never)]
-fn counted_calls(session: &mut dyn Session, data: &Data, chance: &mut Chance, once: Once) {
+fn counted_calls(session: &mut Client, data: &Data, chance: &mut Chance, once: Once) {
     (0..TIMES).for_each(|_| once(session, data, chance));
+}
+
+fn update(session: &mut Client, data: &Data, chance: &mut Chance) {
+    session.update(&[record(data.key(chance))]);
+}
+
+fn insert(session: &mut Client, data: &Data, chance: &mut Chance) {
+    // In so few draws no random number repeats or hits a loaded record.
+    session.insert(&[record(key(data.records + (chance.next() >> 1)))]);
 }
 
 fn record(key: u64) -> (u64, Value) {

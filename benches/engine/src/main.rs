@@ -50,7 +50,8 @@ fn main() -> ExitCode {
 fn run(arguments: &Arguments) -> Result<(), Failure> {
     match &arguments.command {
         None => compare(arguments),
-        Some(Command::Instructions) => instructions::count(arguments.folder()),
+        Some(Command::Instructions { check: false }) => instructions::store(arguments.folder()),
+        Some(Command::Instructions { check: true }) => instructions::check(arguments.folder()),
         #[cfg(all(feature = "rocksdb", feature = "sqlite"))]
         Some(Command::Durable) => durable::compare(arguments.folder()),
         #[cfg(not(all(feature = "rocksdb", feature = "sqlite")))]

@@ -2,7 +2,7 @@
 //!
 //! The comparison is a workspace of its own, so no other command compiles a peer.
 
-use crate::{process, tools};
+use crate::{process, skipped, tools};
 
 /// The contenders that have a cargo feature of their name in `benches/engine`.
 const PEERS: [&str; 6] = ["fjall", "lmdb", "redb", "rocksdb", "sqlite", "surrealmx"];
@@ -10,6 +10,12 @@ const PEERS: [&str; 6] = ["fjall", "lmdb", "redb", "rocksdb", "sqlite", "surreal
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let mut command = process::cargo(&["run", "--release", "--locked"]);
     command.current_dir(process::root().join("benches/engine"));
+    if args.iter().any(|arg| arg == "--check") {
+        if !cfg!(all(target_os = "linux", target_arch = "x86_64")) || !tools::VALGRIND.want() {
+            return skipped::note("the counts of instructions need valgrind and Linux on x86-64");
+        }
+        command.env("CARGO_PROFILE_RELEASE_DEBUG", "false"); // line tables only slow the build
+    }
     if args.first().is_some_and(|first| first == "instructions") {
         tools::VALGRIND.require()?;
     }

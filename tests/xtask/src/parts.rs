@@ -322,6 +322,18 @@ pub(crate) const LONG: &[Part] = &[
         ..USUAL
     },
     Part {
+        name: "counts",
+        what: "the instructions of single reads and writes, at most 5 % above the stored counts",
+        inputs: Inputs {
+            built: &["quorate", "quorate-bench-report", "quorate-kit"],
+            files: &["benches/engine", "benches/results/instructions.json"],
+            ..Inputs::NONE
+        },
+        system: &[tools::VALGRIND],
+        jobs: &[Job(Computes, "xtask bench engine instructions --check")],
+        ..USUAL
+    },
+    Part {
         name: "doc",
         what: "rustdoc and the manual's site, warnings denied",
         system: &[tools::PYTHON_VENV],

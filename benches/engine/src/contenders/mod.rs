@@ -42,6 +42,12 @@ pub(crate) const ALL: &[Entry] = &[
         uses_files: false,
         open: |records, _| Box::new(Quorate::open(records, Indexes::ClusteredTree)),
     },
+    Entry {
+        name: MANY_CLASSES,
+        about: "as `quorate`, beside 200 other classes with three indexes each",
+        uses_files: false,
+        open: |records, _| Box::new(Quorate::open(records, Indexes::BesideOthers)),
+    },
     #[cfg(feature = "lmdb")]
     Entry {
         name: LMDB,
@@ -101,13 +107,14 @@ pub(crate) const ALL: &[Entry] = &[
 pub(crate) const QUORATE: &str = "quorate";
 pub(crate) const ONE_INDEX: &str = "quorate-one";
 pub(crate) const CLUSTERED: &str = "quorate-clustered";
+pub(crate) const MANY_CLASSES: &str = "quorate-classes";
 pub(crate) const LMDB: &str = "lmdb";
 pub(crate) const MAP: &str = "cow-map";
 pub(crate) const CONTROL: &str = "control";
 
 /// True for the contenders that are Quorate.
 pub(crate) fn is_ours(name: &str) -> bool {
-    [QUORATE, ONE_INDEX, CLUSTERED].contains(&name)
+    [QUORATE, ONE_INDEX, CLUSTERED, MANY_CLASSES].contains(&name)
 }
 
 /// One contender.

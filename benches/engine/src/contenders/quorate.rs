@@ -19,18 +19,22 @@ const BY_HASH: &str = "by_hash";
 /// More than any run needs: nothing is taken before it is used.
 const SEGMENT_BYTES: u64 = 16 << 30;
 
+const OTHER_CLASSES: usize = 200;
+
 /// The indexes of the class.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Indexes {
     HashAndTree,
     Tree,
     ClusteredTree,
+    /// A hash and a tree index, in a schema with [`OTHER_CLASSES`].
+    BesideOthers,
 }
 
 pub(crate) struct Quorate(Database, Indexes);
 
 /// A connection, with the indexes it looks into.
-struct Client {
+pub(crate) struct Client {
     connection: Connection,
     by_key: Lookup,
     /// The fastest index for whole keys: the hash index if there is one, else the tree.
@@ -56,12 +60,19 @@ impl Quorate {
 
     pub(crate) fn open_with(records: u64, indexes: Indexes, options: Options) -> Quorate {
         let before_tree = match indexes {
-            Indexes::HashAndTree => format!("unique hash<key> {BY_HASH}[{records}];"),
+            Indexes::HashAndTree | Indexes::BesideOthers => {
+                format!("unique hash<key> {BY_HASH}[{records}];")
+            }
             Indexes::Tree => String::new(),
             Indexes::ClusteredTree => "clustered".to_owned(),
         };
+        let other =
+            |n| format!("class C{n} {{ int4 a; int4 b; tree<a> x; tree<b> y; tree<a, b> z; }};");
+        let others = if indexes == Indexes::BesideOthers { OTHER_CLASSES } else { 0 };
+        let others: String = (0..others).map(other).collect();
         let schema = format!(
             "declare database bench;
+             {others}
              class {CLASS} {{
                  unsigned<8> key;
                  binary<{}> value;
@@ -80,10 +91,11 @@ impl Quorate {
         Quorate(database, indexes)
     }
 
-    fn connect(&self) -> Client {
+    pub(crate) fn connect(&self) -> Client {
         let lookup = |index| self.0.lookup(CLASS, index).expect("the names are right");
         let connection = self.0.connect().expect("there are few connections");
-        let exact = lookup(if self.1 == Indexes::HashAndTree { BY_HASH } else { BY_KEY });
+        let has_hash = matches!(self.1, Indexes::HashAndTree | Indexes::BesideOthers);
+        let exact = lookup(if has_hash { BY_HASH } else { BY_KEY });
         let key = self.0.accessor(CLASS, "key").expect("the names are right");
         let value = self.0.accessor(CLASS, "value").expect("the names are right");
         Client { connection, by_key: lookup(BY_KEY), exact, fields: Fields { key, value } }
@@ -99,6 +111,18 @@ impl Contender for Quorate {
         let mut client = self.connect();
         let snapshot = begin(&mut client.connection);
         body(&mut |key| client.fields.read(&snapshot, &client.by_key, key));
+    }
+}
+
+impl Client {
+    /// Sets both fields of a record with a call each, as a program with setters does.
+    pub(crate) fn set_both(&mut self, key: u64, value: &Value) {
+        let update = |transaction: &Transaction<'_>| {
+            let (handle, _) = transaction.look_up_by(&self.exact, key)?.expect("the record exists");
+            transaction.update_fields(handle, &[("key", Field::Unsigned(key))])?;
+            put(transaction, handle, value)
+        };
+        self.connection.transact(Isolation::Snapshot, update).expect("the record exists");
     }
 }
 
