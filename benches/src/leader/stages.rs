@@ -90,6 +90,11 @@ impl Costs {
         }
     }
 
+    /// The instructions of all threads.
+    pub(crate) fn total(&self) -> u64 {
+        self.threads.values().sum()
+    }
+
     /// Tables of instructions for one commit, the largest first.
     pub(crate) fn describe(&self, commits: u64) -> String {
         let tables = [
