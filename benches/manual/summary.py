@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from results import Result, Row
-from views import Tables, clusters, engines, everyday_medians, named
+from views import Tables, at_leader, clusters, engines, everyday_medians, named
 
 #: On a noisy machine, a smaller lead than this says nothing.
 LEVEL = 1.15
@@ -78,9 +78,17 @@ def _replicated() -> Iterator[Comparison]:
             rows = clusters(Result.of(step), clients)
             writers = "one writer" if clients == "1" else f"{clients} writers"
             in_readme = step == "memory" or (step, clients) == ("disk", "64")
+            placed = {writers: rows["Quorate"]}
+            if peers == ["Redis"] and clients != "1":
+                # Redis takes writes only at its primary.
+                placed = {
+                    f"{writers} at the leader": at_leader(Result.of(step), clients),
+                    f"{writers} on all nodes": rows["Quorate"],
+                }
             for peer in peers:
-                workload = f"three nodes {place}: {writers}"
-                yield _of_rates(section, workload, peer, rows["Quorate"], rows[peer], in_readme)
+                for who, row in placed.items():
+                    workload = f"three nodes {place}: {who}"
+                    yield _of_rates(section, workload, peer, row, rows[peer], in_readme)
     rows = named(Result.of("mixed").rows(at="spread"))
     for ours, reads in ("Quorate, with leases", "current"), ("Quorate", "linearizable"):
         workload = f"three nodes 1 ms apart: 64 clients, 95 % {reads} reads"

@@ -71,6 +71,12 @@ def clusters(result: Result, clients: str) -> dict[str, Row]:
     return named(result.rows(threads=clients, at="leader" if clients == "1" else "spread"))
 
 
+def at_leader(result: Result, clients: str) -> Row:
+    """Quorate with all clients at the leader."""
+    [row] = result.rows(threads=clients, contender="quorate", at="leader")
+    return row
+
+
 def _clients(count: str) -> str:
     return "1 client" if count == "1" else f"{count} clients"
 
@@ -121,16 +127,19 @@ def durable(result: Result) -> Tables:
 
 
 def writes(result: Result) -> Tables:
-    table = [["clients", "system", "writes a second", "Quorate ÷ it", "p50 ms", "p99", "p99.9"]]
+    has_places = bool(result.rows(at="follower"))
+    titles = ["Quorate ÷ it", "at the leader ÷ it"] if has_places else ["Quorate ÷ it"]
+    table = [["clients", "system", "writes a second", *titles, "p50 ms", "p99", "p99.9"]]
     for clients in _values(result, "threads"):
         rows = clusters(result, clients)
+        ours = [rows["Quorate"], at_leader(result, clients)] if has_places else [rows["Quorate"]]
         for row in result.rows(threads=clients):
             [name] = named([row])
             if row != rows[name]:
                 name += ", at the leader" if row["at"] == "leader" else ", at a follower"
-            ratio = "" if name.startswith("Quorate") else _ratio(rows["Quorate"], row)
+            ratios = ["" if name.startswith("Quorate") else _ratio(it, row) for it in ours]
             times = [number(float(row[it]) / 1000) for it in ("p50_us", "p99_us", "p999_us")]
-            table.append([clients, name, _spread(row), ratio, *times])
+            table.append([clients, name, _spread(row), *ratios, *times])
     yield table
 
 
@@ -156,7 +165,8 @@ def scale(result: Result) -> Tables:
 
 
 def leader(result: Result) -> Tables:
-    for title, lines in _found(r"^(\w.*)\n((?: +\d+  .*\n)+)", result.text)[:2]:
+    """The last two tables, of libraries and of functions, are for profiling."""
+    for title, lines in _found(r"^(\w.*)\n((?: +\d+  .*\n)+)", result.text)[:-2]:
         yield [[title, ""], *(line[::-1] for line in _found(r"(\d+)  (.*)", lines))]
 
 
