@@ -1,5 +1,5 @@
 //! The core's log in memory: the kept entries, the base that stands for forgotten ones, and the
-//! indexes of the configurations. Must never know of roles, peers or durability.
+//! configurations. Must never know of roles, peers or durability.
 
 use std::collections::VecDeque;
 
@@ -15,7 +15,7 @@ use crate::types::{Body, Config, Entry, EntryIndex, LogEnd, Term};
 ///
 /// Invariants:
 /// - `entries` are dense from `base + 1`; their terms never fall and start at `base_term` or above.
-/// - `configs` lists exactly the indexes of the configurations among `entries`, rising.
+/// - `configs` lists exactly the configurations among `entries`, by rising index.
 /// - `base_config` is in force at `base`; its index is at most `base`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Log {
@@ -23,7 +23,7 @@ pub(crate) struct Log {
     base_term: Term,
     base_config: (EntryIndex, Config),
     entries: VecDeque<Entry>,
-    configs: VecDeque<EntryIndex>,
+    configs: Vec<(EntryIndex, Config)>,
 }
 
 impl Log {
@@ -34,7 +34,7 @@ impl Log {
             base_term,
             base_config: (base, config),
             entries: VecDeque::new(),
-            configs: VecDeque::new(),
+            configs: Vec::new(),
         }
     }
 
@@ -73,28 +73,22 @@ impl Log {
 
     /// The newest configuration and the entry that holds it.
     pub(crate) fn config(&self) -> (EntryIndex, &Config) {
-        self.config_as_of(self.last().0)
+        let (place, config) = self.configs.last().unwrap_or(&self.base_config);
+        (*place, config)
     }
 
     /// The configuration in force at `index`: the newest one at or before it. For a forgotten index
     /// the oldest one still known.
     pub(crate) fn config_as_of(&self, index: EntryIndex) -> (EntryIndex, &Config) {
-        for &place in self.configs.iter().rev().skip_while(|&&place| place > index) {
-            if let Some(Entry { body: Body::Config(config), .. }) = self.entry(place) {
-                return (place, config);
-            }
-        }
-        (self.base_config.0, &self.base_config.1)
+        let newest = self.configs.iter().rfind(|(place, _)| *place <= index);
+        let (place, config) = newest.unwrap_or(&self.base_config);
+        (*place, config)
     }
 
     /// The configuration in force at `index` and all later ones.
     pub(crate) fn configs_since(&self, index: EntryIndex) -> impl Iterator<Item = &Config> {
-        let later = self.configs.iter().filter(move |&&place| place > index);
-        let later = later.filter_map(|&place| match self.entry(place) {
-            Some(Entry { body: Body::Config(config), .. }) => Some(config),
-            _ => None,
-        });
-        std::iter::once(self.config_as_of(index).1).chain(later)
+        let later = self.configs.iter().filter(move |(place, _)| *place > index);
+        std::iter::once(self.config_as_of(index).1).chain(later.map(|(_, config)| config))
     }
 
     /// Appends an entry that must follow the last one.
@@ -102,8 +96,8 @@ impl Log {
         let (last, last_term) = self.last();
         assert!(entry.index == last.next(), "entry {:?} behind {last:?}", entry.index);
         assert!(entry.term >= last_term, "term {:?} behind {last_term:?}", entry.term);
-        if matches!(entry.body, Body::Config(_)) {
-            self.configs.push_back(entry.index);
+        if let Body::Config(config) = &entry.body {
+            self.configs.push((entry.index, config.clone()));
         }
         self.entries.push_back(entry);
     }
@@ -114,19 +108,15 @@ impl Log {
         let kept = usize::try_from(from.0 - self.base.0 - 1).unwrap_or(usize::MAX);
         self.entries.truncate(kept);
         let before = self.configs.len();
-        while self.configs.back().is_some_and(|&place| place >= from) {
-            self.configs.pop_back();
-        }
+        self.configs.retain(|(place, _)| *place < from);
         self.configs.len() != before
     }
 
     /// Forgets entries up to `upto`, which must be in the log; keeps its term and configuration.
     pub(crate) fn compact(&mut self, upto: EntryIndex) {
         let Some(term) = self.term_at(upto) else { return };
-        let (place, config) = self.config_as_of(upto);
-        self.base_config = (place, config.clone());
-        while self.configs.front().is_some_and(|&place| place <= upto) {
-            self.configs.pop_front();
+        while self.configs.first().is_some_and(|(place, _)| *place <= upto) {
+            self.base_config = self.configs.remove(0);
         }
         let forgotten = usize::try_from(upto.0 - self.base.0).unwrap_or(usize::MAX);
         self.entries.drain(..forgotten.min(self.entries.len()));
@@ -151,12 +141,12 @@ impl Log {
     pub(crate) fn assert_invariants(&self) {
         let mut index = self.base;
         let mut term = self.base_term;
-        let mut configs = VecDeque::new();
+        let mut configs = Vec::new();
         for entry in &self.entries {
             assert!(entry.index == index.next(), "gap at {:?}", entry.index);
             assert!(entry.term >= term, "term falls at {:?}", entry.index);
-            if matches!(entry.body, Body::Config(_)) {
-                configs.push_back(entry.index);
+            if let Body::Config(config) = &entry.body {
+                configs.push((entry.index, config.clone()));
             }
             index = entry.index;
             term = entry.term;

@@ -1,9 +1,9 @@
-//! A leader's view of one follower, and its flow control. Must never decide which entries are
+//! A leader's view of each follower, and its flow control. Must never decide which entries are
 //! committed.
 
 use std::collections::VecDeque;
 
-use crate::types::{EntryIndex, Ticks};
+use crate::types::{EntryIndex, Identity, Ticks};
 
 /// How a leader sends to a follower.
 ///
@@ -49,6 +49,42 @@ pub(crate) struct Progress {
     /// The newest commit and durable index that were sent to it.
     pub(crate) commit_sent: EntryIndex,
     pub(crate) durable_sent: EntryIndex,
+}
+
+/// The progress of all followers, sorted by identity. They are few and each commit looks them up
+/// many times, so a list is faster than a map.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Followers(Vec<(Identity, Progress)>);
+
+impl Followers {
+    /// Keeps exactly these sorted members. Those that are new begin as `new`.
+    pub(crate) fn set(&mut self, members: impl Iterator<Item = Identity>, new: &Progress) {
+        self.0 = members.map(|who| (who, self.get(&who).unwrap_or(new).clone())).collect();
+    }
+
+    pub(crate) fn get(&self, who: &Identity) -> Option<&Progress> {
+        self.0.iter().find(|(other, _)| other == who).map(|(_, progress)| progress)
+    }
+
+    pub(crate) fn get_mut(&mut self, who: &Identity) -> Option<&mut Progress> {
+        self.0.iter_mut().find(|(other, _)| other == who).map(|(_, progress)| progress)
+    }
+
+    pub(crate) fn identity_at(&self, position: usize) -> Option<Identity> {
+        self.0.get(position).map(|(who, _)| *who)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Identity, &Progress)> {
+        self.0.iter().map(|(who, progress)| (who, progress))
+    }
+
+    pub(crate) fn values(&self) -> impl Iterator<Item = &Progress> {
+        self.0.iter().map(|(_, progress)| progress)
+    }
+
+    pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut Progress> {
+        self.0.iter_mut().map(|(_, progress)| progress)
+    }
 }
 
 impl Progress {

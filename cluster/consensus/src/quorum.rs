@@ -163,16 +163,17 @@ pub(crate) fn rank_difference(old: &[Member], new: &[Member]) -> u64 {
 }
 
 fn half_is_quorum(members: &[Member], holds: &impl Fn(Identity) -> bool) -> bool {
-    let total: u64 = members.iter().map(|member| u64::from(member.rank)).sum();
-    let held: u64 =
-        members.iter().filter(|m| holds(m.identity)).map(|member| u64::from(member.rank)).sum();
+    let (mut total, mut held) = (0, 0);
+    for member in members {
+        total += u64::from(member.rank);
+        held += if holds(member.identity) { u64::from(member.rank) } else { 0 };
+    }
     // Both sums are below 2^63 for any list that fits in memory, so doubling cannot overflow.
     held * 2 > total
 }
 
 fn find(members: &[Member], identity: Identity) -> Option<u32> {
-    let place = members.binary_search_by_key(&identity, |member| member.identity).ok()?;
-    Some(members[place].rank)
+    members.iter().find(|member| member.identity == identity).map(|member| member.rank)
 }
 
 fn validate_half(members: &[Member]) -> Result<(), ConfigError> {

@@ -144,6 +144,7 @@ impl Core {
         let append = &mut self.stage().append;
         *append = Some(append.map_or((index, index), |(first, _)| (first, index)));
         if let Some(config) = config {
+            self.recount_connected();
             out.push(Output::ConfigInForce { index, config });
         }
     }
@@ -163,6 +164,7 @@ impl Core {
         staged.truncate_from = Some(from);
         out.push(Output::Truncated { from });
         if config_changed {
+            self.recount_connected();
             let (index, config) = self.log.config();
             out.push(Output::ConfigInForce { index, config: config.clone() });
         }

@@ -94,6 +94,7 @@ impl Core {
             return;
         }
         self.connected.insert(peer);
+        self.recount_connected();
         match self.state {
             State::Leader(_) => self.follower_reconnected(peer, out),
             State::Follower if self.following.leader.is_none() && self.connected_quorum() => {
@@ -107,6 +108,7 @@ impl Core {
 
     pub(super) fn peer_down(&mut self, peer: Identity, out: &mut Vec<Output>) {
         self.connected.remove(&peer);
+        self.recount_connected();
         if matches!(self.state, State::Leader(_)) {
             self.follower_disconnected(peer);
             // Check-quorum (see `tick_leader`), without waiting for the timeout.
@@ -358,12 +360,11 @@ impl Core {
         let own = config.rank_of(self.identity);
         let is_preferred = |other: &Identity| {
             let rank = config.rank_of(*other);
-            Some(*other) != self.following.leader
+            (rank > own || rank == own && rank > 0 && *other < self.identity)
                 && !self.is_reserve(*other)
-                && (rank > own || rank == own && rank > 0 && *other < self.identity)
         };
-        let members = self.connected.iter().filter(|other| config.contains(**other));
-        members.filter(|other| is_preferred(other)).count() as u64
+        let others = self.connected.iter().filter(|other| Some(**other) != self.following.leader);
+        others.filter(|other| is_preferred(other)).count() as u64
     }
 
     /// Jitter: a number below `range`.

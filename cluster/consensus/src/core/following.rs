@@ -181,6 +181,9 @@ impl Core {
         let leader = self.following.source?;
         let proven = self.following.leader_durable.min(verified).min(self.durable);
         plant!(self.settings, EarlyCommitBeyondDurable, proven = verified);
+        if proven <= self.commit {
+            return None;
+        }
         // This node's copy counts as an acknowledgement in this term, so the term must be durable
         // too.
         let term_is_durable = self.is_term_durable();
@@ -191,7 +194,7 @@ impl Core {
         plant!(self.settings, JointAsksOneHalf, config = &config.old_half());
         let is_held = config.is_quorum(|who| who == leader || who == self.identity);
         plant!(self.settings, EarlyCommitWithoutQuorum, is_held = true);
-        let is_proven = proven > self.commit && term_is_durable && term_is_current && is_held;
+        let is_proven = term_is_durable && term_is_current && is_held;
         is_proven.then_some(proven)
     }
 

@@ -133,6 +133,7 @@ impl Core {
         }
         out.push(Output::ConfigInForce { index: last, config: config.clone() });
         self.log = Log::new(last, last_term, config);
+        self.recount_connected();
         self.commit = last;
         self.durable = last;
         self.following.verified = EntryIndex(0);

@@ -17,7 +17,7 @@ mod patience;
 mod replication;
 mod settings;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 use quorate_planted::plant;
 
@@ -28,7 +28,7 @@ pub use self::settings::{Settings, SettingsError, Start, StartError};
 use crate::log::Log;
 use crate::output::{Input, Output, PeerProgress, Role};
 use crate::plausible;
-use crate::progress::{Pace, Progress};
+use crate::progress::{Followers, Pace, Progress};
 use crate::types::{
     Body, Config, Entry, EntryIndex, HardState, Identity, LogEnd, Message, MessageBody, Term, Ticks,
 };
@@ -74,6 +74,8 @@ pub struct Core {
     /// See [`Core::keep_newest`]. It ends with the bound.
     reported: Option<Report>,
     connected: BTreeSet<Identity>,
+    /// Caches [`Core::connected_quorum`], which drivers ask after every input.
+    has_connected_quorum: bool,
     /// See [`Core::excuse_voters`].
     excused: BTreeSet<Identity>,
     vetoed: bool,
@@ -109,7 +111,7 @@ struct Campaign {
 struct Leading {
     /// The first entry of this leader's term.
     opening: EntryIndex,
-    progress: BTreeMap<Identity, Progress>,
+    progress: Followers,
     heartbeat_at: Ticks,
     /// The newest round of heartbeats that waiting reads asked for.
     round: u64,
@@ -204,11 +206,13 @@ impl Core {
             bound: None,
             reported: None,
             connected: BTreeSet::new(),
+            has_connected_quorum: false,
             excused: BTreeSet::new(),
             vetoed: false,
             reserves: BTreeSet::new(),
             election_at: now,
         };
+        core.recount_connected();
         core.election_at = core.first_election_at();
         core.assert_invariants();
         core
@@ -372,6 +376,16 @@ impl Core {
 
     /// Whether this node and the peers it is connected with are a quorum.
     pub fn connected_quorum(&self) -> bool {
+        debug_assert_eq!(self.has_connected_quorum, self.count_connected(), "a stale quorum");
+        self.has_connected_quorum
+    }
+
+    /// Must follow each change of the connections or of the configuration in force.
+    fn recount_connected(&mut self) {
+        self.has_connected_quorum = self.count_connected();
+    }
+
+    fn count_connected(&self) -> bool {
         self.is_quorum(|identity| identity == self.identity || self.connected.contains(&identity))
     }
 

@@ -10,13 +10,13 @@
 //! An entry is sent once on a connection, however long it takes to arrive. If it stays unanswered,
 //! the leader sends a short *question* behind it, and only a follower that lacks it gets it again.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use quorate_planted::plant;
 
 use super::{Core, Leading, Read, State};
 use crate::output::{Output, Refusal, StepDown};
-use crate::progress::{Pace, Progress};
+use crate::progress::{Followers, Pace, Progress};
 use crate::types::{Body, Config, Entry, EntryIndex, Identity, MessageBody, Term};
 
 impl Core {
@@ -28,7 +28,7 @@ impl Core {
         self.following.source = Some(self.identity);
         self.state = State::Leader(Leading {
             opening,
-            progress: BTreeMap::new(),
+            progress: Followers::default(),
             heartbeat_at: self.now.saturating_add(self.settings.heartbeat_interval),
             round: 0,
             reads: VecDeque::new(),
@@ -46,10 +46,8 @@ impl Core {
         let next = self.log.last().0.next();
         let members = self.log.config().1.identities();
         let State::Leader(leading) = &mut self.state else { return };
-        leading.progress.retain(|identity, _| members.contains(identity));
-        for member in members.into_iter().filter(|member| *member != self.identity) {
-            leading.progress.entry(member).or_insert_with(|| Progress::new(next, self.now));
-        }
+        let others = members.into_iter().filter(|member| *member != self.identity);
+        leading.progress.set(others, &Progress::new(next, self.now));
     }
 
     /// Sends the entries appended in this step, if they need not be durable first.
@@ -217,22 +215,15 @@ impl Core {
     }
 
     pub(super) fn replicate_all(&mut self, out: &mut Vec<Output>) {
-        for follower in self.followers() {
-            self.replicate_to(follower, out);
-        }
+        self.for_each_follower(|core, follower| core.replicate_to(follower, out));
     }
 
     pub(super) fn replicate_to(&mut self, to: Identity, out: &mut Vec<Output>) {
-        if !self.connected.contains(&to) {
-            return;
-        }
         while self.replicate_once(to, out) {}
     }
 
     pub(super) fn heartbeat_all(&mut self, out: &mut Vec<Output>) {
-        for follower in self.followers() {
-            self.heartbeat_to(follower, out);
-        }
+        self.for_each_follower(|core, follower| core.heartbeat_to(follower, out));
     }
 
     /// Raises commit to the newest entry of this leader's term that a quorum holds. Entries of
@@ -247,12 +238,21 @@ impl Core {
             }
             leading.progress.get(&who).map_or(EntryIndex(0), |progress| progress.matched)
         };
-        let mut candidates: Vec<_> =
-            self.config().identities().into_iter().map(held).filter(|i| *i > self.commit).collect();
-        candidates.sort_unstable();
-        let on_quorum =
-            candidates.into_iter().rev().find(|index| self.is_quorum(|who| held(who) >= *index));
-        let Some(index) = on_quorum else { return };
+        // A quorum that holds an entry holds all earlier ones, so each test narrows the range.
+        let (mut index, mut lacking) = (self.commit, EntryIndex(u64::MAX));
+        for candidate in leading.progress.values().map(|it| it.matched).chain([self.durable]) {
+            if candidate <= index || candidate >= lacking {
+                continue;
+            }
+            if self.is_quorum(|who| held(who) >= candidate) {
+                index = candidate;
+            } else {
+                lacking = candidate;
+            }
+        }
+        if index == self.commit {
+            return;
+        }
         let own_term = self.log.term_at(index) == Some(self.term());
         plant!(self.settings, CommitOldTermByCounting, own_term = true);
         if own_term {
@@ -282,33 +282,37 @@ impl Core {
         }
     }
 
-    fn followers(&self) -> Vec<Identity> {
-        match &self.state {
-            State::Leader(leading) => leading.progress.keys().copied().collect(),
-            _ => Vec::new(),
+    /// `visit` must not change the members.
+    fn for_each_follower(&mut self, mut visit: impl FnMut(&mut Self, Identity)) {
+        let mut position = 0;
+        while let State::Leader(leading) = &self.state
+            && let Some(follower) = leading.progress.identity_at(position)
+        {
+            visit(self, follower);
+            position += 1;
         }
     }
 
     fn ask_about_unanswered(&mut self, out: &mut Vec<Output>) {
-        for to in self.followers() {
-            let State::Leader(leading) = &mut self.state else { return };
-            let Some(progress) = leading.progress.get_mut(&to) else { continue };
-            if !progress.is_unanswered(self.now, 2 * self.settings.election_timeout) {
-                continue;
+        self.for_each_follower(|core, to| {
+            let State::Leader(leading) = &mut core.state else { return };
+            let Some(progress) = leading.progress.get_mut(&to) else { return };
+            if !progress.is_unanswered(core.now, 2 * core.settings.election_timeout) {
+                return;
             }
-            progress.moved_at = self.now;
+            progress.moved_at = core.now;
             let previous = EntryIndex(progress.next.0 - 1);
-            let previous_term = self.log.term_at(previous);
-            plant!(self.settings, ResentOnTimer, previous_term = None);
+            let previous_term = core.log.term_at(previous);
+            plant!(core.settings, ResentOnTimer, previous_term = None);
             let Some(previous_term) = previous_term else {
                 progress.probe_from(progress.held().next()); // it needs an image
-                continue;
+                return;
             };
             let (entries, commit, durable) = (Vec::new(), EntryIndex(0), EntryIndex(0));
             let body =
                 MessageBody::Append { previous, previous_term, entries, commit, durable, round: 0 };
-            self.send(to, self.term(), body, self.hard_sequence, out);
-        }
+            core.send(to, core.term(), body, core.hard_sequence, out);
+        });
     }
 
     fn start_round(&mut self, out: &mut Vec<Output>) {
@@ -352,7 +356,7 @@ impl Core {
             }
             Pace::Image => false,
         };
-        if !may_send {
+        if !may_send || !self.connected.contains(&to) {
             return false;
         }
         let previous = EntryIndex(progress.next.0 - 1);
@@ -365,7 +369,7 @@ impl Core {
         let end = EntryIndex(previous.0 + entries.len() as u64);
         self.note_sent(to, end, entries.first().map_or(0, entry_bytes));
         self.send_append(to, previous, entries, out);
-        true
+        end < limit
     }
 
     fn note_sent(&mut self, to: Identity, end: EntryIndex, first_bytes: usize) {
@@ -426,18 +430,18 @@ impl Core {
     /// Sends the new commit at once to followers that expect no further append and cannot prove the
     /// commit themselves.
     fn tell_commit(&mut self, out: &mut Vec<Output>) {
-        for follower in self.followers() {
-            let State::Leader(leading) = &self.state else { return };
-            let Some(progress) = leading.progress.get(&follower) else { continue };
-            let more_follows = progress.next <= self.durable;
-            let proves_it = progress.durable_sent >= self.commit
+        self.for_each_follower(|core, follower| {
+            let State::Leader(leading) = &core.state else { return };
+            let Some(progress) = leading.progress.get(&follower) else { return };
+            let more_follows = progress.next <= core.durable;
+            let proves_it = progress.durable_sent >= core.commit
                 && progress.received.is_none()
-                && self.is_quorum(|who| who == self.identity || who == follower);
-            let knows = progress.commit_sent >= self.commit || proves_it;
+                && core.is_quorum(|who| who == core.identity || who == follower);
+            let knows = progress.commit_sent >= core.commit || proves_it;
             if progress.pace == Pace::Replicate && !more_follows && !knows {
-                self.heartbeat_to(follower, out);
+                core.heartbeat_to(follower, out);
             }
-        }
+        });
     }
 
     fn send_append(
