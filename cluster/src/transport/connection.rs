@@ -316,7 +316,8 @@ impl Connection {
             if written >= LONG_PAYLOAD_BYTES {
                 return Ok(true);
             }
-            match self.socket.write(&self.outgoing.slices()) {
+            let result = self.socket.write(&self.outgoing.slices());
+            match result {
                 Ok(0) => return Err(Ended::Closed),
                 Ok(count) => {
                     self.sent = now;
@@ -332,6 +333,16 @@ impl Connection {
             Err(error) if error.kind() != io::ErrorKind::WouldBlock => Err(error.into()),
             _ => Ok(false),
         }
+    }
+
+    /// True if [`Connection::next`] has nothing to do.
+    pub(super) fn has_decoded_all(&self) -> bool {
+        self.incoming.is_idle() && self.decoding.is_none()
+    }
+
+    /// False if a writable socket is no news. Nearly every readiness event reports one.
+    pub(super) fn awaits_writable(&self) -> bool {
+        !self.state.is_open() || !self.outgoing.is_empty() || matches!(self.socket, Socket::Tls(_))
     }
 
     /// True if another thread works on a message of this connection.

@@ -27,8 +27,7 @@ impl Transport {
         }
     }
 
-    /// Ends connections that were silent or in their handshake for too long, and links that did not
-    /// come up in time.
+    /// Ends connections that were silent or in their handshake for too long.
     pub(super) fn end_overdue(&mut self) {
         let (now, silence_ms) = (self.now, self.settings.silence_ms);
         let overdue = self.connections.values().filter(|connection| match connection.state {
@@ -39,9 +38,13 @@ impl Transport {
         for token in overdue.map(|connection| connection.token).collect::<Vec<_>>() {
             self.end(token, &Ended::Silence);
         }
+    }
+
+    /// Ends the links that did not come up in time.
+    pub(super) fn break_overdue_links(&mut self) {
         for node in 0..self.links.len() {
             let link = &self.links[node];
-            if !link.up && !link.is_idle() && now >= link.since + HANDSHAKE_MS {
+            if !link.up && !link.is_idle() && self.now >= link.since + HANDSHAKE_MS {
                 self.break_link(NodeId(node as u32), &Ended::Silence);
             }
         }

@@ -165,7 +165,8 @@ impl Line {
         self.check_rights()?;
         self.is_blocked = true;
         while !self.outgoing.is_empty() {
-            match self.socket.write(&self.outgoing.slices()) {
+            let result = self.socket.write(&self.outgoing.slices());
+            match result {
                 Ok(0) => return Err(ErrorKind::WriteZero.into()),
                 Ok(count) => {
                     self.outgoing.advance(count);

@@ -67,11 +67,12 @@ mod users;
 mod waker;
 mod watch;
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use foldhash::HashMap;
 use mio::{Poll, Registry, Token};
 use quorate_consensus::{Identity, NodeId, Ticks};
 use quorate_forks::Unshared;
@@ -218,6 +219,8 @@ pub(crate) struct Transport {
     next_token: usize,
     /// Connections with more to read than one iteration allowed.
     unread: VecDeque<Token>,
+    /// An empty buffer for [`Transport::receive`], kept to save an allocation.
+    readable: Vec<Token>,
     /// Connections with queued frames whose socket has not reported that it is full.
     unsent: Vec<Token>,
     /// Connections with more to write than one iteration allowed.
@@ -272,9 +275,10 @@ impl Transport {
             registry,
             poller: Some(Poller::new(poll, listener.mpi_poller(&waker)?)),
             listener,
-            connections: HashMap::new(),
+            connections: HashMap::default(),
             next_token: FIRST_CONNECTION,
             unread: VecDeque::new(),
+            readable: Vec::new(),
             unsent: Vec::new(),
             unwritten: Vec::new(),
             accept_at: NEVER,
@@ -340,7 +344,7 @@ impl Transport {
     /// dials. [`Transport::next_event`] gives the results.
     pub(crate) fn receive(&mut self, now: Ticks) {
         self.now = now;
-        let mut readable: Vec<Token> = Vec::new();
+        let mut readable = std::mem::take(&mut self.readable);
         let mut mark_readable = |token| {
             if !readable.contains(&token) {
                 readable.push(token); // one iteration per connection
@@ -354,13 +358,11 @@ impl Transport {
                 WAKER => {}
                 LISTENER => self.accept_at = now,
                 token => {
-                    if is_writable && !writable.contains(&token) {
+                    let Some(connection) = self.connections.get_mut(&token) else { continue };
+                    if is_writable && connection.awaits_writable() && !writable.contains(&token) {
                         writable.push(token);
                     }
-                    let ending = self.connections.get_mut(&token).filter(|_| is_ending);
-                    if let Some(connection) = ending {
-                        connection.is_ending = true;
-                    }
+                    connection.is_ending |= is_ending;
                     mark_readable(token);
                 }
             }
@@ -371,9 +373,10 @@ impl Transport {
         for token in writable {
             self.writable(token);
         }
-        for token in readable {
+        for token in readable.drain(..) {
             self.read(token);
         }
+        self.readable = readable;
         if now >= self.accept_at {
             self.accept();
         }
@@ -388,10 +391,14 @@ impl Transport {
     /// Does the work that is due by the clock: dials, pings, and closes silent connections.
     pub(crate) fn tick(&mut self, now: Ticks) {
         self.now = now;
-        self.collect_offloaded();
-        self.end_overdue();
+        let is_due = |it: &Connection| it.has_offloaded_work() || now >= self.deadline_of(it);
+        if self.connections.values().any(is_due) {
+            self.collect_offloaded();
+            self.end_overdue();
+            self.ping_idle();
+        }
+        self.break_overdue_links();
         self.watch_rights();
-        self.ping_idle();
         for node in 0..self.links.len() {
             self.links[node].assert_invariants(NodeId(node as u32));
             let target = self.links[node].target(now);
@@ -407,22 +414,23 @@ impl Transport {
 
     /// When [`Transport::tick`] is due next.
     pub(crate) fn next_deadline(&self) -> Ticks {
-        let settings = &self.settings;
         let dials = self.links.iter().filter_map(Link::next_dial);
-        let mut next = dials.min().unwrap_or(NEVER).min(self.accept_at).min(self.next_look());
-        for connection in self.connections.values() {
-            next = next.min(match connection.state {
-                _ if connection.has_offloaded_work() => self.now + offload::LOOK_EVERY_MS,
-                State::Open(_) if connection.outgoing.is_empty() => {
-                    let silent = connection.heard + settings.silence_ms;
-                    silent.min(connection.sent + settings.ping_ms)
-                }
-                State::Open(_) => connection.heard + settings.silence_ms,
-                State::Admin(admin) => admin.deadline(),
-                _ => connection.born + HANDSHAKE_MS,
-            });
+        let next = dials.min().unwrap_or(NEVER).min(self.accept_at).min(self.next_look());
+        self.connections.values().map(|it| self.deadline_of(it)).fold(next, Ticks::min)
+    }
+
+    fn deadline_of(&self, connection: &Connection) -> Ticks {
+        let settings = &self.settings;
+        match connection.state {
+            _ if connection.has_offloaded_work() => self.now + offload::LOOK_EVERY_MS,
+            State::Open(_) if connection.outgoing.is_empty() => {
+                let silent = connection.heard + settings.silence_ms;
+                silent.min(connection.sent + settings.ping_ms)
+            }
+            State::Open(_) => connection.heard + settings.silence_ms,
+            State::Admin(admin) => admin.deadline(),
+            _ => connection.born + HANDSHAKE_MS,
         }
-        next
     }
 
     /// The next event, if one waits.

@@ -70,6 +70,9 @@ impl Transport {
             if *left == 0 {
                 return Heard::Part;
             }
+            if connection.has_decoded_all() {
+                return Heard::All;
+            }
             match connection.next(ours, left) {
                 Ok(Some(received)) => self.received(token, received),
                 Ok(None) if connection.decoding.is_some() => return Heard::Blocked,

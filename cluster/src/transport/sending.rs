@@ -21,6 +21,9 @@ use crate::wire::{
     READS_HEALTH, Stamp, encode_for, is_sent_to,
 };
 
+/// A message begins with this much room, so that a small commit needs no second allocation.
+const MESSAGE_BYTES: usize = 896;
+
 impl Transport {
     /// Queues a message, if the link to exactly this process is up; else it is lost, as it could be
     /// on any network.
@@ -41,7 +44,7 @@ impl Transport {
         if message.is_question() && !self.is_taken_by_socket(token) {
             return;
         }
-        let mut frame = FrameWriter::new();
+        let mut frame = FrameWriter::with_capacity(MESSAGE_BYTES);
         encode_for(connection.reads, message, &mut frame);
         if frame.payload_bytes() > PAYLOAD_BYTES_MAX {
             warn!(to = to.node.0, bytes = frame.payload_bytes(), "dropped an oversized message");
@@ -138,11 +141,10 @@ impl Transport {
         }
         let Card { cluster_id, epoch, .. } = self.settings.card;
         let stamp = Stamp { cluster_id, epoch, connection_epoch: connection.epoch };
-        let frame = frame.finish(kind, stamp).expect("its length was checked");
         if connection.outgoing.is_empty() {
             self.unsent.push(token);
         }
-        connection.outgoing.push(frame);
+        connection.outgoing.finish_and_push(frame, kind, stamp).expect("its length was checked");
     }
 
     /// Writes all queued frames, as far as the sockets take them.

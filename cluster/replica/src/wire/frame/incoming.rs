@@ -1,6 +1,6 @@
 //! The receiving side: assembles frames from bytes as they arrive, and verifies their checksums.
 
-use super::{CHECKSUM_AT, COMPRESSED, FrameError, HEADER_BYTES, Header, Kind, LONG_PAYLOAD_BYTES};
+use super::{COMPRESSED, FrameError, HEADER_BYTES, Header, Kind, LONG_PAYLOAD_BYTES};
 use crate::wire::compression;
 
 /// An idle connection keeps at most this much buffer space.
@@ -22,6 +22,11 @@ impl Incoming {
     /// An empty buffer.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// True if [`Incoming::next_frame`] has neither bytes to look at nor a payload to free.
+    pub fn is_idle(&self) -> bool {
+        self.taken == self.bytes.len() && self.plain.is_empty()
     }
 
     /// Appends received bytes.
@@ -85,7 +90,7 @@ impl Incoming {
         let Some(payload) = self.bytes.get(start..start + header.length) else {
             return Ok(None);
         };
-        let checksum = crc32c::crc32c_append(crc32c::crc32c(&head[..CHECKSUM_AT]), payload);
+        let checksum = crc32c::crc32c_append(header.own_checksum, payload);
         if checksum != header.checksum {
             return Err(FrameError::Checksum);
         }

@@ -29,7 +29,7 @@ mod tests;
 use quorate_schema::bytes::Reader;
 use thiserror::Error;
 
-use crate::codec::{Wire, wire_enum, wire_struct};
+use crate::codec::{Wire, wire_enum};
 use crate::epoch::Epoch;
 
 pub use incoming::Incoming;
@@ -59,37 +59,37 @@ const COMPRESSED: u8 = 1;
 /// Offset of the checksums in the header.
 const CHECKSUM_AT: usize = 48;
 
-/// The type of a frame's payload.
+/// The type of a frame's payload, with its byte in the header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// A [`Hello`](super::Hello).
-    Hello,
+    Hello = 1,
     /// A [`Welcome`](super::Welcome).
-    Welcome,
+    Welcome = 2,
     /// A [`RejectReason`](crate::error::RejectReason).
-    Reject,
+    Reject = 3,
     /// Shows that the sender is alive. A receiver discards a payload that it cannot read.
-    Ping,
+    Ping = 4,
     /// A [`PeerMessage`](crate::replica::PeerMessage).
-    Message,
+    Message = 5,
     /// No payload: another process claims the receiver's node id.
-    Duplicate,
+    Duplicate = 10,
     /// An [`AdminHello`](super::AdminHello).
-    AdminHello,
+    AdminHello = 6,
     /// An [`AdminWelcome`](super::AdminWelcome).
-    AdminWelcome,
+    AdminWelcome = 7,
     /// An [`AdminRequest`](crate::admin::AdminRequest).
-    AdminRequest,
+    AdminRequest = 8,
     /// An [`AdminAnswer`](crate::admin::AdminAnswer).
-    AdminAnswer,
+    AdminAnswer = 9,
     /// A message between a guest and its node.
-    Guest,
+    Guest = 20,
     /// Random bits, which a caller has to answer with proofs.
-    Challenge,
+    Challenge = 11,
     /// The caller's answer, by [`encode_proofs`](super::encode_proofs).
-    Proof,
+    Proof = 12,
     /// A question about the receiver's health, or the answer.
-    Health,
+    Health = 13,
 }
 
 /// The header fields that tie a frame to its cluster and its connection.
@@ -114,6 +114,8 @@ pub struct Header {
     pub kind: Kind,
     /// The sender's cluster and connection.
     pub stamp: Stamp,
+    /// The verified checksum of the header, with which that of the payload begins.
+    own_checksum: u32,
     /// The claimed checksum of header and payload.
     checksum: u32,
 }
@@ -173,8 +175,6 @@ wire_enum!(Kind, "no such kind of frame", {
     20 => Guest,
 });
 
-wire_struct!(Stamp { cluster_id, epoch, connection_epoch });
-
 impl Kind {
     /// True for frames that are sent before a version is agreed. Every version can read them.
     fn is_handshake(self) -> bool {
@@ -190,15 +190,17 @@ impl Kind {
 impl Header {
     /// Reads a header, and makes every check that does not need the payload.
     pub fn decode(bytes: &[u8; HEADER_BYTES], limit: usize) -> Result<Self, FrameError> {
-        let mut reader = Reader::new(bytes);
-        let enough = "a header has all its fields";
-        let length = reader.u32().expect(enough) as usize;
-        let kind = reader.u8().expect(enough);
-        let flags = reader.u8().expect(enough);
-        let version = reader.u16().expect(enough);
-        let stamp = Stamp::decode(&mut reader).expect(enough);
-        let own_checksum = reader.u32().expect(enough);
-        let checksum = reader.u32().expect(enough);
+        let length = u32::from_le_bytes(field(bytes, 0)) as usize;
+        let (kind, flags) = (bytes[4], bytes[5]);
+        let version = u16::from_le_bytes(field(bytes, 6));
+        let word = |at| u64::from_le_bytes(field(bytes, at));
+        let stamp = Stamp {
+            cluster_id: u128::from_le_bytes(field(bytes, 8)),
+            epoch: Epoch { counter: word(24), bits: word(32) },
+            connection_epoch: word(40),
+        };
+        let own_checksum = u32::from_le_bytes(field(bytes, CHECKSUM_AT));
+        let checksum = u32::from_le_bytes(field(bytes, CHECKSUM_AT + 4));
         if length > limit {
             return Err(FrameError::TooLong { length, limit });
         }
@@ -214,6 +216,10 @@ impl Header {
         if !kind.is_handshake() && !(VERSION_MIN..=VERSION).contains(&version) {
             return Err(FrameError::UnknownVersion { version });
         }
-        Ok(Self { length, is_compressed, kind, stamp, checksum })
+        Ok(Self { length, is_compressed, kind, stamp, own_checksum, checksum })
     }
+}
+
+fn field<const N: usize>(header: &[u8; HEADER_BYTES], at: usize) -> [u8; N] {
+    *header[at..].first_chunk().expect("a header has all its fields")
 }

@@ -6,12 +6,13 @@ use std::io::IoSlice;
 use std::sync::Arc;
 
 use quorate_schema::bytes::Writer;
+use smallvec::SmallVec;
 
 use super::{
     CHECKSUM_AT, COMPRESSED, FrameError, HEADER_BYTES, Kind, LONG_PAYLOAD_BYTES, PAYLOAD_BYTES_MAX,
     Stamp, VERSION,
 };
-use crate::codec::{Sink, Wire};
+use crate::codec::Sink;
 use crate::wire::compression;
 
 /// Shared bytes of at least this size are referenced, not copied into the frame.
@@ -54,7 +55,12 @@ impl Default for FrameWriter {
 impl FrameWriter {
     /// A frame with nothing in it yet.
     pub fn new() -> Self {
-        let mut open = Writer::with_capacity(HEADER_BYTES + 128);
+        Self::with_capacity(128)
+    }
+
+    /// The same, with room for a payload of this size.
+    pub fn with_capacity(payload_bytes: usize) -> Self {
+        let mut open = Writer::with_capacity(HEADER_BYTES + payload_bytes);
         open.raw(&[0; HEADER_BYTES]);
         Self { done: Vec::new(), done_bytes: 0, open, flags: 0 }
     }
@@ -107,34 +113,47 @@ impl FrameWriter {
     /// # Errors
     ///
     /// [`FrameError::TooLong`] if the payload exceeds [`PAYLOAD_BYTES_MAX`].
-    pub fn finish(mut self, kind: Kind, stamp: Stamp) -> Result<Vec<Part>, FrameError> {
+    pub fn finish(self, kind: Kind, stamp: Stamp) -> Result<Vec<Part>, FrameError> {
+        let mut parts = Vec::new();
+        self.finish_into(kind, stamp, |part| parts.push(part))?;
+        Ok(parts)
+    }
+
+    fn finish_into(
+        self,
+        kind: Kind,
+        stamp: Stamp,
+        mut take: impl FnMut(Part),
+    ) -> Result<(), FrameError> {
         let length = self.payload_bytes();
         if length > PAYLOAD_BYTES_MAX {
             return Err(FrameError::TooLong { length, limit: PAYLOAD_BYTES_MAX });
         }
-        let mut header = Writer::with_capacity(HEADER_BYTES);
-        header.u32(length as u32);
-        kind.encode(&mut header);
-        header.u8(self.flags);
-        header.u16(VERSION);
-        stamp.encode(&mut header);
-        debug_assert_eq!(header.len(), CHECKSUM_AT);
-        if !self.open.is_empty() {
-            self.done.push(Part::Own(self.open.finish()));
-        }
-        let own_checksum = crc32c::crc32c(header.as_slice());
-        let mut checksum = own_checksum;
-        for (at, part) in self.done.iter().enumerate() {
-            let skip = if at == 0 { HEADER_BYTES } else { 0 };
-            checksum = crc32c::crc32c_append(checksum, &part.as_slice()[skip..]);
-        }
-        header.u32(own_checksum);
-        header.u32(checksum);
-        match self.done.first_mut() {
-            Some(Part::Own(first)) => first[..HEADER_BYTES].copy_from_slice(header.as_slice()),
+        let (mut done, mut open) = (self.done, self.open.finish());
+        let (first, middle, last): (_, &[Part], &[u8]) = match &mut done[..] {
+            [] => (&mut open, &[], &[]),
+            [Part::Own(first), middle @ ..] => (first, middle, &open),
             other => unreachable!("a frame starts with its own header, not {other:?}"),
+        };
+        let (header, payload) = first.split_at_mut(HEADER_BYTES);
+        header[..4].copy_from_slice(&(length as u32).to_le_bytes());
+        (header[4], header[5]) = (kind as u8, self.flags);
+        header[6..8].copy_from_slice(&VERSION.to_le_bytes());
+        header[8..24].copy_from_slice(&stamp.cluster_id.to_le_bytes());
+        header[24..32].copy_from_slice(&stamp.epoch.counter.to_le_bytes());
+        header[32..40].copy_from_slice(&stamp.epoch.bits.to_le_bytes());
+        header[40..CHECKSUM_AT].copy_from_slice(&stamp.connection_epoch.to_le_bytes());
+        let own_checksum = crc32c::crc32c(&header[..CHECKSUM_AT]);
+        let rest = middle.iter().map(Part::as_slice).chain((!last.is_empty()).then_some(last));
+        let checksum =
+            rest.fold(crc32c::crc32c_append(own_checksum, payload), crc32c::crc32c_append);
+        header[CHECKSUM_AT..][..4].copy_from_slice(&own_checksum.to_le_bytes());
+        header[CHECKSUM_AT + 4..].copy_from_slice(&checksum.to_le_bytes());
+        done.into_iter().for_each(&mut take);
+        if !open.is_empty() {
+            take(Part::Own(open));
         }
-        Ok(self.done)
+        Ok(())
     }
 }
 
@@ -188,28 +207,43 @@ impl Outgoing {
 
     /// Adds a frame at the end.
     pub fn push(&mut self, frame: Vec<Part>) {
-        if self.parts.is_empty() {
-            self.largest = 0;
-        }
-        let length = frame.iter().map(|part| part.as_slice().len()).sum();
-        self.largest = self.largest.max(length);
-        for part in frame {
-            self.bytes += part.as_slice().len();
-            match (self.parts.back_mut(), part) {
-                (Some(Part::Own(last)), Part::Own(own))
-                    if last.len() + own.len() <= COALESCE_BYTES =>
-                {
-                    last.extend_from_slice(&own);
-                }
-                (_, part) => self.parts.push_back(part),
+        self.note_frame(frame.iter().map(|part| part.as_slice().len()).sum());
+        frame.into_iter().for_each(|part| self.push_part(part));
+    }
+
+    /// [`FrameWriter::finish`] and [`Outgoing::push`], without a list of parts in between.
+    ///
+    /// # Errors
+    ///
+    /// As [`FrameWriter::finish`]; nothing is queued then.
+    pub fn finish_and_push(
+        &mut self,
+        frame: FrameWriter,
+        kind: Kind,
+        stamp: Stamp,
+    ) -> Result<(), FrameError> {
+        self.note_frame(HEADER_BYTES + frame.payload_bytes());
+        frame.finish_into(kind, stamp, |part| self.push_part(part))
+    }
+
+    fn note_frame(&mut self, length: usize) {
+        self.largest = if self.parts.is_empty() { length } else { self.largest.max(length) };
+    }
+
+    fn push_part(&mut self, part: Part) {
+        self.bytes += part.as_slice().len();
+        match (self.parts.back_mut(), part) {
+            (Some(Part::Own(last)), Part::Own(own)) if last.len() + own.len() <= COALESCE_BYTES => {
+                last.extend_from_slice(&own);
             }
+            (_, part) => self.parts.push_back(part),
         }
     }
 
     /// The first bytes that wait, for one vectored write.
-    pub fn slices(&self) -> Vec<IoSlice<'_>> {
+    pub fn slices(&self) -> SmallVec<[IoSlice<'_>; 2]> {
         const SLICES_MAX: usize = 64;
-        let mut slices = Vec::with_capacity(self.parts.len().min(SLICES_MAX));
+        let mut slices = SmallVec::new();
         // A fast reader could keep one system call going for a whole long payload.
         let (mut skip, mut left) = (self.sent, LONG_PAYLOAD_BYTES);
         for part in self.parts.iter().take(SLICES_MAX) {

@@ -82,3 +82,11 @@ fn a_frame_beyond_the_payload_limit_is_not_sent() {
     let error = frame.finish(Kind::Message, STAMP).unwrap_err();
     assert!(matches!(error, FrameError::TooLong { .. }));
 }
+
+#[test]
+fn each_kind_is_sent_as_the_byte_that_it_is_read_from() {
+    for byte in 0..=u8::MAX {
+        let Ok(kind) = Kind::decode(&mut Reader::new(&[byte])) else { continue };
+        assert_eq!(joined(&FrameWriter::new().finish(kind, STAMP).unwrap())[4], byte);
+    }
+}
