@@ -59,7 +59,10 @@ impl Runtime {
                     self.event(ClusterEvent::DuplicateNode(node));
                     continue;
                 }
-                LinkEvent::Message(from, message) => Input::Receive { from, message },
+                LinkEvent::Message(from, message) => {
+                    self.take_message(now, Input::Receive { from, message });
+                    continue;
+                }
                 LinkEvent::Refused { node, reason, by_us } => {
                     // A node that is too old for the schema must not end this one.
                     let is_older = self.replica.shuts_out_older_nodes()
@@ -78,6 +81,22 @@ impl Runtime {
         if have_links_changed {
             self.decide_on_patches();
         }
+    }
+
+    /// A follower's acknowledgement leaves before the entries are applied, unless the iteration has
+    /// more to send: one system call for all is cheaper then, and outputs keep their order.
+    fn take_message(&mut self, now: Ticks, input: Input) {
+        let transport = self.transport.as_mut().expect("there until the runtime goes");
+        let is_only_work =
+            self.outputs.is_empty() && self.commands.is_empty() && !transport.is_busy();
+        self.replica.step_sending_early(now, input, &mut self.outputs, &mut |to, message| {
+            if is_only_work {
+                transport.bulk_is_free(to.node); // the replica has no requests
+                transport.send(to, message);
+                transport.flush();
+            }
+            is_only_work
+        });
     }
 
     fn peer_up(&mut self, now: Ticks, peer: Identity) -> Input {

@@ -8,7 +8,8 @@
 //!
 //! One *iteration* of the loop waits for events, feeds all of them to the replica, carries out the
 //! replica's outputs, and writes. Frames leave before clients are answered, because other nodes
-//! wait for them. The loop decides nothing; it reads the clock for the replica, which has none.
+//! wait for them. For the same reason a follower's acknowledgement may leave before it applies.
+//! The loop decides nothing; it reads the clock for the replica, which has none.
 //!
 //! The thread that runs the loop owns the [`Runtime`]. When the runtime goes, because the loop
 //! returned or panicked or the database was dropped, its sockets close and every call that waits is
@@ -85,7 +86,7 @@ use log_writer::LogWriter;
 use preparer::Preparer;
 use revocations::Revocations;
 use status_log::StatusLog;
-use waiting::Waiting;
+use waiting::{Answer, Key, Waiting};
 use wakeups::arrivals::ArrivalBatcher;
 use wakeups::linger::Linger;
 use wakeups::loop_loan::Lone;
@@ -167,6 +168,8 @@ pub(crate) struct Runtime {
     rejected: Option<(NodeId, RejectReason)>,
     commands: VecDeque<Command>,
     outputs: Vec<Output>,
+    /// An empty buffer for the answers of an iteration, kept to save an allocation.
+    answers: Vec<(Key, Answer)>,
     last_tick: Option<Ticks>,
     /// Until when the listener sleeps, if nothing happens.
     sleeps_until: Ticks,

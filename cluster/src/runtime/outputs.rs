@@ -17,7 +17,7 @@ impl Runtime {
     pub(super) fn carry_out(&mut self) -> Vec<(Key, Answer)> {
         self.show_role();
         self.keep_older_nodes_out();
-        let mut answers = Vec::with_capacity(self.outputs.len());
+        let mut answers = std::mem::take(&mut self.answers);
         let key = |id: TransactionId| Key::request(id.sequence);
         let mut outputs = std::mem::take(&mut self.outputs);
         for output in outputs.drain(..) {

@@ -196,6 +196,7 @@ impl Runtime {
             rejected: None,
             commands: VecDeque::new(),
             outputs: Vec::new(),
+            answers: Vec::new(),
             last_tick: None,
             sleeps_until: 0,
             arrivals: ArrivalBatcher::default(),

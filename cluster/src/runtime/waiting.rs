@@ -106,14 +106,15 @@ impl Waiting {
 
 impl Runtime {
     /// Gives clients their answers. Commits and calls are completed together, under one lock.
-    pub(super) fn answer(&mut self, answers: Vec<(Key, Answer)>) {
+    pub(super) fn answer(&mut self, mut answers: Vec<(Key, Answer)>) {
         if answers.is_empty() {
+            self.answers = answers;
             return;
         }
         self.arrivals.answered = answers.len();
         let now = Instant::now();
         let (mut commits, mut calls) = (Vec::with_capacity(answers.len()), Vec::new());
-        for (key, answer) in answers {
+        for (key, answer) in answers.drain(..) {
             let Some(client) = self.waiting.remove(key) else { continue };
             match (client, answer) {
                 (Client::Commit(commit), Answer::Commit(result)) => {
@@ -130,6 +131,7 @@ impl Runtime {
                 _ => unreachable!("the answer for {key:?} is not of the kind of its request"),
             }
         }
+        self.answers = answers;
         if let Some((_, first, _)) = commits.first() {
             self.lone.answered(commits.len() == 1 && !self.waiting.has_commits(), first.since, now);
             self.shared.complete(commits);

@@ -73,7 +73,7 @@ use crate::text::printable;
 use blank::{Blank, Next};
 use joining::Joining;
 use member::{Beginning, Member};
-use node::{Ending, Link, Node};
+use node::{Ending, Link, Node, SendEarly};
 use rollback::Rollback;
 use sample::sample;
 
@@ -313,6 +313,21 @@ impl Replica {
 
     /// Handles one input, and appends the resulting outputs to `out`, in order.
     pub fn step(&mut self, now: Ticks, input: Input, out: &mut Vec<Output>) {
+        self.step_sending_early(now, input, out, &mut |_, _| false);
+    }
+
+    /// As [`Replica::step`], but a follower may offer its acknowledgement to `send` before it
+    /// applies the entries, since the leader waits for it. It does so only if it has no requests of
+    /// its own, and if that is the step's first output. The message stays an output unless `send`
+    /// returns true.
+    #[doc(hidden)]
+    pub fn step_sending_early(
+        &mut self,
+        now: Ticks,
+        input: Input,
+        out: &mut Vec<Output>,
+        send: SendEarly<'_>,
+    ) {
         if matches!(self.stage, Stage::Ended) {
             self.refuse_after_end(input);
             return self.node.drain(out);
@@ -325,7 +340,7 @@ impl Replica {
             input,
             Input::Submit(..) | Input::Receive { message: PeerMessage::Submit { .. }, .. }
         );
-        self.take(input);
+        self.take(input, send);
         if !is_commit {
             self.node.tell_fitness();
             self.attend_rollback();
@@ -426,7 +441,7 @@ impl Replica {
         self.node.counters
     }
 
-    fn take(&mut self, input: Input) {
+    fn take(&mut self, input: Input, send: SendEarly<'_>) {
         match input {
             Input::Tick { random } => self.tick(random),
             Input::PeerUp { peer, provenance, reads } => {
@@ -439,7 +454,7 @@ impl Replica {
                 self.node.rollback.connection_broke(peer);
                 self.link_broke(peer);
             }
-            Input::Receive { from, message } => self.receive(from, message),
+            Input::Receive { from, message } => self.receive(from, message, send),
             Input::Persisted { sequence } => self.persisted(sequence),
             Input::DiskTrouble(trouble) => self.disk_trouble(trouble),
             Input::Checkpoint => {
@@ -479,6 +494,7 @@ impl Replica {
         let trouble = trouble.as_deref().map(as_text);
         if self.node.disk_trouble != trouble {
             self.node.disk_trouble = trouble;
+            self.node.has_disk_reports = true;
             self.tell_of_disk();
         }
     }
@@ -558,7 +574,7 @@ impl Replica {
         self.remember();
     }
 
-    fn receive(&mut self, from: Identity, message: PeerMessage) {
+    fn receive(&mut self, from: Identity, message: PeerMessage, send: SendEarly<'_>) {
         if self.hear_of_disks(from, &message) {
             return;
         }
@@ -568,6 +584,7 @@ impl Replica {
         if let PeerMessage::DiskTrouble(trouble) = message {
             let link = self.node.links.get_mut(&from.node).expect("linked, as just checked");
             link.disk_trouble = trouble.as_deref().map(as_text);
+            self.node.has_disk_reports = true;
             return;
         }
         if let PeerMessage::Core(Message { body: MessageBody::PreVote { .. }, .. }) = message
@@ -598,7 +615,7 @@ impl Replica {
                 self.follow(next);
             }
             Stage::Joining(_) => self.receive_joining(from, message),
-            Stage::Member(member) => member.receive(&mut self.node, from, message),
+            Stage::Member(member) => member.receive(&mut self.node, from, message, send),
             Stage::Ended => {}
         }
     }

@@ -44,6 +44,9 @@ const STATE_BYTES_PER_LOG_BYTE: usize = 4;
 /// How long a node keeps its read lease after its last current reader, ms.
 const LEASE_IDLE_MS: Ticks = 3_000;
 
+/// See [`Replica::step_sending_early`](super::Replica::step_sending_early).
+pub(super) type SendEarly<'a> = &'a mut dyn FnMut(Identity, &PeerMessage) -> bool;
+
 /// A peer whose link is up.
 #[derive(Debug)]
 pub(crate) struct Link {
@@ -141,7 +144,9 @@ pub(crate) struct Node {
     pub(super) persisted: u64,
     /// Why the disk currently refuses writes.
     pub(super) disk_trouble: Option<String>,
-    /// When the peers are told of that again; never while the disk has always worked.
+    /// This node or a peer has reported on its disk. Until then no link need be searched for that.
+    pub(super) has_disk_reports: bool,
+    /// When the peers are told of this disk again; never while the disk has always worked.
     pub(super) disk_due_at: Ticks,
     /// The node list that was last given to the runtime.
     pub(super) told_nodes: Vec<Option<NodeInfo>>,
@@ -200,6 +205,7 @@ impl Node {
             persisting: 0,
             persisted: 0,
             disk_trouble: None,
+            has_disk_reports: false,
             disk_due_at: super::api::NEVER,
             told_nodes: Vec::new(),
             outbox: Vec::new(),
@@ -437,13 +443,31 @@ impl Node {
         &self.outbox
     }
 
+    /// Offers the step's acknowledgement to the driver, unless it would overtake another output.
+    pub(super) fn offer_acknowledgement(&mut self, send: SendEarly<'_>) {
+        if let [Output::Send { to, message }] = &self.outbox[..]
+            && message.is_acknowledgement()
+            && send(*to, message)
+        {
+            self.outbox.clear();
+        }
+    }
+
     pub(super) fn drain(&mut self, out: &mut Vec<Output>) {
-        out.append(&mut self.outbox);
+        if out.is_empty() {
+            std::mem::swap(out, &mut self.outbox);
+        } else if !self.outbox.is_empty() {
+            out.append(&mut self.outbox);
+        }
     }
 
     pub(super) fn assert_invariants(&self) {
         self.pending.assert_invariants();
         self.rollback.assert_invariants(self);
+        debug_assert!(
+            self.has_disk_reports || self.disk_reports().next().is_none(),
+            "a disk's report was not noted"
+        );
         let (persisted, persisting) = (self.persisted, self.persisting);
         debug_assert!(persisted <= persisting, "write {persisted} is stored, of {persisting}");
         if !self.settings.is_durable {

@@ -287,7 +287,11 @@ impl Shared {
     pub(super) fn take_commands(&self, into: &mut VecDeque<Command>) {
         let mut inbox = self.inbox.lock();
         inbox.asleep = false;
-        into.append(&mut inbox.commands);
+        if into.is_empty() {
+            std::mem::swap(into, &mut inbox.commands);
+        } else {
+            into.append(&mut inbox.commands);
+        }
         inbox.cohorts.close();
     }
 

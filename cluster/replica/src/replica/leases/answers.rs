@@ -61,7 +61,8 @@ impl Leases {
     pub(crate) fn acknowledged(&self, node: &Node) -> Index {
         let applied = node.applier.applied();
         plant!(node.settings, AnswerBeforeHolders, return applied);
-        if self.others(node).next().is_none() && !self.may_have_unknown(node.now) {
+        let has_others = !self.holders.is_empty() && self.others(node).next().is_some();
+        if !has_others && !self.may_have_unknown(node.now) {
             return applied;
         }
         self.covered.min(applied)

@@ -110,6 +110,10 @@ impl Member {
 
     /// Lifts the barrier if its item is applied, and takes the deferred requests.
     pub(super) fn take_deferred(&mut self, node: &mut Node) {
+        let has_work = |it: &Leading| it.barrier.index.is_some() || !it.deferred.is_empty();
+        if !self.leading.as_ref().is_some_and(has_work) {
+            return;
+        }
         while !node.applier.is_lent() && self.end.is_none() {
             let is_lifted = self.lift_barrier(node);
             if is_lifted {

@@ -357,6 +357,9 @@ impl Member {
     /// Has the next request certified by the room that a quorum's disks have.
     pub(super) fn spare_disk_reserves(&mut self, node: &Node) {
         let Some(leading) = &mut self.leading else { return };
+        if !node.has_disk_reports {
+            return leading.reservations.admit_from(None);
+        }
         let of_report = |(id, report): (_, &String)| Some((id, least_remedy(report)?));
         let reserves: Vec<_> = node.disk_reserves().filter_map(of_report).collect();
         if reserves.is_empty() {

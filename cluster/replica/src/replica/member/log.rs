@@ -12,7 +12,7 @@ use quorate_schema::bytes::Malformed;
 use super::super::calls::Line;
 use super::super::job::{Finished, Job, Task};
 use super::super::message::PeerMessage;
-use super::super::node::Node;
+use super::super::node::{Node, SendEarly};
 use super::super::schema_change::Conversion;
 use super::super::window::{Item, items};
 use super::leading::Leading;
@@ -50,14 +50,32 @@ struct Applying {
 impl Member {
     /// Steps the core and carries out its outputs, until there are no more.
     pub(super) fn drive(&mut self, node: &mut Node, input: CoreInput) {
-        let mut outputs = Vec::new();
+        self.drive_sending_early(node, input, &mut |_, _| false);
+    }
+
+    pub(super) fn drive_sending_early(
+        &mut self,
+        node: &mut Node,
+        input: CoreInput,
+        send: SendEarly<'_>,
+    ) {
+        // An output may drive the core again. That call finds no buffers, and makes its own.
+        let [mut outputs, mut more] = std::mem::take(&mut self.core_outputs);
         self.core.step(node.now, input, &mut outputs);
-        let mut queue = VecDeque::from(outputs);
-        while let Some(output) = queue.pop_front() {
-            let mut more = Vec::new();
-            self.obey(node, output, &mut more);
-            queue.extend(more);
+        while !outputs.is_empty() {
+            for output in outputs.drain(..) {
+                // A local client or a lease waits for the apply, so a send would only delay it.
+                if matches!(output, CoreOutput::Commit { .. })
+                    && node.pending.is_empty()
+                    && self.leases.is_unused(node)
+                {
+                    node.offer_acknowledgement(send);
+                }
+                self.obey(node, output, &mut more);
+            }
+            std::mem::swap(&mut outputs, &mut more);
         }
+        self.core_outputs = [outputs, more];
     }
 
     fn obey(&mut self, node: &mut Node, output: CoreOutput, more: &mut Vec<CoreOutput>) {
@@ -146,7 +164,7 @@ impl Member {
         let mut applying = Applying { early, finished, done, upkeep_us, job: None };
         let before = (node.counters.applied, node.applier.applied());
         while self.applied_entry < upto && applying.job.is_none() {
-            let entry = self.core.entries_from(self.applied_entry.next()).next().cloned();
+            let entry = self.core.entry(self.applied_entry.next()).cloned();
             let entry = entry.expect("the log holds the committed entries");
             assert_eq!(entry.index, self.applied_entry.next(), "entries are applied in order");
             if let Err(malformed) = self.apply_entry(node, &entry, &mut applying) {
@@ -208,6 +226,7 @@ impl Member {
                 node.counters.configs += 1;
                 node.counters.joint_configs += u64::from(config.next.is_some());
                 let before = std::mem::replace(&mut self.applied_config, config.clone());
+                self.announced.are_members_current = false;
                 let effects =
                     self.membership.config_changed(&view!(self, node), &before, entry.index);
                 self.obey_membership(node, effects);

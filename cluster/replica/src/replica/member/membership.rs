@@ -92,6 +92,7 @@ impl Member {
     pub(super) fn change_member_list(&mut self, node: &mut Node, change: &MemberListChange) {
         let before = node.member_list.clone();
         if node.member_list.apply(change).is_ok() {
+            self.announced.are_members_current = false;
             let effects = self.membership.member_list_changed(&view!(self, node), &before);
             self.obey_membership(node, effects);
         }
@@ -100,6 +101,7 @@ impl Member {
     /// Takes the member list from an image.
     pub(super) fn adopt_member_list(&mut self, node: &mut Node, member_list: MemberList) {
         let before = std::mem::replace(&mut node.member_list, member_list);
+        self.announced.are_members_current = false;
         let effects = self.membership.member_list_changed(&view!(self, node), &before);
         self.obey_membership(node, effects);
     }

@@ -54,8 +54,8 @@ mod work;
 use std::collections::BTreeMap;
 
 use quorate_consensus::{
-    Config, Core, EntryIndex, HardState, Identity, Input as CoreInput, Message, MessageBody, Role,
-    Start, Term, Ticks,
+    Config, Core, EntryIndex, HardState, Identity, Input as CoreInput, Message, MessageBody,
+    Output as CoreOutput, Role, Start, Term, Ticks,
 };
 use quorate_engine::{DecodedWriteSet, Submission, TransactionId};
 use quorate_planted::plant;
@@ -66,7 +66,7 @@ use super::leases::Leases;
 use super::member_list::MemberList;
 use super::membership::Membership;
 use super::message::{Genesis, PeerMessage, Request, Standing};
-use super::node::Node;
+use super::node::{Node, SendEarly};
 use super::pair::Pairing;
 use super::rollback::loss::blocked_by;
 use super::sample::sample;
@@ -95,6 +95,8 @@ use work::Work;
 /// See the module.
 pub(super) struct Member {
     core: Core,
+    /// Empty buffers for the core's outputs, kept to save allocations.
+    core_outputs: [Vec<CoreOutput>; 2],
     genesis: Genesis,
     applied_entry: EntryIndex,
     applied_term: Term,
@@ -172,6 +174,8 @@ struct Announced {
     leader: Option<Identity>,
     quorum: bool,
     members: BTreeMap<Identity, u32>,
+    /// The applied configuration and the member list are those that `members` was made from.
+    are_members_current: bool,
 }
 
 /// Where a member's log begins.
@@ -219,6 +223,7 @@ impl Member {
         let core = Core::new(node.settings.core.clone(), node.identity(), start, node.now);
         let mut member = Self {
             core,
+            core_outputs: Default::default(),
             genesis,
             leases: Leases::new(node, holders, &config),
             applied_entry: last,
@@ -379,7 +384,13 @@ impl Member {
         self.drive(node, CoreInput::PeerDown { peer });
     }
 
-    pub(super) fn receive(&mut self, node: &mut Node, from: Identity, message: PeerMessage) {
+    pub(super) fn receive(
+        &mut self,
+        node: &mut Node,
+        from: Identity,
+        message: PeerMessage,
+        send: SendEarly<'_>,
+    ) {
         if matches!(
             message,
             PeerMessage::Core(_) | PeerMessage::Join { .. } | PeerMessage::Standing(_)
@@ -388,7 +399,7 @@ impl Member {
             return;
         }
         match message {
-            PeerMessage::Core(message) => self.receive_core(node, from, message),
+            PeerMessage::Core(message) => self.receive_core(node, from, message, send),
             PeerMessage::Standing(Standing::Blank | Standing::Claiming(_)) => {
                 // The peer missed the standing, or restarted. It needs it to start or join.
                 node.send(from, PeerMessage::Standing(self.standing(node)));
@@ -453,7 +464,13 @@ impl Member {
         }
     }
 
-    fn receive_core(&mut self, node: &mut Node, from: Identity, message: Message) {
+    fn receive_core(
+        &mut self,
+        node: &mut Node,
+        from: Identity,
+        message: Message,
+        send: SendEarly<'_>,
+    ) {
         if node.register.is_set {
             Self::hear_peer(node, from, None);
         }
@@ -465,7 +482,7 @@ impl Member {
         if is_append {
             self.leases.follow(message.term, node.now);
         }
-        self.drive(node, CoreInput::Receive { from, message });
+        self.drive_sending_early(node, CoreInput::Receive { from, message }, send);
         if is_append && self.core.leader() == Some(from) {
             self.membership.leader_appended();
         }
@@ -507,7 +524,7 @@ impl Member {
         self.refuse_without_quorum(node);
         self.announce(node);
         self.tell_ranks(node);
-        let able = self.may_commit(node) && self.core.leader().is_some();
+        let able = self.announced.quorum && self.core.leader().is_some();
         self.unable_since = if able { None } else { self.unable_since.or(Some(node.now)) };
         if std::mem::take(&mut self.retry_waiting) {
             self.give_waiting(node);
@@ -589,12 +606,20 @@ impl Member {
                 ClusterEvent::QuorumLost(self.quorum_reason(node))
             });
         }
-        self.announce_members(node);
+        if !std::mem::replace(&mut self.announced.are_members_current, true) {
+            self.announce_members(node);
+        }
+        debug_assert!(
+            self.members_to_announce(node).is_none_or(|members| members == self.announced.members),
+            "the members have changed unnoticed since {:?}",
+            self.announced.members
+        );
     }
 
-    fn announce_members(&mut self, node: &mut Node) {
+    /// `None` during a joint configuration.
+    fn members_to_announce(&self, node: &Node) -> Option<BTreeMap<Identity, u32>> {
         if self.applied_config.next.is_some() {
-            return;
+            return None;
         }
         let before = &self.announced.members;
         // A node that waits for its first rank has not joined yet; a learner that was announced
@@ -607,11 +632,12 @@ impl Member {
         let members = (self.applied_config.current.iter())
             .filter(|member| is_in(member.identity, member.rank))
             .map(|member| (member.identity, member.rank));
-        // This runs after every step, so compare without building a map.
-        if members.clone().eq(before.iter().map(|(identity, rank)| (*identity, *rank))) {
-            return;
-        }
-        let members: BTreeMap<Identity, u32> = members.collect();
+        Some(members.collect())
+    }
+
+    fn announce_members(&mut self, node: &mut Node) {
+        let Some(members) = self.members_to_announce(node) else { return };
+        let before = &self.announced.members;
         for (identity, &rank) in &members {
             match before.get(identity) {
                 None => node.event(ClusterEvent::Joined(identity.node)),

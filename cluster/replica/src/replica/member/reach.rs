@@ -44,6 +44,10 @@ impl Member {
         if self.core.is_left_behind() {
             return false;
         }
+        !node.has_disk_reports || self.can_store_despite_reports(node)
+    }
+
+    fn can_store_despite_reports(&self, node: &Node) -> bool {
         if node.disk_troubles().next().is_none() || pair::could_go_alone(&self.view(node)) {
             return true;
         }

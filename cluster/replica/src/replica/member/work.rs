@@ -112,7 +112,7 @@ impl Member {
             // It is no sign of life of a leader that is gone or silent since.
             && (self.core.leader(), self.core.term()) == (Some(from), message.term)
         {
-            self.receive_core(node, from, message);
+            self.receive_core(node, from, message, &mut |_, _| false);
         }
     }
 

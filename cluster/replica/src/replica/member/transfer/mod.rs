@@ -90,6 +90,9 @@ impl Transfers {
 
     /// When a piece can be sent next.
     pub(super) fn next_piece_at(&self, node: &Node) -> Ticks {
+        if self.sending.is_empty() {
+            return NEVER;
+        }
         let limits = limits(node);
         let opens_at = self.pace.next_at(node.now, node.settings.image_rate_bytes_per_s);
         let next = self.sending.values().map(|sending| {
@@ -406,6 +409,7 @@ impl Member {
         self.applied_entry = last;
         self.applied_term = last_term;
         self.applied_config = config.clone();
+        self.announced.are_members_current = false;
         self.kept.clear();
         self.digests.replaced();
         self.membership.installed(&config, stopped);
