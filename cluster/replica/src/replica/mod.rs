@@ -335,13 +335,20 @@ impl Replica {
         self.node.now = self.node.now.max(now);
         let was_member = matches!(self.stage, Stage::Member(_));
         let is_iteration_over = matches!(input, Input::Flush);
-        // Most steps are of this kind. They leave the rest of the work to the end of the iteration.
         let is_commit = matches!(
             input,
             Input::Submit(..) | Input::Receive { message: PeerMessage::Submit { .. }, .. }
         );
+        let is_append_answer = matches!(
+            &input,
+            Input::Receive { message: message @ PeerMessage::Core(_), .. }
+                if message.is_acknowledgement()
+        );
         self.take(input, send);
-        if !is_commit {
+        // Most steps are of this kind. They leave the rest of the work to the end of the iteration.
+        let is_routine = is_commit
+            || is_append_answer && self.stage.member().is_some_and(|it| it.leads_on(&self.node));
+        if !is_routine {
             self.node.tell_fitness();
             self.attend_rollback();
             self.attend_recovery();
@@ -351,7 +358,7 @@ impl Replica {
             self.follow(next);
         }
         if let Stage::Member(member) = &mut self.stage {
-            if is_commit {
+            if is_routine {
                 member.settle_commit(&mut self.node);
             } else {
                 member.settle(&mut self.node, is_iteration_over);

@@ -235,6 +235,6 @@ impl Member {
         assert_eq!(leading.tail.last(), node.applier.applied(), "an item passed a large one");
         leading.close_off();
         leading.large_item = Some(time_for(node.now, effort_us));
-        self.propose(node, (payload, 1), requests);
+        self.propose(node, (payload, 1), &requests);
     }
 }

@@ -7,7 +7,7 @@
 //! tail together always cover exactly the log and the open window.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::mem::replace;
+use std::mem::take;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -529,9 +529,12 @@ impl Member {
 
     pub(super) fn close_window(&mut self, node: &mut Node) {
         let Some(leading) = &mut self.leading else { return };
-        let next = Vec::with_capacity(leading.open_requests.len());
-        let (window, waiting) = (leading.open.close(), replace(&mut leading.open_requests, next));
-        self.propose(node, window, waiting);
+        let (window, mut waiting) = (leading.open.close(), take(&mut leading.open_requests));
+        self.propose(node, window, &waiting);
+        if let Some(leading) = self.leading.as_mut().filter(|it| it.open_requests.is_empty()) {
+            waiting.clear();
+            leading.open_requests = waiting; // its memory is used again
+        }
     }
 
     /// Logs the window of the last items of the tail, or else refuses their requests.
@@ -539,7 +542,7 @@ impl Member {
         &mut self,
         node: &mut Node,
         (payload, count): (Payload, u32),
-        waiting: Vec<(Identity, TransactionId)>,
+        waiting: &[(Identity, TransactionId)],
     ) {
         let Some(leading) = &mut self.leading else { return };
         let first_index = leading.tail.next().0 - u64::from(count);
@@ -559,7 +562,7 @@ impl Member {
                 .deferred
                 .retain(|it| !matches!(it, Deferred::Request(_, id, _) if is_refused(id)));
         }
-        for (from, id) in waiting {
+        for &(from, id) in waiting {
             self.refuse(node, from, id, term, RefusalReason::WrongTerm);
         }
         if self.is_leading() {
@@ -567,8 +570,7 @@ impl Member {
             self.abandoned_windows += 1;
             let mut kept = Default::default();
             if let Some(mut leading) = self.leading.take() {
-                kept =
-                    (std::mem::take(&mut leading.refused), std::mem::take(&mut leading.deferred));
+                kept = (take(&mut leading.refused), take(&mut leading.deferred));
                 self.abandon(node, leading);
             }
             self.role_changed(node);

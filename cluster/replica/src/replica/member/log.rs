@@ -317,10 +317,12 @@ impl Member {
         let certified = self.leading.as_mut().map_or(&mut nothing, |own| &mut own.certified);
         match item {
             Item::Transaction(bytes) => {
-                let id = WriteSet::peek_id(bytes)?;
+                // Only a node with requests can be the origin. The apply checks the header too.
+                let id =
+                    (!node.pending.is_empty()).then(|| WriteSet::peek_id(bytes)).transpose()?;
                 applied.unwrap_or_else(|| node.applier.apply_certified(index, bytes, certified))?;
                 node.counters.applied += 1;
-                if id.origin == node.origin() {
+                if let Some(id) = id.filter(|id| id.origin == node.origin()) {
                     done.push((id.sequence, Ok(index)));
                 }
             }

@@ -496,7 +496,14 @@ impl Member {
         self.drive(node, CoreInput::Veto { on });
     }
 
-    /// Runs after a commit was taken. It may have filled a window, which a lone voter has applied.
+    /// True if this node leads, with no end in sight and no change of members to announce.
+    pub(super) fn leads_on(&self, node: &Node) -> bool {
+        let may_end = self.end.is_some() || node.ending != super::node::Ending::No;
+        self.leading.is_some() && !may_end && self.announced.are_members_current
+    }
+
+    /// Runs after a commit was taken, or after a follower acknowledged entries to a node that
+    /// [leads on](Self::leads_on). Either may have caused an apply, for which other requests wait.
     pub(super) fn settle_commit(&mut self, node: &mut Node) {
         if !self.has_diverged() {
             self.take_deferred(node);
@@ -505,9 +512,9 @@ impl Member {
         }
     }
 
-    /// Runs after every input but a commit: sends requests that have a leader now, reports events,
-    /// and checks for the node's end. When the iteration is over, it also sends the iteration's
-    /// batched work.
+    /// Runs after every other input: sends requests that have a leader now, reports events, and
+    /// checks for the node's end. When the iteration is over, it also sends the iteration's batched
+    /// work.
     pub(super) fn settle(&mut self, node: &mut Node, is_iteration_over: bool) {
         if self.has_diverged() {
             return;

@@ -80,7 +80,7 @@ impl Member {
         self.obey_schema_changes(node, effect);
     }
 
-    /// Runs after every input. It does not use the engine.
+    /// Runs in [`Member::settle`]. It does not use the engine.
     pub(super) fn settle_preparation(&mut self, node: &mut Node) {
         if let Some(digest) = self.schema_changes.take_refused() {
             node.end_preparation(digest);
@@ -95,7 +95,7 @@ impl Member {
         }
     }
 
-    /// Runs after every input: looks at the cluster's dictionary, and at the last change.
+    /// Runs in [`Member::settle`]: looks at the cluster's dictionary, and at the last change.
     pub(super) fn look_at_schema(&mut self, node: &mut Node) {
         if node.applier.is_lent() {
             return;
