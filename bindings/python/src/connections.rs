@@ -10,10 +10,10 @@ use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use pyo3::prelude::*;
-use quorate::Connection;
 use quorate::forks::locks::Mutex;
 
 use crate::callers::is_greenlet;
+use crate::shortcuts::ConnectionCell;
 use crate::waiting::Process;
 
 /// A wait fails if no connection came back for so long: their holders may be waiting too.
@@ -39,11 +39,11 @@ pub(crate) struct Connections(Mutex<State>);
 /// Invariant: `idle` or `line` is empty.
 #[derive(Default)]
 struct State {
-    idle: Vec<Connection>,
+    idle: Vec<ConnectionCell>,
     /// The waiters, by the numbers of their arrival.
     line: BTreeMap<u64, Waker>,
     /// The connections of waiters that were woken.
-    granted: BTreeMap<u64, Connection>,
+    granted: BTreeMap<u64, ConnectionCell>,
     arrivals: u64,
     granted_at: Option<Instant>,
 }
@@ -58,12 +58,12 @@ pub(crate) struct Waiter {
 
 impl Connections {
     #[inline]
-    pub(crate) fn take(&self) -> Option<Connection> {
+    pub(crate) fn take(&self) -> Option<ConnectionCell> {
         self.0.lock().idle.pop()
     }
 
     #[inline]
-    pub(crate) fn put(&self, connection: Connection) {
+    pub(crate) fn put(&self, connection: ConnectionCell) {
         let mut state = self.0.lock();
         let Some((number, waker)) = state.line.pop_first() else {
             return state.idle.push(connection);
@@ -74,7 +74,7 @@ impl Connections {
         waker.wake();
     }
 
-    pub(crate) fn take_all(&self) -> Vec<Connection> {
+    pub(crate) fn take_all(&self) -> Vec<ConnectionCell> {
         std::mem::take(&mut self.0.lock().idle)
     }
 
@@ -92,7 +92,7 @@ impl Connections {
 
 impl Waiter {
     /// A connection, if it is this waiter's turn. Otherwise `waker` is woken at its turn.
-    pub(crate) fn claim(&self, waker: &Waker) -> Option<Connection> {
+    pub(crate) fn claim(&self, waker: &Waker) -> Option<ConnectionCell> {
         let mut state = self.connections.0.lock();
         let claimed = state.granted.remove(&self.number).or_else(|| state.idle.pop());
         if claimed.is_none() {

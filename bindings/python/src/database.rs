@@ -14,8 +14,8 @@ use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use quorate::forks::locks::Mutex;
 use quorate::{
-    Access, CallError, CallOptions, Confirmation, ConnectError, Connection, FreshError, Freshness,
-    Index, Interest, Isolation, Lookup, OpenError, Options, TransactionId,
+    Access, CallError, CallOptions, Confirmation, ConnectError, FreshError, Freshness, Index,
+    Interest, Isolation, Lookup, OpenError, Options, TransactionId,
 };
 use quorate_coordination::{Coordination, with_tree};
 use quorate_sqlite::Files;
@@ -29,7 +29,7 @@ use crate::inquiries::Inquiries;
 use crate::keys::{self, Keys};
 use crate::row::View;
 use crate::schema::Dictionary;
-use crate::shortcuts::Exclusive;
+use crate::shortcuts::{ConnectionCell, Exclusive};
 use crate::transaction::Transaction;
 use crate::waiting::{Process, PyCanceller, briefly, let_go, limit_of, patiently, until_cancelled};
 use crate::wakeups::Bell;
@@ -205,12 +205,12 @@ impl Database {
     /// "current", "linearizable", a log index, or None for the database's default. The call may
     /// wait for other nodes, by that or by `max_age`.
     #[pyo3(signature = (write=true, serializable=false, freshness=None))]
-    pub(crate) fn begin(
-        slf: &Bound<'_, Self>,
+    pub(crate) fn begin<'py>(
+        slf: &Bound<'py, Self>,
         write: bool,
         serializable: bool,
         freshness: Option<&Bound<'_, PyAny>>,
-    ) -> PyResult<Transaction> {
+    ) -> PyResult<Bound<'py, Transaction>> {
         let (py, this) = (slf.py(), slf.get());
         let freshness = freshness::parse(freshness)?;
         let connection = this.take(py)?;
@@ -245,11 +245,11 @@ impl Database {
 
     /// Begins a transaction for the package itself, whatever the default freshness and `max_age`.
     #[pyo3(signature = (write=false, serializable=false))]
-    fn begin_unconfirmed(
-        slf: &Bound<'_, Self>,
+    fn begin_unconfirmed<'py>(
+        slf: &Bound<'py, Self>,
         write: bool,
         serializable: bool,
-    ) -> PyResult<Transaction> {
+    ) -> PyResult<Bound<'py, Transaction>> {
         let (py, kind) = (slf.py(), kind_of_transaction(write, serializable));
         Transaction::begin(py, slf.clone().unbind(), slf.get().take(py)?, kind)
     }
@@ -725,7 +725,8 @@ impl Database {
     }
 
     /// An idle connection, or a new one. While all are in use, some callers wait: see [`may_wait`].
-    pub(crate) fn take(&self, py: Python<'_>) -> PyResult<Connection> {
+    #[inline]
+    pub(crate) fn take(&self, py: Python<'_>) -> PyResult<ConnectionCell> {
         match self.try_take(py)? {
             Err(ConnectError::ConnectionLimit { .. }) if may_wait(py)? => self.await_connection(py),
             taken => taken.or_raise(py),
@@ -734,14 +735,17 @@ impl Database {
 
     /// As [`Database::take`], but it never waits.
     #[inline]
-    pub(crate) fn try_take(&self, py: Python<'_>) -> PyResult<Result<Connection, ConnectError>> {
+    pub(crate) fn try_take(
+        &self,
+        py: Python<'_>,
+    ) -> PyResult<Result<ConnectionCell, ConnectError>> {
         self.process.check(py)?;
         let idle = self.connections.take();
-        idle.map_or_else(|| self.ask(py, quorate::Database::connect), |idle| Ok(Ok(idle)))
+        idle.map_or_else(|| self.ask(py, connect), |idle| Ok(Ok(idle)))
     }
 
     #[cold]
-    fn await_connection(&self, py: Python<'_>) -> PyResult<Connection> {
+    fn await_connection(&self, py: Python<'_>) -> PyResult<ConnectionCell> {
         let (waiter, bell) = (self.connections.waiter(), Bell::new());
         loop {
             let claim = |context: &mut Context<'_>| self.claim(py, &waiter, context);
@@ -757,12 +761,12 @@ impl Database {
         py: Python<'_>,
         waiter: &Waiter,
         context: &Context<'_>,
-    ) -> Poll<PyResult<Connection>> {
+    ) -> Poll<PyResult<ConnectionCell>> {
         if let Some(connection) = waiter.claim(context.waker()) {
             return Poll::Ready(Ok(connection));
         }
         // A connection that was dropped, and not given back, has made room for a new one.
-        match self.ask(py, quorate::Database::connect)? {
+        match self.ask(py, connect)? {
             Err(ConnectError::ConnectionLimit { .. }) if Instant::now() < waiter.deadline() => {
                 Poll::Pending
             }
@@ -770,7 +774,8 @@ impl Database {
         }
     }
 
-    pub(crate) fn give_back(&self, connection: Connection) {
+    #[inline]
+    pub(crate) fn give_back(&self, connection: ConnectionCell) {
         if !self.process.is_this() || self.is_closed.load(Ordering::Acquire) {
             return let_go(connection, self.process);
         }
@@ -794,6 +799,10 @@ impl Drop for Database {
         let_go(std::mem::take(&mut self.connections), self.process);
         let_go(self.inner.get_mut().take(), self.process);
     }
+}
+
+fn connect(database: &quorate::Database) -> Result<ConnectionCell, ConnectError> {
+    database.connect().map(ConnectionCell::new)
 }
 
 pub(crate) fn closed(py: Python<'_>) -> PyErr {

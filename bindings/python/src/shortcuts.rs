@@ -1,11 +1,13 @@
 //! Cheap ways into the interpreter that PyO3 does not offer: keywords without a dict, the ordinary
 //! attribute lookup, and cells that rely on the interpreter's lock. All are in the stable ABI.
+//! One more cell lets a Python object own a transaction without copying or allocating.
 
 #![allow(unsafe_code, reason = "calls of Python's C interface, and cells without atomic exchanges")]
 
 use std::cell::UnsafeCell;
 use std::ffi::CString;
 use std::ops::{Deref, DerefMut};
+use std::ptr::NonNull;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use pyo3::gc::{PyTraverseError, PyVisit};
@@ -13,6 +15,7 @@ use pyo3::impl_::trampoline::{MethodDef, fastcall_cfunction_with_keywords as tra
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 use pyo3::{PyTypeInfo, ffi};
+use quorate::{Access, BeginError, Connection, Isolation, Transaction};
 
 /// The ordinary attribute lookup, for types that override `__getattribute__`.
 pub(crate) fn own_attribute<'py>(
@@ -247,5 +250,87 @@ impl<T> Slot<T> {
     pub(crate) fn traverse(&self, visit: &PyVisit<'_>) -> Result<(), PyTraverseError> {
         // SAFETY: the collector runs alone, and stops other threads only where Python may run.
         visit.call(unsafe { &*self.0.value.get() })
+    }
+}
+
+/// A connection, with room for the transaction that borrows it. Both are hundreds of bytes long,
+/// and `self_cell` would allocate for each transaction and move them in and out.
+///
+/// Invariant: nothing else reaches the connection while there is a transaction.
+pub(crate) struct ConnectionCell(NonNull<Joined>);
+
+struct Joined {
+    /// Its real lifetime is that of its borrow of `connection`.
+    transaction: Option<Transaction<'static>>,
+    connection: Connection,
+}
+
+// SAFETY: it owns its `Joined`, as a box would.
+unsafe impl Send for ConnectionCell where Joined: Send {}
+
+impl ConnectionCell {
+    pub(crate) fn new(connection: Connection) -> Self {
+        Self(Box::leak(Box::new(Joined { transaction: None, connection })).into())
+    }
+
+    /// The caller has made sure that the data is fresh enough.
+    #[inline]
+    pub(crate) fn begin(&mut self, access: Access, isolation: Isolation) -> Result<(), BeginError> {
+        let joined = self.idle();
+        // SAFETY: nothing borrows the connection, which stays in place until after `end`. The
+        // write overwrites a `None`.
+        unsafe {
+            let place = move |begun| (&raw mut (*joined).transaction).write(Some(begun));
+            (*joined).connection.begin_confirmed_into(access, isolation, place)
+        }
+    }
+
+    #[inline(always)]
+    pub(crate) fn with_transaction<R>(
+        &mut self,
+        work: impl FnOnce(&mut Option<Transaction<'_>>) -> R,
+    ) -> R {
+        // SAFETY: `work` must accept any lifetime, so it can neither keep the transaction nor
+        // exchange it with that of another cell.
+        work(unsafe { &mut (*self.0.as_ptr()).transaction })
+    }
+
+    /// Drops the transaction, if there is one.
+    #[inline]
+    pub(crate) fn end(&mut self) {
+        self.with_transaction(|transaction| *transaction = None);
+    }
+
+    #[inline]
+    fn idle(&self) -> *mut Joined {
+        // SAFETY: only a caller with `&mut self` changes this field.
+        let transaction = unsafe { &(*self.0.as_ptr()).transaction };
+        assert!(transaction.is_none(), "a transaction borrows the connection");
+        self.0.as_ptr()
+    }
+}
+
+impl Deref for ConnectionCell {
+    type Target = Connection;
+
+    #[inline]
+    fn deref(&self) -> &Connection {
+        // SAFETY: no transaction borrows it, and none can begin while `self` is borrowed.
+        unsafe { &(*self.idle()).connection }
+    }
+}
+
+impl DerefMut for ConnectionCell {
+    fn deref_mut(&mut self) -> &mut Connection {
+        // SAFETY: as in `deref`.
+        unsafe { &mut (*self.idle()).connection }
+    }
+}
+
+impl Drop for ConnectionCell {
+    fn drop(&mut self) {
+        self.end();
+        // SAFETY: it is from `Box::leak`, and nothing borrows it any more.
+        drop(unsafe { Box::from_raw(self.0.as_ptr()) });
     }
 }

@@ -76,7 +76,7 @@ impl Table {
         name: &Bound<'py, PyAny>,
     ) -> PyResult<Bound<'py, PyAny>> {
         let (py, this) = (slf.py(), slf.get());
-        let Some(index) = this.row_class().indexes.position(name)? else {
+        let Some(index) = this.row_class().indexes.position(name) else {
             return own_attribute(slf.as_any(), name);
         };
         Ok(Bound::new(py, Table::at(this.transaction.bind(py), this.class, Some(index))?)?
@@ -394,9 +394,7 @@ impl Keywords for Table {
 impl Table {
     pub(crate) fn new(transaction: &Bound<'_, Transaction>, name: &str) -> PyResult<Table> {
         let (py, database) = (transaction.py(), transaction.get().database.get());
-        let schema = &transaction.get().view.schema;
-        let position = schema.classes().iter().position(|class| class.name == name);
-        let Some(position) = position else {
+        let Some(position) = transaction.get().view.classes.named(name) else {
             // The engine's error suggests class names.
             database.lookup(py, name, "")?;
             unreachable!("there is no such class");
@@ -405,6 +403,7 @@ impl Table {
     }
 
     /// The table of the class at this position in the schema.
+    #[inline]
     pub(crate) fn of(transaction: &Bound<'_, Transaction>, position: usize) -> PyResult<Table> {
         Table::at(transaction, position, transaction.get().view.rows[position].main_index)
     }

@@ -13,10 +13,7 @@ use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyDict, PyString};
 use quorate::forks::locks::Mutex;
-use quorate::{
-    Access, Acknowledge, CommitOptions, Connection, Error, Isolation, TransactionId, Value,
-};
-use self_cell::MutBorrow;
+use quorate::{Access, Acknowledge, CommitOptions, Error, Isolation, TransactionId, Value};
 use smallvec::SmallVec;
 
 use crate::callers::is_greenlet;
@@ -25,8 +22,8 @@ use crate::database::Database;
 use crate::errors::{OrRaise, Raise, error};
 use crate::procedures::in_lent;
 use crate::row::{Count, Found, Row, RowClass, View, Written};
-use crate::running::Running;
-use crate::shortcuts::{Exclusive, Keywords, Taken, own_attribute};
+use crate::running::{Adopted, Running};
+use crate::shortcuts::{ConnectionCell, Exclusive, Keywords, Taken, own_attribute};
 use crate::table::Table;
 use crate::values::{self, Handle, from_python};
 use crate::waiting::{PATIENCE, let_go, limit_of, patiently};
@@ -73,8 +70,6 @@ pub(crate) struct Transaction {
     /// would get a `ThreadError`.
     is_over: AtomicBool,
     has_failed: AtomicBool,
-    /// The database's connection, if SQL began the transaction on one of its own.
-    token: Option<Box<Mutex<Option<Connection>>>>,
     committed: OnceLock<quorate::Committed>,
     /// In place of `committed`, the log index of a read-only transaction that has committed.
     read_at: Exclusive<Option<u64>>,
@@ -174,7 +169,7 @@ impl Transaction {
         slf: &Bound<'py, Self>,
         name: &Bound<'py, PyAny>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        match slf.get().view.classes.position(name)? {
+        match slf.get().view.classes.position(name) {
             Some(class) => Ok(Bound::new(slf.py(), Table::of(slf, class)?)?.into_any()),
             None => own_attribute(slf.as_any(), name),
         }
@@ -230,7 +225,7 @@ impl Transaction {
             let is_aside = handle.is_provisional() && this.would_stop_greenlets(py)?;
             let mut running = this.leave(py)?;
             let reserve = move || {
-                let result = resumed(&mut running, |tx| tx.autoid(handle));
+                let result = running.resumed(|tx| tx.autoid(handle));
                 (running, result)
             };
             let (running, result) = if is_aside {
@@ -336,11 +331,11 @@ impl Transaction {
     ) -> PyResult<Committed> {
         let options = commit_options(py, everywhere, limit)?;
         if self.is_read_only {
-            let running = self.leave(py)?;
-            let index = running.borrow_dependent().as_ref().expect("it runs").snapshot().0;
+            let mut running = self.leave(py)?;
+            let index = running.with(|tx| tx.as_ref().expect("it runs").snapshot().0);
             *self.read_at.wait(py) = Some(index);
             self.end(py, "committed");
-            self.give_back(running.into_owner().into_inner());
+            self.give_back(running.end());
             return Ok(Committed { index, id: None });
         }
         let (connection, submitted) = self.submit(py, options, PATIENCE)?;
@@ -376,7 +371,7 @@ impl Transaction {
     /// Ends the transaction and discards its writes.
     pub(crate) fn rollback(&self, py: Python<'_>) -> PyResult<()> {
         let running = self.leave(py)?;
-        let end = move || running.into_owner().into_inner();
+        let end = move || running.end();
         let connection = if self.is_read_only { end() } else { py.detach(end) };
         self.has_failed.store(true, Ordering::Release);
         self.end(py, "rolled back");
@@ -457,30 +452,23 @@ impl Transaction {
     pub(crate) fn begin(
         py: Python<'_>,
         database: Py<Database>,
-        connection: Connection,
+        mut connection: ConnectionCell,
         (access, isolation): (Access, Isolation),
-    ) -> PyResult<Transaction> {
-        let mut data_id = None;
-        let running = Running::try_new_or_recover(MutBorrow::new(connection), |connection| {
-            let mut begun =
-                connection.borrow_mut().begin_confirmed_into(access, isolation, |it| it)?;
-            data_id = begun.data_id();
-            begun.pause();
-            Ok::<_, quorate::BeginError>(Some(begun))
-        });
-        match running {
-            Ok(running) => {
-                let begun = running.borrow_dependent().as_ref().expect("it was begun");
-                let view = database.get().view(py, begun.dictionary())?;
-                let mut begun = Transaction::new(database, view, State::Running(running), None);
-                (begun.data_id, begun.is_read_only) = (data_id, access == Access::ReadOnly);
-                Ok(begun)
-            }
-            Err((connection, error)) => {
-                database.get().give_back(connection.into_inner());
-                Err(error).or_raise(py)
-            }
+    ) -> PyResult<Bound<'_, Transaction>> {
+        if let Err(error) = connection.begin(access, isolation) {
+            database.get().give_back(connection);
+            return Err(error).or_raise(py);
         }
+        let (data_id, view) = connection.with_transaction(|tx| {
+            let begun = tx.as_mut().expect("it was begun");
+            let data_id = begun.data_id();
+            begun.pause();
+            (data_id, database.get().view(py, begun.dictionary()))
+        });
+        let state = State::Running(Running::Pooled(connection));
+        let mut begun = Transaction::new(database, view?, state, None);
+        (begun.data_id, begun.is_read_only) = (data_id, access == Access::ReadOnly);
+        Bound::new(py, begun)
     }
 
     /// Wraps `lent`, the transaction of the procedure that runs in this thread, until `take_back`.
@@ -495,7 +483,7 @@ impl Transaction {
         Ok(Transaction::new(database, view, state, Some(called_at_ms)))
     }
 
-    #[inline]
+    #[inline(always)]
     fn new(
         database: Py<Database>,
         view: Arc<View>,
@@ -511,7 +499,6 @@ impl Transaction {
             state,
             is_over,
             has_failed,
-            token: None,
             read_at: Exclusive::default(),
             committed,
             early_autoids,
@@ -531,6 +518,7 @@ impl Transaction {
     ///
     /// Rows are copies, so the transaction is paused between calls: an idle one can lose its
     /// snapshot.
+    #[inline]
     pub(crate) fn inside<R>(
         &self,
         py: Python<'_>,
@@ -540,7 +528,7 @@ impl Transaction {
         let Some(mut state) = self.state.take(py) else { return Err(in_use(py)) };
         match &mut *state {
             State::Running(running) => {
-                let done = resumed(running, work);
+                let done = running.resumed(work);
                 drop(state); // raising runs Python
                 done.or_raise(py)
             }
@@ -582,7 +570,7 @@ impl Transaction {
             return self.inside(py, |_| ()).map(|()| py.detach(|| in_lent(work)));
         }
         let mut running = self.leave(py)?;
-        let done = py.detach(|| resumed(&mut running, work));
+        let done = py.detach(|| running.resumed(work));
         *self.state.wait(py) = State::Running(running);
         done.or_raise(py)
     }
@@ -591,23 +579,24 @@ impl Transaction {
     pub(crate) fn adopt(
         py: Python<'_>,
         database: Py<Database>,
-        mut running: Running,
-        token: Option<Connection>,
+        own: quorate_sql::Own,
+        token: Option<ConnectionCell>,
     ) -> PyResult<Transaction> {
-        let data_id = resumed(&mut running, |tx| tx.data_id()).unwrap_or_default();
-        let begun = running.borrow_dependent().as_ref().expect("it was begun");
-        let view = database.get().view(py, begun.dictionary())?;
+        let mut running = Running::Adopted(Box::new(Adopted { own, token }));
+        let data_id = running.resumed(|tx| tx.data_id()).unwrap_or_default();
+        let view = running
+            .with(|tx| database.get().view(py, tx.as_ref().expect("it was begun").dictionary()))?;
         let mut adopted = Transaction::new(database, view, State::Running(running), None);
-        (adopted.data_id, adopted.token) = (data_id, Some(Box::new(Mutex::new(token))));
+        adopted.data_id = data_id;
         Ok(adopted)
     }
 
     #[inline]
-    fn give_back(&self, connection: Connection) {
-        let token = self.token.as_ref().and_then(|token| token.lock().take());
-        self.database.get().give_back(token.unwrap_or(connection));
+    fn give_back(&self, connection: ConnectionCell) {
+        self.database.get().give_back(connection);
     }
 
+    #[inline]
     fn leave(&self, py: Python<'_>) -> PyResult<Running> {
         self.database.get().process.check(py)?;
         let Some(mut state) = self.state.take(py) else { return Err(in_use(py)) };
@@ -640,28 +629,29 @@ impl Transaction {
         let Some(mut state) = self.state.take(py) else { return Ok(true) };
         // Without a snapshot, and in any other state, the commit fails at once.
         let State::Running(running) = &mut *state else { return Ok(true) };
-        Ok(resumed(running, |tx| self.database.get().is_commit_brief(tx)).unwrap_or(true))
+        Ok(running.resumed(|tx| self.database.get().is_commit_brief(tx)).unwrap_or(true))
     }
 
     /// Submits the commit, and waits at most `limit` for its outcome. A greenlet does not wait.
+    #[inline(always)]
     fn submit(
         &self,
         py: Python<'_>,
         mut options: CommitOptions,
         limit: Duration,
-    ) -> PyResult<(Connection, Submitted)> {
+    ) -> PyResult<(ConnectionCell, Submitted)> {
         let is_on_hub = !self.is_read_only && self.would_stop_greenlets(py)?;
         let limit = if is_on_hub { Duration::ZERO } else { limit };
         options.is_awaited = !limit.is_zero();
         let is_aside = is_on_hub && !self.is_commit_brief(py)?;
         let mut running = self.leave(py)?;
         let submit = move || {
-            let mut submitted = running
-                .with_dependent_mut(|_, tx| tx.take().expect("it runs").commit_async(options));
+            let mut submitted =
+                running.with(|tx| tx.take().expect("it runs").commit_async(options));
             if let Ok(underway) = &mut submitted {
                 underway.is_done_within(limit);
             }
-            (running.into_owner().into_inner(), submitted)
+            (running.end(), submitted)
         };
         if is_aside {
             return patiently(py, submit).inspect_err(|_| self.end(py, "ended by an error"));
@@ -673,12 +663,14 @@ impl Transaction {
         Ok(self.database.get().has_slow_commits && is_greenlet(py)?)
     }
 
+    #[inline]
     fn end(&self, py: Python<'_>, how: &'static str) {
         *self.state.wait(py) = State::Over(how);
         self.is_over.store(true, Ordering::Release);
     }
 
     /// Records the outcome of the commit.
+    #[inline]
     pub(crate) fn ended(
         &self,
         py: Python<'_>,
@@ -740,7 +732,7 @@ impl Drop for Transaction {
         if !process.is_this() {
             return let_go(running, process); // its snapshot may be in memory that is gone
         }
-        self.give_back(running.into_owner().into_inner());
+        self.give_back(running.end());
         Python::try_attach(|py| {
             if PyErr::occurred(py) {
                 return; // that exception ended the transaction, and must not be lost
@@ -752,20 +744,6 @@ impl Drop for Transaction {
             }
         });
     }
-}
-
-/// Runs `work` in a paused transaction, and pauses it again.
-#[inline]
-fn resumed<R>(
-    running: &mut Running,
-    work: impl FnOnce(&quorate::Transaction<'_>) -> R,
-) -> Result<R, quorate::CommitError> {
-    running.with_dependent_mut(|_, tx| {
-        let tx = tx.as_mut().expect("it runs");
-        let done = tx.resume().map(|()| work(tx));
-        tx.pause();
-        done
-    })
 }
 
 /// Passes names and values of fields to `body`, as the engine wants them.
@@ -801,6 +779,7 @@ fn is_certain(py: Python<'_>, error: &PyErr) -> bool {
     is("CommitError") && !is("InDoubtError") && !is("NotEverywhereError")
 }
 
+#[inline]
 pub(crate) fn commit_options(
     py: Python<'_>,
     everywhere: bool,

@@ -156,3 +156,13 @@ with quorate.open("sub", {SCHEMA!r}).transaction() as tx:
 os._exit(0)"""
     outer = f"import _xxsubinterpreters as s; s.run_string(s.create(isolated=False), {inner!r})"
     subprocess.run([sys.executable, "-c", outer], check=True, timeout=60)
+
+
+def test_each_of_many_classes_is_found_by_any_form_of_its_name() -> None:
+    names = [f"C{number}" for number in range(200)] + ["sql"]
+    classes = "".join(f"class {name} {{ int4 k; }};" for name in [*names, "commit"])
+    with quorate.open("many", "declare database d;" + classes) as db, db.transaction() as tx:
+        for name in names:
+            tables = getattr(tx, sys.intern(name)), getattr(tx, "".join(name)), tx.table(name)
+            assert set(map(repr, tables)) == {f"<quorate.Table {name}>"}
+        assert callable(getattr(tx, "".join("commit"))) and len(tx.table("commit")) == 0

@@ -10,6 +10,7 @@ from typing import TypeVar
 T = TypeVar("T")
 
 _TESTS = inspect.iscoroutinefunction, inspect.isgeneratorfunction, inspect.isasyncgenfunction
+_DEFERRED = GeneratorType, CoroutineType, AsyncGeneratorType
 
 
 def is_deferred(function: object) -> bool:
@@ -26,6 +27,8 @@ def plain(function: T, role: str) -> T:
 
 def finished(result: T, role: str) -> T:
     """Returns a function's result, or raises for a coroutine that a lambda or a decorator hid."""
+    if not isinstance(result, _DEFERRED):
+        return result
     # A generator expression is a value, and not a body that is still to run.
     if isinstance(result, GeneratorType) and result.gi_code.co_name != "<genexpr>":
         warnings.warn(

@@ -166,7 +166,7 @@ impl BaseConnection {
         {
             return Ok(false);
         }
-        self.set_tx(py, Some(Bound::new(py, Database::begin(&database, write, false, None)?)?));
+        self.set_tx(py, Some(Database::begin(&database, write, false, None)?));
         Ok(true)
     }
 

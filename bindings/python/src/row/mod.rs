@@ -504,7 +504,8 @@ impl Row {
                     record
                 }
             };
-            let image: Arc<[u8]> = record.ok_or(Error::Gone(handle))?.view().image().into();
+            let Some(record) = record else { return Err(Error::Gone(handle)) };
+            let image: Arc<[u8]> = record.view().image().into();
             let elsewhere = there(known.as_ref().map(|known| known.alone(py)));
             let count = written.note(handle, (!is_kept).then_some(&image)); // after it has its seat
             Ok::<_, Error>((self.show(py, Since { image, count, is_kept, elsewhere }), None))

@@ -61,12 +61,16 @@ impl RowClass {
             values.resize(fields.len(), Value::Null);
         }
         let mut are_given: SmallVec<[bool; 32]> = smallvec![false; fields.len()];
+        let mut next = 0;
         for (name, value) in given {
-            let Some(position) = self.position(&name)? else {
+            // Programs mostly name the fields in the order of their class.
+            let is_next = self.names.get(next).is_some_and(|known| known.is(&name));
+            let Some(position) = (if is_next { Some(next) } else { self.position(&name)? }) else {
                 unknown.get_or_insert(name.extract()?);
                 continue;
             };
             are_given[position] = true;
+            next = position + 1;
             let (ty, place) = (&fields[position].ty, &mut values[position]);
             if let (Type::String | Type::Char(_), Value::Text(old)) = (ty, &mut *place)
                 && let Ok(Ok(text)) = value.cast_exact::<PyString>().map(|text| text.to_str())

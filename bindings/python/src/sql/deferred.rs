@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
-use quorate::{CommitError, Committed, Confirmation, Connection, Freshness};
+use quorate::{CommitError, Committed, Confirmation, Freshness};
 use quorate_sql::{Deferred, Error, ErrorKind, Incomplete};
 
 use super::running::{self, Interrupter, Job, Watched};
@@ -18,6 +18,7 @@ use super::values::{Answer, Given, LastId, Outcome};
 use crate::database::Database;
 use crate::errors::{OrRaise, Raise};
 use crate::freshness;
+use crate::shortcuts::ConnectionCell;
 use crate::tickets::Ticket;
 
 /// A greenlet starts a statement so often before it leaves it to a thread.
@@ -107,7 +108,7 @@ impl Statement {
     }
 
     /// What it has to wait for. One confirmation serves all its starts.
-    fn confirm(&self, token: &Connection) -> Option<Confirmation> {
+    fn confirm(&self, token: &ConnectionCell) -> Option<Confirmation> {
         if self.is_confirmed.load(Ordering::Relaxed) {
             return None;
         }

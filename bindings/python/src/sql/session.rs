@@ -6,8 +6,8 @@ use std::sync::{Arc, Weak};
 
 use pyo3::prelude::*;
 use pyo3::types::{PyList, PyTuple};
+use quorate::Freshness;
 use quorate::forks::locks::{Mutex, MutexGuard};
-use quorate::{Connection, Freshness};
 use quorate_sql::{AwaitedRow, Batch};
 
 use super::cursor::Aside;
@@ -18,6 +18,7 @@ use crate::callers::is_greenlet;
 use crate::database::Database;
 use crate::errors::{OrRaise, error};
 use crate::freshness;
+use crate::shortcuts::ConnectionCell;
 use crate::transaction::Transaction;
 use crate::waiting::{briefly, let_go, yield_gil};
 
@@ -43,7 +44,7 @@ pub(super) struct Held {
     /// That of `session`, for the one that replaces it.
     freshness: Option<Freshness>,
     /// There while a transaction is open.
-    token: Option<Connection>,
+    token: Option<ConnectionCell>,
     /// There while a query goes on.
     aside: Option<Weak<Aside>>,
     /// The statement that begins its transactions; with none each statement commits by itself.
