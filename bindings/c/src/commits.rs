@@ -122,7 +122,7 @@ pub unsafe extern "C" fn quorate_commit_async(
     let submit = |con: &mut Con| {
         let options = con.tx().and(commit_options(flags, limit_ms))?;
         con.set_receipt(Receipt::default());
-        let handle = con.end()?.commit_async(options);
+        let handle = con.end(|tx| tx.commit_async(options))?;
         let handle = handle.inspect_err(|error| con.set_receipt(Receipt::of(Err(error))))?;
         let handle = Arc::new(Mutex::new(handle));
         con.last_commit = LastCommit::Submitted(Arc::clone(&handle));

@@ -108,6 +108,7 @@ impl Con {
     }
 
     /// The transaction, for a write. From now on earlier records are read again by their handles.
+    #[inline]
     pub(crate) fn writing(&self) -> Answer<Tx> {
         self.tx().inspect(|_| _ = self.shell.advance())
     }
@@ -211,16 +212,19 @@ impl Con {
         self.first == self.shell.stamp()
     }
 
-    /// Takes the open transaction out for its commit. A spoiled one is rolled back.
-    pub(crate) fn end(&mut self) -> Answer<Transaction<'_>> {
+    /// Passes the open transaction to `commit`, since returning it would copy it several times. A
+    /// spoiled one is rolled back.
+    #[inline(always)]
+    pub(crate) fn end<R>(&mut self, commit: impl FnOnce(Transaction<'_>) -> R) -> Answer<R> {
         let seat = self.tx().and_then(|_| self.own_seat())?;
         let left = self.leave();
-        // SAFETY: `begin` has written it, and nothing refers to it any more.
-        let tx = unsafe { (*seat).tx.assume_init_read() };
-        left.map(|()| tx)
+        // SAFETY: `begin` has written it, and nothing refers to it any more. It is taken once.
+        let take = || unsafe { (*seat).tx.assume_init_read() };
+        left.inspect_err(|_| drop(take()))?;
+        Ok(commit(take()))
     }
 
-    /// As dropping the result of `end`, without moving the transaction. The inner error says that
+    /// As `end(drop)`, without moving the transaction. The inner error says that
     /// it was spoiled.
     #[inline(always)]
     pub(crate) fn discard(&mut self) -> Answer<Answer<()>> {
@@ -265,7 +269,8 @@ impl Given<Con> {
     /// Fails if the callback returns 0 but has spoiled the transaction.
     pub(crate) fn lend(&self, tx: &Transaction<'_>, callback: impl FnOnce() -> c_int) -> Answer {
         self.with(|con| {
-            assert!(con.own_seat().is_err() && con.tx.is_none(), "it may have its own transaction");
+            let cannot_begin = con.is_lent || con.seat.is_none();
+            assert!(cannot_begin && con.tx.is_none(), "it may have its own transaction");
             // SAFETY: the connection leaves it below.
             con.enter(unsafe { std::mem::transmute::<&Transaction<'_>, Tx>(tx) });
             Ok(())

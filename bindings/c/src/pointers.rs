@@ -68,6 +68,11 @@ pub(crate) unsafe fn file_name<'a>(start: *const c_char, what: &str) -> Answer<&
 
 #[inline]
 pub(crate) fn utf8<'a>(bytes: &'a [u8], what: &str) -> Answer<&'a str> {
+    // For short text, such as a field's name, this is several times as fast as the full check.
+    if bytes.is_ascii() {
+        // SAFETY: ASCII is UTF-8.
+        return Ok(unsafe { std::str::from_utf8_unchecked(bytes) });
+    }
     std::str::from_utf8(bytes).map_err(|error| {
         Failure::value(format_args!("`{what}` is not UTF-8 at byte {}", error.valid_up_to()))
     })

@@ -106,10 +106,11 @@ impl Con {
     fn commit(&mut self, options: CommitOptions) -> Answer {
         self.tx()?;
         self.set_receipt(Receipt::default());
-        let ended = self.end()?.commit_with(options);
+        let ended = self.end(|tx| tx.commit_with(options))?;
         self.note(ended)
     }
 
+    #[inline(always)]
     fn note(&mut self, ended: Result<Committed, CommitError>) -> Answer {
         self.set_receipt(Receipt::of(ended.as_ref()));
         let committed = ended?;

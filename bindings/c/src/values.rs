@@ -148,15 +148,25 @@ pub(crate) struct Converter<'a> {
 
 impl Converter<'_> {
     /// A struct takes the members that `given` lacks from `old`.
+    #[inline(always)]
     pub(crate) fn value(self, ty: &Type, given: &CValue, old: Value, what: &str) -> Answer<Value> {
+        let input = given.input(what)?;
+        if let Input::Plain(part) = input
+            && let Some(value) = plain(ty, part)
+        {
+            return Ok(value);
+        }
+        self.compound(ty, input, old, what)
+    }
+
+    /// The rest of [`Converter::value`]. It recurses, and so cannot be inlined.
+    fn compound(self, ty: &Type, input: Input<'_>, old: Value, what: &str) -> Answer<Value> {
         let wrong = |got: &str| {
             let ty = ty.display(self.dictionary);
             Failure::value(format_args!("{what} is of type {ty} but got {got}"))
         };
-        match (given.input(what)?, ty) {
-            (Input::Plain(part), _) => {
-                plain(ty, part).ok_or_else(|| wrong("a number that is out of range"))
-            }
+        match (input, ty) {
+            (Input::Plain(_), _) => Err(wrong("a number that is out of range")),
             (Input::Ref(handle), Type::Ref(_)) if handle.is_nothing() => Ok(Value::Null),
             (Input::Ref(handle), Type::Ref(class)) => match self.scopes.check(handle)? {
                 handle if handle.class == *class => Ok(Value::Ref(handle.reference())),
@@ -193,6 +203,7 @@ impl Converter<'_> {
 }
 
 /// `None` if the number is beyond the type.
+#[inline]
 fn plain(ty: &Type, part: KeyPart<'_>) -> Option<Value> {
     let number = match (part, ty) {
         (KeyPart::Signed(number), _) => i128::from(number),

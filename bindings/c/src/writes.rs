@@ -15,55 +15,106 @@ use crate::records::CRecord;
 use crate::results::{Answer, Failure, QUORATE_OK};
 use crate::values::{CField, CValue, Converter};
 
-/// The new values of some fields of one record.
-struct Changes {
+/// The new values of some fields of a stored record.
+struct Update {
     class: &'static ClassDef,
-    /// `None` for a new record.
-    handle: Option<Handle>,
+    handle: Handle,
     values: SmallVec<[(&'static str, Value); 8]>,
 }
 
-impl Changes {
+/// The values of a new record, by position; `None` stands for the default.
+struct Insert {
+    class: &'static ClassDef,
+    values: SmallVec<[Option<Value>; 8]>,
+}
+
+/// The values that one call writes to one record. Of several for a field, the last counts.
+trait Changes {
+    fn class(&self) -> &'static ClassDef;
+
+    /// The value that a field has so far.
+    fn take(&mut self, con: &mut Con, id: FieldId) -> Answer<Value>;
+
+    fn set(&mut self, id: FieldId, value: Value);
+
+    #[inline(always)]
     fn put(&mut self, con: &mut Con, text: &str, at: &[usize], given: &CValue) -> Answer<()> {
         let converter = con.converter();
-        self.edit(con, text, at, false, |ty, old| converter.value(ty, given, old, text))
+        match self.class().field(text) {
+            // A whole field needs neither a path nor its old value.
+            Some((id, field)) if at.is_empty() && !matches!(field.ty, Type::Struct(_)) => {
+                self.set(id, converter.value(&field.ty, given, Value::Null, text)?);
+                Ok(())
+            }
+            _ => self.edit(con, text, at, |ty, old| converter.value(ty, given, old, text)),
+        }
     }
 
-    /// Replaces the value at a path. Without `needs_old`, `new` gets the old one only of a struct.
+    /// Replaces the value at a path.
+    #[inline(never)]
     fn edit(
         &mut self,
         con: &mut Con,
         text: &str,
         at: &[usize],
-        needs_old: bool,
         new: impl FnOnce(&Type, Value) -> Answer<Value>,
     ) -> Answer<()> {
         let converter = con.converter();
-        let path = Path::parse((converter.dictionary, self.class), text, at)?;
-        let field = &self.class.fields[path.field.0 as usize];
-        let is_partial = needs_old || !path.steps.is_empty() || matches!(field.ty, Type::Struct(_));
-        let mut whole = if is_partial { self.take(con, path.field)? } else { Value::Null };
+        let path = Path::parse((converter.dictionary, self.class()), text, at)?;
+        let mut whole = self.take(con, path.field)?;
         let place = path
             .steps
             .iter()
             .try_fold(&mut whole, |outer, step| inner(converter, outer, *step, text))?;
         *place = new(path.ty, std::mem::replace(place, Value::Null))?;
-        self.values.push((&field.name, whole)); // of several values for a field, the last counts
+        self.set(path.field, whole);
         Ok(())
-    }
-
-    /// The value that a field has so far.
-    fn take(&mut self, con: &mut Con, id: FieldId) -> Answer<Value> {
-        let field = &self.class.fields[id.0 as usize];
-        Ok(match (self.values.iter().rposition(|(name, _)| *name == field.name), self.handle) {
-            (Some(earlier), _) => self.values.remove(earlier).1,
-            (None, Some(handle)) => con.version(handle)?.field(id)?,
-            (None, None) => con.catalog.dictionary().initial_value(field),
-        })
     }
 
     fn put_all(&mut self, con: &mut Con, fields: &[CField]) -> Answer<()> {
         fields.iter().try_for_each(|field| self.put(con, field.name()?, &[], &field.value))
+    }
+}
+
+impl Changes for Update {
+    fn class(&self) -> &'static ClassDef {
+        self.class
+    }
+
+    fn take(&mut self, con: &mut Con, id: FieldId) -> Answer<Value> {
+        let field = &self.class.fields[id.0 as usize];
+        Ok(match self.values.iter().rposition(|(name, _)| *name == field.name) {
+            Some(earlier) => self.values.remove(earlier).1,
+            None => con.version(self.handle)?.field(id)?,
+        })
+    }
+
+    #[inline(always)]
+    fn set(&mut self, id: FieldId, value: Value) {
+        self.values.push((&self.class.fields[id.0 as usize].name, value));
+    }
+}
+
+impl Changes for Insert {
+    fn class(&self) -> &'static ClassDef {
+        self.class
+    }
+
+    fn take(&mut self, con: &mut Con, id: FieldId) -> Answer<Value> {
+        Ok(self.take_or_default(con, id.0 as usize))
+    }
+
+    #[inline(always)]
+    fn set(&mut self, id: FieldId, value: Value) {
+        self.values[id.0 as usize] = Some(value);
+    }
+}
+
+impl Insert {
+    #[inline]
+    fn take_or_default(&mut self, con: &Con, position: usize) -> Value {
+        let default = || con.catalog.dictionary().initial_value(&self.class.fields[position]);
+        self.values[position].take().unwrap_or_else(default)
     }
 }
 
@@ -84,11 +135,13 @@ fn inner<'v>(
     all.get_mut(position).ok_or_else(|| no_item(path, position, count))
 }
 
-fn update(record: &CRecord, fill: impl FnOnce(&mut Changes, &mut Con) -> Answer<()>) -> Answer {
+fn update(record: &CRecord, fill: impl FnOnce(&mut Update, &mut Con) -> Answer<()>) -> Answer {
     record.with(|con| {
         let handle = record.handle.unchecked();
-        let class = con.tx()?.dictionary().class(handle.class).ok_or(Error::Gone(handle))?;
-        let mut changes = Changes { class, handle: Some(handle), values: SmallVec::new() };
+        let Some(class) = con.tx()?.dictionary().class(handle.class) else {
+            return Err(Error::Gone(handle).into());
+        };
+        let mut changes = Update { class, handle, values: SmallVec::new() };
         fill(&mut changes, con)?;
         con.writing()?.update_fields(handle, &changes.values)?;
         Ok(QUORATE_OK)
@@ -114,11 +167,15 @@ pub unsafe extern "C" fn quorate_insert(
         };
         con.with(|con| {
             let tx = con.writing()?;
-            let handle = match tx.dictionary().class_by_name(name) {
+            let handle = match con.catalog.class(name) {
                 Some(class) => {
-                    let mut changes = Changes { class, handle: None, values: SmallVec::new() };
-                    changes.put_all(con, fields)?;
-                    tx.insert_values(name, &changes.values)?
+                    let positions = 0..class.fields.len();
+                    let mut new = Insert { class, values: SmallVec::new() };
+                    new.values.extend(positions.clone().map(|_| None));
+                    new.put_all(con, fields)?;
+                    let mut row = SmallVec::<[Value; 8]>::new();
+                    row.extend(positions.map(|at| new.take_or_default(con, at)));
+                    tx.insert_row(class, &row, None)?
                 }
                 None => tx.insert_values(name, &[])?, // its error suggests a name
             };
@@ -192,7 +249,7 @@ pub unsafe extern "C" fn quorate_splice(
         let (at, items) = unsafe { (array(at, count, "at")?, array(items, added, "items")?) };
         update(record, |changes, con| {
             let converter = con.converter();
-            changes.edit(con, path, at, true, |ty, old| {
+            changes.edit(con, path, at, |ty, old| {
                 let Type::Vector(ty) = ty else {
                     return Err(Failure::value(format_args!("{path} is not a vector")));
                 };
