@@ -50,8 +50,12 @@ pub(crate) struct Line {
     written_bytes: u64,
     /// The socket has not taken all of the last flush.
     is_blocked: bool,
+    /// The last read has not filled the buffer.
+    was_read_short: bool,
     /// What a watch reports of it.
     pub(super) watched: Option<Interest>,
+    /// For now the watch reports only its end.
+    pub(super) is_muted: bool,
     heard: Instant,
     /// The guest's rights; only the node's end has them.
     pass: Option<Arc<Pass>>,
@@ -98,7 +102,9 @@ impl Line {
             outgoing,
             written_bytes: 0,
             is_blocked: false,
+            was_read_short: false,
             watched: None,
+            is_muted: false,
             heard: Instant::now(),
             pass: None,
         }
@@ -126,7 +132,9 @@ impl Line {
         };
         // A thread that is ending may have lost its buffer already.
         let with_buffer = SCRATCH.try_with(|scratch| read(&mut scratch.borrow_mut()));
-        match with_buffer.unwrap_or_else(|_| read(&mut Vec::new())) {
+        let read = with_buffer.unwrap_or_else(|_| read(&mut Vec::new()));
+        self.was_read_short = matches!(read, Ok(..READ_BYTES));
+        match read {
             Ok(0) => Err(io::Error::other("the other side closed the connection")),
             Ok(_) => {
                 self.heard = Instant::now();
@@ -140,6 +148,12 @@ impl Line {
             }
             Err(_) => Err(io::Error::other(format!("nothing arrived for {SILENCE:?}"))),
         }
+    }
+
+    /// True if the last read has taken all bytes that had arrived. The connection's end may still
+    /// be unread, and a watch that has reported those bytes does not report it again.
+    pub(crate) fn is_drained(&self) -> bool {
+        self.was_read_short && matches!(self.socket, Socket::Unix(_))
     }
 
     /// The payload of the next frame that was read whole.

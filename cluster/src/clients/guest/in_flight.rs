@@ -119,6 +119,11 @@ impl InFlight {
         self.open_commits > 0 || !self.queued.is_empty()
     }
 
+    /// True if no request is open, and nothing is to be sent.
+    pub(super) fn is_empty(&self) -> bool {
+        self.open.is_empty() && self.queued.is_empty() && self.heard.is_empty()
+    }
+
     /// When a request is to be given up or sent again.
     pub(super) fn next_due(&self, now: Instant) -> Option<Instant> {
         let due = |pending: &Pending| match pending.progress {

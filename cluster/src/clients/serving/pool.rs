@@ -23,8 +23,11 @@ use crate::transport::{Line, Sockets, Waker, Watch};
 /// One may check commits and two may wait for the writer's lock, while one still serves.
 const THREADS: usize = 4;
 
-/// How long ready tasks wait at most for a thread that stands by.
+/// How long ready tasks wait for a thread that stands by.
 const STANDBY: Duration = Duration::from_millis(10);
+
+/// A thread that has polled the sockets within this time does not count as blocked.
+const RECENT: Duration = Duration::from_millis(1);
 
 /// The longest wait for the sockets.
 const IDLE: Duration = Duration::from_secs(60);
@@ -80,6 +83,7 @@ struct State {
     /// The steps until the sockets are looked at again.
     round: usize,
     steps: u64,
+    polled_at: Option<Instant>,
     /// Threads stand by without a time limit, as nothing was going on.
     has_dozers: bool,
     expects_client: bool,
@@ -184,12 +188,23 @@ impl Shared {
             } else if let Some(number) = state.ready.pop_front() {
                 state.round = state.round.saturating_sub(1);
                 self.take_step(&mut state, number);
-            } else if std::mem::replace(&mut seen_steps, state.steps) == state.steps {
-                state.has_dozers = true;
-                self.standby.wait(&mut state);
             } else {
-                self.standby.wait_for(&mut state, STANDBY);
+                let is_idle = std::mem::replace(&mut seen_steps, state.steps) == state.steps;
+                self.stand_by(&mut state, is_idle);
             }
+        }
+    }
+
+    /// Sleeps until the thread that has the sockets may need help. Taking over from one that keeps
+    /// up would cost wake-ups and cold caches, and could move the work to its client's processor.
+    fn stand_by(&self, state: &mut MutexGuard<'_, State>, is_idle: bool) {
+        state.has_dozers |= is_idle;
+        self.standby.wait_for(state, if is_idle { Duration::MAX } else { STANDBY });
+        while !state.is_closed
+            && state.ready.len() <= 1
+            && state.polled_at.is_some_and(|at| at.elapsed() < RECENT)
+        {
+            self.standby.wait_for(state, STANDBY);
         }
     }
 
@@ -214,6 +229,7 @@ impl Shared {
         state.is_asleep = false;
         watch.ready().for_each(|number| state.wake(number));
         let now = Instant::now();
+        state.polled_at = Some(now);
         while let Some(&(_, number)) = state.timers.first().filter(|(due, _)| *due <= now) {
             state.set_due(number, None);
             state.wake(number);

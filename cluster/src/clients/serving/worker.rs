@@ -183,8 +183,9 @@ impl Attached {
     }
 
     fn step(&mut self, context: &Context<'_>) -> io::Result<Next> {
-        let has_more_to_read = !context.is_closing && self.read()?;
-        self.take_checked()?;
+        // The worker waits for the checker's results, so they do not wait for a read.
+        let sends_first = self.take_checked()?;
+        let mut has_more_to_read = !sends_first && !context.is_closing && self.read()?;
         self.submit_named(context.is_closing)?;
         self.answer_commits();
         self.answers.extend(self.requests.answers());
@@ -192,6 +193,9 @@ impl Attached {
         let is_answering_commit =
             self.answers.iter().any(|answer| matches!(answer, FromNode::Committed { .. }));
         let has_more_to_send = self.send()?;
+        if sends_first && !context.is_closing {
+            has_more_to_read = self.read_once()?;
+        }
         context.watch(&mut self.worker.line)?;
         let is_due = |(_, commit, end): &(_, NamedCommit, u64)| {
             *end <= self.worker.line.written_bytes() && commit.has_room()
@@ -215,14 +219,25 @@ impl Attached {
     fn read(&mut self) -> io::Result<bool> {
         // The second read usually finds nothing, which spares a step.
         for _ in 0..2 {
-            self.worker.line.excuse_silence(); // a frozen worker goes on later
-            if self.requests.backlog.is_full() || !self.worker.line.read()? {
+            if !self.read_once()? {
                 return Ok(false);
             }
-            while let Some(payload) = self.worker.line.next_payload()? {
-                let message = FromGuest::decode(payload).map_err(io::Error::other)?;
-                self.hear(message)?;
+            if self.worker.line.is_drained() && !self.requests.backlog.is_empty() {
+                return Ok(false); // the checker causes another step, which reads again
             }
+        }
+        Ok(true)
+    }
+
+    /// True if something has arrived.
+    fn read_once(&mut self) -> io::Result<bool> {
+        self.worker.line.excuse_silence(); // a frozen worker goes on later
+        if self.requests.backlog.is_full() || !self.worker.line.read()? {
+            return Ok(false);
+        }
+        while let Some(payload) = self.worker.line.next_payload()? {
+            let message = FromGuest::decode(payload).map_err(io::Error::other)?;
+            self.hear(message)?;
         }
         Ok(true)
     }
@@ -281,8 +296,10 @@ impl Attached {
         Ok(())
     }
 
-    fn take_checked(&mut self) -> io::Result<()> {
+    /// True if the checker had results.
+    fn take_checked(&mut self) -> io::Result<bool> {
         let checked = std::mem::take(&mut *self.checked.lock());
+        let has_results = !checked.is_empty();
         for (asked, result) in checked {
             match result {
                 Ok(Checked::Named(commit)) => {
@@ -295,7 +312,7 @@ impl Attached {
                 Err(error) => self.answer_commit(asked.token, Err(error)),
             }
         }
-        Ok(())
+        Ok(has_results)
     }
 
     fn submit_named(&mut self, is_closing: bool) -> io::Result<()> {

@@ -2,6 +2,7 @@
 
 use std::io::{self, ErrorKind, Write};
 use std::os::fd::AsFd;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -39,6 +40,8 @@ pub(crate) struct OwnerLink {
     /// The socket to the owner whose memory the worker reads, if that owner is no node.
     pub(super) socket: RwLock<Option<Descriptor>>,
     pub(super) owner_connection: OnceLock<Weak<Mutex<OwnerConnection>>>,
+    /// Set for good by [`Owner::catch_up`], which each new subscriber calls.
+    pub(super) may_get_events: AtomicBool,
     /// The last ones that came.
     figures: Mutex<Vec<u64>>,
 }
@@ -52,6 +55,7 @@ impl OwnerLink {
             is_alone,
             socket: RwLock::default(),
             owner_connection: OnceLock::new(),
+            may_get_events: AtomicBool::new(false),
             figures: Mutex::default(),
         }
     }
@@ -173,6 +177,7 @@ impl Owner for OwnerLink {
     }
 
     fn catch_up(&self, index: Index, limit: Option<Duration>) -> bool {
+        self.may_get_events.store(true, Ordering::Relaxed); // the queue's lock publishes it
         self.request_queue.reach(index, limit).wait().is_ok()
     }
 

@@ -2,12 +2,15 @@
 //! attaches again when the owner returns. No read waits for it.
 //!
 //! The worker's own thread serves the channel. But a thread that blocks for the only commit under
-//! way reads the channel itself for a moment, which spares two wake-ups.
+//! way reads the channel itself for a moment, which spares two wake-ups. The worker's thread
+//! then watches only for the connection's end. It stays so after the commit, until some message is
+//! expected. So each commit of a series takes one write, one wait and one read.
 
 use std::io;
 use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, poll};
@@ -107,6 +110,9 @@ pub(super) struct OwnerConnection {
     read_out_at: Instant,
     /// `None` while a committing thread reads the channel; no other may then.
     direct: Option<Box<Direct>>,
+    /// The worker's thread woke while it could not read, perhaps for the connection's end.
+    has_skipped_read: bool,
+    awaits_pong: bool,
 }
 
 impl Direct {
@@ -148,6 +154,8 @@ impl OwnerConnection {
             due_at: now,
             read_out_at: now,
             direct: Some(Box::new(Direct { socket: None, spin: Spin::default() })),
+            has_skipped_read: false,
+            awaits_pong: false,
         }
     }
 
@@ -247,14 +255,26 @@ impl OwnerConnection {
             let wants_room = line.unsent_bytes() > 0;
             MutexGuard::unlocked(&mut own, || direct.wait(wants_room, end));
             own.receive();
-            own.send();
+            if !slot.is_filled() {
+                own.send();
+            }
         }
         own.direct = Some(direct);
-        own.send(); // lets the worker's thread watch the socket again
+        if std::mem::take(&mut own.has_skipped_read) || own.expects_traffic() {
+            own.send(); // lets the worker's thread watch the socket again
+        }
         if own.line.is_none() || own.in_flight.next_due(end).is_some_and(|due| due < own.due_at) {
             own.request_queue.wake();
         }
         None
+    }
+
+    /// True if something is to be sent, or may arrive that cannot wait for the next ping.
+    fn expects_traffic(&self) -> bool {
+        self.awaits_pong
+            || !self.in_flight.is_empty()
+            || self.link.may_get_events.load(Ordering::Relaxed)
+            || self.line.as_ref().is_some_and(|line| line.unsent_bytes() > 0)
     }
 
     /// False once the worker is dropped.
@@ -266,6 +286,7 @@ impl OwnerConnection {
 
     /// One step of the worker's own thread. True if more may have arrived.
     fn step(&mut self) -> bool {
+        self.has_skipped_read = self.direct.is_none();
         let has_more = self.direct.is_some() && self.receive();
         self.send();
         has_more
@@ -276,7 +297,7 @@ impl OwnerConnection {
         let Some(mut line) = self.line.take() else { return false };
         let mut read = Ok(true);
         let mut reads = 0;
-        while reads < READS_A_STEP && matches!(read, Ok(true)) {
+        while reads < READS_A_STEP {
             let now = Instant::now();
             line.excuse_silence(); // on one machine a dead process closes its socket
             read = line.read();
@@ -284,9 +305,11 @@ impl OwnerConnection {
                 self.lose(&why, line, false);
                 return true;
             }
-            match read {
-                Ok(true) => reads += 1,
-                _ => self.read_out_at = now,
+            reads += usize::from(matches!(read, Ok(true)));
+            // A committing thread has consumed no report of the watch, so it cannot hide the end.
+            if !matches!(read, Ok(true)) || self.direct.is_none() && line.is_drained() {
+                self.read_out_at = now;
+                break;
             }
         }
         if let Err(why) = &read {
@@ -306,11 +329,12 @@ impl OwnerConnection {
     /// behind all that the owner has sent.
     fn send(&mut self) {
         let Some(mut line) = self.line.take() else { return };
-        let sent = self.queue_requests(&mut line).and_then(|()| line.flush());
-        let watched = match self.direct {
-            Some(_) => self.sockets.watch(&mut line, 1),
-            None => self.sockets.unwatch(&mut line),
-        };
+        let sent = self.queue_requests(&mut line).and_then(|()| match self.direct {
+            Some(_) => line.flush(),
+            // First, or a quick answer would wake the worker's thread.
+            None => self.sockets.watch_end(&mut line, 1).and_then(|()| line.flush()),
+        });
+        let watched = if self.direct.is_some() { self.sockets.watch(&mut line, 1) } else { Ok(()) };
         if sent.and(watched).is_err() {
             line.shut();
         }
@@ -324,6 +348,7 @@ impl OwnerConnection {
             self.attachment.tidy();
             if line.unsent_bytes() <= 1 << 10 {
                 line.send(FromGuest::Ping(millis(now - self.start)).encode())?;
+                self.awaits_pong = true;
             }
         }
         if now >= self.lease_due_at && self.attachment.database().take_wish_for_lease() {
@@ -378,6 +403,7 @@ impl OwnerConnection {
                 }
             }
             FromNode::Pong(at_ms, standing) => {
+                self.awaits_pong = false;
                 let asked_at = self.start + Duration::from_millis(at_ms).min(self.start.elapsed());
                 let mut state = self.request_queue.state();
                 state.confirmed_at =
