@@ -7,7 +7,9 @@ import pytest
 from kit import run_python
 
 
-@pytest.mark.parametrize("name", ["compare", "everyday", "frames", "oltp", "sql", "tpch"])
+@pytest.mark.parametrize(
+    "name", ["compare", "everyday", "frames", "oltp", "sql", "tpch", "updates"]
+)
 def test_a_benchmark_prints_its_table(name: str) -> None:
     if name == "frames" and not find_spec("polars"):
         pytest.skip("there is no Polars for a Python without a global lock")
