@@ -34,7 +34,9 @@ use crate::transaction::Transaction;
 use crate::waiting::{Process, PyCanceller, briefly, let_go, limit_of, patiently, until_cancelled};
 use crate::wakeups::Bell;
 use crate::zookeeper::{self, Attached, tree_options};
-use crate::{backups, freshness, guests, nodes, options, procedures, sql, status, workers};
+use crate::{
+    backups, freshness, guests, in_place, nodes, options, procedures, sql, status, workers,
+};
 
 /// How long an event loop waits for the writer, which applies small commits in microseconds.
 const WRITER_WAIT: Duration = Duration::from_millis(2);
@@ -67,6 +69,8 @@ pub(crate) struct Database {
     pub(crate) sessions: sql::Sessions,
     /// True if a commit waits for a disk or for other nodes.
     pub(crate) has_slow_commits: bool,
+    /// True if workers may attach.
+    is_shared: bool,
     /// True for a worker too.
     pub(crate) is_guest: bool,
     /// A guest or worker that was given a `max_age`.
@@ -471,7 +475,14 @@ impl Database {
         options.max_bytes = max_bytes;
         // Taken for every call: `close` and `max_connections` count calls by their connections.
         let mut connection = self.take(py)?;
-        if self.turn.is_none() {
+        if let Some(turn) = &self.turn {
+            let may_wait = self.has_slow_commits || self.is_shared;
+            let call = || connection.call(&name, &arguments, options);
+            if let Some(called) = in_place::run(py, turn, may_wait, call).transpose() {
+                self.give_back(connection);
+                return Ok(called?.or_raise(py)?.bytes);
+            }
+        } else {
             let database = self.get(py)?;
             let mut held_up = HeldUp::new(&database, withdraws);
             let start = || database.call_async(&name, &arguments, options);
@@ -562,6 +573,7 @@ impl Database {
             node: Mutex::default(),
             sessions: sql::Sessions::default(),
             has_slow_commits,
+            is_shared: false,
             has_max_age: false,
             inquiries: Inquiries::default(),
         }
@@ -583,12 +595,15 @@ impl Database {
         + 'static,
     ) -> PyResult<Database> {
         let of_tree = tree_options(options)?;
+        let is_set = |name| options.get_item(name)?.map_or(Ok(false), |value| value.is_truthy());
+        let is_shared = is_set("shared")? || is_set("share")?;
         let mut options = options::parse(options)?;
         let cluster = options.cluster.as_mut();
         let canceller = cluster.map(|cluster| cluster.canceller.get_or_insert_default().clone());
         let (is_alone, is_durable) = (options.cluster.is_none(), options.durability.is_some());
         let opened = until_cancelled(py, canceller.as_ref(), move || open(&name, options))??;
-        let database = Database::new(opened.or_raise(py)?, is_alone, is_durable || !is_alone);
+        let mut database = Database::new(opened.or_raise(py)?, is_alone, is_durable || !is_alone);
+        database.is_shared = is_shared;
         if let Some(options) = of_tree {
             let attached = database.ask(py, |inner| Coordination::attach(inner, options))?;
             *database.tree.write() = Some(Attached::new(attached.or_raise(py)?));

@@ -30,7 +30,9 @@ mod frames;
 mod freshness;
 mod guests;
 mod hindrances;
+mod in_place;
 mod inquiries;
+mod json;
 mod keys;
 mod logs;
 mod members;
@@ -101,6 +103,8 @@ mod _native {
     use super::events::{Change, Events};
     #[pymodule_export]
     use super::exdb::{BaseConnection, BaseCursor, Object};
+    #[pymodule_export]
+    use super::json::{from_plain_json, plain_json};
     #[pymodule_export]
     use super::keys::{is_same_key, kept_schema};
     #[pymodule_export]

@@ -21,6 +21,7 @@ use scoped_tls_hkt::scoped_thread_local;
 
 use crate::database::Database;
 use crate::hindrances::{LOOK_EVERY, Probe};
+use crate::in_place;
 use crate::shortcuts::call_unwinding;
 use crate::transaction::Transaction;
 use crate::waiting::{GOES_ON, attached, sleep_for_good};
@@ -85,6 +86,9 @@ impl KeptState {
     fn keep(_attached: Python<'_>) {
         thread_local!(static KEPT: OnceCell<KeptState> = const { OnceCell::new() });
         thread_local!(static HAS_RUN: Cell<bool> = const { Cell::new(false) });
+        if in_place::is_running() {
+            return; // the state belongs to Python's thread, which frees it before `KEPT` is dropped
+        }
         if !HAS_RUN.replace(true) {
             return; // in a database alone, the thread may end after one call
         }
@@ -144,5 +148,11 @@ fn call(
     let lent = Transaction::lend(py, database.clone().unbind(), tx, context.time_ms())?;
     let lent = Loan(Bound::new(py, lent)?);
     let run = database.get().procedures.get().expect("it is kept before a name is registered");
-    call_unwinding(run.bind(py), (name, &lent.0, PyBytes::new(py, arguments)))?.extract()
+    let (run, arguments) = (run.bind(py), PyBytes::new(py, arguments));
+    let answer = if in_place::is_running() {
+        in_place::isolated(py, |enter| call_unwinding(enter, (run, name, &lent.0, arguments)))
+    } else {
+        call_unwinding(run, (name, &lent.0, arguments))
+    };
+    answer?.extract()
 }

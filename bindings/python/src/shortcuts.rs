@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::impl_::trampoline::{MethodDef, fastcall_cfunction_with_keywords as trampoline};
 use pyo3::prelude::*;
-use pyo3::types::PyTuple;
+use pyo3::types::{PyCFunction, PyTuple};
 use pyo3::{PyTypeInfo, ffi};
 use quorate::{Access, BeginError, Connection, Isolation, Transaction};
 
@@ -47,6 +47,25 @@ pub(crate) fn call_unwinding<'py>(
         let result = std::hint::black_box(call)(function.as_ptr(), arguments.as_ptr());
         let _ = std::mem::ManuallyDrop::new(stays);
         Bound::from_owned_ptr_or_err(function.py(), result)
+    }
+}
+
+/// A built-in function of one argument, to be called without a tuple. `None` for other objects.
+#[inline]
+pub(crate) fn unary_builtin<'py>(
+    function: &Bound<'py, PyAny>,
+) -> Option<impl Fn(&Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>>> {
+    let pointer = function.cast::<PyCFunction>().ok()?.as_ptr();
+    // SAFETY: it is a built-in function, and its flags give the signature. It keeps `owner` alive,
+    // and the closure borrows it. The result is a new reference, or null with an error.
+    unsafe {
+        let call = ffi::PyCFunction_GetFunction(pointer)?;
+        let owner = ffi::PyCFunction_GetSelf(pointer);
+        (ffi::PyCFunction_GetFlags(pointer) == ffi::METH_O).then_some(
+            move |argument: &Bound<'py, PyAny>| {
+                Bound::from_owned_ptr_or_err(function.py(), call(owner, argument.as_ptr()))
+            },
+        )
     }
 }
 

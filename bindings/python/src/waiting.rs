@@ -181,6 +181,10 @@ fn count_attached(change: i32) {
 /// True once the interpreter ends. A thread that wants to run Python then is ended by force.
 static HAS_ENDED: AtomicBool = AtomicBool::new(false);
 
+pub(crate) fn has_interpreter_ended() -> bool {
+    HAS_ENDED.load(Ordering::SeqCst)
+}
+
 /// How long the interpreter's shutdown waits for running callbacks, and an interrupted call for the
 /// work that it cancelled.
 const LAST_WORDS: Duration = Duration::from_secs(2);

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import gc
+import itertools
+import json
 import signal
 import time
 import weakref
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timezone
 from pathlib import Path
@@ -14,7 +17,10 @@ from typing import Any
 import pytest
 import quorate
 from conftest import SCHEMA
+from hypothesis import given
+from hypothesis import strategies as st
 from kit import Child, free_addresses, in_parallel, leader_of, run_python
+from quorate import _procedures
 from quorate.testing import LocalCluster
 
 kept: list[Any] = []
@@ -196,6 +202,7 @@ def interrupt():
     os.kill(os.getpid(), signal.SIGINT)
 
 started = threading.Event()
+signal.signal(signal.SIGTERM, print)  # so that another thread runs the procedure
 threading.Thread(target=interrupt).start()
 db = quorate.open("endless", SCHEMA, procedures=[endless])
 db.call("endless")
@@ -207,6 +214,136 @@ def test_a_program_ends_though_a_procedure_does_not() -> None:
     assert "the interrupted operation continues" in ended.stderr
     assert "Fatal" not in ended.stderr
     assert ended.returncode == -signal.SIGINT
+
+
+# A process of its own has no signal handlers, and has not imported gevent.
+IN_PLACE = """
+import asyncio, decimal, os, signal, sys, threading, time
+from concurrent.futures import ThreadPoolExecutor
+import quorate
+
+def run(tx, name):
+    tx.Note.insert(text=name)
+    return globals()[name]()
+
+def own(**options):
+    schema = "declare database d; class Note { string text; };"
+    return quorate.open("d", schema, procedures=[run], **options)
+
+ident = threading.get_ident
+
+def is_in_place():
+    return db.call("run", "ident", run_limit=100) == ident()
+
+def interrupt(name):
+    try:
+        db.call("run", name)
+    except KeyboardInterrupt as raised:
+        return "".join(getattr(raised, "__notes__", []))
+
+signal.signal(signal.SIGINT, signal.default_int_handler)
+db = own()
+assert is_in_place()
+"""
+
+CALLERS = {
+    "threads that end": """
+for _ in range(3):
+    with ThreadPoolExecutor(4) as pool:
+        assert all(pool.map(lambda _: is_in_place(), range(40)))
+""",
+    "Ctrl-C in the procedure": """
+def slow():
+    signal.raise_signal(signal.SIGINT)
+    time.sleep(100)
+assert "written nothing" in interrupt("slow")
+assert db.run(lambda tx: len(tx.Note)) == 1 and is_in_place()
+db.close()
+""",
+    "Ctrl-C behind the endless call of a daemon": """
+started = threading.Event()
+def endless():
+    started.set()
+    while not is_waiting():
+        time.sleep(0.01)
+    os.kill(os.getpid(), signal.SIGINT)
+    while True:
+        pass
+def is_waiting():
+    frame = sys._current_frames()[threading.main_thread().ident]
+    return frame.f_code.co_name == "call" and "given" in frame.f_locals
+threading.Thread(target=db.call, args=("run", "endless"), daemon=True).start()
+started.wait()
+assert "written nothing" not in interrupt("ident")
+""",
+    "a signal handler that calls": """
+heard = threading.Event()
+signal.signal(signal.SIGRTMAX, lambda *_: (heard.set(), is_in_place()))
+def signals():
+    os.kill(os.getpid(), signal.SIGRTMAX)
+    heard.wait()
+db.call("run", "signals", run_limit=100)
+assert db.run(lambda tx: len(tx.Note)) == 3
+signal.signal(signal.SIGRTMAX, signal.SIG_IGN)
+assert is_in_place()
+""",
+    "an event loop": """
+def loops():
+    return asyncio.run(asyncio.sleep(0, 7))
+async def main():
+    return db.call("run", "loops", run_limit=100)
+assert asyncio.run(main()) == 7
+""",
+    "a context": """
+def precision():
+    return decimal.getcontext().prec
+decimal.getcontext().prec = 3
+assert db.call("run", "precision", run_limit=100) == decimal.DefaultContext.prec
+""",
+    "a disk or workers": """
+for options in {"durable": "data"}, {"shared": True}:
+    db.close()
+    db = own(**options)
+    assert not is_in_place()
+""",
+}
+
+
+@pytest.mark.usefixtures("share_dir")
+@pytest.mark.parametrize("caller", CALLERS)
+def test_a_call_runs_in_its_callers_thread_where_that_is_safe(caller: str, tmp_path: Path) -> None:
+    ended = run_python("-c", IN_PLACE + CALLERS[caller], cwd=tmp_path)
+    assert ended.returncode == 0, ended.stderr
+
+
+TEXTS = st.text() | st.text(st.characters(max_codepoint=0x80), max_size=3)
+SCALARS = st.none() | st.booleans() | st.integers() | st.floats() | TEXTS
+
+
+@given(st.recursive(SCALARS, lambda items: st.lists(items) | st.tuples(items, items), max_leaves=4))
+def test_values_travel_as_the_module_json_writes_them(value: object) -> None:
+    try:
+        text = json.dumps(value, allow_nan=False)
+    except ValueError:
+        with pytest.raises(ValueError):
+            _procedures.encode(value)
+        return
+    assert _procedures.encode(value) == text.encode()
+    for data in text.encode(), f" {text}\n".encode(), text.encode("utf-16-le"):
+        assert repr(_procedures.decode(data)) == repr(json.loads(text))
+
+
+def test_any_short_text_is_read_as_the_module_json_reads_it() -> None:
+    def outcome(decode: Callable[[bytes], object], data: bytes) -> str:
+        try:
+            return repr(decode(data))
+        except ValueError as error:
+            return str(error)
+
+    for parts in itertools.product([*'[]", 01-+.\\\0', "true", ""], repeat=4):
+        text = "".join(parts).encode()
+        for data in text, b"[%b]" % text:
+            assert outcome(_procedures.decode, data) == outcome(json.loads, data)
 
 
 def test_a_database_ends_though_its_procedures_know_it() -> None:

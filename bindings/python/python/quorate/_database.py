@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import atexit
 import copy
-import json
 import logging
 import os
 import random
@@ -251,8 +250,8 @@ class Database:
         is written and ``ProcedureError`` reports the exception. Arguments and result must be
         representable as JSON.
 
-        ``run_limit`` is how many seconds the procedure may take, one by default. It cannot be
-        interrupted, but its writes are refused if it took longer. ``limit`` is how many seconds to
+        ``run_limit`` is how many seconds the procedure may take, one by default. It is not
+        stopped then, but its writes are refused if it took longer. ``limit`` is how many seconds to
         wait for the other nodes.
 
         >>> def note(tx, text):
@@ -263,7 +262,8 @@ class Database:
         'HELLO'
         """
         given = _procedures.encode(arguments)
-        return json.loads(self._native.call(procedure, given, limit=limit, run_limit=run_limit))
+        answer = self._native.call(procedure, given, limit=limit, run_limit=run_limit)
+        return _procedures.decode(answer)
 
     def subscribe(
         self,

@@ -18,6 +18,7 @@ from ._functions import finished
 _log = logging.getLogger("quorate")
 # `json.dumps` with an option makes an encoder for each call.
 _ENCODER = json.JSONEncoder(allow_nan=False)
+_DECODER = json.JSONDecoder()
 
 
 def by_name(functions: Iterable[Callable[..., Any]]) -> dict[str, Callable[..., Any]]:
@@ -42,7 +43,7 @@ def register(
         if name in built_in:
             return built_in[name](tx, arguments)
         try:
-            return encode(finished(procedures[name](tx, *json.loads(arguments)), name))
+            return encode(finished(procedures[name](tx, *decode(arguments)), name))
         except Exception:
             _log.debug("procedure %s raised an exception", name, exc_info=True)
             raise
@@ -55,4 +56,18 @@ def encode(value: Any) -> bytes:
 
     Raises: ``TypeError`` or ``ValueError`` if JSON cannot represent the value.
     """
-    return _ENCODER.encode(value).encode()
+    return _native.plain_json(value) or _ENCODER.encode(value).encode()
+
+
+def decode(data: bytes) -> Any:
+    """As ``json.loads``, which spends most of its time looking for other encodings and blanks."""
+    if (value := _native.from_plain_json(data)) is not ...:
+        return value
+    try:
+        text = data.decode()
+        value, end = _DECODER.raw_decode(text)
+        if end == len(text):
+            return value
+    except ValueError:
+        pass
+    return json.loads(data)

@@ -7,7 +7,6 @@ blocking form also finishes the job of a cancelled task.
 
 from __future__ import annotations
 
-import json
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable
@@ -223,10 +222,10 @@ class Call(Job[Any]):
         self.ticket = None
         self.is_due = outcome is False
         if not self.is_due:
-            self.result = json.loads(outcome)
+            self.result = _procedures.decode(outcome)
 
     def block(self) -> Any:
         answer = self._native.call(
             self._procedure, self._arguments, limit=self._limit, run_limit=self._run_limit
         )
-        return json.loads(answer)
+        return _procedures.decode(answer)
