@@ -1,4 +1,4 @@
-//! The classes, indexes and layouts that one connection has looked up in its current schema.
+//! The indexes and layouts that one connection has looked up in its current schema.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault};
@@ -18,7 +18,6 @@ pub(crate) struct Catalog {
     dictionary: Option<&'static Dictionary>,
     /// The digest of each class's layout; 0 until it is needed.
     layouts: Vec<u64>,
-    classes: HashMap<&'static str, &'static ClassDef, FixedState>,
     /// By the ids of their [`CIndex`].
     places: HashMap<u64, usize, BuildHasherDefault<MultiplyHasher>>,
     indexes: Vec<Found>,
@@ -53,16 +52,6 @@ impl Catalog {
 
     pub(crate) fn dictionary(&self) -> &'static Dictionary {
         self.dictionary.expect("each transaction begins with `follow`")
-    }
-
-    /// The dictionary itself would compare the name with that of each class.
-    pub(crate) fn class(&mut self, name: &str) -> Option<&'static ClassDef> {
-        if let Some(known) = self.classes.get(name) {
-            return Some(known);
-        }
-        let class = self.dictionary().class_by_name(name)?;
-        self.classes.insert(&class.name, class);
-        Some(class)
     }
 
     #[inline]

@@ -167,7 +167,7 @@ pub unsafe extern "C" fn quorate_insert(
         };
         con.with(|con| {
             let tx = con.writing()?;
-            let handle = match con.catalog.class(name) {
+            let handle = match tx.dictionary().class_by_name(name) {
                 Some(class) => {
                     let positions = 0..class.fields.len();
                     let mut new = Insert { class, values: SmallVec::new() };
