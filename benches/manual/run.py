@@ -21,7 +21,8 @@ from results import MACHINE, RESULTS, ROOT
 #: A step's name, and the arguments of `cargo xtask` that make the same measurement.
 STEPS = {
     "engine": "bench engine --rounds 7 --workloads W1,W1-hash,W1-many,W2,W3,W4,W5,W6,W7"
-    " --only quorate,quorate-one,quorate-clustered,lmdb,sqlite,redb,rocksdb,surrealmx",
+    " --only quorate,quorate-one,quorate-clustered,quorate-classes"
+    ",lmdb,sqlite,redb,rocksdb,surrealmx",
     "durable": "bench engine durable",
     "workers": "bench engine workers",
     "c": "c bench",

@@ -14,6 +14,7 @@ NAMES = {
     "quorate": "Quorate",
     "quorate-one": "Quorate, tree only",
     "quorate-clustered": "Quorate, clustered",
+    "quorate-classes": "Quorate, 201 classes",
     "quorate-current": "Quorate, with leases",
     "quorate-async": "Quorate, pipelined",
     "quorate-tls": "Quorate, TLS",

@@ -4,7 +4,7 @@
 //! A version is immutable and whole: the roots of all tables and the user's metadata. The writer
 //! changes its regions, unseen by readers; [`Writer::publish`] freezes them as the next version. It
 //! takes a version that no reader pins any more, and copies the roots that have changed since. So
-//! its cost depends neither on the data nor on the number of tables, unless readers pin all versions.
+//! its cost depends neither on the data nor on the number of tables, if a version is spare.
 //!
 //! Invariants: versions are numbered without gaps; what a version shows is not changed in place any
 //! more, since its space goes on with the next number; a region belongs to one writer for ever,
