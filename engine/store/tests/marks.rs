@@ -76,10 +76,15 @@ const READS: [fn(&Version<Ids>, u64); 6] = [
     },
 ];
 
-fn check(model: impl Fn() + Sync + Send + 'static) {
+/// The unoptimised store needs more stack than loom gives a thread.
+fn spawn(work: impl FnOnce() + Send + 'static) -> thread::JoinHandle<()> {
+    thread::Builder::new().stack_size(1 << 16).spawn(work).unwrap()
+}
+
+fn check(model: impl Fn() + Copy + Sync + Send + 'static) {
     let mut builder = loom::model::Builder::new();
     builder.preemption_bound = Some(2);
-    builder.check(model);
+    builder.check(move || spawn(model).join().unwrap());
 }
 
 fn beside_a_thread(case: Case, prepare: fn(&mut Region)) {
@@ -87,7 +92,7 @@ fn beside_a_thread(case: Case, prepare: fn(&mut Region)) {
         check(move || {
             let (mut writer, mut ids) = start(case, prepare);
             let mut session = writer.versions().session();
-            let reader = thread::spawn(move || read(&session.pin(), case.1[0]));
+            let reader = spawn(move || read(&session.pin(), case.1[0]));
             for id in case.1 {
                 insert(&mut writer, &mut ids, *id);
                 writer.publish(ids.clone());
@@ -107,7 +112,7 @@ fn beside_a_worker(case: Case, prepare: fn(&mut Region)) {
             let slots: Arc<[Slot<()>; 2]> = Arc::default();
             slots[0].set_word(2);
             let seen = (Arc::clone(&slots), Arc::clone(&blocks));
-            let worker = thread::spawn(move || {
+            let worker = spawn(move || {
                 let word = seen.0[1].pin_word(&seen.0[0]);
                 let version = Arc::clone(&seen.1.lock().unwrap()[word / 2 - 1]);
                 read(&version, case.1[0]);
