@@ -86,9 +86,9 @@ def _replicated() -> Iterator[Comparison]:
                     f"{writers} on all nodes": rows["Quorate"],
                 }
             for peer in peers:
-                for who, row in placed.items():
+                for who, own in placed.items():
                     workload = f"three nodes {place}: {who}"
-                    yield _of_rates(section, workload, peer, row, rows[peer], in_readme)
+                    yield _of_rates(section, workload, peer, own, rows[peer], in_readme)
     rows = named(Result.of("mixed").rows(at="spread"))
     for ours, reads in ("Quorate, with leases", "current"), ("Quorate", "linearizable"):
         workload = f"three nodes 1 ms apart: 64 clients, 95 % {reads} reads"
