@@ -376,9 +376,16 @@ impl Transaction<'_> {
     fn abort_early(&self, draft: &mut Draft<'_>, reads: &ReadSet) -> Result<(), CommitError> {
         let shared = self.shared;
         let write_set = draft.write_set(self.dictionary());
-        let footprint = write_set.footprint_in(self.dictionary(), shared.key_points);
+        let footprint_of = || write_set.footprint_in(self.dictionary(), shared.key_points);
+        // Computed before the lock is taken, so that the listener need not wait for it.
+        let is_overtaken = shared.visible.load(Ordering::Relaxed) != self.snapshot().0;
+        let footprint = is_overtaken.then(footprint_of);
         let mut writer = shared.writer.lock();
         let decided = writer.expect_dictionary(&self.snapshot.meta).and_then(|()| {
+            if writer.root().index == self.snapshot() {
+                return writer.expect_room(write_set.byte_delta);
+            }
+            let footprint = footprint.unwrap_or_else(footprint_of);
             writer.decide_at_once(self.snapshot(), self.isolation, &footprint, reads)
         });
         let decided = decided.or_else(|refusal| writer.try_reserve(refusal, None, write_set));
