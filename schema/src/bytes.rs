@@ -33,6 +33,7 @@ impl Writer {
     }
 
     /// A writer with room for `capacity_bytes` before it has to grow.
+    #[inline]
     pub fn with_capacity(capacity_bytes: usize) -> Self {
         Self { bytes: Vec::with_capacity(capacity_bytes) }
     }
@@ -48,31 +49,37 @@ impl Writer {
     }
 
     /// Appends one byte.
+    #[inline]
     pub fn u8(&mut self, value: u8) {
         self.bytes.push(value);
     }
 
     /// Appends two bytes, little-endian.
+    #[inline]
     pub fn u16(&mut self, value: u16) {
         self.raw(&value.to_le_bytes());
     }
 
     /// Appends four bytes, little-endian.
+    #[inline]
     pub fn u32(&mut self, value: u32) {
         self.raw(&value.to_le_bytes());
     }
 
     /// Appends eight bytes, little-endian.
+    #[inline]
     pub fn u64(&mut self, value: u64) {
         self.raw(&value.to_le_bytes());
     }
 
     /// Appends sixteen bytes, little-endian.
+    #[inline]
     pub fn u128(&mut self, value: u128) {
         self.raw(&value.to_le_bytes());
     }
 
     /// Appends eight bytes, little-endian two's complement.
+    #[inline]
     pub fn i64(&mut self, value: i64) {
         self.raw(&value.to_le_bytes());
     }
@@ -82,6 +89,7 @@ impl Writer {
     /// # Panics
     ///
     /// If there are 4 GiB or more; limits far below are checked where such bytes come from.
+    #[inline]
     pub fn bytes(&mut self, value: &[u8]) {
         let length = u32::try_from(value.len()).expect("byte strings are limited below 4 GiB");
         self.u32(length);
@@ -94,6 +102,7 @@ impl Writer {
     }
 
     /// Appends bytes without a length.
+    #[inline]
     pub fn raw(&mut self, value: &[u8]) {
         self.bytes.extend_from_slice(value);
     }
@@ -149,36 +158,43 @@ impl<'a> Reader<'a> {
     }
 
     /// Takes one byte.
+    #[inline]
     pub fn u8(&mut self) -> Result<u8, Malformed> {
         Ok(self.array::<1>()?[0])
     }
 
     /// Takes two bytes, little-endian.
+    #[inline]
     pub fn u16(&mut self) -> Result<u16, Malformed> {
         Ok(u16::from_le_bytes(self.array()?))
     }
 
     /// Takes four bytes, little-endian.
+    #[inline]
     pub fn u32(&mut self) -> Result<u32, Malformed> {
         Ok(u32::from_le_bytes(self.array()?))
     }
 
     /// Takes eight bytes, little-endian.
+    #[inline]
     pub fn u64(&mut self) -> Result<u64, Malformed> {
         Ok(u64::from_le_bytes(self.array()?))
     }
 
     /// Takes sixteen bytes, little-endian.
+    #[inline]
     pub fn u128(&mut self) -> Result<u128, Malformed> {
         Ok(u128::from_le_bytes(self.array()?))
     }
 
     /// Takes eight bytes, little-endian two's complement.
+    #[inline]
     pub fn i64(&mut self) -> Result<i64, Malformed> {
         Ok(i64::from_le_bytes(self.array()?))
     }
 
     /// Reads the bytes that [`Writer::bytes`] wrote, without copying it.
+    #[inline]
     pub fn bytes(&mut self) -> Result<&'a [u8], Malformed> {
         let start = self.offset;
         let length = self.u32()? as usize;
@@ -198,6 +214,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Takes `length` bytes, without copying them.
+    #[inline]
     pub fn raw(&mut self, length: usize) -> Result<&'a [u8], Malformed> {
         if length > self.remaining() {
             return Err(self.malformed("unexpected end of data"));
@@ -209,6 +226,7 @@ impl<'a> Reader<'a> {
 
     /// Takes a number of four bytes that says how many items of at least `item_bytes` each follow;
     /// refuses one that cannot be true, so that the caller may reserve room for it.
+    #[inline]
     pub fn count(&mut self, item_bytes: usize) -> Result<usize, Malformed> {
         let start = self.offset;
         let count = self.u32()? as usize;
@@ -224,6 +242,7 @@ impl<'a> Reader<'a> {
         if self.remaining() == 0 { Ok(()) } else { Err(self.malformed("bytes after the end")) }
     }
 
+    #[inline]
     fn array<const N: usize>(&mut self) -> Result<[u8; N], Malformed> {
         let taken = self.raw(N)?;
         Ok(taken.try_into().expect("raw gave as many bytes as asked for"))
