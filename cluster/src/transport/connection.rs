@@ -316,7 +316,7 @@ impl Connection {
             if written >= LONG_PAYLOAD_BYTES {
                 return Ok(true);
             }
-            let result = self.socket.write(&self.outgoing.slices());
+            let result = self.socket.write(&self.outgoing.inline_slices());
             match result {
                 Ok(0) => return Err(Ended::Closed),
                 Ok(count) => {

@@ -179,7 +179,7 @@ impl Line {
         self.check_rights()?;
         self.is_blocked = true;
         while !self.outgoing.is_empty() {
-            let result = self.socket.write(&self.outgoing.slices());
+            let result = self.socket.write(&self.outgoing.inline_slices());
             match result {
                 Ok(0) => return Err(ErrorKind::WriteZero.into()),
                 Ok(count) => {

@@ -241,7 +241,13 @@ impl Outgoing {
     }
 
     /// The first bytes that wait, for one vectored write.
-    pub fn slices(&self) -> SmallVec<[IoSlice<'_>; 2]> {
+    pub fn slices(&self) -> Vec<IoSlice<'_>> {
+        self.inline_slices().into_vec()
+    }
+
+    /// As [`Outgoing::slices`], and usually without an allocation.
+    #[doc(hidden)]
+    pub fn inline_slices(&self) -> SmallVec<[IoSlice<'_>; 2]> {
         const SLICES_MAX: usize = 64;
         let mut slices = SmallVec::new();
         // A fast reader could keep one system call going for a whole long payload.
