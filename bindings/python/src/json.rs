@@ -1,11 +1,10 @@
 //! JSON for the usual arguments and results of procedures.
 //!
 //! Python's `json` builds an encoder for each value, which takes longer than a commit. This module
-//! writes the same bytes and reads them. It leaves all errors, escapes and subclasses to `json`.
+//! writes the same bytes. It leaves all errors, escapes and subclasses to `json`.
 
 use std::io::Write;
 
-use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyFloat, PyInt, PyList, PyString, PyTuple};
 
@@ -25,40 +24,6 @@ pub(crate) fn plain_json(value: &Bound<'_, PyAny>) -> Option<Vec<u8>> {
         write_scalar(value, &mut json)?;
     }
     Some(json)
-}
-
-/// The value of a short text of `plain_json` without floats; `...` if `json` has to read it.
-#[pyfunction]
-pub(crate) fn from_plain_json(py: Python<'_>, json: &[u8]) -> Py<PyAny> {
-    let value = match json {
-        _ if json.len() > TEXT_BYTES_MAX => None,
-        [b'[', items @ .., b']'] => read_array(py, items),
-        _ => read_scalar(py, json),
-    };
-    value.unwrap_or_else(|| py.Ellipsis())
-}
-
-fn read_array(py: Python<'_>, items: &[u8]) -> Option<Py<PyAny>> {
-    let list = PyList::empty(py);
-    // A comma within an item leaves a first part that is no scalar.
-    for item in items.split(|byte| *byte == b',').filter(|_| !items.is_empty()) {
-        list.append(read_scalar(py, item.strip_prefix(b" ").unwrap_or(item))?).ok()?;
-    }
-    Some(list.into_any().unbind())
-}
-
-fn read_scalar(py: Python<'_>, json: &[u8]) -> Option<Py<PyAny>> {
-    match json {
-        b"null" => Some(py.None()),
-        b"true" | b"false" => (json == b"true").into_py_any(py).ok(),
-        b"0" | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..] => {
-            str::from_utf8(json).ok()?.parse::<i64>().ok()?.into_py_any(py).ok()
-        }
-        [b'"', text @ .., b'"'] if !text.iter().copied().any(needs_escape) => {
-            str::from_utf8(text).ok()?.into_py_any(py).ok()
-        }
-        _ => None,
-    }
 }
 
 fn needs_escape(byte: u8) -> bool {

@@ -104,7 +104,7 @@ mod _native {
     #[pymodule_export]
     use super::exdb::{BaseConnection, BaseCursor, Object};
     #[pymodule_export]
-    use super::json::{from_plain_json, plain_json};
+    use super::json::plain_json;
     #[pymodule_export]
     use super::keys::{is_same_key, kept_schema};
     #[pymodule_export]

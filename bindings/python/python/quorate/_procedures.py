@@ -61,8 +61,6 @@ def encode(value: Any) -> bytes:
 
 def decode(data: bytes) -> Any:
     """As ``json.loads``, which spends most of its time looking for other encodings and blanks."""
-    if (value := _native.from_plain_json(data)) is not ...:
-        return value
     try:
         text = data.decode()
         value, end = _DECODER.raw_decode(text)
