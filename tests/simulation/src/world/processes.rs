@@ -151,8 +151,16 @@ impl World {
         self.note_input(slot, &input);
         let (now, is_iteration_over) = (self.now, matches!(input, Input::Flush));
         let Some(process) = &mut self.nodes[slot] else { return Ok(()) };
-        let mut outputs = Vec::new();
-        process.replica.step(process.clock.local(now), input, &mut outputs);
+        let (mut outputs, mut early) = (Vec::new(), None);
+        let local = process.clock.local(now);
+        process.replica.step_sending_early(local, input, &mut outputs, &mut |to, message| {
+            // A real node declines the offer while it is busy.
+            let is_taken = now % 2 == 0;
+            assert!(early.is_none(), "a step has sent two acknowledgements early");
+            early = is_taken.then(|| Output::Send { to, message: message.clone() });
+            is_taken
+        });
+        outputs.splice(..0, early);
         let has_ended = outputs.iter().any(|output| matches!(output, Output::Finished(_)));
         if has_ended || process.keeping.is_some() {
             self.hear(slot, &outputs, has_ended)?;
