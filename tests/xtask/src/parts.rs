@@ -326,11 +326,20 @@ pub(crate) const LONG: &[Part] = &[
         what: "the instructions of single reads and writes, at most 5 % above the stored counts",
         inputs: Inputs {
             built: &["quorate", "quorate-bench-report", "quorate-kit"],
-            files: &["benches/engine", "benches/results/instructions.json"],
+            files: &["benches/engine", "benches/results/instructions.json", "clippy.toml"],
             ..Inputs::NONE
         },
         system: &[tools::VALGRIND],
-        jobs: &[Job(Computes, "xtask bench engine instructions --check")],
+        versions: &["cargo clippy --version"],
+        install: tools::components,
+        jobs: &[
+            Job(
+                Computes,
+                "clippy --manifest-path benches/engine/Cargo.toml --no-default-features \
+                 --all-targets --locked -- --deny warnings",
+            ),
+            Job(Computes, "xtask bench engine instructions --check"),
+        ],
         ..USUAL
     },
     Part {
