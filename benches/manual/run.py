@@ -52,6 +52,7 @@ STEPS = {
     "calls": "bench calls",
     "contention": "bench contention",
     "python": "python bench",
+    "python-updates": "python bench updates",
     "python-sql": "python bench sql",
     "python-commits": "python bench commits",
     "everyday": "python bench everyday",
@@ -84,7 +85,16 @@ BENCH = "target/shipped/bench"
 ENGINE = ROOT / "benches/engine"
 HELPERS = ["tests/serve", "tests/zookeeper", "bindings/python/tests"]
 PEERS = ["redis-tools", "zookeeper", "mariadb-server-core", "librocksdb-dev"]
-WITHOUT_SERVERS = {"python", "python-sql", "everyday", "oltp", "tpch", "frames", "sqlite"}
+WITHOUT_SERVERS = {
+    "python",
+    "python-updates",
+    "python-sql",
+    "everyday",
+    "oltp",
+    "tpch",
+    "frames",
+    "sqlite",
+}
 STEP_LIMIT_S = 1200
 
 
@@ -96,9 +106,10 @@ def build() -> None:
     """Builds everything first, so that all steps measure the same sources."""
     cargo = ["cargo", "build", "--locked"]
     output(*cargo, "--release", folder=ENGINE)
-    output(*cargo, "--profile", "shipped", "-p", "quorate-benches", "--bin", "bench")
-    # The packages of the step `c`, which would otherwise link the command again during the run.
-    output(*cargo, "--profile", "shipped", "-pquorate-c", "-pquorate-cli", "-pquorate-c-bench")
+    # Together, since `bench` alone has other features, and would compile the product again.
+    packages = ["-pquorate-benches", "-pquorate-c", "-pquorate-cli", "-pquorate-c-bench"]
+    programs = ["--lib", "--bin=bench", "--bin=quorate", "--bin=rust_turns"]
+    output(*cargo, "--profile", "shipped", *packages, *programs)
     output(*cargo, "--release", "-p", "quorate-faults", "-p", "quorate-soak")
     with tempfile.TemporaryDirectory() as wheels:
         maturin = [sys.executable, "-m", "maturin", "build", "--profile", "shipped", "--locked"]
