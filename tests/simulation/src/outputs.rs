@@ -131,6 +131,9 @@ impl World {
         }
         if !self.stopping {
             // It left alone, or gave up leaving for want of a quorum.
+            if result.is_err() {
+                self.note_loss(slot, crate::disks::Loss::Killed); // it is still a voter
+            }
             let (wait, life) = (self.mix.delay_ms + 2, self.lives[slot]);
             self.after(wait, Event::Gone { slot, life });
             return match result {

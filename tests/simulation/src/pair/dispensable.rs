@@ -19,6 +19,15 @@ impl World {
             && (0..self.nodes.len()).any(|slot| slot != victim && self.is_sure_to_win(slot))
     }
 
+    /// Whether a node has lost its data, or will if it gives up leaving.
+    pub(super) fn is_record_needed(&self) -> bool {
+        let may_lose_data = |slot: usize| {
+            let phase = self.nodes[slot].as_ref().map(|process| process.replica.phase());
+            phase == Some(Phase::Stopping) && !self.has_disk(slot)
+        };
+        !self.pair().bereft.is_empty() || (0..self.nodes.len()).any(may_lose_data)
+    }
+
     /// A process ends in this way.
     pub(crate) fn note_loss(&mut self, slot: usize, loss: Loss) {
         let is_kept = loss == Loss::Killed || loss == Loss::Power && self.mix.is_sync;

@@ -61,13 +61,14 @@ impl World {
             return Ok(());
         }
         self.plan_mishap(mishap);
+        let is_record_needed = self.is_record_needed();
         let (now, count, pair) = (self.now, self.mix.ranks.len(), self.pair_mut());
         let (slot, until) = (pair.rng.index(count), now + pair.rng.between(20, 2_500));
         let at = pair.ways[slot].arbiter.unwrap_or(0);
         match mishap.kind {
             Kind::Crash => self.crash_arbiter(at, until),
             Kind::Cut => self.cut_from_arbiter(slot, until),
-            Kind::Loss | Kind::Copy | Kind::Setting if !pair.bereft.is_empty() => {}
+            Kind::Loss | Kind::Copy | Kind::Setting if is_record_needed => {}
             Kind::Loss => self.lose_record(at),
             Kind::Copy if pair.rng.below(3) == 0 => self.copy_record(at),
             Kind::Copy => self.restore_record(at),
