@@ -58,6 +58,20 @@ fn start_add(db: &Database, name: &str, options: CommitOptions) -> CommitHandle 
 }
 
 #[test]
+fn a_call_waits_for_a_node_that_is_about_to_listen() {
+    let (name, node) = (new_name(), Options::from(params(&free_addresses(1), &[1], 0)));
+    let owner = Database::open("test", dictionary(), node.shared(&name)).unwrap();
+    owner.register("echo", |_, args, _| Ok(args.to_vec()));
+    let worker = attach(&name);
+    let patient = worker.call_async("echo", b"hi", CallOptions::default());
+    let hasty = CallOptions::default().limit(std::time::Duration::from_millis(200));
+    let refused = worker.call_async("echo", b"", hasty).wait();
+    assert_eq!(refused, Err(CallError::NotListening));
+    let _listener = owner.spawn_listener().unwrap();
+    assert_eq!(patient.wait().unwrap().bytes, b"hi");
+}
+
+#[test]
 fn owner_and_worker_add_to_one_counter_and_lose_nothing() {
     with_each_owner(|owner, worker| {
         side_by_side([owner, worker, worker], |db| {

@@ -29,12 +29,21 @@ pub(super) struct Call {
     pub(super) id: Option<TransactionId>,
     /// Some node may have the call.
     pub(super) is_sent: bool,
+    /// The last refusal came from a node whose event loop had not started.
+    was_early: bool,
     pub(super) reply: Reply,
 }
 
 impl Call {
     pub(super) fn new(request: CallRequest, until: Option<Instant>, reply: Reply) -> Self {
-        Self { request: Arc::new(request), until, id: None, is_sent: false, reply }
+        Self {
+            request: Arc::new(request),
+            until,
+            id: None,
+            is_sent: false,
+            was_early: false,
+            reply,
+        }
     }
 
     /// The next request, which counts as sent from now on.
@@ -58,8 +67,16 @@ impl Call {
                 self.id = Some(id);
                 return None;
             }
-            // The guest, unlike its node, may go on elsewhere.
-            Answer::Call(Err(CallError::Stopped)) | Answer::Outcome(Ok(Outcome::NotCommitted)) => {
+            Answer::Call(Err(error @ CallError::NotListening))
+                if self.until.is_some_and(|until| Instant::now() >= until) =>
+            {
+                error
+            }
+            // The guest, unlike its node, may go on elsewhere. And a node admits clients while it
+            // opens, a moment before it listens.
+            Answer::Call(Err(CallError::Stopped | CallError::NotListening))
+            | Answer::Outcome(Ok(Outcome::NotCommitted)) => {
+                self.was_early = matches!(answer, Answer::Call(Err(CallError::NotListening)));
                 self.id = None;
                 self.is_sent = false;
                 return None;
@@ -78,6 +95,7 @@ impl Call {
     /// The connection is gone. Returns the call's error if no other node can tell more.
     /// `is_delivered` says that its last request was written whole.
     pub(super) fn lose_node(&mut self, is_delivered: bool) -> Option<CallError> {
+        self.was_early = false;
         self.is_sent &= is_delivered || self.id.is_some();
         if !self.is_sent {
             self.id = None; // it was good on that connection only
@@ -87,7 +105,11 @@ impl Call {
 
     /// The error of a call that gets no answer.
     pub(super) fn unanswered(&self, reason: String) -> CallError {
-        if self.is_sent { CallError::InDoubt(self.name()) } else { CallError::NoQuorum { reason } }
+        match (self.is_sent, self.was_early) {
+            (true, _) => CallError::InDoubt(self.name()),
+            (false, true) => CallError::NotListening,
+            (false, false) => CallError::NoQuorum { reason },
+        }
     }
 
     fn name(&self) -> TransactionId {
