@@ -396,5 +396,15 @@ mod slow {
         nodes.remove(0).kill();
         let refusal = open(options(0, "old", 1_500)).map(drop).unwrap_err().to_string();
         assert!(refusal.contains("has newer commits than this node"), "{refusal}");
+
+        // Its peer knows only a later incarnation now, and the arbiter cannot object.
+        let mut nodes = open_all(0..2, |id| options(id, ["new", "1"][id as usize], 20_000));
+        await_cover(nodes.iter());
+        register.set_down(true);
+        nodes.remove(0).kill();
+        // As after the rollback of a whole disk, no file tells the node that it is a copy.
+        std::fs::remove_file(folder("old/log/seen")).unwrap();
+        let refusal = open(options(0, "old", 8_000)).map(drop).unwrap_err().to_string();
+        assert!(refusal.contains("the other node may have newer commits"), "{refusal}");
     }
 }

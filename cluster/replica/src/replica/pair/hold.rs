@@ -3,6 +3,8 @@
 
 use quorate_planted::plant;
 
+use super::super::message::Standing;
+use super::super::node::Link;
 use super::super::register::{Found, Record};
 use super::super::view::{View, log_end};
 use super::Pairing;
@@ -42,9 +44,6 @@ impl Pairing {
 
     fn next_hold(&self, view: &View<'_>) -> Option<Hold> {
         let View { node, core, .. } = *view;
-        let has_rank = |id| node.member_list.rank(id).is_some_and(|rank| rank > 0);
-        // Nodes of different epochs are never linked.
-        let meets_peer = node.links.keys().copied().any(has_rank);
         // The winner itself may have lost the entry that gave its peer a rank again.
         let is_ahead = |Record { round, .. }: &Record| {
             round.generation > log_end(core) && round.winner != Some(node.identity())
@@ -53,13 +52,41 @@ impl Pairing {
             (Found::Own(record), _) if is_ahead(&record) => Some(Hold::Outdated),
             (Found::Own(record), _) if !record.is_asked => None,
             (Found::Later(_), _) | (_, Some(Hold::Recovered)) => {
-                (!meets_peer).then_some(Hold::Recovered)
+                (!meets_peer(view)).then_some(Hold::Recovered)
             }
             // A node that became the only voter without a claim does not depend on the arbiter.
             (_, Some(Hold::Unconfirmed)) if node.register.failure.is_some() => {
-                (!meets_peer && core.config().arbiter.is_some()).then_some(Hold::Unconfirmed)
+                let is_confirmed = peer_links(view).any(|link| is_no_newer(view, link));
+                (!is_confirmed && core.config().arbiter.is_some()).then_some(Hold::Unconfirmed)
             }
             (_, hold) => hold,
         }
+    }
+}
+
+/// Whether the other node is linked. Nodes of different epochs never are.
+pub(super) fn meets_peer(view: &View<'_>) -> bool {
+    peer_links(view).next().is_some()
+}
+
+fn peer_links<'v>(view: &View<'v>) -> impl Iterator<Item = &'v Link> {
+    let node = view.node;
+    let has_rank = move |id| node.member_list.rank(id).is_some_and(|rank| rank > 0);
+    node.links.values().filter(move |link| has_rank(link.identity.node))
+}
+
+/// True once a peer has shown that it has no entry of a later term than this node's log.
+///
+/// Its link does not show that: a peer objects only to the rollback of a voter, and this
+/// incarnation may have been replaced since. Indexes are not compared, since a leader sends its
+/// entries before it has stored them.
+fn is_no_newer(view: &View<'_>, link: &Link) -> bool {
+    let (own_term, _) = log_end(view.core);
+    match link.standing {
+        Some(Standing::Member(..)) => {
+            link.ranks.peers_end().is_some_and(|(term, _)| term <= own_term)
+        }
+        Some(_) => true, // it has no state
+        None => false,
     }
 }

@@ -7,7 +7,7 @@ use quorate_engine::message::Message;
 use super::super::node::Node;
 use super::super::register::Found;
 use super::super::view::View;
-use super::hold::Hold;
+use super::hold::{Hold, meets_peer};
 use super::{
     Pairing, could_go_alone, has_silent_peer, is_paired, peer, report_of, winner_elsewhere,
 };
@@ -91,6 +91,12 @@ impl Pairing {
             )
             .advise("Start the other node")
             .advise(recover)
+        } else if hold.is_some() && meets_peer(view) {
+            Message::new(format!(
+                "the other node may have newer commits than this node restarted with, and the \
+                 arbiter is unavailable ({failure})"
+            ))
+            .advise("Start the arbiter")
         } else if hold.is_some() {
             Message::new(format!(
                 "this node ran without the other node before it restarted, and has reached neither \
