@@ -3,7 +3,7 @@
 //! A node that was down has outdated ranks, by which it may even reach a quorum. The others refuse
 //! it their votes and wait for a node that it sees no need for. So nodes without a leader tell each
 //! other their ranks, and those of the newest log explain the wait. They must never decide a vote
-//! or a commit.
+//! or a commit. The end of the log comes with them, and `pair::hold` and `rollback::loss` use that.
 
 use quorate_consensus::{Config, Identity, LogEnd, NodeId};
 
