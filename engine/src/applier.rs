@@ -305,7 +305,5 @@ fn make_room(writer: &mut Writer, write_set: &WriteSet<'_>) -> Result<(), Malfor
         return Ok(());
     }
     writer.end_all_readers();
-    let what = "more data than fits in this process's memory (check segment_size_bytes and the \
-                operating system's limits)";
-    writer.make_room_for_logged(write_set).map_err(|_| Malformed { what, offset: 0 })
+    writer.make_room_for_logged(write_set).map_err(|_| Malformed::NO_MEMORY)
 }

@@ -97,6 +97,8 @@ pub use params::DatabaseParams;
 #[cfg(feature = "planted-bugs")]
 pub use planted::Bug;
 pub use quorate_schema::bytes::Malformed;
+#[cfg(feature = "planted-bugs")]
+pub use quorate_store::refuse_memory;
 #[doc(hidden)]
 pub use reserve::{Remedy, RemedyRule, Written};
 pub use ring::Ring;

@@ -10,14 +10,36 @@ use thiserror::Error;
 /// Bytes that do not have the expected form.
 ///
 /// Nothing was changed by reading them. Their source is at fault: a peer is disconnected, a file is
-/// damaged.
+/// damaged. The one exception is [`Malformed::NO_MEMORY`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("malformed bytes at offset {offset}: {what}")]
 pub struct Malformed {
     /// The fault, or the thing that was expected.
     pub what: &'static str,
     /// The position, in bytes from the start of the input.
     pub offset: usize,
+}
+
+impl Malformed {
+    /// Sound bytes could not be stored for lack of memory, and may be tried again. The functions
+    /// that apply a log were released with no other type of error.
+    pub const NO_MEMORY: Malformed = Malformed {
+        what: "out of memory (check the memory limit, `ulimit -v` and `ulimit -d`)",
+        offset: usize::MAX,
+    };
+
+    /// True for [`Malformed::NO_MEMORY`].
+    pub fn is_no_memory(&self) -> bool {
+        self.offset == usize::MAX
+    }
+}
+
+impl std::fmt::Display for Malformed {
+    fn fmt(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if !self.is_no_memory() {
+            write!(to, "malformed bytes at offset {}: ", self.offset)?;
+        }
+        to.write_str(self.what)
+    }
 }
 
 /// Appends values to a growing vector of bytes.

@@ -31,6 +31,7 @@ mod rubble;
 mod segment;
 #[cfg(loom)]
 mod shadow;
+mod shortage;
 mod slab;
 mod space;
 mod sync;
@@ -50,6 +51,8 @@ pub use reader::{Ids, Reader};
 pub use region::{Assembly, Drafts, IndexShape, Origin, Region};
 pub use rows::{ByPlace, Stored};
 pub use segment::opened_bytes;
+#[cfg(feature = "planted-bugs")]
+pub use shortage::refuse_memory;
 pub use space::Memory;
 pub use version::sharing::{Board, Life, MetaWords, Mirror, SESSIONS_MAX, WorkerPins, layout};
 pub use version::{

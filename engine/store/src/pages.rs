@@ -99,6 +99,7 @@ mod mapped {
         }
 
         fn map(bytes: usize, rights: ProtFlags) -> io::Result<Pages> {
+            crate::shortage::ask()?;
             let bytes = NonZeroUsize::new(bytes).unwrap_or(NonZeroUsize::MIN);
             let flags = MapFlags::MAP_PRIVATE;
             #[cfg(target_os = "linux")]
@@ -132,6 +133,7 @@ mod mapped {
         pub(crate) fn open(&self, before: usize, bytes: usize, spare: usize) -> io::Result<()> {
             assert!(bytes <= self.bytes.get(), "{bytes} bytes of {}", self.bytes);
             drop(Pages::map(bytes - before + spare, WRITABLE)?);
+            crate::shortage::ask()?;
             // SAFETY: inside of the mapping, and it takes no rights away.
             unsafe { mprotect(self.start, bytes, WRITABLE) }.map_err(Into::into)
         }

@@ -18,10 +18,7 @@
 //! That is constant work for each object and snapshot. (Dead lists: the snapshots of ZFS; exact
 //! bounds: Ben-David et al., SPAA 2021, "Space and time bounded multiversion garbage collection".)
 //!
-//! A space *moves* to a larger segment if it needs more addresses and its limit allows them.
-//! Addresses are offsets, so that is one copy. The old segment never changes again, and stays as
-//! long as a version shows it. A small private space begins with few addresses. A shared one does
-//! not, since its move needs a file descriptor, which the program may have used up.
+//! `addresses` gets the memory from the system.
 //!
 //! Invariants:
 //! 1. no byte that a frozen version can return changes;
@@ -29,29 +26,17 @@
 //! 3. only the owner of the space allocates, copies, or frees.
 #![allow(unsafe_code)]
 
+mod addresses;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
 use quorate_planted::plant;
 
-use crate::mapping::{HUGE_BYTES, expect_file_size};
-use crate::pages::has_addresses;
 use crate::segment::{Address, Object, SEGMENT_MAX_BYTES, Segment, UNIT_BYTES};
 use crate::slab::{Slab, taken_by};
-
-/// The addresses with which a small space begins.
-const FIRST_BYTES: u64 = 2 << 20;
-
-/// Up to this size a space doubles its addresses as needed, since moving it takes milliseconds. A
-/// larger one takes all that it may ever need.
-const SMALL_BYTES: u64 = 64 << 20;
-
-/// The least size of a segment that is halved for lack of addresses.
-const STEP_BYTES: u64 = 1 << 20;
-
-/// Addresses to leave for the rest of the program: half as many as are taken, within these bounds.
-const SPARE_BYTES: (u64, u64) = (4 << 20, 64 << 20);
+use addresses::{first_huge_unit, units_in};
 
 /// A trimmed region gets huge pages again once it has doubled, and grown by this much more.
 const REGROWN_UNITS: u64 = (16 << 20) / UNIT_BYTES as u64;
@@ -117,17 +102,11 @@ fn units_for(bytes: u64) -> u64 {
 impl Space {
     /// An empty one of at most `bytes`; less if the system gives less.
     pub(crate) fn new(bytes: u64, is_shared: bool) -> io::Result<Space> {
-        let most_bytes = bytes.min(SEGMENT_MAX_BYTES);
-        let is_small = most_bytes <= SMALL_BYTES && !is_shared;
-        let first_bytes = if is_small { FIRST_BYTES.min(most_bytes) } else { most_bytes };
-        if is_shared {
-            expect_file_size(first_bytes)?; // with half as much it would fail later
-        }
-        let segment = reserve(STEP_BYTES, first_bytes, is_shared)?;
+        let (segment, slab) = addresses::begin(bytes, is_shared)?;
         Ok(Space {
-            slab: Slab::new(if is_small { units_in(most_bytes) } else { segment.units() }),
+            slab,
             segment: Arc::new(segment),
-            most_units: units_in(most_bytes),
+            most_units: units_in(bytes),
             moved_in: None,
             huge_units: first_huge_unit(is_shared),
             version: 1,
@@ -148,11 +127,6 @@ impl Space {
         &self.segment
     }
 
-    /// From now on it may take up to `bytes`, if that is more than before.
-    pub(crate) fn raise_limit(&mut self, bytes: u64) {
-        self.most_units = self.most_units.max(units_in(bytes));
-    }
-
     /// Raises the limit so that objects of `bytes` fit behind all others, unless that needs more
     /// than `most_bytes`.
     pub(crate) fn raise_limit_for(&mut self, bytes: u64, most_bytes: u64) {
@@ -164,24 +138,13 @@ impl Space {
         }
     }
 
-    /// Takes all addresses up to its limit now, unless it is small. For a space that is about to
-    /// grow: later there would be more to copy, perhaps more than the machine can hold twice.
-    pub(crate) fn take_addresses(&mut self) {
-        if bytes_in(self.segment.units()) > SMALL_BYTES {
-            self.move_for(self.segment.units());
-        }
-    }
-
     /// Makes sure that objects of `bytes` together can be made; false if there is no room. It may
     /// move to another segment for that.
     pub(crate) fn ensure(&mut self, bytes: u64) -> bool {
         let units = units_for(bytes);
         self.slab.end_trim_for(units);
-        if let Some(wanted) = self.slab.wants_opened(units, self.most_units) {
-            if wanted > self.segment.units() {
-                self.move_for(wanted);
-            }
-            self.grow(units);
+        if u64::from(self.slab.fresh_units()) < units {
+            self.open_for(units);
         }
         self.slab.ensure(units)
     }
@@ -190,47 +153,6 @@ impl Space {
     #[inline]
     pub(crate) fn has_fresh(&self, bytes: u64) -> bool {
         u64::from(self.slab.fresh_units()) >= units_for(bytes)
-    }
-
-    /// Moves to a larger segment with at least `units`, if its limit and the system allow one.
-    #[cold]
-    fn move_for(&mut self, units: u32) {
-        let (present, most) = (bytes_in(self.segment.units()), bytes_in(self.most_units));
-        // A small step would not be worth its copy.
-        let least = bytes_in(units).max(present + present / 8);
-        let least = least.next_multiple_of(STEP_BYTES).min(most);
-        let doubled = least.next_power_of_two();
-        let wanted = if doubled <= SMALL_BYTES { doubled.min(most) } else { most };
-        if present < most
-            && has_addresses(least + SPARE_BYTES.0)
-            && let Ok(segment) = reserve(least, wanted, self.segment.is_shared())
-            && let Some(opened) = segment.grow(0, self.slab.opened_units())
-        {
-            self.move_to(segment);
-            self.slab.open(opened);
-        }
-    }
-
-    fn move_to(&mut self, segment: Segment) {
-        let touched = self.slab.touched_units();
-        self.huge_units = first_huge_unit(segment.is_shared());
-        self.moved_in = Some(self.version);
-        let old = std::mem::replace(&mut self.segment, Arc::new(segment));
-        if touched > self.huge_units {
-            self.add_huge_pages(touched);
-        }
-        // SAFETY: only the owner of the space writes, and no version shows the new segment yet.
-        unsafe { self.segment.copy_start_of(&old, touched) };
-    }
-
-    /// Opens more of the segment until there are `units` fresh ones, if the segment and the system
-    /// have them.
-    fn grow(&mut self, units: u64) {
-        if let Some(wanted) = self.slab.wants_opened(units, self.segment.units())
-            && let Some(opened) = self.segment.grow(self.slab.opened_units(), wanted)
-        {
-            self.slab.open(opened);
-        }
     }
 
     /// Everything there is now is seen by `version - 1` and changes only above the mark.
@@ -328,21 +250,6 @@ impl Space {
             self.add_huge_pages(at.0 + units);
         }
         self.segment.open(at, units);
-    }
-
-    #[cold]
-    fn add_huge_pages(&mut self, units: u32) {
-        let end = (units as usize * UNIT_BYTES).next_multiple_of(HUGE_BYTES);
-        self.segment.mapping().make_huge(self.huge_units as usize * UNIT_BYTES..end);
-        self.huge_units = u32::try_from(end / UNIT_BYTES).unwrap_or(u32::MAX);
-    }
-
-    /// Goes on in a copy of its shared memory, and leaves the old one to other processes.
-    pub(crate) fn leave_memory(&mut self) -> io::Result<()> {
-        let opened = self.segment.opened_bytes() as usize;
-        let used = opened.min(self.huge_units as usize * UNIT_BYTES);
-        // SAFETY: only the owner of the space writes, and no object ends beyond `huge_units`.
-        unsafe { self.segment.mapping().leave(used, opened) }
     }
 
     #[cold]
@@ -610,31 +517,6 @@ fn poison(segment: &Segment, at: Address, units: u32) {
         unsafe { segment.bytes_mut(at, 0, units as usize * UNIT_BYTES) }.fill(POISON);
     }
     segment.close(at, units);
-}
-
-fn units_in(bytes: u64) -> u32 {
-    u32::try_from(bytes / UNIT_BYTES as u64).unwrap_or(u32::MAX)
-}
-
-fn bytes_in(units: u32) -> u64 {
-    u64::from(units) * UNIT_BYTES as u64
-}
-
-fn first_huge_unit(is_shared: bool) -> u32 {
-    if is_shared { units_in(HUGE_BYTES as u64) } else { u32::MAX }
-}
-
-/// A segment of `bytes`. It is halved down to `least_bytes` while the system refuses it, or the
-/// program would be left without addresses: its next allocation would end it.
-fn reserve(least_bytes: u64, mut bytes: u64, is_shared: bool) -> io::Result<Segment> {
-    loop {
-        let spare_bytes = (bytes / 2).clamp(SPARE_BYTES.0, SPARE_BYTES.1);
-        match Segment::reserve(bytes, is_shared) {
-            last if bytes <= least_bytes => return last,
-            Ok(segment) if has_addresses(spare_bytes) => return Ok(segment),
-            _ => bytes = (bytes / 2).max(least_bytes),
-        }
-    }
 }
 
 /// The byte that fills freed memory when debug assertions are on, so that a wrong read shows.
