@@ -371,6 +371,26 @@ mod slow {
     }
 
     #[test]
+    fn a_winner_restarts_with_its_peer_while_the_arbiter_is_down() {
+        let (register, folders) = (Register::default(), tempfile::tempdir().unwrap());
+        let addresses = free_addresses(2);
+        let options = |id: u32| {
+            let params = patient(params(&addresses, &[1, 1], id)).with_connect(20_000, 50);
+            Options::from(params.with_arbiter(register.arbiter()))
+                .durable(Durability::sync(folders.path().join(id.to_string())))
+        };
+        let mut nodes = open_all(0..2, options);
+        await_cover(nodes.iter());
+        nodes.remove(1).kill();
+        count(&nodes[0].db);
+        nodes.remove(0).kill();
+        register.set_down(true);
+        let nodes = open_all(0..2, options);
+        count(&nodes[1].db);
+        assert_eq!(amount(&nodes[1].db, "n"), Some(2));
+    }
+
+    #[test]
     fn an_old_copy_of_a_winner_does_not_commit_beside_the_present_winner() {
         let (register, folders) = (Register::default(), tempfile::tempdir().unwrap());
         let (addresses, folder) = (free_addresses(2), |name: &str| folders.path().join(name));
