@@ -10,7 +10,7 @@ use quorate_schema::Dictionary;
 
 use crate::database::Shared;
 use crate::open_writers::OpenWriter;
-use crate::store::Given;
+use crate::store::{Given, REPLICATED};
 use crate::transaction::Pinned;
 use crate::write_set::WriteSet;
 use crate::{Index, Outcome, ReadSet, Refusal, TransactionId};
@@ -63,9 +63,8 @@ pub(crate) fn commit(
     let verdict = verdict.or_else(|refusal| writer.try_reserve(refusal, None, write_set));
     shared.expiry.review(verdict, &writer.sweeps, (write_set.snapshot, write_set, reads))?;
     drop((snapshot, open_writer));
-    writer.make_room(write_set)?;
     let given = writer
-        .apply_unobserved(dictionary, index, write_set)
+        .or_refuse(REPLICATED, write_set, |it| it.apply_unobserved(dictionary, index, write_set))?
         .expect("a write set that was certified under this lock fits the state");
     shared.publish(&mut writer);
     if !shared.forget_history(&mut writer, || true) {

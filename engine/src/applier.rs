@@ -16,7 +16,7 @@ use quorate_schema::bytes::Malformed;
 
 use crate::digest::told_digest;
 use crate::write_set::WriteSet;
-use crate::writer::Writer;
+use crate::writer::reserve_heap;
 use crate::{Batch, Database, Footprint, Index, Outcome, Settled, TransactionId};
 
 pub use decoded::{Certified, DecodedWriteSet};
@@ -56,11 +56,10 @@ impl Applier {
         write_set: Option<&[u8]>,
         settled: &[Settled],
     ) -> Result<(), Malformed> {
-        let (shared, dictionary) = (&self.database.shared, self.dictionary());
+        let dictionary = self.dictionary();
         let bytes = write_set.unwrap_or_default();
         let write_set = write_set.map(|bytes| WriteSet::decode(bytes, dictionary)).transpose()?;
-        let footprint =
-            write_set.as_ref().map(|set| set.footprint_in(dictionary, shared.key_points));
+        let footprint = write_set.as_ref().map(|set| self.footprint_of(set)).transpose()?;
         self.apply_decoded_batch(index, bytes, write_set.as_ref().zip(footprint.as_ref()), settled)
     }
 
@@ -74,8 +73,9 @@ impl Applier {
         let mut writer = self.database.shared.writer.lock();
         match decoded {
             Some((write_set, footprint)) => {
-                make_room(&mut writer, write_set)?;
-                let given = writer.apply(self.dictionary(), index, write_set, footprint)?;
+                let given = writer.insist(write_set, |it| {
+                    it.apply(self.dictionary(), index, write_set, footprint)
+                })?;
                 writer.taps.applied(index, bytes, &given);
             }
             None => writer.skip(index),
@@ -88,14 +88,15 @@ impl Applier {
     /// write set was certified before; this call decides nothing.
     ///
     /// Bytes that no correct leader writes are refused. Nothing of them is applied, and the node
-    /// cannot continue with this log.
+    /// cannot continue with this log. After [`Malformed::NO_MEMORY`] nothing is applied either:
+    /// publish, which may free old versions, and try again.
     ///
     /// # Panics
     ///
     /// If `index` is not the one after [`Applier::applied`].
     pub fn apply(&self, index: Index, write_set: &[u8]) -> Result<(), Malformed> {
         let decoded = WriteSet::decode(write_set, self.dictionary())?;
-        let footprint = decoded.footprint_in(self.dictionary(), self.database.shared.key_points);
+        let footprint = self.footprint_of(&decoded)?;
         self.apply_decoded(index, write_set, (&decoded, &footprint))
     }
 
@@ -104,8 +105,13 @@ impl Applier {
         let mut write_set = WriteSet::decode(part, self.dictionary())?;
         write_set.byte_delta =
             self.database.shared.writer.lock().byte_delta(self.dictionary(), &write_set);
-        let footprint = write_set.footprint_in(self.dictionary(), self.database.shared.key_points);
+        let footprint = self.footprint_of(&write_set)?;
         self.apply_decoded(index, part, (&write_set, &footprint))
+    }
+
+    fn footprint_of(&self, write_set: &WriteSet<'_>) -> Result<Footprint, Malformed> {
+        drop(reserve_heap(self.dictionary(), write_set)?);
+        Ok(write_set.footprint_in(self.dictionary(), self.database.shared.key_points))
     }
 
     fn apply_decoded(
@@ -117,8 +123,8 @@ impl Applier {
         debug_assert_eq!(bytes.len() as u64, write_set.encoded_bytes, "taps would get other bytes");
         let (shared, dictionary) = (&self.database.shared, self.dictionary());
         let mut writer = shared.writer.lock();
-        make_room(&mut writer, write_set)?;
-        let given = writer.apply(dictionary, index, write_set, footprint)?;
+        let given =
+            writer.insist(write_set, |it| it.apply(dictionary, index, write_set, footprint))?;
         writer.taps.applied(index, bytes, &given);
         drop(writer);
         shared.pending.fill(write_set.id(), given);
@@ -297,13 +303,4 @@ impl Applier {
     pub fn dictionary_digest(&self) -> u128 {
         self.database.shared.dictionaries.applied().digest
     }
-}
-
-/// A logged write set must be applied even if it exceeds the budget, but it still needs memory.
-fn make_room(writer: &mut Writer, write_set: &WriteSet<'_>) -> Result<(), Malformed> {
-    if writer.make_room(write_set).is_ok() {
-        return Ok(());
-    }
-    writer.end_all_readers();
-    writer.make_room_for_logged(write_set).map_err(|_| Malformed::NO_MEMORY)
 }

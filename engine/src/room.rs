@@ -189,12 +189,6 @@ impl Room {
         self.reserved(self.segment_bytes)
     }
 
-    /// The addresses that a region may move to for the worst case of one large transaction.
-    pub(crate) fn worst_case_bytes(&self) -> u64 {
-        // Under `ulimit -v` the rest of the program needs them.
-        if self.address_limit_bytes.is_some() { 0 } else { MANY_BYTES }
-    }
-
     /// The addresses for local classes.
     pub(crate) fn reserved_local_bytes(&self) -> u64 {
         match self.shared_bytes {

@@ -31,7 +31,7 @@ impl Applier {
         let mut writer = shared.writer.lock();
         let certified = writer.certify(tail, submission, &footprint);
         certified.or_else(|refusal| writer.try_reserve(refusal, Some(tail), &write_set))?;
-        writer.make_room(&write_set)?;
+        writer.secure_memory(dictionary, tail, &write_set)?;
         Ok(footprint)
     }
 
@@ -70,7 +70,7 @@ impl Applier {
         let certified = (writer.certify(tail, submission, footprint))
             .or_else(|refusal| writer.try_reserve(refusal, Some(tail), write_set))
             .and_then(|()| reservations.expect_disk(|| writer.remedy(write_set)))
-            .and_then(|()| writer.make_room(write_set));
+            .and_then(|()| writer.secure_memory(self.dictionary(), tail, write_set));
         let is_reserved = certified.is_ok() && !reservations.admit(submission, footprint, now);
         let certified = if is_reserved { Err(Refusal::Conflict) } else { certified };
         let asked = (submission.snapshot, write_set, &submission.reads);

@@ -5,7 +5,7 @@
 use quorate_schema::Dictionary;
 use quorate_schema::bytes::Malformed;
 
-use super::{Applier, make_room};
+use super::Applier;
 use crate::write_set::listed_weight;
 use crate::{WriteSet, stages};
 
@@ -98,11 +98,13 @@ impl Applier {
         let mut writer = shared.writer.lock();
         writer.look_ahead(decoded);
         let replayed = decoded.iter().try_for_each(|write_set| {
-            if writer.make_room(write_set).is_err() {
-                shared.publish(&mut writer); // frees the older versions without readers
-                make_room(&mut writer, write_set)?;
+            match writer.replay(dictionary, write_set) {
+                Err(error) if error.is_no_memory() => {
+                    shared.publish(&mut writer); // frees the older versions without readers
+                    writer.insist(write_set, |writer| writer.replay(dictionary, write_set))
+                }
+                replayed => replayed,
             }
-            writer.replay(dictionary, write_set)
         });
         writer.forget_history();
         debug_assert_eq!(writer.floor(), writer.root().index, "history survived a replay");

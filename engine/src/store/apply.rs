@@ -15,6 +15,9 @@
 //!
 //! A write set that contradicts the state is refused as [`Malformed`]: no correct leader admits it.
 //! The region logs how to undo each change, and a refusal undoes them all, so it leaves no trace.
+//!
+//! If the region is in an attempt, each write first secures its memory, and a lack of it is such a
+//! refusal too. Otherwise the caller has secured the worst case.
 
 use std::borrow::Cow;
 
@@ -72,6 +75,8 @@ pub(crate) struct Step<'r, 'd> {
     pub(crate) touched: Touched,
     /// See [`WriteSet::is_own`].
     is_own: bool,
+    /// The memory that an attempt must leave for later write sets.
+    pub(crate) headroom_bytes: u64,
     /// The class that the sums are changing for.
     class: ClassId,
     /// The classes before it, each with the sums as they were when it was left.
@@ -123,6 +128,7 @@ impl<'r, 'd> Step<'r, 'd> {
             large,
             touched,
             is_own: false,
+            headroom_bytes: 0,
             class: ClassId(0),
             left: Vec::new(),
         }
@@ -132,6 +138,9 @@ impl<'r, 'd> Step<'r, 'd> {
     #[inline(always)]
     pub(crate) fn run(&mut self, write_set: &WriteSet<'_>) -> Result<Vec<Given>, Malformed> {
         self.is_own = write_set.is_own && cfg!(not(debug_assertions));
+        if self.region.is_in_attempt() {
+            return self.attempt(write_set, true);
+        }
         // An own one was made from this state, so nothing will have to be taken back.
         if !write_set.is_own {
             self.region.begin();
@@ -148,10 +157,42 @@ impl<'r, 'd> Step<'r, 'd> {
 
     /// Checks whether [`Step::run`] would accept `write_set`, and leaves the region unchanged.
     pub(crate) fn try_out(&mut self, write_set: &WriteSet<'_>) -> Result<(), Malformed> {
+        if self.region.is_in_attempt() {
+            return self.attempt(write_set, false).map(drop);
+        }
         self.region.begin();
         let applied = self.apply(write_set);
         self.region.rollback();
         applied.map(drop)
+    }
+
+    /// Applies `write_set`, and ends the region's attempt.
+    #[inline(never)]
+    fn attempt(&mut self, write_set: &WriteSet<'_>, keeps: bool) -> Result<Vec<Given>, Malformed> {
+        let applied = self.apply(write_set).and_then(|given| {
+            self.region
+                .ensure_headroom(self.headroom_bytes)
+                .then_some(given)
+                .ok_or(Malformed::NO_MEMORY)
+        });
+        match applied.is_ok() && keeps {
+            true => self.region.keep_attempt(),
+            false => self.region.abandon_attempt(),
+        }
+        applied
+    }
+
+    /// In an attempt, secures the memory to write one record with an image and keys so long.
+    #[inline(always)]
+    fn secure(
+        &mut self,
+        class: ClassId,
+        image_bytes: usize,
+        key_bytes: usize,
+    ) -> Result<(), Malformed> {
+        let is_secured = !self.region.is_in_attempt()
+            || self.region.ensure_step(class.0 as usize, image_bytes as u64, key_bytes as u64);
+        if is_secured { Ok(()) } else { Err(Malformed::NO_MEMORY) }
     }
 
     /// Adds each class's share of an applied write set to its tally. Gives the amount to add to the
@@ -218,7 +259,9 @@ impl<'r, 'd> Step<'r, 'd> {
             rest.take_plain(
                 #[inline(always)]
                 |record, image| {
-                    !self.awaits_numbers(record.class, has_inserts) && self.overwrite(record, image)
+                    !self.region.is_in_attempt()
+                        && !self.awaits_numbers(record.class, has_inserts)
+                        && self.overwrite(record, image)
                 },
             );
             let Some(change) = rest.next() else { return Ok(has_late_updates) };
@@ -275,7 +318,7 @@ impl<'r, 'd> Step<'r, 'd> {
         let mut given = Vec::with_capacity(inserts.len());
         write_set.counters.iter().for_each(|counter| self.raise(counter, &mut given));
         for run in inserts.chunk_by(|a, b| a.class == b.class) {
-            self.give_numbers(run, &mut given);
+            self.give_numbers(run, &mut given)?;
         }
         if has_late_updates {
             self.update_late(&write_set.changes, !inserts.is_empty(), &given)?;
@@ -316,6 +359,7 @@ impl<'r, 'd> Step<'r, 'd> {
         let leaving = self.leaving(class.id, change.id, old);
         self.count_out(leaving);
         for removed in change.removed() {
+            self.secure(class.id, 0, removed.key.len())?;
             let was_there =
                 self.region.remove_entry(table, removed.position, removed.key, change.id);
             assert!(was_there, "the record has this key, so its entry is in the index");
@@ -327,6 +371,7 @@ impl<'r, 'd> Step<'r, 'd> {
                 by_position(self.dictionary, class.id).len(),
                 "a delete keeps a key"
             );
+            self.secure(class.id, 0, 0)?;
             self.region.remove_record(table, change.id);
             let position = self.view(change.class).free_places();
             self.digest = self.digest.wrapping_add(free_digest(class.id, position, change.id));
@@ -349,6 +394,7 @@ impl<'r, 'd> Step<'r, 'd> {
             }
             self.enter(class);
             for (position, key) in &entries.lost {
+                self.secure(class, 0, key.bytes.len())?;
                 let was_there =
                     self.region.remove_entry(class.0 as usize, *position, &key.bytes, id);
                 assert!(was_there, "the record has this key, so its entry is in the index");
@@ -388,21 +434,30 @@ impl<'r, 'd> Step<'r, 'd> {
     }
 
     /// Step 2 of inserts into one class.
-    fn give_numbers(&mut self, run: &[Insert<'_>], given: &mut Vec<Given>) {
+    fn give_numbers(
+        &mut self,
+        run: &[Insert<'_>],
+        given: &mut Vec<Given>,
+    ) -> Result<(), Malformed> {
         let class = run[0].class;
         self.enter(class);
         let (table, creation) = (class.0 as usize, self.creation);
         let has_autoid = self.class(class).autoid.is_some();
         let reused = self.view(class).free_places();
-        given.extend((0..).zip(run).map(|(done, insert): (u64, _)| {
+        for (done, insert) in (0..).zip(run) {
             let autoid = has_autoid.then(|| {
                 insert.autoid(self.dictionary).unwrap_or_else(|| self.region.take_autoid(table))
             });
-            let id =
-                if done < reused { self.reuse_place(class) } else { self.region.take_place(table) };
+            let id = if done < reused {
+                self.secure(class, 0, 0)?;
+                self.reuse_place(class)
+            } else {
+                self.region.take_place(table)
+            };
             debug_assert!((1..self.view(class).next_id()).contains(&id), "place {id} is outside");
-            Given { class, id, creation, autoid }
-        }));
+            given.push(Given { class, id, creation, autoid });
+        }
+        Ok(())
     }
 
     #[inline(never)]
@@ -459,15 +514,20 @@ impl<'r, 'd> Step<'r, 'd> {
         if change.is_patch() {
             return self.rewrite_slim(change.handle(), image.into_owned(), &change.kept());
         }
-        self.rewrite(change.handle(), &image);
-        Ok(())
+        self.rewrite(change.handle(), &image)
     }
 
     /// Stores the whole new image of a record.
     #[inline(always)]
-    fn rewrite(&mut self, Handle { class, id, creation }: Handle, image: &[u8]) {
+    fn rewrite(
+        &mut self,
+        Handle { class, id, creation }: Handle,
+        image: &[u8],
+    ) -> Result<(), Malformed> {
+        self.secure(class, image.len(), 0)?;
         self.count_record(class, id, creation, image);
         self.region.update_record(class.0 as usize, id, creation, image);
+        Ok(())
     }
 
     /// Stores a new image that lacks the kept fields.
@@ -483,6 +543,8 @@ impl<'r, 'd> Step<'r, 'd> {
         let old = self.view(class).place(id).expect(there);
         let splices = self.dictionary.layout(class).fill(&mut slim, kept, old.image);
         let splices = splices.ok_or(refused("a patch that does not fit its record"))?;
+        let kept_bytes: usize = splices.iter().map(|(_, place)| place.len()).sum();
+        self.secure(class, slim.len() + kept_bytes, 0)?;
         if !self.region.splice_record(table, id, &slim, &splices) {
             let whole =
                 kept::spliced(&slim, &splices, self.view(class).place(id).expect(there).image);
@@ -515,6 +577,7 @@ impl<'r, 'd> Step<'r, 'd> {
         for (position, key) in insert.added.iter().enumerate() {
             self.put_key(insert.class, position, own.id, key, given, own.autoid)?;
         }
+        self.secure(insert.class, image.len(), 0)?;
         self.count_record(insert.class, own.id, own.creation, &image);
         self.region.put_record(insert.class.0 as usize, own.id, own.creation, &image);
         Ok(())
@@ -543,7 +606,9 @@ impl<'r, 'd> Step<'r, 'd> {
         for run in runs.flat_map(|run| run.chunks(crate::write_set::KEYED_INSERTS_MAX)) {
             let (class, run) = (run[0].class, &*Insert::keyed(self.dictionary, run));
             let own = rest.split_off(..run.len()).expect("each insert got its numbers");
-            if run.len() >= WORTH_IT && !self.region.is_clustered(class.0 as usize) {
+            let is_one_by_one =
+                self.region.is_in_attempt() || self.region.is_clustered(class.0 as usize);
+            if run.len() >= WORTH_IT && !is_one_by_one {
                 self.enter(class);
                 self.insert_run(run, own, given)?;
                 continue;
@@ -654,8 +719,7 @@ impl<'r, 'd> Step<'r, 'd> {
         if !kept.is_empty() {
             return self.rewrite_slim(record, new.image, &kept);
         }
-        self.rewrite(record, &new.image);
-        Ok(())
+        self.rewrite(record, &new.image)
     }
 
     #[inline(always)]
@@ -670,6 +734,7 @@ impl<'r, 'd> Step<'r, 'd> {
     ) -> Result<(), Malformed> {
         debug_assert!(id > 0, "places count from 1");
         let bytes = patched(&key.bytes, &key.patches, given, autoid);
+        self.secure(class, 0, bytes.len())?;
         if !self.is_own && !key.has_null && self.hides_duplicate(class, position, &bytes)
             || !self.region.try_add_entry(class.0 as usize, position, &bytes, id)
         {

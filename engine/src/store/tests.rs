@@ -68,6 +68,8 @@ enum Write {
 enum Act {
     /// The number selects a defect for the write set, usually none.
     Commit(Vec<Write>, u8),
+    /// The same as an attempt, after a trial of other writes.
+    Attempt(Vec<Write>, u8, Vec<Write>),
     Publish,
     Hold,
     Release(usize),
@@ -102,10 +104,12 @@ fn write() -> impl Strategy<Value = Write> {
 }
 
 fn acts() -> impl Strategy<Value = Vec<Act>> {
-    let writes = prop::collection::vec(write(), 1..30);
+    let writes = || prop::collection::vec(write(), 1..30);
     let wrong = prop_oneof![5 => Just(0_u8), 1 => 1..=6_u8];
     let act = prop_oneof![
-        6 => (writes, wrong).prop_map(|(writes, wrong)| Act::Commit(writes, wrong)),
+        3 => (writes(), wrong.clone(), writes())
+            .prop_map(|(writes, wrong, tried)| Act::Attempt(writes, wrong, tried)),
+        6 => (writes(), wrong).prop_map(|(writes, wrong)| Act::Commit(writes, wrong)),
         2 => Just(Act::Publish),
         1 => Just(Act::Hold),
         1 => any::<usize>().prop_map(Act::Release),
@@ -138,7 +142,11 @@ impl<'d> World<'d> {
 
     fn act(&mut self, act: &Act) {
         match act {
-            Act::Commit(writes, wrong) => self.commit(writes, *wrong),
+            Act::Commit(writes, wrong) => self.commit(writes, *wrong, false),
+            Act::Attempt(writes, wrong, tried) => {
+                self.try_out(tried);
+                self.commit(writes, *wrong, true);
+            }
             Act::Publish => self.store.publish(self.root),
             Act::Hold => self.held.push((self.store.hold(self.root), self.simple.clone())),
             Act::Release(which) => {
@@ -150,17 +158,34 @@ impl<'d> World<'d> {
         }
     }
 
+    fn try_out(&mut self, writes: &[Write]) {
+        let bytes = self.draft(writes).encode();
+        let Ok(write_set) = WriteSet::decode(&bytes, self.dictionary) else { return };
+        self.store.begin_attempt(REPLICATED);
+        let (region, index) = (self.store.region_mut(REPLICATED), self.root.index.next().0);
+        let before = region.memory();
+        let tried = Step::new(region, self.dictionary, index).try_out(&write_set);
+        assert_eq!(tried.is_ok(), self.simple.after(index, &write_set).is_some());
+        assert_eq!(region.memory().used_bytes, before.used_bytes);
+        assert_eq!(region.memory().retired_bytes, before.retired_bytes);
+    }
+
     /// The store and the oracle both apply the write set, or both refuse it and stay unchanged.
-    fn commit(&mut self, writes: &[Write], wrong: u8) {
+    fn commit(&mut self, writes: &[Write], wrong: u8, is_attempt: bool) {
         let bytes = self.draft(writes).encode();
         let Ok(mut write_set) = WriteSet::decode(&bytes, self.dictionary) else {
             return; // it writes nothing
         };
         spoil(&mut write_set, wrong);
         let index = self.root.index.next();
+        if is_attempt {
+            self.store.begin_attempt(REPLICATED);
+        }
         let region = self.store.region_mut(REPLICATED);
         let count = write_set.operation_count() as u64;
-        assert!(region.ensure(&[(0, count), (1, count)], 20 * write_set.encoded_bytes));
+        assert!(
+            is_attempt || region.ensure(&[(0, count), (1, count)], 20 * write_set.encoded_bytes)
+        );
         let mut step = Step::new(region, self.dictionary, index.0);
         let found = step.run(&write_set);
         let digest = step.digest;

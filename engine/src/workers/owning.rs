@@ -225,9 +225,11 @@ impl Workers {
         let decided = decided.or_else(|refusal| writer.try_reserve(refusal, None, &write_set));
         let asked = (read.index, &write_set, &*parcel.reads);
         let decided = shared.expiry.review(decided, &writer.sweeps, asked);
-        decided.and_then(|()| writer.make_room(&write_set)).map_err(Refusal::into_commit_error)?;
+        decided.map_err(Refusal::into_commit_error)?;
         let index = writer.root().index.next();
-        let given = Some(writer.apply_as(true, dictionary, index, &write_set).map_err(rejected)?);
+        let apply = |writer: &mut Writer| writer.apply_as(true, dictionary, index, &write_set);
+        let applied = writer.or_refuse(crate::store::REPLICATED, &write_set, apply);
+        let given = Some(applied.map_err(Refusal::into_commit_error)?.map_err(rejected)?);
         shared.publish(&mut writer);
         writer.observe_alone(&footprint);
         let id = Some(TransactionId { origin: alone::ORIGIN, sequence: index.0 });

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use quorate_schema::Dictionary;
+use quorate_schema::bytes::Malformed;
 
+use super::memory::{headroom_bytes, reserve_heap};
 use super::{LOCAL, Writer, used};
 use crate::certify::{self, Budget, Request};
 use crate::database::Shared;
@@ -67,7 +69,9 @@ impl Writer {
         shared.expiry.review(verdict, &self.local_sweeps, asked)?;
         self.check_replicated_reads(submission, &footprint)?;
         self.expect_memory(footprint.byte_delta)?;
-        let given = self.apply_local(dictionary, local_index, &write_set)?;
+        let apply = |writer: &mut Writer| writer.apply_local(dictionary, local_index, &write_set);
+        // Only a broken worker sends one that does not fit, and nothing of it stays.
+        let given = self.or_refuse(LOCAL, &write_set, apply)?.map_err(|_| Refusal::Conflict)?;
         self.local_base.observe(local_index, &footprint);
         self.assert_invariants();
         Ok(given)
@@ -78,17 +82,18 @@ impl Writer {
         dictionary: &Dictionary,
         local_index: Index,
         write_set: &WriteSet<'_>,
-    ) -> Result<Vec<Given>, Refusal> {
+    ) -> Result<Vec<Given>, Malformed> {
         debug_assert_eq!(local_index, self.root.local_index.next(), "applied out of order");
-        self.make_room_in(LOCAL, write_set, self.room.worst_case_bytes())?;
+        let _for_history = reserve_heap(dictionary, write_set)?;
         let fits = "a write set that was certified under this lock fits the state";
         let at = At { index: self.root.index, local_index: Some(local_index) };
         let noted = self.feed.note(at, write_set, self.store.region(LOCAL));
         let outdated = self.outdated(LOCAL, write_set);
+        self.prepare_region(LOCAL, write_set, headroom_bytes(write_set));
         let region = self.store.region_mut(LOCAL);
         let mut step = Step::new(region, dictionary, local_index.0);
-        // Only a broken worker sends one that does not fit, and nothing of it stays.
-        let given = step.run(write_set).map_err(|_| Refusal::Conflict)?;
+        step.headroom_bytes = headroom_bytes(write_set);
+        let given = step.run(write_set)?;
         step.finish(&mut self.tallies[LOCAL]);
         let region = self.store.region(LOCAL);
         self.feed.stage(at, write_set, noted, &given, region);

@@ -9,6 +9,7 @@
 
 mod images;
 mod local;
+mod memory;
 mod readers;
 mod schema_change;
 mod workers;
@@ -17,10 +18,9 @@ use std::io;
 use std::sync::Arc;
 
 use quorate_planted::plant;
+use quorate_schema::Dictionary;
 use quorate_schema::bytes::Malformed;
-use quorate_schema::{ClassId, Dictionary, Key};
 use quorate_store::{Memory, REGIONS, Versions};
-use smallvec::SmallVec;
 
 use crate::certify::{self, Base, Budget, Request};
 use crate::events::{At, Feed};
@@ -41,6 +41,7 @@ use readers::Readers;
 
 pub(crate) use images::{Built, Held};
 pub(crate) use local::LocalSubmission;
+pub(crate) use memory::reserve_heap;
 pub(crate) use schema_change::Limited;
 
 /// The region of the tables of local classes.
@@ -409,8 +410,7 @@ impl Writer {
         Err(Refusal::SnapshotTooOld { floor: self.switched })
     }
 
-    /// Applies a decided write set at `index`, for which [`Writer::make_room`] made room. See
-    /// [`Applier::apply`](crate::Applier::apply).
+    /// Applies a decided write set at `index`. See [`Applier::apply`](crate::Applier::apply).
     pub(crate) fn apply(
         &mut self,
         dictionary: &Dictionary,
@@ -420,7 +420,9 @@ impl Writer {
     ) -> Result<Vec<Given>, Malformed> {
         debug_assert_eq!(footprint.id, write_set.id, "the footprint of another write set");
         debug_assert_eq!(footprint.byte_delta, write_set.byte_delta, "an outdated footprint");
+        let for_history = reserve_heap(dictionary, write_set)?;
         let given = self.apply_unobserved(dictionary, index, write_set)?;
+        drop(for_history);
         self.base.observe(index, footprint);
         self.assert_invariants();
         Ok(given)
@@ -482,7 +484,8 @@ impl Writer {
         self.apply_as(write_set.is_own, dictionary, index, write_set)
     }
 
-    /// With `is_alone` the id is neither checked nor kept: see `alone`.
+    /// With `is_alone` the id is neither checked nor kept: see `alone`. Otherwise the write set
+    /// is logged already. [`Malformed::NO_MEMORY`], like any error, changes nothing.
     pub(crate) fn apply_as(
         &mut self,
         is_alone: bool,
@@ -498,8 +501,11 @@ impl Writer {
         let at = At { index, local_index: None };
         let noted = self.feed.note(at, write_set, self.store.region(REPLICATED));
         let outdated = self.outdated(REPLICATED, write_set);
+        let headroom_bytes = if is_alone { memory::headroom_bytes(write_set) } else { 0 };
+        self.prepare_region(REPLICATED, write_set, headroom_bytes);
         let region = self.store.region_mut(REPLICATED);
         let mut step = Step::new(region, dictionary, index.0);
+        step.headroom_bytes = headroom_bytes;
         plant!(self.params, FreeListOrder, step.bug = self.params.bug);
         step.large = Some(&self.large);
         assert!(!std::mem::replace(&mut self.is_applying, true), "a write set was applied in part");
@@ -545,110 +551,14 @@ impl Writer {
         match decided.or_else(|refusal| self.try_reserve(refusal, None, write_set)) {
             // The leader finds the same conflict, and has to count it for its reservations.
             Err(Refusal::Conflict) => return Ok(Ok(())),
-            decided => decided.and_then(|()| self.make_room(write_set))?,
+            decided => decided?,
         }
-        let (region, index) = (self.store.region_mut(REPLICATED), self.root.index.next());
-        let mut step = Step::new(region, dictionary, index.0);
-        step.large = Some(&self.large);
-        Ok(step.try_out(write_set))
+        self.trial(dictionary, write_set, 0)
     }
 
     /// The growth of the bytes used here by the part of a write set that a guest chose.
     pub(crate) fn byte_delta(&self, dictionary: &Dictionary, part: &WriteSet<'_>) -> i64 {
         guest::byte_delta(dictionary, self.store.region(REPLICATED).reader(), part)
-    }
-
-    /// Makes sure that there is memory for a write set on replicated classes, before anything
-    /// changes.
-    pub(crate) fn make_room(&mut self, write_set: &WriteSet<'_>) -> Result<(), Refusal> {
-        self.make_room_in(REPLICATED, write_set, self.room.worst_case_bytes())
-    }
-
-    /// The same for a write set in the log. It cannot be refused, and its leader may have had a
-    /// longer range of free addresses than this node. So it gets all that the system gives.
-    pub(crate) fn make_room_for_logged(&mut self, write_set: &WriteSet<'_>) -> Result<(), Refusal> {
-        self.make_room_in(REPLICATED, write_set, u64::MAX)
-    }
-
-    /// The region may move to `most_bytes` of addresses if the worst case needs them.
-    fn make_room_in(
-        &mut self,
-        region: usize,
-        write_set: &WriteSet<'_>,
-        most_bytes: u64,
-    ) -> Result<(), Refusal> {
-        // Most write sets have one short record, which needs no list of tables.
-        if let Some((ClassId(class), bytes)) = one_record(write_set)
-            && bytes <= SHORT_BYTES
-            && self.store.region_mut(region).ensure(&[(class as usize, 1)], bytes)
-        {
-            return Ok(());
-        }
-        self.make_room_for_any(region, write_set, most_bytes)
-    }
-
-    #[inline(never)]
-    fn make_room_for_any(
-        &mut self,
-        region: usize,
-        write_set: &WriteSet<'_>,
-        most_bytes: u64,
-    ) -> Result<(), Refusal> {
-        let reader = self.store.region(region).reader();
-        let old_bytes = |ClassId(class), id: u64| {
-            reader.record(class as usize, id).map_or(0, |old| old.image.len() as u64)
-        };
-        let mut bytes = known_bytes(write_set);
-        let mut changes: SmallVec<[(usize, u64); 4]> = SmallVec::new();
-        // An addition and a patch rewrite the whole record.
-        let mut rest = write_set.changes.iter();
-        while let Some(change) = rest.next() {
-            bytes += if change.is_patch() { old_bytes(change.class, change.id) } else { 0 };
-            let mut records = 1;
-            rest.take_plain(|next, _| {
-                records += usize::from(next.class == change.class);
-                next.class == change.class
-            });
-            count(&mut changes, change.class, records);
-        }
-        for addition in write_set.additions.iter() {
-            bytes += old_bytes(addition.class, addition.id);
-            count(&mut changes, addition.class, 1);
-        }
-        for run in write_set.inserts.chunk_by(|a, b| a.class == b.class) {
-            bytes += run.iter().map(|insert| key_bytes(&insert.added)).sum::<u64>();
-            count(&mut changes, run[0].class, run.len());
-        }
-        let more =
-            write_set.listed.as_ref().map_or(0, |it| it.growth_bytes(self.store.region(region)));
-        if bytes > SHORT_BYTES {
-            // A large write set frees dropped tables faster than publishing does, to reuse them.
-            self.store.clear_rubble((bytes / 256) as usize);
-        }
-        if self.store.region_mut(region).ensure_with(&changes, bytes, more) {
-            return Ok(());
-        }
-        self.store.reclaim();
-        if self.store.region_mut(region).ensure_with(&changes, bytes, more) {
-            return Ok(());
-        }
-        if self.free_hidden_tables() || self.taps.release_images() {
-            return self.make_room_in(region, write_set, most_bytes);
-        }
-        // More addresses are only for the worst case of a change. The data keeps its limit.
-        let memory = self.store.region_mut(region);
-        if memory.memory().used_bytes <= self.room.reserved_bytes() / 2
-            && memory.ensure_beyond_limit(&changes, bytes, more, most_bytes)
-        {
-            return Ok(());
-        }
-        // The write set was admitted, so the segment has room: the system refused the memory.
-        let (used_bytes, allowed_bytes) = match region {
-            REPLICATED => (self.root.used_bytes, self.allowed_bytes()),
-            _ => (self.root.used_local_bytes, self.room.allowed_local_bytes()),
-        };
-        let needed_bytes = bytes.min(allowed_bytes.checked_sub(used_bytes).unwrap_or(bytes));
-        Err(Refusal::SegmentFull { used_bytes, needed_bytes, allowed_bytes })
     }
 
     pub(crate) fn skip(&mut self, index: Index) {
@@ -686,45 +596,6 @@ impl Writer {
         self.skip(index);
         plant!(self.params, ExactlyOnceForgotten, return);
         self.exactly_once.fence(id, index);
-    }
-}
-
-/// A write set up to this length frees no dropped tables before it is applied.
-const SHORT_BYTES: u64 = 4096;
-
-/// The bytes that a write set may store, without old images and the keys that its inserts have.
-#[inline(always)]
-fn known_bytes(write_set: &WriteSet<'_>) -> u64 {
-    let key_bytes = write_set.unmade_key_bytes + write_set.changes.totals.new_key_bytes as u64;
-    write_set.encoded_bytes + 2 * key_bytes
-}
-
-/// Long keys are stored outside the tree nodes, and may be stored again as separators.
-#[inline(always)]
-fn key_bytes(keys: &[Key]) -> u64 {
-    keys.iter().map(|key| 2 * key.bytes.len() as u64).sum()
-}
-
-/// The class and the bytes to store, if a write set has one record and needs no old image.
-#[inline(always)]
-fn one_record(write_set: &WriteSet<'_>) -> Option<(ClassId, u64)> {
-    let WriteSet { changes, inserts, additions, listed, .. } = write_set;
-    if changes.totals.has_patches || !additions.is_empty() || listed.is_some() {
-        return None;
-    }
-    match (changes.len(), &**inserts) {
-        (1, []) => Some((changes.first_class()?, known_bytes(write_set))),
-        (0, [insert]) => Some((insert.class, known_bytes(write_set) + key_bytes(&insert.added))),
-        _ => None,
-    }
-}
-
-/// Adds to the number of records that a write set changes in the table of a class.
-#[inline(always)]
-fn count(tables: &mut SmallVec<[(usize, u64); 4]>, ClassId(class): ClassId, records: usize) {
-    match tables.iter_mut().rfind(|(table, _)| *table == class as usize) {
-        Some((_, count)) => *count += records as u64,
-        None => tables.push((class as usize, records as u64)),
     }
 }
 

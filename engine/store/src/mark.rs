@@ -22,7 +22,8 @@
 //! orders that. It is also required: a worker's mapping is read-only, which allows no other loads.
 //!
 //! Invariants:
-//! 1. a mark never falls, not even in a rollback, so a place that is used again is copied;
+//! 1. a mark never falls, not even in a rollback, so a place that is used again is copied. An
+//!    attempt restores its marks, and so writes nothing in place;
 //! 2. a reader compares with its mark *before* it follows an address. What is above the mark may be
 //!    half written, or freed already, since no pin of an older version keeps it.
 //!

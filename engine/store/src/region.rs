@@ -6,7 +6,8 @@
 //!
 //! A change of several steps is made between [`Region::begin`] and [`Region::commit`] or
 //! [`Region::rollback`], which takes all its steps back. Replaced objects are freed only at the
-//! end, so a rollback needs no copies of records.
+//! end, so a rollback needs no copies of records. Its memory is secured first: see `promise`, and
+//! for a large change `attempt`.
 //!
 //! The list of tables can change while versions are read: see `drafts` and `assembly`.
 //!
@@ -21,9 +22,11 @@
 
 mod ahead;
 mod assembly;
+mod attempt;
 mod bulk;
 mod cluster;
 mod drafts;
+mod promise;
 
 use std::io;
 use std::mem::take;
@@ -179,6 +182,7 @@ pub struct Region {
     /// A buffer for a key followed by its id.
     key: Vec<u8>,
     undo: Undo,
+    saved: Option<Box<attempt::Saved>>,
 }
 
 impl Region {
@@ -215,6 +219,7 @@ impl Region {
             bucket_max: BUCKET_MAX,
             key: Vec::new(),
             undo: Undo::default(),
+            saved: None,
         };
         for shapes in tables {
             push_table(&mut region.tables, &mut region.indexes, shapes);
@@ -262,117 +267,8 @@ impl Region {
         Memory { used_bytes: memory.used_bytes - self.aside.used_bytes, ..memory }
     }
 
-    /// Makes sure that there is memory to change the given number of records in each table, with
-    /// all their entries, and to roll that back. `bytes` is the length of the new images and of all
-    /// keys added and removed. False: there is no room, and nothing was changed.
-    ///
-    /// The promise holds until the next call.
-    #[inline(always)]
-    pub fn ensure(&mut self, changes: &[(usize, u64)], bytes: u64) -> bool {
-        self.ensure_with(changes, bytes, 0)
-    }
-
-    /// The most memory that adding or removing `count` entries of one index can take, with the
-    /// rollback. `key_bytes` is the length of their keys.
-    pub fn entries_bytes(
-        &self,
-        (table, position): (usize, usize),
-        count: u64,
-        key_bytes: u64,
-    ) -> u64 {
-        // A long key has an object with a header, and may be stored again as a separator.
-        self.index_growth_bytes(&self.indexes_of(table)[position], count) + 4 * key_bytes
-    }
-
-    /// [`Region::ensure`] for records with several entries in one index: `more` is the sum of their
-    /// [`Region::entries_bytes`].
-    #[inline(always)]
-    pub fn ensure_with(&mut self, changes: &[(usize, u64)], bytes: u64, more: u64) -> bool {
-        if let ([(table, 1)], 0) = (changes, more)
-            && let Some(ample) = self.ample_bytes(*table, bytes)
-            && self.space.has_fresh(ample)
-        {
-            // Debug builds promise the exact amount, so that the slab checks it.
-            if !cfg!(debug_assertions) {
-                return self.space.ensure(ample);
-            }
-            assert!(self.growth_bytes(changes, bytes, 0) <= ample, "{ample} bytes are not ample");
-        }
-        self.ensure_exactly(changes, bytes, more)
-    }
-
-    /// [`Region::ensure_with`], for a change whose worst case is too large for the region's limit.
-    /// The region may move to a segment of up to `most_bytes` for it.
-    #[cold]
-    pub fn ensure_beyond_limit(
-        &mut self,
-        changes: &[(usize, u64)],
-        bytes: u64,
-        more: u64,
-        most_bytes: u64,
-    ) -> bool {
-        self.space.raise_limit_for(self.growth_bytes(changes, bytes, more), most_bytes);
-        self.ensure_with(changes, bytes, more)
-    }
-
-    /// More than the change of one short record can take, and much quicker to compute than
-    /// [`Region::growth_bytes`].
-    #[inline]
-    fn ample_bytes(&self, table: usize, bytes: u64) -> Option<u64> {
-        /// A run of pages, and the ways to a page and to a free place.
-        const RECORD_BYTES: u64 = 96 << 10;
-        /// The buckets of a trie, or the nodes of a tree beside those of its levels.
-        const INDEX_BYTES: u64 = 32 << 10;
-        if self.is_clustered(table) || bytes > RECORD_BYTES {
-            return None;
-        }
-        let mut ample_bytes = RECORD_BYTES + 2 * bytes;
-        for index in self.indexes_of(table) {
-            ample_bytes += INDEX_BYTES + index.tree.way_bytes();
-        }
-        Some(ample_bytes)
-    }
-
-    #[inline(never)]
-    fn ensure_exactly(&mut self, changes: &[(usize, u64)], bytes: u64, more: u64) -> bool {
-        let has_bundles = changes.iter().any(|(table, _)| self.is_clustered(*table));
-        self.promise(changes, bytes, more, true)
-            || has_bundles && self.promise(changes, bytes, more, false)
-    }
-
-    fn promise(&mut self, changes: &[(usize, u64)], bytes: u64, more: u64, is_tight: bool) -> bool {
-        for (table, _) in changes {
-            self.tables[*table].records.bundles.begin_promise(is_tight);
-        }
-        self.space.ensure(self.growth_bytes(changes, bytes, more))
-    }
-
-    fn growth_bytes(&self, changes: &[(usize, u64)], bytes: u64, more: u64) -> u64 {
-        /// The headers of a record and of its long keys.
-        const HEADERS_BYTES: u64 = 64;
-        let add = u64::saturating_add;
-        let growth = |(table, changes): &(usize, u64)| {
-            let Table { records, free, live, .. } = &self.tables[*table];
-            let pages = records.growth_bytes(*changes, bytes, *live);
-            let places = add(pages, free.growth_bytes(*changes));
-            let headers = changes.saturating_mul(HEADERS_BYTES);
-            let indexes = self.indexes_of(*table).iter();
-            let indexes = indexes.map(|index| self.index_growth_bytes(index, *changes));
-            indexes.fold(add(places, headers), add)
-        };
-        let growth = changes.iter().map(growth).fold(more, add);
-        add(growth, bytes.saturating_mul(2))
-    }
-
-    fn index_growth_bytes(&self, index: &Index, changes: u64) -> u64 {
-        let IndexShape { is_ordered, is_single } = index.shape;
-        let in_tree = index.tree.growth_bytes(changes, self.workshop.entries_max);
-        if is_ordered || !is_single {
-            return in_tree;
-        }
-        // The tree holds the entries that the trie refuses, which are very rare.
-        let in_tree = if index.tree.is_empty() { 0 } else { in_tree };
-        in_tree.saturating_add(index.trie.growth_bytes(changes, self.bucket_max))
+    fn is_changing(&self) -> bool {
+        self.undo.is_on || self.is_in_attempt()
     }
 
     fn indexes_of(&self, table: usize) -> &[Index] {
@@ -381,7 +277,7 @@ impl Region {
 
     /// Begins a change that can be taken back.
     pub fn begin(&mut self) {
-        assert!(!self.undo.is_on, "one change at a time");
+        assert!(!self.is_changing(), "one change at a time");
         self.undo.is_on = true;
     }
 

@@ -462,7 +462,7 @@ impl Rows {
         }
         let spot = self.spot_for(space.segment(), id);
         let row_bytes = ROW_HEADER_BYTES + bytes.len();
-        let is_above = id >= self.end;
+        let is_above = id >= self.end && space.writes_in_place();
         plant!(space, ReusedInPlace, is_above = self.at(space.segment(), spot).is_none());
         if is_above && !spot.page.is_none() {
             let head = head(space.segment(), spot.page);
@@ -549,7 +549,7 @@ impl Rows {
         self.irregular += u32::from(!self.is_regular(head));
         let page = self.runs.create(space, id / PLACES as u64, head, self.irregular == 0);
         edit(space, page, head)[8..16].copy_from_slice(&head.encoded().to_ne_bytes());
-        if id - id % PLACES as u64 >= self.end {
+        if id - id % PLACES as u64 >= self.end && space.writes_in_place() {
             self.pages.append(space, id / PLACES as u64, page.0);
         } else {
             self.pages.set(space, id / PLACES as u64, page.0);

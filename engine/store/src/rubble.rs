@@ -43,6 +43,15 @@ impl Rubble {
         self.heaps.is_empty()
     }
 
+    pub(crate) fn heaps(&self) -> usize {
+        self.heaps.len()
+    }
+
+    /// Forgets the pieces that were added since it had this many heaps.
+    pub(crate) fn truncate(&mut self, heaps: usize) {
+        self.heaps.truncate(heaps);
+    }
+
     /// Adds pieces that no version from `death` on can see.
     pub(crate) fn add(&mut self, death: u64, pieces: Vec<Piece>) {
         if !pieces.is_empty() {

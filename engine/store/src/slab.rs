@@ -70,6 +70,9 @@ pub(crate) struct Slab {
     sparing_from: u32,
     /// They do so anyway, unless little is free.
     pub(crate) is_sparing: bool,
+    /// A promise has failed since memory was last opened. Only fresh memory can be promised, so
+    /// any free place comes before it.
+    is_short: bool,
     /// Units cut from fresh memory since neighbours were joined.
     cut_units: u64,
     /// With more `cut_units` than this, the free places are counted again.
@@ -141,6 +144,7 @@ impl Slab {
             touched: FIRST.min(units),
             sparing_from: (units / 8).min(SPARING_FROM_MAX),
             is_sparing: false,
+            is_short: false,
             cut_units: 0,
             count_behind: 0,
             join_from: 0,
@@ -155,6 +159,11 @@ impl Slab {
     /// Units in objects.
     pub(crate) fn used_units(&self) -> u64 {
         self.used_units
+    }
+
+    /// Units in free places.
+    pub(crate) fn free_units(&self) -> u64 {
+        self.free_units
     }
 
     /// Units that were in an object at some time: about the most that the system ever gave.
@@ -196,6 +205,7 @@ impl Slab {
             self.next = self.opened;
         }
         (self.end, self.opened) = (units, units);
+        self.is_short = false;
     }
 
     /// A place for an object of `units`; if `ensure` promised it, there is one.
@@ -227,7 +237,10 @@ impl Slab {
         const FEW_UNITS: u64 = (4 << 20) / UNIT_BYTES as u64;
         assert!(units <= SMALL, "objects of {units} units do not fill their places");
         let all = units * count;
-        if self.free_units > FEW_UNITS + self.used_units / 16 || self.is_scattered() {
+        if self.free_units > FEW_UNITS + self.used_units / 16
+            || self.is_scattered()
+            || self.is_short
+        {
             return None;
         }
         self.fresh(all)?;
@@ -241,7 +254,7 @@ impl Slab {
     #[inline(never)]
     fn cut(&mut self, units: u32) -> Option<Address> {
         self.end_trim_if_grown();
-        if self.is_scattered()
+        if (self.is_short || self.is_scattered())
             && let Some(at) = self.cut_free_place(units)
         {
             return Some(at);
@@ -318,6 +331,7 @@ impl Slab {
             self.join_if_due();
         }
         let has_room = self.make_room(units);
+        self.is_short |= !has_room;
         self.promised_units = if has_room { units } else { 0 };
         self.drawn_units = 0;
         has_room

@@ -27,6 +27,7 @@
 #![allow(unsafe_code)]
 
 mod addresses;
+mod attempt;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -34,9 +35,14 @@ use std::sync::Arc;
 
 use quorate_planted::plant;
 
-use crate::segment::{Address, Object, SEGMENT_MAX_BYTES, Segment, UNIT_BYTES};
+use crate::machine::counts_promises;
+use crate::segment::{Address, Object, Segment, UNIT_BYTES};
 use crate::slab::{Slab, taken_by};
 use addresses::{first_huge_unit, units_in};
+use attempt::Attempt;
+
+/// Any process can promise this much without using it.
+const CHEAP_UNITS: u64 = (2 << 20) / UNIT_BYTES as u64;
 
 /// A trimmed region gets huge pages again once it has doubled, and grown by this much more.
 const REGROWN_UNITS: u64 = (16 << 20) / UNIT_BYTES as u64;
@@ -89,6 +95,7 @@ pub(crate) struct Space {
     retired_units: u64,
     /// The units in objects at the last trim, unless the region has grown much since.
     trimmed_at: Option<u64>,
+    attempt: Option<Box<Attempt>>,
     #[cfg(feature = "planted-bugs")]
     pub(crate) bug: Option<crate::Bug>,
 }
@@ -118,6 +125,7 @@ impl Space {
             unsettled: Vec::new(),
             retired_units: 0,
             trimmed_at: None,
+            attempt: None,
             #[cfg(feature = "planted-bugs")]
             bug: None,
         })
@@ -127,21 +135,31 @@ impl Space {
         &self.segment
     }
 
-    /// Raises the limit so that objects of `bytes` fit behind all others, unless that needs more
-    /// than `most_bytes`.
-    pub(crate) fn raise_limit_for(&mut self, bytes: u64, most_bytes: u64) {
-        let most_bytes = most_bytes.min(SEGMENT_MAX_BYTES);
-        let units = units_for(bytes).saturating_add(self.slab.opened_units().into());
-        let wanted = units.saturating_mul(UNIT_BYTES as u64);
-        if wanted <= most_bytes {
-            self.raise_limit(wanted.next_power_of_two().min(most_bytes));
-        }
-    }
-
     /// Makes sure that objects of `bytes` together can be made; false if there is no room. It may
     /// move to another segment for that.
     pub(crate) fn ensure(&mut self, bytes: u64) -> bool {
+        self.ensure_units(units_for(bytes))
+    }
+
+    /// [`Space::ensure`] for one object of about `object_bytes`, and for others of `bytes`.
+    pub(crate) fn ensure_object(&mut self, object_bytes: u64, bytes: u64) -> bool {
+        // The slab rounds a size up by an eighth at most.
+        let units = (object_bytes + object_bytes / 8) / UNIT_BYTES as u64 + units_for(bytes);
+        // A trial of the same change has left its memory in free places.
+        units > CHEAP_UNITS && self.slab.ensure(units) || self.ensure_units(units)
+    }
+
+    /// True if [`Space::ensure`] of this much costs little, even if most of it is never used.
+    pub(crate) fn is_cheap(&self, bytes: u64) -> bool {
         let units = units_for(bytes);
+        let unopened_units = self.segment.units() - self.slab.opened_units();
+        units <= CHEAP_UNITS.max(self.slab.used_units() / 8)
+            || self.has_fresh(bytes)
+            || units <= unopened_units.into() && !self.segment.is_shared() && !counts_promises()
+    }
+
+    #[inline(always)]
+    fn ensure_units(&mut self, units: u64) -> bool {
         self.slab.end_trim_for(units);
         if u64::from(self.slab.fresh_units()) < units {
             self.open_for(units);
@@ -225,7 +243,7 @@ impl Space {
 
     /// Room for `count` objects of this size, one behind the other: see [`Slab::take_run`].
     pub(crate) fn cut_run(&mut self, units: u32, count: u32) -> Option<Address> {
-        self.slab.take_run(units, count).inspect(|at| self.open(*at, units * count))
+        self.slab.take_run(units, count).inspect(|at| self.open(*at, units, count))
     }
 
     /// Makes an unused place of a run an object, born now.
@@ -239,12 +257,16 @@ impl Space {
     #[inline(always)]
     fn take(&mut self, units: u32) -> Address {
         let at = self.slab.take(units).unwrap_or_else(|| self.take_unpromised(units));
-        self.open(at, units);
+        self.open(at, units, 1);
         at
     }
 
     #[inline(always)]
-    fn open(&mut self, at: Address, units: u32) {
+    fn open(&mut self, at: Address, units: u32, count: u32) {
+        if let Some(attempt) = &mut self.attempt {
+            attempt.note_taken(at, units, count);
+        }
+        let units = units * count;
         debug_assert!(at.0 + units <= self.slab.touched_units(), "a move would lose this object");
         if at.0 + units > self.huge_units {
             self.add_huge_pages(at.0 + units);
@@ -383,8 +405,10 @@ impl Space {
 
     #[inline(never)]
     fn free(&mut self, at: Address, units: u32) {
-        poison(&self.segment, at, units);
-        self.slab.give(at, units);
+        if self.attempt.as_mut().is_none_or(|attempt| attempt.note_freed(at, units)) {
+            poison(&self.segment, at, units);
+            self.slab.give(at, units);
+        }
     }
 
     /// True if enough objects died to make a reclaim worthwhile, or a whole segment did.

@@ -420,7 +420,9 @@ impl Trie {
         if id > self.mark {
             self.mark = id;
             let found = self.bucket_of(space.segment(), hash).map(|at| bucket(space.segment(), at));
-            if let Some(bucket) = found.filter(|bucket| bucket.count() < most.min(BUCKET_MAX)) {
+            if let Some(bucket) = found.filter(|bucket| bucket.count() < most.min(BUCKET_MAX))
+                && space.writes_in_place()
+            {
                 bucket.push(hash, id);
                 return true;
             }

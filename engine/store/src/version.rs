@@ -6,7 +6,7 @@
 //! takes a version that no reader pins any more, and copies the roots that have changed since. So
 //! its cost depends neither on the data nor on the number of tables, if a version is spare.
 //!
-//! Invariants: versions are numbered without gaps; what a version shows is not changed in place any
+//! Invariants: the numbers of versions ascend; what a version shows is not changed in place any
 //! more, since its space goes on with the next number; a region belongs to one writer for ever,
 //! because only that one knows which snapshots see it.
 
@@ -206,10 +206,11 @@ impl<M> Writer<M> {
     }
 
     /// Safe code can swap a region through a unique reference. The wrong objects would be freed
-    /// after that, so the writer panics instead.
+    /// after that, or during an attempt, so the writer panics instead.
     fn assert_own_regions(&self) {
         let is_own = |region: &Region| region.space().writer() == self.id;
         assert!(self.regions.iter().all(is_own), "a region was exchanged without `replace`");
+        assert!(!self.regions.iter().any(Region::is_in_attempt), "an attempt is under way");
     }
 
     /// Shows the current state to readers that pin from now on.
@@ -231,6 +232,16 @@ impl<M> Writer<M> {
         let held = self.head.hold(self.number, Version { is_held: true, ..*version });
         self.go_on();
         held
+    }
+
+    /// Begins a change of a region that calls [`Region::ensure_step`] for each record, and ends
+    /// with [`Region::keep_attempt`] or [`Region::abandon_attempt`]. Until then the writer must
+    /// not be used in any other way.
+    #[cold]
+    pub fn begin_attempt(&mut self, region: usize) {
+        self.assert_own_regions();
+        self.go_on();
+        self.regions[region].begin_attempt();
     }
 
     #[inline(always)]

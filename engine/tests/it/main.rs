@@ -45,6 +45,8 @@ mod schema_change;
 mod scripts;
 mod searches;
 #[cfg(target_os = "linux")]
+mod shortage;
+#[cfg(target_os = "linux")]
 mod small_machines;
 mod support;
 mod threads;

@@ -83,7 +83,7 @@ fn under_a_limit_of_addresses_a_database_leaves_some_to_its_program() {
 }
 
 /// A figure of `/proc/self/status`, bytes.
-fn status(name: &str) -> u64 {
+pub(crate) fn status(name: &str) -> u64 {
     let status = fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix(name)).unwrap();
     line.split_whitespace().next().unwrap().parse::<u64>().unwrap() << 10

@@ -47,7 +47,7 @@ impl Region {
     /// If a change is under way, a part is used twice or does not exist, or clustered records are
     /// separated from their index. Nothing has changed then.
     pub fn assemble(&mut self, assemblies: &[Assembly]) {
-        assert!(!self.undo.is_on, "a change of the shown tables is under way");
+        assert!(!self.is_changing(), "a change of the shown tables is under way");
         let (mut tables, mut indexes, mut used) = (Vec::new(), Vec::new(), BTreeSet::new());
         let mut claim = |origin: Origin, part: Part| {
             assert!(used.insert((origin, part)), "{part:?} of {origin:?} is used twice");

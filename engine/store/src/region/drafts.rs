@@ -44,7 +44,7 @@ impl Region {
     ///
     /// If a change is under way.
     pub fn with_drafts<R>(&mut self, work: impl FnOnce(&mut Drafts<'_>) -> R) -> R {
-        assert!(!self.undo.is_on, "a change of the shown tables is under way");
+        assert!(!self.is_changing(), "a change of the shown tables is under way");
         if self.aside.tables.is_empty() {
             self.aside.birth = self.space.version();
         }

@@ -31,7 +31,9 @@ impl Rows {
             return true;
         }
         let head = head(space.segment(), spot.page);
-        let fits = head.rows == PLACES && head.row_bytes == rounded(ROW_HEADER_BYTES + image.len());
+        let fits = space.writes_in_place()
+            && head.rows == PLACES
+            && head.row_bytes == rounded(ROW_HEADER_BYTES + image.len());
         if fits {
             self.write_in_place(space, id, (spot, head), creation, image.len() as u32, image);
         }
