@@ -24,6 +24,10 @@ const MEMORY_PERCENT: u128 = 90;
 /// The rest of a sentence about a node whose event loop has finished.
 const HAS_STOPPED: &str = "has stopped and cannot commit. Its log has the reason";
 
+/// The rest of a sentence about a node that waits for memory.
+pub(crate) const OUT_OF_MEMORY: &str = "cannot apply commits: it is out of memory, and keeps \
+    trying. Free memory or raise its limits (`ulimit -v`, `ulimit -d`, `memory`)";
+
 /// Something that an operator should look at.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

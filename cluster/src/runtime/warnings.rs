@@ -41,6 +41,7 @@ impl Runtime {
         let (noted, found) = (&self.checkups.noted, &mut health.warnings);
         found.extend(noted.while_forming.clone().filter(|_| self.stamp.0 == 0));
         found.extend(noted.dropped_commits.clone());
+        found.extend(self.replica.memory_warning());
         found.extend(self.clock_warnings());
         found.extend(self.runner.overrun().filter(|_| health.hindrance.is_none()));
         let transport = self.transport.as_ref();

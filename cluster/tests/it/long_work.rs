@@ -114,6 +114,35 @@ fn a_leader_whose_work_never_ends_loses_the_lead() {
 }
 
 #[test]
+fn a_node_without_memory_shows_nothing_of_a_commit_says_so_and_tries_again() {
+    for is_leader in [false, true] {
+        let (mut mini, leader, follower) = working();
+        let (short, other) = if is_leader { (leader, follower) } else { (follower, leader) };
+        mini.submit(other, &large("a"));
+        let mut tries = 0;
+        for _ in 0..500 {
+            if let Some(failed) = mini.nodes[short].job.as_ref().and_then(|it| it.without_memory())
+            {
+                (mini.nodes[short].job, tries) = (None, tries + 1);
+                mini.step(short, Input::Worked(failed));
+            }
+            (0..3).for_each(|node| mini.finish_job(node));
+            mini.run(20);
+        }
+        assert!((5..20).contains(&tries), "{tries} tries");
+        assert_ne!(mini.leader(), Some(short));
+        mini.commit(other, "next");
+        assert!(!mini.nodes[short].knows(&large("a")) && !mini.nodes[short].knows("next"));
+        assert!(mini.nodes[short].replica.memory_warning().is_some());
+        mini.run_until("the next try", |mini| mini.nodes[short].job.is_some());
+        work_slowly(&mut mini, 10);
+        assert!(mini.nodes[short].knows(&large("a")) && mini.nodes[short].knows("next"));
+        assert!(mini.nodes[short].replica.memory_warning().is_none());
+        mini.commit(short, "last");
+    }
+}
+
+#[test]
 fn a_follower_that_cannot_apply_takes_only_a_bounded_backlog() {
     let mut mini = Mini::start_with(&[1, 1, 1], |settings| settings.log_keep_bytes = 4_000);
     mini.hold_jobs(100);

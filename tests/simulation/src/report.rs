@@ -172,6 +172,8 @@ pub struct Report {
     pub jobs: u64,
     /// Jobs that took half an election timeout or more.
     pub long_jobs: u64,
+    /// Jobs that applied nothing for lack of memory.
+    pub jobs_without_memory: u64,
     /// Expired records, counted on each node.
     pub expired: u64,
     /// Acknowledged writes to the class with derived keys.
@@ -400,7 +402,7 @@ impl Report {
             "replays" | "links_ended" | "half_open" | "cuts" => 100,
             "early_commits" | "leader_changes" | "odd_messages" => 100,
             "conflicts" | "losers_seen" | "partitions" | "crashes" | "images_cut" => 50,
-            "held_up" => 20,
+            "held_up" | "jobs_without_memory" => 20,
             "jumps" | "bursts" | "doubles" | "chains" | "doubles_refused" => 20,
             "truncations" | "early_commits_ahead" | "in_doubt" | "no_quorum" | "pauses" => 20,
             "vetoes" | "detaches" | "in_doubt_settled" | "long_jobs" => 20,
@@ -445,7 +447,8 @@ impl Report {
         }
         let mut fields = named! {
             seeds events acknowledged conflicts losers_seen jobs long_jobs no_quorum in_doubt
-            in_doubt_committed in_doubt_settled fresh_reads everywhere not_everywhere
+            jobs_without_memory in_doubt_committed in_doubt_settled fresh_reads everywhere
+            not_everywhere
             outcomes_fenced calls_done batches_lost resubmissions repeats duplicates leader_changes
             truncations early_commits_ahead early_commits crashes leader_crashes partitions
             lone_links pauses vetoes detaches cuts odd_messages images images_broken images_resumed

@@ -3,6 +3,7 @@
 //! The simulation's transactions are tiny, so its replicas get a tiny limit for one step. Then some
 //! or most transactions go the way of a large one. A job runs either as soon as it is given or just
 //! before its result comes back, since a real one changes the engine at any moment in between.
+//! Now and then a node has no memory for a while, and its jobs apply nothing.
 
 use quorate_kit::Random;
 use quorate_replica::replica::{Input, Job, Worked};
@@ -25,6 +26,8 @@ pub(crate) struct Effort {
     pub(crate) step_us: u64,
     /// One job of so many is long.
     long_every: u64,
+    /// The slot that last ran out of memory, and until when.
+    shortage: (usize, u64),
 }
 
 /// A job on its way.
@@ -40,7 +43,14 @@ impl Effort {
         let step_us = *rng.pick(&STEPS_US);
         // Few jobs are left with the greatest limit: the schema changes.
         let long_every = if step_us > 1_000 { 2 } else { *rng.pick(&[100, 400, 2_000]) };
-        Self { rng, step_us, long_every }
+        Self { rng, step_us, long_every, shortage: (0, 0) }
+    }
+
+    fn lacks_memory(&mut self, slot: usize, now: u64) -> bool {
+        if self.rng.below(2 * self.long_every) == 0 {
+            self.shortage = (slot, now + self.rng.below(LONG_MS));
+        }
+        self.shortage.0 == slot && now < self.shortage.1
     }
 
     fn time_of(&mut self, job: &Job, is_calm: bool) -> u64 {
@@ -64,8 +74,13 @@ impl World {
         let wait = if self.is_on_trial() { wait.min(2) } else { wait };
         self.report.jobs += u64::from(!job.is_rest());
         self.report.long_jobs += u64::from(wait >= LONG_MS / 10);
-        let working = match self.effort.rng.below(2) {
-            0 => Working::Due(job),
+        let may_fail = !self.calm && self.mix.core.is_empty() && !self.is_on_trial();
+        let failed =
+            job.without_memory().filter(|_| may_fail && self.effort.lacks_memory(slot, self.now));
+        self.report.jobs_without_memory += u64::from(failed.is_some());
+        let working = match (failed, self.effort.rng.below(2)) {
+            (Some(failed), _) => Working::Done(failed),
+            (_, 0) => Working::Due(job),
             _ => Working::Done(job.run(&process.database.applier())),
         };
         self.note(|| format!("node {slot} works for {wait} ms"));

@@ -36,6 +36,8 @@ struct Loan {
     used_bytes: u64,
     /// From the beginning of the work until it is overdue; none for a mere rest.
     time: Option<Range<Ticks>>,
+    /// The driver gets no job before this time.
+    pause_end: Option<Ticks>,
 }
 
 /// The time within which work of this estimate that begins now has to end.
@@ -101,7 +103,22 @@ impl Engine {
         assert!(!self.is_lent(), "the engine is lent twice");
         let (applied, used_bytes) = (self.applied(), self.used_bytes());
         let time = effort_us.map(|effort_us| time_for(now, effort_us));
-        self.loan = Some(Loan { applied, used_bytes, time });
+        self.loan = Some(Loan { applied, used_bytes, time, pause_end: None });
+    }
+
+    /// Leaves the engine alone for this long. A rest must follow.
+    pub(super) fn pause(&mut self, now: Ticks, pause_ms: Ticks) {
+        self.lend(now, None);
+        self.loan.as_mut().expect("it was just lent").pause_end = Some(now + pause_ms);
+    }
+
+    pub(super) fn pause_end(&self) -> Option<Ticks> {
+        self.loan.as_ref()?.pause_end
+    }
+
+    /// True once for each pause that is over.
+    pub(super) fn end_pause(&mut self, now: Ticks) -> bool {
+        self.loan.as_mut().is_some_and(|loan| loan.pause_end.take_if(|end| now >= *end).is_some())
     }
 
     pub(super) fn take_back(&mut self) {

@@ -78,6 +78,15 @@ impl Job {
         self.effort_us.is_none()
     }
 
+    /// For simulations: the result if the engine had no memory. None if the job applies nothing.
+    pub fn without_memory(&self) -> Option<Worked> {
+        Some(Worked(Box::new(match *self.task {
+            Task::Apply { .. } => Finished::Applied(Err(Malformed::NO_MEMORY)),
+            Task::SchemaChange { .. } => Finished::SchemaChanged(Err(EvolveError::Memory)),
+            _ => return None,
+        })))
+    }
+
     /// Does the work, in any thread. `applier` is that of the replica.
     pub fn run(self, applier: &Applier) -> Worked {
         Worked(Box::new(match *self.task {

@@ -519,6 +519,7 @@ impl Replica {
     }
 
     fn tick(&mut self, random: u64) {
+        self.node.look_at_pause();
         // A peer that has missed the end of a trouble would refuse commits for ever.
         if self.node.now >= self.node.disk_due_at {
             self.tell_of_disk();

@@ -15,6 +15,9 @@ use super::rollback::loss;
 use super::{Replica, Stage};
 use crate::epoch::Epoch;
 use crate::error::{ClusterError, contradicted};
+use crate::health::Warning;
+use crate::problem_kind::ProblemKind;
+use crate::problems::OUT_OF_MEMORY;
 use crate::reason::{Nodes, QuorumReason};
 use crate::status::ClusterStatus;
 
@@ -332,6 +335,12 @@ impl Replica {
         reasons
     }
 
+    /// The warning of a node that waits for memory.
+    pub fn memory_warning(&self) -> Option<Warning> {
+        let is_short = matches!(&self.stage, Stage::Member(member) if member.is_out_of_memory());
+        is_short.then(|| Warning::new(ProblemKind::Memory, OUT_OF_MEMORY.to_owned()))
+    }
+
     /// What this member lacks for a quorum.
     fn waits_for_quorum(&self, member: &Member) -> Vec<(NodeId, Message)> {
         let own = self.node_id();
@@ -377,7 +386,11 @@ impl Replica {
         let step = |is_open: bool, what: &str| is_open.then(|| Message::new(what));
         let steps = [
             step(!view.is_current(), "a leader and the latest log entries"),
-            step(member.is_overdue(), "a large commit or schema change to finish (it is overdue)"),
+            step(member.is_out_of_memory(), "memory to apply a commit"),
+            step(
+                member.is_overdue() && !member.is_out_of_memory(),
+                "a large commit or schema change to finish (it is overdue)",
+            ),
             step(
                 node.rollback.would_be_doubted(),
                 "its disk to record that the node has caught up",

@@ -42,13 +42,14 @@ const WORKERS_MAX: usize = 100;
 const WARNINGS: u8 = 4;
 
 /// The kinds of warnings, by their numbers. One with an unknown number is passed over.
-const WARNING_KINDS: [ProblemKind; 6] = [
+const WARNING_KINDS: [ProblemKind; 7] = [
     ProblemKind::WrongAddress,
     ProblemKind::Restart,
     ProblemKind::SetAside,
     ProblemKind::Clock,
     ProblemKind::Procedures,
     ProblemKind::Backup,
+    ProblemKind::Memory,
 ];
 
 /// The byte before the arbiter, which follows the warnings. Earlier releases stop reading here.

@@ -1,6 +1,7 @@
 //! The guest's copy of the data: images are built beside it and replace it, commits are applied.
 //!
-//! A schema change converts the copy. The commits that arrive meanwhile wait in a backlog.
+//! A schema change converts the copy. The commits that arrive meanwhile wait in a backlog. So do
+//! those behind a commit that lacks memory, until it gets some.
 //!
 //! Nothing from the node is trusted. After an error the copy is a state that the cluster had, and
 //! the receiver gives up the connection; after [`TooSmall`] it gives up the visit.
@@ -12,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use quorate_engine::{Applier, ImageBuilder, ImageError, Index, dictionary_digest};
 use quorate_schema::Dictionary;
+use tracing::warn;
 
 use super::conversion::{Conversion, SchemaChange};
 use super::error::TooSmall;
@@ -26,6 +28,9 @@ const BACKLOG_BYTES_MAX: usize = 64 << 20;
 /// The backlog is applied for this long before the guest's thread turns to its other work.
 const SLICE: Duration = Duration::from_millis(50);
 
+/// The pause before a commit that lacked memory is tried again.
+const MEMORY_PAUSE: Duration = Duration::from_millis(500);
+
 /// The data of a guest, and the changes that it has received and not applied yet.
 pub(super) struct Copy {
     applier: Applier,
@@ -34,6 +39,8 @@ pub(super) struct Copy {
     /// The steps behind a conversion, each with its share of `backlog_bytes`.
     backlog: VecDeque<(Step, usize)>,
     backlog_bytes: usize,
+    /// The first step of the backlog has lacked memory, and waits until then.
+    retry_at: Option<Instant>,
 }
 
 /// A change that follows the image.
@@ -60,7 +67,14 @@ pub(super) fn parse(ddl: &str) -> io::Result<Dictionary> {
 impl Copy {
     pub(super) fn new(applier: Applier) -> Self {
         let backlog = VecDeque::new();
-        Self { applier, stage: Stage::Waiting, conversion: None, backlog, backlog_bytes: 0 }
+        Self {
+            applier,
+            stage: Stage::Waiting,
+            conversion: None,
+            backlog,
+            backlog_bytes: 0,
+            retry_at: None,
+        }
     }
 
     /// Makes all applied commits visible, and returns the visible log index.
@@ -86,6 +100,7 @@ impl Copy {
         self.conversion = None;
         self.backlog = VecDeque::new();
         self.backlog_bytes = 0;
+        self.retry_at = None;
     }
 
     /// Returns the stored names that the chosen classes have in this image, if the guest has any.
@@ -158,6 +173,9 @@ impl Copy {
         }
         let end = Instant::now() + SLICE;
         while Instant::now() < end {
+            if self.retry_at.is_some_and(|at| Instant::now() < at) {
+                return Ok(false);
+            }
             self.switch_if_prepared()?;
             let next = self.conversion.is_none().then(|| self.backlog.pop_front()).flatten();
             let Some((step, bytes)) = next else { return Ok(false) };
@@ -176,7 +194,9 @@ impl Copy {
             return self.perform(step);
         }
         if self.backlog_bytes > BACKLOG_BYTES_MAX {
-            return Err(io::Error::other("too many commits arrived during a schema change"));
+            return Err(io::Error::other(
+                "too many commits arrived during a schema change or a lack of memory",
+            ));
         }
         let bytes = content_bytes + size_of::<(Step, usize)>();
         self.backlog_bytes += bytes;
@@ -186,7 +206,7 @@ impl Copy {
 
     fn perform(&mut self, step: Step) -> io::Result<()> {
         match step {
-            Step::Commit(index, write_set) => self.apply(index, &write_set),
+            Step::Commit(index, write_set) => self.apply(index, write_set),
             Step::Reach(index) => self.skip_to(index),
             Step::SchemaChange(schema_change) => {
                 self.skip_to_before(schema_change.index)?;
@@ -208,12 +228,21 @@ impl Copy {
         self.expect_room(self.applier.used_bytes())
     }
 
-    fn apply(&self, index: Index, write_set: &[u8]) -> io::Result<()> {
+    fn apply(&mut self, index: Index, write_set: Arc<[u8]>) -> io::Result<()> {
         self.skip_to_before(index)?;
         let applied = match self.applier.database().chosen_classes() {
-            Some(_) => self.applier.apply_part(index, write_set),
-            None => self.applier.apply(index, write_set),
+            Some(_) => self.applier.apply_part(index, &write_set),
+            None => self.applier.apply(index, &write_set),
         };
+        let has_waited = self.retry_at.take().is_some();
+        if let Some(error) = applied.err().filter(|error| error.is_no_memory()) {
+            if !has_waited {
+                warn!(%error, "the guest cannot apply commits, and keeps trying");
+            }
+            self.retry_at = Some(Instant::now() + MEMORY_PAUSE);
+            self.backlog.push_front((Step::Commit(index, write_set), 0));
+            return Ok(());
+        }
         applied.map_err(io::Error::other)?;
         self.expect_room(self.applier.used_bytes())
     }
@@ -305,6 +334,34 @@ mod tests {
         finish(&mut copy).unwrap();
         assert_eq!(copy.publish(), index.next());
         assert_eq!(copy.applier.state_hash(), node.state_hash());
+    }
+
+    #[test]
+    #[cfg(feature = "planted-bugs")]
+    fn a_commit_that_lacks_memory_waits_with_those_behind_it() {
+        quorate_kit::in_own_process(|| {
+            let ddl = "declare database d; class A { string text; list; };";
+            let capture = Arc::new(quorate_kit::doubles::Capture::default());
+            let [node, guest] = [(); 2].map(|()| {
+                Database::open_with(
+                    "d",
+                    parse(ddl).unwrap(),
+                    DatabaseParams::default(),
+                    capture.clone(),
+                )
+                .unwrap()
+            });
+            let mut copy = Copy { stage: Stage::Following, ..Copy::new(guest.applier()) };
+            node.transact(Isolation::Snapshot, |tx| tx.insert_values("A", &[("text", "a".into())]))
+                .unwrap_err();
+            quorate_engine::refuse_memory(0..u64::MAX);
+            copy.commit(Index(1), capture.take().unwrap().write_set).unwrap();
+            copy.reach(Index(2)).unwrap();
+            assert_eq!((copy.catch_up().unwrap(), copy.publish()), (false, Index(0)));
+            quorate_engine::refuse_memory(0..0);
+            finish(&mut copy).unwrap();
+            assert!(copy.publish() == Index(2) && copy.applier.used_bytes() > 0);
+        });
     }
 
     #[test]

@@ -163,14 +163,18 @@ impl Member {
         let upkeep_us = node.applier.upkeep_us();
         let mut applying = Applying { early, finished, done, upkeep_us, job: None };
         let before = (node.counters.applied, node.applier.applied());
+        let mut lacks_memory = false;
         while self.applied_entry < upto && applying.job.is_none() {
             let entry = self.core.entry(self.applied_entry.next()).cloned();
             let entry = entry.expect("the log holds the committed entries");
             assert_eq!(entry.index, self.applied_entry.next(), "entries are applied in order");
             if let Err(malformed) = self.apply_entry(node, &entry, &mut applying) {
-                return self.fail(malformed);
+                lacks_memory = malformed.is_no_memory() && node.applier.takes_jobs();
+                if !lacks_memory {
+                    return self.fail(malformed);
+                }
             }
-            if applying.job.is_some() {
+            if applying.job.is_some() || lacks_memory {
                 break;
             }
             (self.applied_entry, self.applied_term) = (entry.index, entry.term);
@@ -201,6 +205,8 @@ impl Member {
         self.compact(node);
         if let Some(job) = applying.job {
             node.start(job);
+        } else if lacks_memory {
+            self.wait_for_memory(node);
         }
     }
 
@@ -262,6 +268,7 @@ impl Member {
                     }
                     self.apply_item(node, (index, item), finished, &mut applying.done)?;
                     self.work.items_applied += 1;
+                    self.end_shortage();
                 }
                 Ok(())
             }

@@ -44,6 +44,7 @@ mod reach;
 mod reads;
 mod requests;
 mod schema_change;
+mod shortage;
 mod storing;
 mod succession;
 mod transfer;

@@ -19,9 +19,13 @@ use super::super::message::PeerMessage;
 use super::super::node::Node;
 use super::super::schema_change::Conversion;
 use super::Member;
+use super::shortage::Shortage;
 
 /// How often a leader tells its followers that long work goes on, ms.
 const TELL_MS: Ticks = 100;
+
+/// The backlog of a node that waits for memory: a part of what the store leaves to the process.
+const SHORT_BACKLOG_BYTES: usize = 256 << 10;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -42,6 +46,7 @@ pub(super) struct Work {
     /// A job has just prepared the images.
     are_images_prepared: bool,
     is_overdue: bool,
+    pub(super) shortage: Option<Shortage>,
     /// The time of long work is counted up to here.
     counted_at: Ticks,
     told_at: Ticks,
@@ -75,6 +80,13 @@ impl Node {
     pub(super) fn start(&mut self, job: Job) {
         self.applier.lend(self.now, job.effort_us);
         self.output(Output::Work(job));
+    }
+
+    /// If the engine's pause is over, asks the driver to give it back.
+    pub(in super::super) fn look_at_pause(&mut self) {
+        if self.applier.end_pause(self.now) {
+            self.output(Output::Work(Job::rest()));
+        }
     }
 }
 
@@ -122,7 +134,8 @@ impl Member {
             self.work.told_at = node.now;
             node.broadcast(&PeerMessage::Working);
         }
-        let is_overdue = node.applier.time_of_work().is_some_and(|time| node.now >= time.end);
+        let is_overdue = node.applier.time_of_work().is_some_and(|time| node.now >= time.end)
+            || self.is_out_of_memory();
         if std::mem::replace(&mut self.work.is_overdue, is_overdue) != is_overdue {
             self.veto(node, node.vetoed || node.rollback.is_suspect());
         }
@@ -136,7 +149,8 @@ impl Member {
     /// When the engine's work has to be counted again, or becomes overdue.
     pub(super) fn work_deadline(&self, node: &Node) -> Ticks {
         let time = node.applier.time_of_work().filter(|_| !self.work.is_overdue);
-        time.map_or(NEVER, |time| time.end.min(self.work.counted_at.max(time.start) + TELL_MS))
+        let pause_end = node.applier.pause_end().unwrap_or(NEVER);
+        time.map_or(pause_end, |time| time.end.min(self.work.counted_at.max(time.start) + TELL_MS))
     }
 
     /// True if long work goes on here, and is not overdue.
@@ -186,7 +200,10 @@ impl Member {
     }
 
     fn has_room(&self, node: &Node) -> bool {
-        !node.applier.is_lent() || self.work.backlog_bytes < node.settings.log_keep_bytes
+        let spare_bytes =
+            if self.work.shortage.is_some() { SHORT_BACKLOG_BYTES } else { usize::MAX };
+        !node.applier.is_lent()
+            || self.work.backlog_bytes < node.settings.log_keep_bytes.min(spare_bytes)
     }
 
     /// Whether a fence has settled this local request before it came. If the engine is lent, the

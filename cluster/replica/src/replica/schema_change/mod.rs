@@ -247,9 +247,7 @@ impl SchemaChanges {
                 self.has_dropped |= !wanted.is_as_stored();
                 Ok(Some(Effect::Adopt(Box::new(next))))
             }
-            Err(EvolveError::Memory) => {
-                Err(malformed("not enough memory to copy all records for a schema change"))
-            }
+            Err(EvolveError::Memory) => Err(Malformed::NO_MEMORY),
             Err(error) => {
                 self.note_refusal(&wanted, &error);
                 let is_own = node.lineage.judge(&node.brought) == Verdict::Wants(Box::new(wanted));
