@@ -49,7 +49,7 @@ struct Gated {
 }
 
 impl Callbacks {
-    fn new(read: OnRead, swap: OnSwap, context: *mut c_void) -> Answer<Self> {
+    pub(crate) fn new(read: OnRead, swap: OnSwap, context: *mut c_void) -> Answer<Self> {
         read.ok_or_else(|| null("read"))?;
         swap.ok_or_else(|| null("swap"))?;
         Ok(Self { read, swap, context: Context::new(context) })

@@ -81,6 +81,16 @@ typedef struct {
 MCO_RET mco_cluster_db_open(const char *name, mco_dictionary_h dictionary,
                             const mco_device_t *devices, mco_size_t count,
                             const mco_db_params_t *params, const mco_cluster_params_t *cluster);
+// Quorate's own: mco_cluster_db_open with a tie-breaker, so that either of two nodes can continue
+// alone. The functions are those of quorate_options_tie_breaker in quorate.h. A thread of the
+// library calls them until mco_db_close returns, also after mco_cluster_attach.
+MCO_RET quorate_mco_pair_open(const char *name, mco_dictionary_h dictionary,
+                              const mco_device_t *devices, mco_size_t count,
+                              const mco_db_params_t *params, const mco_cluster_params_t *cluster,
+                              int (*on_read)(void *buffer, size_t room, void *context),
+                              int (*on_swap)(const void *expected, size_t expected_size,
+                                             const void *wanted, size_t wanted_size, void *context),
+                              void *context);
 // Blocks until this node has stopped or is detached.
 MCO_RET mco_cluster_listen(mco_db_h db);
 // Blocks until all live nodes have called it.

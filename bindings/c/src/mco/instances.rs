@@ -15,6 +15,7 @@ use super::events::Events;
 use super::sessions::Session;
 use super::write_lock::WriteLock;
 use crate::border::on_helper_thread;
+use crate::gate::Gate;
 use crate::objects::object;
 use crate::pointers::{Out, string};
 use crate::results::{Answer, Failure};
@@ -41,6 +42,8 @@ pub(super) struct Instance {
     pub(super) write_lock: WriteLock,
     pub(super) events: Events,
     pub(super) node: Mutex<Option<Arc<Node>>>,
+    /// That of the tie-breaker, whose context the program may free after the close.
+    pub(super) gate: Gate,
 }
 
 impl Instance {
@@ -66,6 +69,7 @@ impl Instance {
             write_lock,
             events: Events::default(),
             node: Mutex::new(None),
+            gate: Gate::default(),
         });
         all.push(Arc::clone(&new));
         Ok(new)
@@ -157,6 +161,7 @@ impl Instance {
 
     /// Gives up the name.
     pub(super) fn leave(&self) {
+        self.gate.shut();
         ALL.lock().retain(|other| !std::ptr::eq(&**other, self));
     }
 }

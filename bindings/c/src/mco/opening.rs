@@ -1,6 +1,6 @@
 //! Turns devices and parameters into the library's options, and opens databases.
 
-use std::ffi::{CStr, c_char, c_int};
+use std::ffi::{CStr, c_char, c_int, c_void};
 use std::path::Path;
 
 use quorate::message::Worded as _;
@@ -19,6 +19,7 @@ use super::instances::Instance;
 use super::node_params::NodeParams;
 use super::runtime_options::has_detached_writes;
 use super::write_lock::WriteLock;
+use crate::arbiters::{Callbacks, OnRead, OnSwap};
 use crate::border::on_helper_thread;
 use crate::errors::in_mco;
 use crate::pointers::{array, given, null, string, utf8};
@@ -66,6 +67,7 @@ pub(super) struct Plan {
     schema: String,
     pub(super) options: Options,
     pub(super) is_shared: bool,
+    tie_breaker: Option<Callbacks>,
 }
 
 /// The text in an array that is filled only up to its zero.
@@ -167,7 +169,7 @@ impl Plan {
         if params.max_connections > 0 {
             options.database.max_connections = params.max_connections;
         }
-        Ok(Plan { schema, options, is_shared })
+        Ok(Plan { schema, options, is_shared, tie_breaker: None })
     }
 
     /// `open` gets the final options. No other process can connect before it has returned.
@@ -181,9 +183,16 @@ impl Plan {
         }
         let texts = std::env::var_os("QUORATE_OPTIONS").unwrap_or_default();
         let texts = utf8(texts.as_encoded_bytes(), "QUORATE_OPTIONS")?.split_whitespace();
-        let options = crate::params::apply(self.options, texts).map_err(|why| {
+        let mut options = crate::params::apply(self.options, texts).map_err(|why| {
             Failure::new(E_ILLEGAL_PARAM, format_args!("QUORATE_OPTIONS: {}", why.message()))
         })?;
+        if let (Some(callbacks), Some(cluster)) = (self.tie_breaker, &mut options.cluster)
+            && cluster.arbiter.replace(callbacks.behind(&instance.gate)).is_some()
+        {
+            let why = "not opened: the node has both a tie-breaker and an arbiter";
+            let failure = refused(E_CLUSTER_INVALID_PARAMETER, why);
+            return Err(failure.advise("Remove `arbiter` from QUORATE_OPTIONS"));
+        }
         let database = open(Dictionary::parse(&self.schema).map_err(Failure::value)?, options)?;
         growth::prepare(instance, &database);
         database.admit_workers().map_err(|why| not_opened(why.into()))?;
@@ -271,8 +280,33 @@ unsafe extern "C" fn quorate_mco_cluster_db_open(
                 given(cluster, "cluster")?,
             )
         };
-        let settings = cluster.settings()?;
-        has_detached_writes()?; // a wrong value shows now, not in the emergency
-        opening(name, false, |instance| Node::open(instance, plan, settings, None))
+        open_node(name, plan, cluster)
     })
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_pair_open(
+    name: *const c_char,
+    schema: *const c_char,
+    devices: *const Device,
+    count: usize,
+    params: *const Params,
+    cluster: Option<&NodeParams>,
+    read: OnRead,
+    swap: OnSwap,
+    context: *mut c_void,
+) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        let (name, mut plan) =
+            unsafe { (string(name, "name")?, Plan::new(schema, devices, count, params)?) };
+        plan.tie_breaker = Some(Callbacks::new(read, swap, context)?);
+        open_node(name, plan, cluster.ok_or_else(|| null("cluster"))?)
+    })
+}
+
+fn open_node(name: &str, plan: Plan, cluster: &NodeParams) -> Answer {
+    let settings = cluster.settings()?;
+    has_detached_writes()?; // a wrong value shows now, not in the emergency
+    opening(name, false, |instance| Node::open(instance, plan, settings, None))
 }
