@@ -65,6 +65,19 @@ def test_every_size_opens_a_cluster(value: int, caplog: pytest.LogCaptureFixture
     assert (f"clusterSendBuf is {value}" in caplog.text) == (value != 0)
 
 
+def test_a_quorum_callback_without_a_result_makes_no_objection() -> None:
+    asked: list[list[int]] = []
+    addresses = free_addresses(2)
+    nodes = [params(addresses, node, quorumCallback=asked.append) for node in range(2)]
+    for db in in_parallel(opened, nodes):
+        db.close()
+    assert asked
+    for node in nodes:
+        node.nwparams, node.quorumCallback = {"connectTimeout": 1000}, lambda _: False
+    with pytest.raises(exdb.OpenError):
+        in_parallel(opened, nodes)
+
+
 def test_attributes_count_when_the_database_is_opened() -> None:
     cluster = params(free_addresses(1))
     cluster.nodeId = 7

@@ -65,6 +65,7 @@ from ._exdb.cluster import (
     network_options,
     notifier,
     size_options,
+    voter,
 )
 from ._exdb.constants import (
     COMPARISONS,
@@ -234,7 +235,8 @@ def load_dictionary(
 class ClusterParams:
     """The settings that make a database a node of a cluster. ``notifyCallback(code, node)`` is
     called with 0 when a node is connected and 1 when it is not any more;
-    ``quorumCallback(ids of neighbours)`` may forbid this node to take part.
+    ``quorumCallback(ids of neighbours)`` may forbid this node to take part by returning False.
+    None makes no objection.
 
     The arguments are attributes, which are read when the database is opened. A size or time outside
     the supported range is then clamped, with a warning in the log."""
@@ -251,7 +253,7 @@ class ClusterParams:
         sync_msg_objects: int = 100,
         sync_msg_size: int = 0,
         notifyCallback: Callable[[int, NodeInfo], object] | None = None,
-        quorumCallback: Callable[[list[int]], bool] | None = None,
+        quorumCallback: Callable[[list[int]], bool | None] | None = None,
         clusterSendBuf: int = 0,
         clusterRecvBuf: int = 0,
         mode_mask: int = 0,
@@ -279,7 +281,8 @@ class ClusterParams:
         options = network_options(self.nwparams or {}, notes)
         options |= size_options({name: getattr(self, name) for name in SIZES}, self.window, notes)
         options |= {"nw_type": nwtype, "debug_output": bool(self.mode_mask & DEBUG_OUTPUT)}
-        options["quorum_callback"] = self.quorumCallback
+        if self.quorumCallback is not None:
+            options["quorum_callback"] = voter(self.quorumCallback)
         if self.notifyCallback is not None:
             options["notify_callback"] = notifier(self.notifyCallback)
         nodes = [(node.addr, node.qrank) for node in self.nodes]

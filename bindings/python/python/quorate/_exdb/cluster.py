@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from .._functions import plain
+from .._functions import is_deferred, plain
 from .ranges import Range, whole
 from .tls import known, tls_options
 
@@ -148,3 +148,15 @@ def notifier(callback: Callable[[int, NodeInfo], object]) -> Callable[..., None]
             callback(codes[event], NodeInfo(addr, qrank, node_id))
 
     return notify
+
+
+def voter(callback: Callable[[list[int]], object]) -> Callable[[list[int]], object]:
+    """A ``quorumCallback`` as the library calls it. One that only logs makes no objection."""
+    if is_deferred(callback) or not callable(callback):
+        return callback  # a wrapper would hide the mistake
+
+    def vote(neighbours: list[int]) -> object:
+        answer = callback(neighbours)
+        return True if answer is None else answer
+
+    return vote
