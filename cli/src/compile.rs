@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use encoding_rs::UTF_8;
 use quorate::schema::MAX_DDL_BYTES;
 use quorate::{NewFile, SchemaErrors};
-use quorate_schema_compile::{CompileError, File, Files, Language, compile_with_includes};
+use quorate_schema_compile::{
+    CompileError, File, Files, Language, NOT_UTF8, compile_with_includes,
+};
 
 use crate::{SUCCESS, output};
 
@@ -34,6 +36,21 @@ pub(crate) struct CompileOptions {
     /// With --language extremedb: let text fields hold any bytes, not only UTF-8
     #[arg(long)]
     bytes: bool,
+    /// With --language extremedb: define a macro, by default as 1
+    #[arg(short = 'D', long, value_name = "NAME[=VALUE]", value_parser = definition)]
+    define: Vec<String>,
+    /// With --language extremedb: also look for included files in this directory
+    #[arg(short = 'I', long, value_name = "DIR")]
+    include_dir: Vec<PathBuf>,
+}
+
+/// The text behind a `#define` that means the same.
+fn definition(given: &str) -> Result<String, &'static str> {
+    let (name, value) = given.split_once('=').unwrap_or((given, "1"));
+    let is_name = name.starts_with(|it: char| !it.is_ascii_digit())
+        && name.chars().all(|it| it.is_alphanumeric() || it == '_');
+    let is_valid = is_name && !value.contains('\n');
+    is_valid.then(|| format!("{name} {value}")).ok_or("write NAME or NAME=VALUE, on one line")
 }
 
 #[derive(clap::ValueEnum, Clone, Copy, Debug)]
@@ -74,6 +91,9 @@ fn generate(options: &CompileOptions) -> Result<Vec<File>, String> {
     let language = match (options.language, options.bytes) {
         (Choice::Extremedb, bytes) => Language::ExtremeDb { bytes },
         (_, true) => return Err("error: --bytes needs --language extremedb".to_owned()),
+        _ if !options.define.is_empty() || !options.include_dir.is_empty() => {
+            return Err("error: -D and -I need --language extremedb".to_owned());
+        }
         (Choice::C, _) => Language::C,
         (Choice::Cpp, _) => Language::Cpp,
         (Choice::Python, _) => Language::Python,
@@ -81,7 +101,7 @@ fn generate(options: &CompileOptions) -> Result<Vec<File>, String> {
     let path = options.file.display().to_string();
     let text =
         read_text(&options.file).map_err(|error| format!("error: cannot read {path}: {error}"))?;
-    let compiled = compile_with_includes(&options.file, &text, language, &Disk);
+    let compiled = compile_with_includes(&options.file, &text, language, &Disk(options));
     let compiled = compiled.map_err(|error| match error {
         CompileError::Schema(errors) => {
             errors.render_first(&path, SHOWN_ERRORS) + SchemaErrors::SEE_ALSO
@@ -102,9 +122,9 @@ fn generate(options: &CompileOptions) -> Result<Vec<File>, String> {
 }
 
 /// The files of `#include`.
-struct Disk;
+struct Disk<'o>(&'o CompileOptions);
 
-impl Files for Disk {
+impl Files for Disk<'_> {
     fn read(&self, path: &Path) -> io::Result<String> {
         // A pipe or a device might never end.
         let file = fs::metadata(path)?;
@@ -113,7 +133,20 @@ impl Files for Disk {
                 "not a regular file of at most {MAX_DDL_BYTES} bytes"
             )));
         }
-        read_text(path)
+        let text = match UTF_8.decode(&fs::read(path)?) {
+            (text, _, false) => text.into_owned(),
+            (text, ..) => text.replace('\u{fffd}', NOT_UTF8),
+        };
+        // A C compiler takes the line ends of old Macs, too.
+        Ok(if text.contains('\n') { text } else { text.replace('\r', "\n") })
+    }
+
+    fn folders(&self, beside: &Path) -> Vec<PathBuf> {
+        [&[beside.to_owned()], &self.0.include_dir[..]].concat()
+    }
+
+    fn definitions(&self) -> String {
+        self.0.define.join("\n")
     }
 
     fn identity(&self, path: &Path) -> PathBuf {

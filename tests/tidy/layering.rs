@@ -274,6 +274,7 @@ const LAYERS: &[Layer] = &[
             "quorate-cli",
             "quorate-coordination",
             "quorate-monitor",
+            "quorate-schema-compile",
             "quorate-server",
             "quorate-sql",
             "quorate-sqlite",

@@ -31,12 +31,13 @@ if(NOT TARGET quorate::quorate)
 endif()
 unset(_quorate)
 
-# quorate_compile_schema(TARGET FILE [LANGUAGE c|c++|extremedb] [BYTES])
+# quorate_compile_schema(TARGET FILE [LANGUAGE c|c++|extremedb] [BYTES]
+#                        [DEFINITIONS NAME[=VALUE]...] [INCLUDE_DIRECTORIES DIR...])
 #
 # Adds the code for a schema to a target. The names of the files come from the schema's text, so
 # they are written while CMake configures. It does that again when the schema changes.
 function(quorate_compile_schema target file)
-    cmake_parse_arguments(PARSE_ARGV 2 given BYTES LANGUAGE "")
+    cmake_parse_arguments(PARSE_ARGV 2 given BYTES LANGUAGE "DEFINITIONS;INCLUDE_DIRECTORIES")
     if(DEFINED given_UNPARSED_ARGUMENTS)
         message(FATAL_ERROR "quorate_compile_schema does not take ${given_UNPARSED_ARGUMENTS}")
     elseif(NOT QUORATE_COMMAND)
@@ -50,6 +51,13 @@ function(quorate_compile_schema target file)
     if(given_BYTES)
         list(APPEND options --bytes)
     endif()
+    foreach(definition IN LISTS given_DEFINITIONS)
+        list(APPEND options -D "${definition}")
+    endforeach()
+    foreach(directory IN LISTS given_INCLUDE_DIRECTORIES)
+        get_filename_component(directory "${directory}" ABSOLUTE)
+        list(APPEND options -I "${directory}")
+    endforeach()
     execute_process(COMMAND "${QUORATE_COMMAND}" schema compile "${file}" ${options}
         RESULT_VARIABLE result OUTPUT_VARIABLE written OUTPUT_STRIP_TRAILING_WHITESPACE)
     if(NOT result EQUAL 0)

@@ -87,13 +87,15 @@ def test_a_cluster_grows_and_detached_writes_are_put_aside(small, devices):
 def test_cmake_follows_an_included_file(tmp_path):
     (tmp_path / "CMakeLists.txt").write_text(
         "cmake_minimum_required(VERSION 3.16)\nproject(d C)\nfind_package(quorate REQUIRED)\n"
-        "add_library(d OBJECT)\nquorate_compile_schema(d d.mco LANGUAGE extremedb)\n"
+        "add_library(d OBJECT)\nquorate_compile_schema(d d.mco LANGUAGE extremedb\n"
+        "DEFINITIONS N=2 INCLUDE_DIRECTORIES inc)\n"
         "target_link_libraries(d quorate::mco)\n"
     )
     (tmp_path / "d.mco").write_text('declare database d;\n#include "the sizes.h"\nclass A { F; };')
-    (tmp_path / "the sizes.h").write_text("#define F char<2 * 3> before")
+    (tmp_path / "inc").mkdir()
+    (tmp_path / "inc/the sizes.h").write_text("#define F char<N * 3> before")
     run("cmake", "-B", "out", f"-DCMAKE_PREFIX_PATH={PREFIX}", cwd=tmp_path)
-    (tmp_path / "the sizes.h").write_text("#define F char<2 * 3> after")
+    (tmp_path / "inc/the sizes.h").write_text("#define F char<2 * 3> after")
     run("cmake", "--build", "out", cwd=tmp_path)
     assert "A_after_get" in (tmp_path / "out/quorate-schemas/d/d.h").read_text()
 
@@ -179,6 +181,10 @@ def test_a_node_returns_and_another_is_killed(tmp_path):
 def test_a_commit_in_doubt_among_nodes_without_ranks(tmp_path):
     pair = program(tmp_path, SHOP, "pair.c")
     run(pair, free_address(), free_address(), QUORATE_OPTIONS="commit_limit_ms=500")
+
+
+def test_a_tie_breaker_lets_one_of_two_nodes_continue(tmp_path):
+    run(program(tmp_path, SHOP, "tie_breaker.c"), free_address(), free_address(), cwd=tmp_path)
 
 
 def test_refused_bytes_fail_the_commit_and_stopped_nodes_keep_their_data(tmp_path):

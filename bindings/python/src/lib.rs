@@ -41,6 +41,7 @@ mod nodes;
 mod options;
 mod packed;
 mod prefixes;
+mod preprocessor;
 mod procedures;
 mod progress;
 mod row;
@@ -113,6 +114,8 @@ mod _native {
     use super::members::{
         add_node, recover, remove_node, set_address, set_rank, transfer_leadership,
     };
+    #[pymodule_export]
+    use super::preprocessor::preprocess;
     #[pymodule_export]
     use super::progress::{Position, Progress};
     #[pymodule_export]

@@ -457,6 +457,26 @@ def test_schemas_include_files(tmp_path: Path) -> None:
         exdb.load_dictionary(schema, include_dir=str(tmp_path))
 
 
+@pytest.mark.parametrize("more", ["", "#include <stdint.h>\nint f(void); // Gerät\n"])
+def test_headers_have_the_values_of_c(
+    more: str, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    (tmp_path / "app.h").write_text(f"{more}#define MODE 0644\n#define N 010", "latin-1")
+    schema = '#include "app.h"\ndeclare database d;\nclass A { uint4 m = MODE; char<N> s; list; };'
+    dictionary = exdb.load_dictionary(schema, include_dir=str(tmp_path))
+    assert dictionary.classes["A"].fields["s"] == "char<10>"
+    assert "schema:3: warning: 010 is octal" in caplog.text
+    exdb.init_runtime()
+    db = exdb.open_database("header", dictionary)
+    with db.connect() as con:
+        con.startTransaction(exdb.Transaction.MCO_READ_WRITE)
+        assert con.new("A").m == 0o644
+        con.rollback()
+    db.close()
+    with pytest.raises(quorate.Error, match="schema:3: error: unknown type `uint3`"):
+        exdb.load_dictionary(schema.replace("uint4", "uint3"), include_dir=str(tmp_path))
+
+
 def test_meaningless_options_are_refused_in_one_sentence(db: exdb.Database) -> None:
     schema = exdb.load_dictionary(SCHEMA)
     refused: list[tuple[Callable[[], object], str]] = [

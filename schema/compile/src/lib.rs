@@ -27,7 +27,7 @@ use quorate_schema::{Dictionary, SchemaErrors};
 pub use names::NameError;
 use names::Names;
 #[doc(hidden)]
-pub use preprocess::{Compiled, Files, compile_with_includes};
+pub use preprocess::{Compiled, Files, NOT_UTF8, Preprocessed, compile_with_includes, preprocess};
 
 /// The kind of code to write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,6 +81,14 @@ pub enum CompileError {
 
 /// The files for the schema in `text`, the header first.
 pub fn compile(text: &str, language: Language) -> Result<Vec<File>, CompileError> {
+    compile_beside(text, language, &[])
+}
+
+fn compile_beside(
+    text: &str,
+    language: Language,
+    shared: &[extremedb::SharedEnum],
+) -> Result<Vec<File>, CompileError> {
     let dictionary = match language {
         Language::ExtremeDb { .. } => Dictionary::parse(&extremedb::translated(text, false))?,
         _ => Dictionary::parse(text)?,
@@ -94,7 +102,9 @@ pub fn compile(text: &str, language: Language) -> Result<Vec<File>, CompileError
         Language::C => c::files(&dictionary, text, &mut names),
         Language::Cpp => cpp::files(&dictionary, text, &mut names),
         Language::Python => python::files(&dictionary, text, &mut names),
-        Language::ExtremeDb { bytes } => extremedb::files(&dictionary, text, bytes, &mut names)?,
+        Language::ExtremeDb { bytes } => {
+            extremedb::files(&dictionary, text, bytes, shared, &mut names)?
+        }
     };
     names.finish(text).map(|()| files).map_err(CompileError::Names)
 }

@@ -83,24 +83,54 @@ fn load(name: &str, schema: &Dictionary, options: Options, stream: Stream) -> An
     let disk = options.durability.as_ref();
     let backup = Backup::read_unbuffered(stream, disk.and_then(|disk| disk.key.as_ref()));
     let backup = backup.map_err(not_loaded)?.only_if_it_fits();
-    expect_schema(backup.dictionary(), schema)?;
+    let has_new_defaults = compare_schemas(backup.dictionary(), schema)?;
     let new_folder = disk.map(|disk| disk.folder.clone()).filter(|folder| !folder.exists());
-    Database::restore(name, backup, options).map_err(|error| {
+    let database = Database::restore(name, backup, options.clone()).map_err(|error| {
         let OpenError::Restore(error) = error else { return not_opened(error) };
         // After these errors the folder may be that of another process.
         if !matches!(error, RestoreError::NotEmpty | RestoreError::Durable(_)) {
             // Otherwise the next start would take it for an existing, empty database.
-            let _ = new_folder.map(fs::remove_dir_all);
+            let _ = new_folder.as_ref().map(fs::remove_dir_all);
         }
         not_loaded(error)
-    })
+    })?;
+    if !has_new_defaults {
+        return Ok(database);
+    }
+    with_defaults_of(schema, name, database, options)
+        .inspect_err(|_| drop(new_folder.map(fs::remove_dir_all)))
 }
 
-/// Accepts the data that the program could open on disk without converting it.
-fn expect_schema(saved: &Dictionary, program: &Dictionary) -> Answer<()> {
-    let diff = saved.diff(&saved.for_program(program));
-    if diff.changes().is_empty() && saved.serves(program) {
-        return Ok(());
+fn with_defaults_of(
+    program: &Dictionary,
+    name: &str,
+    loaded: Database,
+    options: Options,
+) -> Answer<Database> {
+    if options.durability.is_some() {
+        // Only an opening stores a schema as the application's own.
+        loaded.close().map_err(|why| refused(E_DISK, why))?;
+        drop(loaded);
+        return Database::open(name, program.clone(), options).map_err(not_opened);
+    }
+    let saved = loaded.dictionary();
+    loaded.change_schema(saved, &saved.for_program(program)).map_err(|why| {
+        Failure::new(E_LOAD_DICT, format!("not loaded: the image has other defaults: {why}"))
+    })?;
+    Ok(loaded)
+}
+
+/// Accepts the data that the program could open on disk without converting it. True if defaults
+/// differ: earlier releases read an octal one of the same schema file as decimal.
+fn compare_schemas(saved: &Dictionary, program: &Dictionary) -> Answer<bool> {
+    let wanted = saved.for_program(program);
+    let diff = saved.diff(&wanted);
+    let is_edit = diff.changes().iter().all(|it| it.old.is_some() && it.new.is_some());
+    let has_changes = !diff.changes().is_empty();
+    if saved.serves(program)
+        && (!has_changes || is_edit && diff.is_applicable() && wanted.serves(saved))
+    {
+        return Ok(has_changes);
     }
     let text =
         "not loaded: the image has a different schema. Load it with the schema that saved it";

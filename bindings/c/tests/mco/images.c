@@ -164,6 +164,7 @@ static void schemas(void) {
     close_shop();
     OK(load_as(own));
     OK(load_as(SCHEMA("int4 b was a; drop field z; TTL_count 5;")));
+    OK(load_as(SCHEMA("int4 b was a; drop field z; int4 c = 2; TTL_count 5;")));
     FAILS(load_as(SCHEMA("int8 b was a; drop field z; int4 c = 1; TTL_count 5;")), MCO_E_LOAD_DICT,
           "signed<8>");
     FAILS(load_as(shop_get_dictionary()), MCO_E_LOAD_DICT, "different schema");

@@ -15,6 +15,14 @@ pub(crate) use dialect::translated;
 /// Those of the generated functions, beside `k0`, `n0` and so on for keys. They would hide a type.
 const VARIABLES: [&str; 11] = ["at", "c", "h", "k", "n", "o", "op", "other", "rc", "t", "v"];
 
+/// An enum that a header of the application defines too. C allows only one definition.
+pub(crate) struct SharedEnum {
+    pub(crate) name: String,
+    /// A macro that shows that the header was included.
+    pub(crate) guard: String,
+    pub(crate) has_typedef: bool,
+}
+
 struct Writer<'d> {
     /// Gives the forms in C.
     declared: &'d Dictionary,
@@ -31,6 +39,7 @@ pub(crate) fn files(
     declared: &Dictionary,
     text: &str,
     bytes: bool,
+    shared: &[SharedEnum],
     names: &mut Names,
 ) -> Result<Vec<File>, CompileError> {
     let (schema, name) = (translated(text, bytes), declared.name());
@@ -45,7 +54,7 @@ pub(crate) fn files(
     put!(out.source, "static const char quorate_text[] = {};\n", literals::array(&schema));
     put!(out.source, "mco_dictionary_h {dictionary}(void) {{");
     put!(out.source, "    return (mco_dictionary_h)(const void *)quorate_text;\n}}\n");
-    out.types();
+    out.types(shared);
     for structure in declared.structs() {
         out.header.push('\n');
         out.fields(&structure.name, &structure.fields, None);
@@ -73,7 +82,7 @@ impl Writer<'_> {
         self.names.global(name.to_owned(), Place::Type(name))
     }
 
-    fn types(&mut self) {
+    fn types(&mut self, shared: &[SharedEnum]) {
         for one in self.declared.enums() {
             let members = one.members.iter().map(|(member, number)| {
                 let member = self.names.global(member.clone(), Place::Member(&one.name, member));
@@ -81,7 +90,17 @@ impl Writer<'_> {
             });
             let members = members.collect::<Vec<_>>().join(", ");
             let name = self.type_name(&one.name);
-            put!(self.header, "typedef enum {name} {{ {members} }} {name};");
+            let definition = format!("typedef enum {name} {{ {members} }} {name};");
+            let Some(shared) = shared.iter().find(|it| it.name == one.name) else {
+                put!(self.header, "{definition}");
+                continue;
+            };
+            let advice = "Include the application's header before this one.";
+            put!(self.header, "#ifndef {}\n{definition} // {advice}", shared.guard);
+            if !shared.has_typedef {
+                put!(self.header, "#else\ntypedef enum {name} {name};");
+            }
+            put!(self.header, "#endif");
         }
         let structs = self.declared.structs().iter().map(|one| (&one.name, "struct"));
         for (name, kind) in

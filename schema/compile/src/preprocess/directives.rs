@@ -1,20 +1,27 @@
 //! Follows the lines that begin with `#`, and replaces defined names in all others.
 
 use std::collections::{HashMap, HashSet};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use quorate_schema::MAX_DDL_BYTES;
 
-use super::expression::evaluate;
-use super::tokens::{Kind, Origin, Token, Tokens};
-use super::{Fault, Files};
+use super::expression::{Rules, evaluate, released};
+use super::macros::Macro;
+use super::scope::Scope;
+use super::tokens::{Kind, Token, Tokens};
+use super::{Fault, Files, system};
 
 /// How deep files may include, and definitions may use, each other.
-const DEPTH_MAX: usize = 32;
+pub(super) const DEPTH_MAX: usize = 32;
 const INCLUDES_MAX: usize = 4096;
 /// Those that are read and those that definitions stand for: a few lines could make any number.
 const TOKENS_MAX: usize = 1 << 21;
+
+const IGNORED_ELIF: &str = "this #elif is ignored, as in earlier releases. To make it take \
+                            effect, begin the block with `#if defined(NAME)` or \
+                            `#if !defined(NAME)`";
 
 pub(super) struct Reader<'f> {
     files: &'f dyn Files,
@@ -24,10 +31,17 @@ pub(super) struct Reader<'f> {
     pub(super) tokens: Vec<Token>,
     /// True after a directive that the schema's own parser lacks.
     pub(super) has_new_directives: bool,
-    /// The first `#elif` whose branch counts.
-    pub(super) taken_elif: Option<Origin>,
-    /// None for a definition with parameters.
-    definitions: HashMap<Rc<str>, Option<Rc<[Token]>>>,
+    /// True after text that is meant for a C compiler, and that earlier releases refused.
+    pub(super) has_c: bool,
+    pub(super) warnings: Vec<Fault>,
+    pub(super) definitions: HashMap<Rc<str>, Rc<Macro>>,
+    /// For each file its first macro, usually the include guard.
+    pub(super) first_macros: HashMap<usize, Rc<str>>,
+    /// The schema's parser accepts the text, and passes over each `#elif`.
+    ignores_elif: bool,
+    has_skipped_files: bool,
+    /// The names of `#undef`, and those that a warning has named.
+    known_undefined: HashSet<Rc<str>>,
     /// The identities of the files with `#pragma once`.
     once: HashSet<PathBuf>,
     spent_tokens: usize,
@@ -44,13 +58,18 @@ struct Condition {
 }
 
 impl<'f> Reader<'f> {
-    pub(super) fn new(files: &'f dyn Files, path: &Path) -> Self {
+    pub(super) fn new(files: &'f dyn Files, path: &Path, ignores_elif: bool) -> Self {
         Reader {
             files,
             paths: vec![path.to_owned()],
             tokens: Vec::new(),
             has_new_directives: false,
-            taken_elif: None,
+            has_c: false,
+            warnings: Vec::new(),
+            first_macros: HashMap::new(),
+            ignores_elif,
+            has_skipped_files: false,
+            known_undefined: HashSet::new(),
             definitions: HashMap::new(),
             once: HashSet::new(),
             spent_tokens: 0,
@@ -58,10 +77,21 @@ impl<'f> Reader<'f> {
         }
     }
 
+    /// Defines a macro for each line, which has the text behind a `#define`.
+    pub(super) fn predefine(&mut self, lines: &str) {
+        for line in lines.lines() {
+            if let [name, rest @ ..] = &Tokens::of(line, 0).collect::<Vec<_>>()[..] {
+                self.definitions.insert(Rc::clone(&name.text), Macro::of(rest).into());
+            }
+        }
+    }
+
     /// Reads the text of the last of `paths`.
     pub(super) fn read(&mut self, text: &str, depth: usize) -> Result<(), Fault> {
         let mut tokens = Tokens::of(text, self.paths.len() - 1).peekable();
         let mut open: Vec<Condition> = Vec::new();
+        // The arguments of a macro may span lines.
+        let mut unexpanded = Vec::new();
         while tokens.peek().is_some() {
             let mut line = Vec::new();
             for token in tokens.by_ref().take_while(|token| token.kind != Kind::LineEnd) {
@@ -72,7 +102,10 @@ impl<'f> Reader<'f> {
             let counts = open.last().is_none_or(|condition| condition.counts);
             let start = line.iter().position(|token| token.is("#")).unwrap_or(line.len());
             if counts {
-                let expanded = self.expanded(&line[..start])?;
+                unexpanded.extend_from_slice(&line[..start]);
+            }
+            if start < line.len() || tokens.peek().is_none() {
+                let expanded = self.expanded(&std::mem::take(&mut unexpanded))?;
                 self.tokens.extend(expanded);
             }
             if let [_, name, rest @ ..] = &line[start..]
@@ -88,7 +121,7 @@ impl<'f> Reader<'f> {
         })
     }
 
-    fn spend(&mut self, token: &Token, bytes: usize) -> Result<(), Fault> {
+    pub(super) fn spend(&mut self, token: &Token, bytes: usize) -> Result<(), Fault> {
         self.spent_tokens += 1;
         self.spent_bytes += bytes;
         let limit = match (self.spent_tokens > TOKENS_MAX, self.spent_bytes > MAX_DDL_BYTES) {
@@ -127,11 +160,14 @@ impl<'f> Reader<'f> {
                     return Err(Fault::at(name, "only `#endif` can follow `#else`"));
                 }
                 self.has_new_directives |= !name.is("else");
+                if self.ignores_elif && !name.is("else") {
+                    if !condition.is_decided && self.holds(name, rest).unwrap_or(false) {
+                        self.warnings.push(Fault::at(name, IGNORED_ELIF));
+                    }
+                    return Ok(true);
+                }
                 condition.counts = !condition.is_decided && self.holds(name, rest)?;
                 condition.is_decided |= condition.counts;
-                if condition.counts && !name.is("else") {
-                    self.taken_elif.get_or_insert(name.origin);
-                }
             }
             "endif" => drop(open.pop().ok_or_else(stray)?),
             _ => return Ok(false),
@@ -142,10 +178,24 @@ impl<'f> Reader<'f> {
     fn holds(&mut self, name: &Token, rest: &[Token]) -> Result<bool, Fault> {
         match name.text.trim_start_matches("el") {
             "if" => self.is_true(name, rest),
-            "ifdef" => Ok(self.definitions.contains_key(&name_after(name, rest)?.text)),
-            "ifndef" => Ok(!self.definitions.contains_key(&name_after(name, rest)?.text)),
+            "ifdef" => Ok(self.is_defined(name_after(name, rest)?, false)),
+            "ifndef" => Ok(!self.is_defined(name_after(name, rest)?, false)),
             _ => Ok(true),
         }
+    }
+
+    /// Warns if the C compiler may know a name that is undefined here.
+    fn is_defined(&mut self, name: &Token, is_doubtful: bool) -> bool {
+        let is_defined = self.definitions.contains_key(&name.text);
+        if !is_defined
+            && (is_doubtful || system::is_predefined(&name.text))
+            && self.known_undefined.insert(Rc::clone(&name.text))
+        {
+            let why = "is undefined here, but the C compiler or a system header may define it. \
+                       Begin the schema with a #define or #undef for it";
+            self.warnings.push(Fault::at(name, format!("`{}` {why}", name.text)));
+        }
+        is_defined
     }
 
     fn is_true(&mut self, name: &Token, mut rest: &[Token]) -> Result<bool, Fault> {
@@ -161,49 +211,98 @@ impl<'f> Reader<'f> {
                 [open, _, close, ..] if open.is("(") && close.is(")") => (&after[1..], 3),
                 _ => (after, 1),
             };
-            let is_defined = self.definitions.contains_key(&name_after(first, asked)?.text);
+            let is_defined = self.is_defined(name_after(first, asked)?, false);
             resolved.push(first.with_number(is_defined.into()));
             rest = &after[length..];
         }
-        let mut tokens = self.expanded(&resolved)?;
-        for unknown in tokens.iter_mut().filter(|token| token.kind == Kind::Word) {
+        let (mut expanded, mut tokens) =
+            (self.expanded(&resolved)?.into_iter().peekable(), Vec::new());
+        while let Some(token) = expanded.next() {
+            if token.kind != Kind::Word {
+                tokens.push(token);
+                continue;
+            }
+            let unknown = &token;
             if unknown.is("defined") {
                 return Err(Fault::at(
                     unknown,
                     "a macro cannot contain `defined`. Write it in the condition itself",
                 ));
             }
-            *unknown = unknown.with_number(0);
+            // A question to the compiler, such as `__has_attribute(packed)`, is answered with no.
+            let is_call =
+                token.text.starts_with("__") && expanded.next_if(|it| it.is("(")).is_some();
+            let mut depth = i32::from(is_call);
+            while depth > 0 {
+                let next = expanded.next().ok_or_else(|| Fault::at(name, "`)` is missing"))?;
+                depth += i32::from(next.is("(")) - i32::from(next.is(")"));
+            }
+            self.is_defined(unknown, is_call || self.has_skipped_files && !token.is("__cplusplus"));
+            tokens.push(token.with_number(0));
         }
         if tokens.is_empty() {
             return Err(Fault::at(name, "the condition is missing"));
         }
-        let (value, length) = evaluate(&tokens, false)?;
-        match tokens.get(length) {
-            Some(more) => {
-                Err(Fault::at(more, format!("unexpected `{}` after the condition", more.text)))
-            }
-            None => Ok(value != 0),
+        self.condition(name, &tokens)
+    }
+
+    fn condition(&mut self, name: &Token, tokens: &[Token]) -> Result<bool, Fault> {
+        let scope = Scope::default();
+        let before = released(tokens, &scope, false).map(|(value, length)| (value != 0, length));
+        let (holds, length) = match evaluate(tokens, &scope, Rules::Condition, false) {
+            Ok((value, length)) => (value.is_true(), length),
+            Err(why) => before.ok_or(why)?,
+        };
+        if let Some(more) = tokens.get(length) {
+            return Err(Fault::at(more, format!("unexpected `{}` after the condition", more.text)));
         }
+        if before.is_some_and(|(held, _)| held != holds) {
+            let text = format!(
+                "this condition is {holds}, as in C, but was {} in earlier releases, where nothing \
+                 wrapped around. If existing data needs their branch, rewrite the condition",
+                !holds
+            );
+            self.warnings.push(Fault::at(name, text));
+        }
+        Ok(holds)
     }
 
     fn directive(&mut self, name: &Token, rest: &[Token], depth: usize) -> Result<(), Fault> {
         match (&*name.text, rest) {
             ("define", _) => {
                 let defined = Rc::clone(&name_after(name, rest)?.text);
-                let has_parameters = rest.get(1).is_some_and(|it| it.is("(") && !it.follows_blank);
-                self.has_new_directives |= has_parameters || rest.iter().any(is_operator);
-                self.definitions.insert(defined, (!has_parameters).then(|| rest[1..].into()));
+                let meaning = Macro::of(&rest[1..]);
+                self.has_new_directives |=
+                    meaning.parameters.is_some() || rest.iter().any(is_operator);
+                self.first_macros.entry(name.origin.file).or_insert_with(|| Rc::clone(&defined));
+                self.definitions.insert(defined, meaning.into());
             }
-            ("undef", _) => drop(self.definitions.remove(&name_after(name, rest)?.text)),
+            ("undef", _) => {
+                let undefined = &name_after(name, rest)?.text;
+                self.definitions.remove(undefined);
+                self.known_undefined.insert(Rc::clone(undefined));
+            }
             ("include", _) => self.include(name, rest, depth)?,
             ("pragma", [word]) if word.is("once") => {
                 self.has_new_directives = true;
                 self.once.insert(self.files.identity(&self.paths[name.origin.file]));
             }
+            ("pragma", [word, ..]) if word.is("pop_macro") => {
+                return Err(Fault::at(
+                    name,
+                    "this #pragma is not supported. Use #undef and #define",
+                ));
+            }
+            ("pragma" | "line" | "ident" | "warning", _) => {
+                (self.has_new_directives, self.has_c) = (true, true);
+                if name.is("warning") {
+                    self.warnings.push(Fault::at(name, format!("#warning {}", spelled(rest))));
+                }
+            }
             ("error", _) => return Err(Fault::at(name, format!("#error {}", spelled(rest)))),
             (other, _) => {
-                let known = "#define, #undef, #include, #if and its family, #error, #pragma once";
+                let known =
+                    "#define, #undef, #include, #if and its like, #error, #warning, #pragma";
                 return Err(Fault::at(
                     name,
                     format!("this #{other} is not supported. The supported directives are {known}"),
@@ -220,61 +319,59 @@ impl<'f> Reader<'f> {
         let within = |open, close| given.strip_prefix(open)?.strip_suffix(close);
         let file = within('"', '"').or_else(|| within('<', '>'));
         let file = file.ok_or_else(|| Fault::at(name, "write `#include \"FILE\"`"))?;
-        let path = self.paths[name.origin.file].parent().unwrap_or(Path::new("")).join(file);
-        if self.once.contains(&self.files.identity(&path)) {
-            return Ok(());
+        let beside = self.paths[name.origin.file].parent().unwrap_or(Path::new("")).to_owned();
+        let (mut folders, mut missing) = (self.files.folders(&beside), None);
+        let built_in = system::definitions(file);
+        // The real <stdint.h> gives wrong limits without the compiler's own macros.
+        if given.starts_with('<') && built_in.as_ref().is_some_and(|it| !it.is_empty()) {
+            folders.truncate(1);
         }
+        for path in folders.into_iter().map(|folder| folder.join(file)) {
+            if self.once.contains(&self.files.identity(&path)) {
+                return Ok(());
+            }
+            let unread = |why| format!("{} cannot be read: {why}", path.display());
+            match self.files.read(&path) {
+                Ok(text) => return self.enter(name, path, &text, depth),
+                Err(why) if why.kind() == ErrorKind::NotFound => missing.get_or_insert(unread(why)),
+                Err(why) => return Err(Fault::at(name, unread(why))),
+            };
+        }
+        let advice = "Correct the #include, or the include directories";
+        match built_in {
+            Some(lines) => {
+                self.spend(name, lines.len())?;
+                self.predefine(&lines);
+            }
+            // Only a header: without any other file, classes might be missing.
+            None if given.starts_with('<') && file.ends_with(".h") => {
+                let text = format!("{given} was not found, so its macros are undefined. {advice}");
+                self.warnings.push(Fault::at(name, text));
+            }
+            None => return Err(Fault::at(name, format!("{}. {advice}", missing.unwrap_or(given)))),
+        }
+        (self.has_skipped_files, self.has_c) = (true, true);
+        Ok(())
+    }
+
+    fn enter(
+        &mut self,
+        name: &Token,
+        path: PathBuf,
+        text: &str,
+        depth: usize,
+    ) -> Result<(), Fault> {
         if depth == DEPTH_MAX {
+            let why = format!("a file is included too often: files nest deeper than {DEPTH_MAX}");
             let advice = "If they include each other, guard them with #ifndef";
-            return Err(Fault::at(name, format!("files nest deeper than {DEPTH_MAX}. {advice}")));
+            return Err(Fault::at(name, format!("{why}. {advice}")));
         }
         if self.paths.len() > INCLUDES_MAX {
             return Err(Fault::at(name, format!("more than {INCLUDES_MAX} files are included")));
         }
-        let unread = |why| Fault::at(name, format!("{} cannot be read: {why}", path.display()));
-        let text = self.files.read(&path).map_err(unread)?;
         self.spend(name, text.len())?;
         self.paths.push(path);
-        self.read(&text, depth + 1)
-    }
-
-    fn expanded(&mut self, tokens: &[Token]) -> Result<Vec<Token>, Fault> {
-        let mut out = Vec::new();
-        for token in tokens {
-            self.expand(token.clone(), &mut Vec::new(), &mut out)?;
-        }
-        Ok(out)
-    }
-
-    /// Within its own meaning a name stands for itself, as in C.
-    fn expand(
-        &mut self,
-        token: Token,
-        within: &mut Vec<Rc<str>>,
-        out: &mut Vec<Token>,
-    ) -> Result<(), Fault> {
-        let meaning = match self.definitions.get(&token.text) {
-            Some(Some(meaning)) if !within.contains(&token.text) => Rc::clone(meaning),
-            Some(None) => {
-                let why = "is a macro with parameters, which is not supported. Expand it by hand";
-                return Err(Fault::at(&token, format!("`{}` {why}", token.text)));
-            }
-            _ => {
-                out.push(token);
-                return Ok(());
-            }
-        };
-        if within.len() == DEPTH_MAX {
-            return Err(Fault::at(&token, format!("macros nest deeper than {DEPTH_MAX}")));
-        }
-        within.push(token.text);
-        for part in meaning.iter() {
-            let part = Token { origin: token.origin, is_of_definition: true, ..part.clone() };
-            self.spend(&part, part.text.len())?;
-            self.expand(part, within, out)?;
-        }
-        within.pop();
-        Ok(())
+        self.read(text, depth + 1)
     }
 }
 
@@ -288,7 +385,7 @@ fn name_after<'t>(before: &Token, rest: &'t [Token]) -> Result<&'t Token, Fault>
     name.ok_or_else(|| Fault::at(before, format!("a name is missing after `{}`", before.text)))
 }
 
-fn spelled(tokens: &[Token]) -> String {
+pub(super) fn spelled(tokens: &[Token]) -> String {
     let words = tokens.iter().flat_map(|it| [if it.follows_blank { " " } else { "" }, &it.text]);
     words.collect::<String>().trim_start().to_owned()
 }

@@ -1,7 +1,8 @@
-//! Integer expressions with the operators of C. The arithmetic is exact: nothing wraps around, and
-//! a result beyond 64 bits is an error.
+//! Constant expressions with the operators of C.
 
 use super::Fault;
+use super::numbers::{CHAR, EXACT, INT, Number, Type};
+use super::scope::Scope;
 use super::tokens::{Kind, Token};
 
 /// How deep parentheses and operators may nest.
@@ -33,18 +34,52 @@ struct Context {
     counts: bool,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Rules {
+    C,
+    /// Those of `#if`, where every integer has 64 bits.
+    Condition,
+    /// Those of earlier releases: only integers, no octal, and nothing wraps around.
+    Released,
+}
+
 struct Parser<'t> {
     /// At least one.
     tokens: &'t [Token],
     at: usize,
+    scope: &'t Scope,
+    rules: Rules,
+    int: Type,
 }
 
 /// The value of the expression that `tokens` begin with, and its number of tokens.
-pub(super) fn evaluate(tokens: &[Token], is_in_angles: bool) -> Result<(i128, usize), Fault> {
+pub(super) fn evaluate(
+    tokens: &[Token],
+    scope: &Scope,
+    rules: Rules,
+    is_in_angles: bool,
+) -> Result<(Number, usize), Fault> {
     assert!(!tokens.is_empty(), "an expression has a token");
-    let mut parser = Parser { tokens, at: 0 };
+    let int = match rules {
+        Rules::C => INT,
+        Rules::Condition => Type::Signed(64),
+        Rules::Released => EXACT,
+    };
+    let mut parser = Parser { tokens, at: 0, scope, rules, int };
     let value = parser.conditional(Context { depth: 0, is_in_angles, counts: true })?;
     Ok((value, parser.at))
+}
+
+/// The value that earlier releases gave the expression, if they accepted it, and its length.
+pub(super) fn released(
+    tokens: &[Token],
+    scope: &Scope,
+    is_in_angles: bool,
+) -> Option<(i128, usize)> {
+    let (value, length) = evaluate(tokens, scope, Rules::Released, is_in_angles).ok()?;
+    let used = &tokens[..length];
+    let is_lone = used.iter().filter(|it| !matches!(&*it.text, "(" | ")" | "-")).count() == 1;
+    (is_lone || !used.iter().any(Token::is_octal)).then_some((value.integer()?, length))
 }
 
 pub(super) fn undefined(name: &Token) -> Fault {
@@ -73,20 +108,21 @@ impl Parser<'_> {
         Ok(Context { depth: context.depth + 1, ..context })
     }
 
-    fn conditional(&mut self, context: Context) -> Result<i128, Fault> {
+    fn conditional(&mut self, context: Context) -> Result<Number, Fault> {
         let condition = self.binary(0, context)?;
         if !self.takes("?") {
             return Ok(condition);
         }
-        let inner = self.deeper(context)?;
-        let yes = self.conditional(Context { counts: inner.counts && condition != 0, ..inner })?;
+        let (inner, holds) = (self.deeper(context)?, condition.is_true());
+        let yes = self.conditional(Context { counts: inner.counts && holds, ..inner })?;
         self.expect(":")?;
-        let no = self.conditional(Context { counts: inner.counts && condition == 0, ..inner })?;
-        Ok(if condition != 0 { yes } else { no })
+        let no = self.conditional(Context { counts: inner.counts && !holds, ..inner })?;
+        let (chosen, ty) = (if holds { yes } else { no }, yes.ty().common(no.ty()));
+        self.checked(chosen.cast(ty), ty, context)
     }
 
     /// Reads operators from the level `least` on.
-    fn binary(&mut self, least: usize, context: Context) -> Result<i128, Fault> {
+    fn binary(&mut self, least: usize, context: Context) -> Result<Number, Fault> {
         let mut left = self.unary(context)?;
         while let Some(next) = self.tokens.get(self.at) {
             let sign = &*next.text;
@@ -94,82 +130,88 @@ impl Parser<'_> {
             let closes = context.is_in_angles && sign.starts_with('>');
             let Some(level) = level.filter(|level| *level >= least && !closes) else { break };
             self.at += 1;
-            let is_decided = sign == "&&" && left == 0 || sign == "||" && left != 0;
+            let is_decided = sign == if left.is_true() { "||" } else { "&&" };
             let inner = Context { counts: context.counts && !is_decided, ..self.deeper(context)? };
             let right = self.binary(level + 1, inner)?;
-            if context.counts && right == 0 && matches!(sign, "/" | "%") {
-                return Err(self.fault("division by zero"));
-            }
-            left = self.checked(apply(sign, left, right), context)?;
+            left = self.apply(left, sign, right, context)?;
         }
         Ok(left)
     }
 
-    fn checked(&self, result: Option<i128>, context: Context) -> Result<i128, Fault> {
-        match result.filter(|it| (i64::MIN.into()..=u64::MAX.into()).contains(it)) {
-            Some(value) => Ok(value),
-            None if !context.counts => Ok(0),
-            None => Err(self.fault("a number or a shift exceeds 64 bits")),
-        }
+    fn apply(&self, left: Number, sign: &str, right: Number, at: Context) -> Result<Number, Fault> {
+        self.checked(left.apply(sign, right, self.int), left.type_of(sign, right, self.int), at)
     }
 
-    fn unary(&mut self, context: Context) -> Result<i128, Fault> {
+    /// An operand that does not count still has its type.
+    fn checked(
+        &self,
+        result: Result<Number, &str>,
+        ty: Type,
+        at: Context,
+    ) -> Result<Number, Fault> {
+        let result = if at.counts { result } else { Number::Integer(0, INT).cast(ty) };
+        result.map_err(|why| self.fault(why))
+    }
+
+    fn unary(&mut self, context: Context) -> Result<Number, Fault> {
+        if let Some(ty) = self.type_in_parentheses() {
+            let operand = self.unary(self.deeper(context)?)?;
+            return self.checked(operand.cast(ty), ty, context);
+        }
         let next = self.tokens.get(self.at).ok_or_else(|| self.fault("a number is missing"))?;
         self.at += 1;
-        let result = match (next.kind, &*next.text) {
-            (Kind::Integer, text) => self.integer(text)?,
-            (Kind::Word, _) => return Err(undefined(next)),
-            (_, "(") => {
+        let (sign, right) = match &*next.text {
+            "(" => {
                 let inner = Context { is_in_angles: false, ..self.deeper(context)? };
                 let value = self.conditional(inner)?;
-                self.expect(")")?;
-                Some(value)
+                return self.expect(")").map(|()| value);
             }
-            (_, "+") => Some(self.unary(self.deeper(context)?)?),
-            (_, "-") => Some(-self.unary(self.deeper(context)?)?),
-            (_, "~") => Some(!self.unary(self.deeper(context)?)?),
-            (_, "!") => Some((self.unary(self.deeper(context)?)? == 0).into()),
-            (_, other) => return Err(self.fault(format!("expected an integer, not `{other}`"))),
+            "sizeof" if self.rules == Rules::C => return self.size(),
+            "+" => ("*", 1),
+            "-" => ("*", -1),
+            "~" => ("^", -1),
+            "!" => ("==", 0),
+            _ => return self.operand(next),
         };
-        self.checked(result, context)
+        let operand = self.unary(self.deeper(context)?)?;
+        self.apply(operand, sign, Number::Integer(right, self.int), context)
     }
 
-    fn integer(&self, text: &str) -> Result<Option<i128>, Fault> {
-        let digits = text.trim_end_matches(['u', 'U', 'l', 'L']);
-        if let Some(hex) = digits.strip_prefix("0x").or_else(|| digits.strip_prefix("0X")) {
-            return Ok(i128::from_str_radix(hex, 16).ok());
+    fn type_in_parentheses(&mut self) -> Option<Type> {
+        let (open, rest) = self.tokens[self.at..].split_first()?;
+        if !open.is("(") || self.rules != Rules::C {
+            return None;
         }
-        let value = digits.parse().ok();
-        if digits.starts_with('0') && value > Some(7) {
-            let why = "is octal in C, but decimal in a schema. Write it without the leading zero";
-            return Err(self.fault(format!("{digits} {why}")));
-        }
-        Ok(value)
+        let words = rest.iter().take_while(|it| it.kind == Kind::Word).count();
+        rest.get(words).filter(|close| close.is(")"))?;
+        self.scope.type_named(&rest[..words]).inspect(|_| self.at += words + 2)
     }
-}
 
-/// Both operands have at most 64 bits.
-fn apply(sign: &str, left: i128, right: i128) -> Option<i128> {
-    let shift = || u32::try_from(right).ok().filter(|bits| *bits < 64);
-    Some(match sign {
-        "||" => (left != 0 || right != 0).into(),
-        "&&" => (left != 0 && right != 0).into(),
-        "|" => left | right,
-        "^" => left ^ right,
-        "&" => left & right,
-        "==" => (left == right).into(),
-        "!=" => (left != right).into(),
-        "<" => (left < right).into(),
-        "<=" => (left <= right).into(),
-        ">" => (left > right).into(),
-        ">=" => (left >= right).into(),
-        "<<" => left << shift()?,
-        ">>" => left >> shift()?,
-        "+" => left + right,
-        "-" => left - right,
-        "*" => left.checked_mul(right)?,
-        "/" => left.checked_div(right)?,
-        "%" => left.checked_rem(right)?,
-        _ => unreachable!("`{sign}` is not in LEVELS"),
-    })
+    fn size(&mut self) -> Result<Number, Fault> {
+        let why = "`sizeof` is supported only for the types of numbers. Write the size as a number";
+        let ty = self.type_in_parentheses().ok_or_else(|| self.fault(why))?;
+        Ok(Number::Integer((ty.bits() / 8).into(), Type::Unsigned(64)))
+    }
+
+    fn operand(&self, token: &Token) -> Result<Number, Fault> {
+        let text = &*token.text;
+        let number = match (token.kind, self.rules) {
+            (Kind::Integer, _) => {
+                Some(Number::of_integer(text, self.int).map_err(|why| self.fault(why))?)
+            }
+            (Kind::Word, Rules::Released) => {
+                self.scope.unlike_c.get(text).map(|value| Number::Integer(*value, EXACT))
+            }
+            (Kind::Word, _) => Some(self.scope.constant(token)?),
+            (Kind::Real, Rules::C) => Number::of_real(text),
+            (_, Rules::Released) => None,
+            _ => match token.unquoted().as_deref() {
+                Some(&[byte]) if text.starts_with('\'') => {
+                    Some(Number::Integer(CHAR.wrapped(byte.into()), self.int))
+                }
+                _ => None,
+            },
+        };
+        number.ok_or_else(|| self.fault(format!("expected an integer, not `{text}`")))
+    }
 }

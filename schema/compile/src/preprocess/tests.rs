@@ -1,5 +1,7 @@
 //! The preprocessor, on files in memory.
 
+mod like_c;
+
 use super::*;
 
 const LANGUAGE: Language = Language::ExtremeDb { bytes: false };
@@ -103,7 +105,7 @@ fn errors_name_file_and_line() {
         ("#if 1 2\n#endif", "unexpected `2` after the condition"),
         ("#if defined(\n#endif", "name is missing"),
         ("#error too old", "#error too old"),
-        ("#pragma pack", "#pragma is not supported"),
+        ("#pragma pop_macro(\"N\")", "#pragma is not supported"),
         ("class A { char<N+1> a; };", "`N` is not a number"),
         ("class A { char<1/0> a; };", "division by zero"),
         ("class A { char<(1 << 63) * 2> a; };", "64 bits"),
@@ -151,11 +153,13 @@ fn a_schema_of_earlier_releases_gives_the_same_code() {
 #[test]
 fn no_text_causes_a_panic() {
     let parts = "\n#if |\n#define |\n#else|\n#endif|\n#include |defined|A|(|)|-|<|>>|?|:|0x|1e|9|\
-                 18446744073709551615|*|/|\"|\\|\u{e9}|.|;|\n| |class A { char<";
+                 18446744073709551615|*|/|\"|\\|\u{e9}|.|;|\n| |class A { char<|\
+                 \n#define A(a, ...) |a|##|#|,|'|{|}|=|enum |typedef |class A { int4 x = ";
     let parts: Vec<_> = parts.split('|').collect();
     for seed in 0..3000_u64 {
         let part = |at: u64| xxhash_rust::xxh3::xxh3_64_with_seed(&at.to_le_bytes(), seed) as usize;
         let text: String = (0..seed % 12).map(|at| parts[part(at) % parts.len()]).collect();
+        let _ = compiled("#include \"a.h\"", &[("in/a.h", &text)]);
         if let Err(CompileError::Located(lines)) = compiled(&text, &[]) {
             assert!(lines.iter().all(|line| line.starts_with("in/d.mco:")), "{text}");
         }

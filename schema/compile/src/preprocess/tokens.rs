@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use quorate_schema::is_name_char;
 
-const PAIRS: [&str; 8] = ["<<", ">>", "<=", ">=", "==", "!=", "&&", "||"];
+const PAIRS: [&str; 9] = ["##", "<<", ">>", "<=", ">=", "==", "!=", "&&", "||"];
 
 /// A line of one of the files that were read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +20,9 @@ pub(super) struct Origin {
 pub(super) enum Kind {
     Word,
     Integer,
-    /// A sign, a number with a fraction, or something in quotes.
+    /// A number with a point or an exponent.
+    Real,
+    /// A sign, or something in quotes.
     Other,
     /// The end of a line, outside of a comment and without a backslash before it.
     LineEnd,
@@ -34,11 +36,42 @@ pub(super) struct Token {
     pub(super) origin: Origin,
     pub(super) follows_blank: bool,
     pub(super) is_of_definition: bool,
+    /// The name of a macro within its own meaning. As in C, it stands for itself from then on.
+    pub(super) is_final: bool,
 }
 
 impl Token {
     pub(super) fn is(&self, text: &str) -> bool {
         *self.text == *text
+    }
+
+    /// True if a leading zero makes a difference in C.
+    pub(super) fn is_octal(&self) -> bool {
+        let digits = self.text.trim_end_matches(['u', 'U', 'l', 'L']);
+        digits.starts_with('0') && digits.parse::<u128>().is_ok_and(|value| value > 7)
+    }
+
+    /// The bytes of a well-formed string or character of C.
+    pub(super) fn unquoted(&self) -> Option<Vec<u8>> {
+        let within = |quote| self.text.strip_prefix(quote)?.strip_suffix(quote);
+        let (mut rest, mut out) = (within('"').or_else(|| within('\''))?, Vec::new());
+        while let Some((plain, escape)) = rest.split_once('\\') {
+            out.extend(plain.bytes());
+            let (digits, radix, most) = match escape.chars().next()? {
+                '0'..='7' => (escape, 8, 3),
+                'x' => (&escape[1..], 16, usize::MAX),
+                other => {
+                    out.push(b"\x07\x08\x1b\x0c\n\r\t\x0b\\'\"?`"["abefnrtv\\'\"?`".find(other)?]);
+                    rest = &escape[1..];
+                    continue;
+                }
+            };
+            let length = length_while(digits, |it| it.is_digit(radix)).min(most);
+            out.push(u8::from_str_radix(&digits[..length], radix).ok()?);
+            rest = &digits[length..];
+        }
+        out.extend(rest.bytes());
+        Some(out)
     }
 
     /// An integer in the place of this token.
@@ -79,6 +112,7 @@ impl Iterator for Tokens<'_> {
         let (kind, length) = match first {
             '\n' => (Kind::LineEnd, 1),
             '0'..='9' => number(rest),
+            '.' if rest[1..].starts_with(|next: char| next.is_ascii_digit()) => number(rest),
             '"' | '\'' | '`' => (Kind::Other, quoted_length(rest, first)),
             // A comment that is not closed. One token keeps the search for its end linear.
             '/' if rest.starts_with("/*") => (Kind::Other, rest.len()),
@@ -87,7 +121,7 @@ impl Iterator for Tokens<'_> {
             _ => (Kind::Other, first.len_utf8()),
         };
         let text = self.take_bytes(length).into();
-        Some(Token { kind, text, origin, follows_blank, is_of_definition: false })
+        Some(Token { kind, text, origin, follows_blank, is_of_definition: false, is_final: false })
     }
 }
 
@@ -103,9 +137,12 @@ fn blank_length(text: &str) -> Option<usize> {
     if let Some(comment) = text.strip_prefix("/*") {
         return comment.find("*/").map(|end| end + 4);
     }
-    let escaped = ["\\\n", "\\\r\n"].into_iter().find(|end| text.starts_with(end));
+    if let Some(after) = text.strip_prefix('\\') {
+        let next_line = after.trim_start_matches([' ', '\t', '\r']).strip_prefix('\n')?;
+        return Some(text.len() - next_line.len());
+    }
     let spaces = length_while(text, |next| next.is_whitespace() && next != '\n');
-    escaped.map(str::len).or((spaces > 0).then_some(spaces))
+    (spaces > 0).then_some(spaces)
 }
 
 /// Up to the closing quote, or else to the end of the line.
@@ -113,7 +150,8 @@ fn quoted_length(text: &str, quote: char) -> usize {
     let mut is_escaped = false;
     for (at, next) in text.char_indices().skip(1) {
         match next {
-            '\n' => return at,
+            '\n' if !is_escaped => return at,
+            '\r' => {}
             _ if next == quote && !is_escaped => return at + 1,
             _ => is_escaped = !is_escaped && next == '\\',
         }
@@ -123,18 +161,23 @@ fn quoted_length(text: &str, quote: char) -> usize {
 
 fn number(text: &str) -> (Kind, usize) {
     let digits = |from: usize| length_while(&text[from..], |next| next.is_ascii_digit());
-    let hexadecimal = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X"));
-    let hex_digits = hexadecimal.map_or(0, |rest| length_while(rest, |it| it.is_ascii_hexdigit()));
-    let whole = if hex_digits > 0 { 2 + hex_digits } else { digits(0) };
+    let prefixed = match text.split_at_checked(2) {
+        Some(("0x" | "0X", rest)) => length_while(rest, |it| it.is_ascii_hexdigit()),
+        Some(("0b" | "0B", rest)) => length_while(rest, |it| it.is_digit(2)),
+        _ => 0,
+    };
+    let whole = if prefixed > 0 { 2 + prefixed } else { digits(0) };
     let mut end = whole;
     for marks in [&["."][..], &["e", "e+", "e-", "E", "E+", "E-"]] {
-        let has = |mark: &&&str| text[end..].starts_with(**mark) && digits(end + mark.len()) > 0;
-        if let Some(mark) = marks.iter().find(has).filter(|_| hex_digits == 0) {
+        let has = |mark: &&&str| {
+            text[end..].starts_with(**mark) && (**mark == "." || digits(end + mark.len()) > 0)
+        };
+        if let Some(mark) = marks.iter().find(has).filter(|_| prefixed == 0) {
             end += mark.len() + digits(end + mark.len());
         }
     }
     if end > whole {
-        return (Kind::Other, end);
+        return (Kind::Real, end + usize::from(text[end..].starts_with(['f', 'F', 'l', 'L'])));
     }
     // A unit may follow without a space, as in `5us`.
     let word = &text[end..end + length_while(&text[end..], is_name_char)];

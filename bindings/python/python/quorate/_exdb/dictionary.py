@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import re
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from .. import _native, _schema
-from .._errors import ParameterError, UnknownNameError
+from .._errors import ParameterError, SchemaError, UnknownNameError
 
 _INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]+["<]([^">\n]+)[">][^\n]*$', re.MULTILINE)
 
@@ -72,9 +73,39 @@ def refuse_files(**wanted: bool) -> None:
 
 def read_schema(schema: str | os.PathLike[str], include_dir: str) -> _native.Dictionary:
     """Parses schema text or a file, with the files that it includes."""
+    name = "schema"
     if isinstance(schema, os.PathLike):
-        schema = _schema.text_of(schema)
-    return _native.Dictionary(_with_includes(schema, include_dir))
+        name, schema = os.fspath(schema), _schema.text_of(schema)
+    # What the parser accepts without a preprocessor keeps its released meaning, but for defaults.
+    direct: _native.Dictionary | SchemaError | ParameterError
+    try:
+        direct = _native.Dictionary(_with_includes(schema, include_dir))
+    except (SchemaError, ParameterError) as refusal:
+        direct = refusal
+    is_accepted, top = not isinstance(direct, Exception), str(Path(include_dir).resolve())
+    plain, messages, error_line = _native.preprocess(name, schema, is_accepted, top)
+    if plain is None and isinstance(direct, Exception):
+        raise _clearest(direct, schema, "\n".join(messages[:10]), error_line)
+    for message in messages:
+        logging.getLogger("quorate").warning("%s", message)
+    if plain is not None:
+        return _native.Dictionary(plain)
+    assert isinstance(direct, _native.Dictionary)
+    return direct
+
+
+def _clearest(direct: Exception, schema: str, message: str, line: int | None) -> Exception:
+    """The parser's error, which has a column and a hint, or the preprocessor's, of that type."""
+    if line is None:
+        return direct
+    if not isinstance(direct, SchemaError):
+        return ParameterError(message)
+    if direct.line == line and "#" not in schema:
+        direct.add_note(message)
+        return direct
+    error = SchemaError(message)
+    error.line, error.column, error.hint = line, 1, None
+    return error
 
 
 def _with_includes(schema: str, folder: str | os.PathLike[str]) -> str:
