@@ -74,7 +74,7 @@ def test_a_quorum_callback_without_a_result_makes_no_objection() -> None:
     assert asked
     for node in nodes:
         node.nwparams, node.quorumCallback = {"connectTimeout": 1000}, lambda _: False
-    with pytest.raises(exdb.OpenError):
+    with pytest.raises(quorate.OpenError):
         in_parallel(opened, nodes)
 
 
