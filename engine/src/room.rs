@@ -29,6 +29,9 @@ const TABLES_BYTES: u64 = 4 << 20;
 /// Enough addresses for nearly any transaction, and few enough for hundreds of databases.
 const MANY_BYTES: u64 = 16 << 30;
 
+/// A region of this size begins with 2 MiB of addresses, and takes more only as it needs them.
+const FEWEST_BYTES: u64 = 64 << 20;
+
 /// Databases that are opened later need addresses, and so does the rest of the program.
 const LEFT_TO_OTHERS: u64 = 8;
 
@@ -192,6 +195,8 @@ impl Room {
     /// The addresses for local classes.
     pub(crate) fn reserved_local_bytes(&self) -> u64 {
         match self.shared_bytes {
+            // Most databases have no local records. The region can still grow to `growth_bytes`.
+            _ if self.address_limit_bytes.is_some() => FEWEST_BYTES,
             Some(_) => self.reserved((self.segment_bytes / 4).max(LEAST_BYTES)),
             None => self.reserved(self.segment_bytes),
         }
@@ -218,7 +223,6 @@ fn reserved_for_share(segment_bytes: u64) -> u64 {
 /// Where the process may use few addresses (`ulimit -v`), the rest of the program needs them, too.
 fn limited(usual: u64, segment_bytes: u64, address_limit_bytes: Option<u64>) -> u64 {
     debug_assert!(usual >= segment_bytes, "{usual} addresses for {segment_bytes} bytes");
-    const FEWEST_BYTES: u64 = 64 << 20;
     let limited = |limit: u64| usual.min((limit / 16).max(segment_bytes.saturating_mul(2)));
     address_limit_bytes.map_or(usual, limited).max(FEWEST_BYTES)
 }

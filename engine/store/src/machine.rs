@@ -123,7 +123,6 @@ pub(crate) fn counts_promises() -> bool {
 }
 
 /// True if the system promises no more memory than it has.
-#[cfg(target_os = "linux")]
 pub(crate) fn never_overcommits() -> bool {
     fs::read_to_string("/proc/sys/vm/overcommit_memory").is_ok_and(|mode| mode.trim() == "2")
 }

@@ -66,6 +66,7 @@ mod mapped {
     use nix::sys::mman::{
         MapFlags, MmapAdvise, ProtFlags, madvise, mmap_anonymous, mprotect, munmap,
     };
+    use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit};
 
     const WRITABLE: ProtFlags = ProtFlags::PROT_READ.union(ProtFlags::PROT_WRITE);
 
@@ -132,10 +133,21 @@ mod mapped {
         /// system would promise `spare` bytes more.
         pub(crate) fn open(&self, before: usize, bytes: usize, spare: usize) -> io::Result<()> {
             assert!(bytes <= self.bytes.get(), "{bytes} bytes of {}", self.bytes);
-            drop(Pages::map(bytes - before + spare, WRITABLE)?);
+            Pages::expect_spare(bytes - before, spare)?;
             crate::shortage::ask()?;
             // SAFETY: inside of the mapping, and it takes no rights away.
             unsafe { mprotect(self.start, bytes, WRITABLE) }.map_err(Into::into)
+        }
+
+        /// Fails unless the program could allocate `spare` bytes after `more` are opened. Those
+        /// have their addresses already, so they must not count against `ulimit -v` again.
+        fn expect_spare(more: usize, spare: usize) -> io::Result<()> {
+            static IS_STRICT: LazyLock<bool> = LazyLock::new(crate::machine::never_overcommits);
+            let is_limited = |(soft, _)| soft != RLIM_INFINITY;
+            let counts_opened =
+                *IS_STRICT || getrlimit(Resource::RLIMIT_DATA).is_ok_and(is_limited);
+            let is_both = counts_opened && super::has_addresses((more + spare) as u64);
+            Pages::map(if is_both { more + spare } else { spare }, WRITABLE).map(drop)
         }
 
         /// The size of a small page, if the system takes memory back when it is told to.
