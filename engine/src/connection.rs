@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::marker::PhantomData;
 
-use quorate_store::Reading;
+use quorate_store::{Reading, Snapshot};
 
 use crate::lease::LastLook;
 use crate::store::Root;
@@ -35,6 +35,17 @@ pub(crate) enum User {
     Program = 1,
     /// One call of `Database::transact`: the high half, which the number of threads limits.
     Transact = 1 << 32,
+}
+
+/// A worker pins its snapshot before the transaction is built in its place, since that may fail.
+enum Start<'c> {
+    Pinned(Snapshot<'c, Root>),
+    Unpinned(&'c mut Reading<Root>),
+}
+
+#[cold]
+fn no_memory(problem: &str) -> BeginError {
+    BeginError::Memory { problem: problem.to_owned() }
 }
 
 impl Connection {
@@ -115,7 +126,22 @@ impl Connection {
         }
         let Connection { database, reading, .. } = self;
         let shared = &database.shared;
-        Ok(place(Transaction::new(shared, || Pinned::Session(reading.pin()), access, isolation)))
+        let (start, _open_writer) = if shared.attached.is_some() {
+            // A writer must count before it pins, and the transaction's own count comes later.
+            let open_writer = if access == Access::ReadWrite { shared.open_writer() } else { None };
+            let snapshot = reading.pin();
+            if let Some(problem) = snapshot.unmapped() {
+                return Err(no_memory(problem));
+            }
+            (Start::Pinned(snapshot), open_writer)
+        } else {
+            (Start::Unpinned(reading), None)
+        };
+        let pin = || match start {
+            Start::Pinned(snapshot) => Pinned::Session(snapshot),
+            Start::Unpinned(reading) => Pinned::Session(reading.pin()),
+        };
+        Ok(place(Transaction::new(shared, pin, access, isolation)))
     }
 
     /// Documented as `quorate::Connection::transact`.

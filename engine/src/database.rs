@@ -220,6 +220,9 @@ impl Database {
     /// Documented as `quorate::Database::state_hash`.
     pub fn state_hash(&self) -> u128 {
         let (version, root) = self.shared.newest_with_digest();
+        if version.unmapped().is_some() {
+            return 0;
+        }
         let dictionary = &self.shared.dictionaries.of(root.dictionary).dictionary;
         store::state_hash(dictionary, &root, version.reader(REPLICATED))
     }
@@ -296,6 +299,9 @@ impl Database {
     /// Documented as `quorate::Database::check`.
     pub fn check(&self) -> Result<(), Damage> {
         let (version, root) = self.shared.newest_with_digest();
+        if let Some(problem) = version.unmapped() {
+            return Err(Damage::NotChecked { problem: problem.to_owned() });
+        }
         let dictionary = &self.shared.dictionaries.of(root.dictionary).dictionary;
         if self.shared.attached.is_none() {
             store::assert_clustering(&version, dictionary); // only the owner's program declares it
@@ -542,10 +548,10 @@ impl Shared {
         self.own_attachment().map_or_else(|| self.versions.session(), |it| it.mirror.session())
     }
 
-    /// None also in a forked child, which lacks the memory.
+    /// None also in a forked child, which lacks the memory, and until attaching has succeeded.
     #[inline]
     fn own_attachment(&self) -> Option<&Attached> {
-        self.attached.as_ref().filter(|_| !self.is_inherited())
+        self.attached.as_ref().filter(|it| !self.is_inherited() && it.mirror.has_owner())
     }
 
     /// The dictionary of the newest state that transactions can read.

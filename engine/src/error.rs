@@ -120,6 +120,13 @@ pub enum BeginError {
         /// Why it was not confirmed.
         reason: String,
     },
+    /// A worker cannot map its owner's data. A later transaction tries again.
+    #[error("cannot begin a transaction: {problem}. Raise that limit or free memory, then retry")]
+    #[non_exhaustive]
+    Memory {
+        /// What the system refused, and the limit behind it.
+        problem: String,
+    },
 }
 
 impl Worded for BeginError {
@@ -809,6 +816,13 @@ pub enum Damage {
         kept: u128,
         /// As computed from all records.
         found: u128,
+    },
+    /// No fault: nothing was checked, because this worker cannot map its owner's data.
+    #[error("not checked: {problem}. Raise that limit, or check in the owner")]
+    #[non_exhaustive]
+    NotChecked {
+        /// What the system refused, and the limit behind it.
+        problem: String,
     },
 }
 

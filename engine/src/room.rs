@@ -108,6 +108,13 @@ impl Room {
         self.growth_bytes
     }
 
+    /// With this many addresses a region need not move: it has room for old versions, or for more
+    /// than the machine can hold.
+    pub(crate) fn ample_bytes(&self) -> u64 {
+        let machine_bytes = self.budget.memory_bytes().unwrap_or(u64::MAX);
+        self.segment_bytes.saturating_mul(4).min(machine_bytes.saturating_mul(2))
+    }
+
     /// The largest segment of any node that may lead, as far as this one knows.
     pub(crate) fn largest_bytes(&self) -> u64 {
         self.peers.last().map_or(0, |peer| *peer).max(self.segment_bytes)

@@ -105,6 +105,7 @@ const UNSAFE: &[&str] = &[
     "engine/store/src/trie.rs",
     "engine/store/src/version/sharing/layout.rs",
     "engine/store/src/version/sharing/mirror.rs",
+    "engine/store/src/version/sharing/windows.rs",
     "engine/store/tests/pins.rs",
     "tests/kit/src/sigpipe.rs",
     "tests/soak/src/syncs.rs",

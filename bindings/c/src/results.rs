@@ -231,6 +231,7 @@ pub(crate) fn code_of(error: &Error) -> c_int {
     match error {
         Error::Commit(error) | Error::Exhausted { last: error, .. } => commit_code(error),
         Error::Begin(BeginError::OldSnapshots) => QUORATE_SNAPSHOT_ENDED,
+        Error::Begin(BeginError::Memory { .. }) => QUORATE_FULL,
         Error::Begin(BeginError::Forked) => QUORATE_FORKED,
         Error::Begin(BeginError::NotFresh { .. }) => QUORATE_NOT_FRESH,
         Error::Begin(BeginError::TooOld { .. }) => QUORATE_TOO_OLD,

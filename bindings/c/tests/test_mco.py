@@ -51,8 +51,14 @@ def small(tmp_path_factory):
     generate(folder, SHOP, "extremedb")
     run("gcc", "-c", f"-I{PREFIX}/include/quorate-mco", "shop.c", cwd=folder)
     return {
-        name: build(folder, HERE / f"mco/{name}.c", folder / "shop.o", package="quorate-mco")
-        for name in ["images", "detached"]
+        name: build(
+            folder,
+            HERE / f"mco/{name}.c",
+            folder / "shop.o",
+            package="quorate-mco",
+            sanitize=name != "named_limits",  # the sanitizer has its own allocator and mlockall
+        )
+        for name in ["images", "detached", "named_limits"]
     }
 
 
@@ -71,6 +77,19 @@ def warnings_of(*command):
 )
 def test_images_and_extensions(small, name):
     assert warnings_of(small["images"], name) == []
+
+
+def test_addresses_and_memory_follow_the_size_of_a_device(small):
+    assert warnings_of(small["named_limits"]) == []
+
+
+@pytest.mark.parametrize(
+    "limits", ["none short", "addresses data", "data addresses", "locked none", "none locked"]
+)
+def test_an_owner_and_a_worker_with_different_limits(small, limits):
+    if "locked" in limits and os.geteuid() != 0:
+        pytest.skip("mlockall needs root")
+    assert warnings_of(small["named_limits"], *limits.split()) == []
 
 
 def test_a_refused_option_is_printed_once(small):

@@ -120,6 +120,7 @@ impl Raise for BeginError {
             }
             BeginError::Forked => "ForkedError",
             BeginError::Stopped => "StoppedError",
+            BeginError::Memory { .. } => "SegmentFullError",
             BeginError::OldSnapshots => "BusyError",
             BeginError::NotFresh { .. } => {
                 return error(py, "NotFreshError", self.worded(in_python));

@@ -202,3 +202,38 @@ def test_a_row_never_changes_another_record_of_the_next_owner(
             if not is_kept:
                 with pytest.raises(quorate.GoneError):
                     tx.update(row, text="two")
+
+
+SHORT_WORKER = """
+import pytest, quorate, resource
+from quorate import dbapi
+db, con = quorate.attach("big"), dbapi.connect(attach="big")
+taken = int(open("/proc/self/statm").read().split()[0]) * resource.getpagesize()
+resource.setrlimit(resource.RLIMIT_AS, (taken + (24 << 20), -1))
+input("attached\\n")
+query = "SELECT count(*) FROM Big"
+for error, call in [
+    (quorate.SegmentFullError, lambda: db.run(lambda tx: None)),
+    (quorate.SegmentFullError, lambda: db.sql(query)),
+    (dbapi.OperationalError, lambda: con.execute(query)),
+    (quorate.OpenError, lambda: quorate.attach("big")),
+]:
+    with pytest.raises(error, match="ulimit -v"):
+        call()
+resource.setrlimit(resource.RLIMIT_AS, (-1, -1))
+print(db.sql(query).scalar(), *con.execute(query).fetchone(), flush=True)
+"""
+
+
+def test_a_worker_without_addresses_names_its_limit_and_recovers() -> None:
+    schema = "declare database big; class Big { blob data; };"
+    # An arena that a thread is just reserving would count as taken.
+    variables = os.environ | {"MALLOC_ARENA_MAX": "1"}
+    with (
+        quorate.open("big", schema, shared=True) as db,
+        Child.python("-c", SHORT_WORKER, env=variables) as worker,
+    ):
+        assert worker.hear() == "attached"
+        for _ in range(48):
+            db.run(lambda tx: tx.Big.insert(data=bytes(1 << 20)))
+        assert worker.ask() == "48 48"

@@ -126,6 +126,9 @@ impl From<io::Error> for AttachError {
             kind @ ErrorKind::UnexpectedEof => {
                 Self::Io(io::Error::new(kind, "the owner closed the connection. See its log"))
             }
+            kind @ ErrorKind::OutOfMemory => {
+                Self::Io(io::Error::new(kind, format!("{error}. Raise the limit, then retry")))
+            }
             _ => Self::Io(error),
         }
     }

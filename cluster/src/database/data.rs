@@ -263,7 +263,8 @@ impl Database {
     }
 
     /// A 128-bit hash of all replicated records, free places and counters at the visible log index.
-    /// Databases at the same log index of the same log have equal hashes.
+    /// Databases at the same log index of the same log have equal hashes. It is 0 in a worker that
+    /// [cannot map the data](quorate_engine::BeginError::Memory).
     #[inline]
     pub fn state_hash(&self) -> u128 {
         self.engine.state_hash()

@@ -137,7 +137,7 @@ impl Runtime {
     fn guest_server(&mut self) -> std::io::Result<&Server> {
         let server = match self.guests.server.take() {
             Some(server) => server,
-            None => Server::start(
+            None => Server::new(
                 self.shared.clone(),
                 self.applier.clone(),
                 Arc::clone(&self.runner.procedures),
@@ -145,6 +145,7 @@ impl Runtime {
                 Arc::clone(&self.guests.budget),
             )?,
         };
+        server.start()?;
         Ok(self.guests.server.insert(server))
     }
 

@@ -5,6 +5,8 @@ mod current;
 mod damaged;
 mod deaths;
 mod exdb;
+#[cfg(feature = "planted-bugs")]
+mod shortage;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};

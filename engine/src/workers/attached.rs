@@ -102,15 +102,22 @@ impl std::fmt::Debug for Handover {
 pub(crate) struct Attached {
     pub(crate) mirror: Arc<Mirror<Root>>,
     pub(crate) owner: Arc<dyn Owner>,
-    /// For looks at the newest version outside of transactions.
-    probe: Mutex<Option<Reading<Root>>>,
+    /// For looks at the newest version outside of transactions, with the result of the last one.
+    probe: Mutex<(Option<Reading<Root>>, Root)>,
     /// Counts the provisional ids.
     commits: AtomicU64,
 }
 
 impl Attached {
     pub(crate) fn newest_root(&self) -> Root {
-        self.probe.lock().get_or_insert_with(|| self.mirror.session()).pin().meta
+        let (probe, last) = &mut *self.probe.lock();
+        let version = probe.get_or_insert_with(|| self.mirror.session()).pin();
+        let is_older = version.meta.lineage == last.lineage && version.meta.index < last.index;
+        // An unmapped version may be an earlier one, and the visible index must not go back.
+        if !is_older || version.unmapped().is_none() {
+            *last = version.meta;
+        }
+        *last
     }
 
     pub(crate) fn complete(&self, statistics: &mut Statistics) {
@@ -199,7 +206,12 @@ impl Attachment {
     /// Lets go of the memory that the owner has replaced and no transaction reads. Call it now and
     /// then.
     pub fn tidy(&self) {
-        self.attached().mirror.tidy();
+        let (shared, mirror) = (&self.database.shared, &self.attached().mirror);
+        mirror.tidy();
+        if mirror.take_was_behind() {
+            // A gap may have ended too early, or at an earlier schema.
+            shared.skip_events(&mut shared.writer.lock().feed);
+        }
     }
 
     /// The lineage of the newest version; see [`Handover::carry_over`].

@@ -334,7 +334,7 @@ impl Writer {
         let bytes = self.room.grow(wanted, self.root.used_bytes)?;
         // Local classes have a tenth of the segment, so they seldom outgrow their addresses.
         if bytes > before {
-            self.store.region_mut(REPLICATED).take_addresses();
+            self.store.region_mut(REPLICATED).take_addresses(self.room.ample_bytes());
         }
         Ok(bytes)
     }

@@ -3,7 +3,9 @@
 //! The system frees it when the last process has unmapped and closed it, however they end. A forked
 //! child keeps neither the mapping nor the descriptor.
 //!
-//! Only the part in use is accessible, since `mlockall` gives memory to all that is.
+//! The file of a segment is large and sparse. Each process maps only its start, and maps it again
+//! when it needs more. Only the part in use is accessible, since `mlockall` gives memory to all
+//! that is.
 #![allow(unsafe_code)]
 
 use std::ffi::c_void;
@@ -12,19 +14,23 @@ use std::num::NonZeroUsize;
 use std::ops::Range;
 use std::ptr::NonNull;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, PoisonError};
 
-use nix::sys::mman::{MapFlags, ProtFlags, mmap, mmap_anonymous, mprotect};
+use nix::sys::mman::{MapFlags, ProtFlags, mmap, mprotect};
 use nix::sys::resource::{Resource, getrlimit};
-use nix::sys::uio::{pread, pwrite};
 use quorate_forks::{Descriptor, UnsharedMemory};
 
-use crate::pages::Pages;
+use crate::pages::{Pages, address_limit_bytes};
+use crate::segment::SEGMENT_MAX_BYTES;
+use crate::shortage;
 
 pub(crate) use system::is_mapped_for_writing;
 
 /// A file gets huge pages only where it is mapped at a multiple of their size.
 pub(crate) const HUGE_BYTES: usize = 2 << 20;
+
+/// The fewest addresses to leave for the rest of the program, which ends if it cannot allocate.
+pub(crate) const SPARE_BYTES: usize = 4 << 20;
 
 const WRITABLE: ProtFlags = ProtFlags::PROT_READ.union(ProtFlags::PROT_WRITE);
 
@@ -43,11 +49,11 @@ pub(crate) struct Mapping {
     /// What this process may do with the accessible part.
     rights: ProtFlags,
     accessible_bytes: AtomicUsize,
+    file_bytes: usize,
     /// Only its creator keeps it open.
-    file: Option<Mutex<Descriptor>>,
-    _unshared: UnsharedMemory,
-    /// The addresses, which are unmapped last.
-    _pages: Pages,
+    file: Option<Arc<Descriptor>>,
+    /// The addresses, which are unmapped last; none after [`Mapping::release`].
+    pages: Mutex<Option<(UnsharedMemory, Pages)>>,
 }
 
 // SAFETY: it only owns the addresses. Its users say when their content may be read and written.
@@ -59,35 +65,57 @@ impl Mapping {
     /// New memory of zeros, which this process can write after [`Mapping::allow`]. Pages come with
     /// their first use.
     pub(crate) fn create(bytes: usize, others: Others) -> io::Result<Mapping> {
-        let (mut mapping, file) = (Mapping::reserve(bytes, others, WRITABLE)?, new_file(bytes)?);
-        // SAFETY: the addresses were reserved just now.
-        unsafe { mapping.map(&file) }?;
-        system::seal(&file, others)?;
-        mapping.file = Some(Mutex::new(file));
+        let mapping = Mapping::of_own(new_file(bytes)?, bytes, others)?;
+        if others == Others::Read {
+            system::refuse_writers(mapping.file());
+        }
         Ok(mapping)
     }
 
-    /// The memory of another process's [`Mapping::create`], to be used after [`Mapping::allow`].
-    pub(crate) fn open(file: &Descriptor, others: Others) -> io::Result<Mapping> {
+    /// As [`Mapping::create`], at the start of a file for the largest segment that `ulimit -f`
+    /// allows. Its creator must be able to map it again, so only their mappings keep others from
+    /// writing.
+    pub(crate) fn create_growing(bytes: usize) -> io::Result<Mapping> {
+        let most_bytes = SEGMENT_MAX_BYTES.min(getrlimit(Resource::RLIMIT_FSIZE)?.0);
+        let file = new_file(usize::try_from(most_bytes).unwrap_or(0).max(bytes))?;
+        Mapping::of_own(file, bytes, Others::Read)
+    }
+
+    /// The first `bytes` of the same memory, at other addresses. Only for the creator.
+    pub(crate) fn again(&self, bytes: usize) -> io::Result<Mapping> {
+        Mapping::of_own(Arc::clone(self.file()), bytes, Others::Read)
+    }
+
+    fn of_own(file: Arc<Descriptor>, bytes: usize, others: Others) -> io::Result<Mapping> {
+        let mapping = Mapping::map(&file, bytes, others, WRITABLE)?;
+        Ok(Mapping { file: Some(file), ..mapping })
+    }
+
+    /// At most `bytes` of the memory that another process has created, to be used after
+    /// [`Mapping::allow`].
+    pub(crate) fn open(file: &Descriptor, bytes: usize, others: Others) -> io::Result<Mapping> {
         system::expect_sealed(file)?; // else it could shrink, and a read would raise SIGBUS
-        let bytes = usize::try_from(nix::sys::stat::fstat(file)?.st_size);
         let rights = if others == Others::Write { WRITABLE } else { ProtFlags::PROT_READ };
-        let mapping = Mapping::reserve(bytes.map_err(io::Error::other)?, others, rights)?;
-        // SAFETY: the addresses were reserved just now.
-        unsafe { mapping.map(file) }?;
-        Ok(mapping)
+        Mapping::map(file, bytes, others, rights)
     }
 
     /// Makes the first `bytes` accessible, or all if it has fewer.
-    #[inline]
     pub(crate) fn allow(&self, bytes: usize) -> io::Result<()> {
         let bytes = bytes.min(self.bytes.get());
         if bytes > self.accessible_bytes.load(Ordering::Acquire) {
             // SAFETY: inside of the mapping, and it takes no rights away.
-            unsafe { mprotect(self.start, bytes, self.rights) }?;
+            request(bytes, || Ok(unsafe { mprotect(self.start, bytes, self.rights) }?))?;
             self.accessible_bytes.fetch_max(bytes, Ordering::Release);
         }
         Ok(())
+    }
+
+    /// Makes the first `bytes` of the file accessible. False if the mapping is too short for that,
+    /// or the system refuses.
+    #[inline]
+    pub(crate) fn shows(&self, bytes: usize) -> bool {
+        bytes <= self.accessible_bytes.load(Ordering::Acquire)
+            || bytes.min(self.file_bytes) <= self.bytes.get() && self.allow(bytes).is_ok()
     }
 
     /// Makes all of it accessible.
@@ -95,44 +123,33 @@ impl Mapping {
         self.allow(usize::MAX).map(|()| self)
     }
 
-    fn reserve(bytes: usize, others: Others, rights: ProtFlags) -> io::Result<Mapping> {
-        let bytes = NonZeroUsize::new(bytes).ok_or(io::ErrorKind::InvalidInput)?;
+    fn map(
+        file: &Descriptor,
+        bytes: usize,
+        others: Others,
+        rights: ProtFlags,
+    ) -> io::Result<Mapping> {
+        let file_bytes = nix::sys::stat::fstat(file)?.st_size;
+        let file_bytes = usize::try_from(file_bytes).map_err(io::Error::other)?;
+        let bytes = NonZeroUsize::new(bytes.min(file_bytes)).ok_or(io::ErrorKind::InvalidInput)?;
         // Each commit reads the first page of every worker's slots. If those were aligned too, they
         // would all compete for one set of the processor's address cache.
-        let is_huge = others == Others::Read && bytes.get() > HUGE_BYTES;
-        let slack = if is_huge { HUGE_BYTES } else { 1 };
-        let pages = Pages::reserve(bytes.get().saturating_add(slack))?;
+        let slack = if others == Others::Read { slack_for(bytes.get()) } else { 1 };
+        let pages = reserve(bytes.get(), slack)?;
         // SAFETY: the offset is at most the slack.
         let start = unsafe { pages.start().add(pages.start().align_offset(slack)) }.cast();
         // SAFETY: the guard is dropped before the pages. Users of a mapping refuse forked children.
         let unshared = unsafe { UnsharedMemory::new(start, bytes.get()) };
-        Ok(Mapping {
-            start,
-            bytes,
-            rights,
-            accessible_bytes: AtomicUsize::new(0),
-            file: None,
-            _unshared: unshared,
-            _pages: pages,
-        })
-    }
-
-    /// # Safety
-    ///
-    /// The file has the content that any reference into the mapping relies on.
-    unsafe fn map(&self, file: &Descriptor) -> io::Result<()> {
         let flags = MapFlags::MAP_SHARED | MapFlags::MAP_FIXED;
-        // A segment is accessible up to a huge page or to its end, so the second part is aligned.
-        let border = self.accessible_bytes.load(Ordering::Acquire);
-        let parts = [(0..border, self.rights), (border..self.bytes.get(), ProtFlags::PROT_NONE)];
-        for (part, rights) in parts {
-            let Some(bytes) = NonZeroUsize::new(part.len()) else { continue };
-            let start = self.start.addr().saturating_add(part.start);
-            // SAFETY: it replaces only our own addresses.
-            unsafe { mmap(Some(start), bytes, rights, flags, file, part.start as _) }?;
-        }
-        self.advise(0..self.bytes.get(), system::NO_DUMP); // a dump would touch every page
-        Ok(())
+        request(bytes.get(), || {
+            // SAFETY: it replaces only the addresses that were reserved just now.
+            Ok(unsafe { mmap(Some(start.addr()), bytes, ProtFlags::PROT_NONE, flags, file, 0) }?)
+        })?;
+        let (accessible_bytes, pages) = (AtomicUsize::new(0), Mutex::new(Some((unshared, pages))));
+        let mapping =
+            Mapping { start, bytes, rights, accessible_bytes, file_bytes, file: None, pages };
+        mapping.advise(0..bytes.get(), system::NO_DUMP); // a dump would touch every page
+        Ok(mapping)
     }
 
     fn advise(&self, range: Range<usize>, advice: i32) {
@@ -151,15 +168,19 @@ impl Mapping {
         self.bytes.get()
     }
 
+    pub(crate) fn file_bytes(&self) -> usize {
+        self.file_bytes
+    }
+
     /// Only for the creator.
-    pub(crate) fn file(&self) -> MutexGuard<'_, Descriptor> {
-        let file = self.file.as_ref().expect("this process created the mapping");
-        file.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    #[inline]
+    pub(crate) fn file(&self) -> &Arc<Descriptor> {
+        self.file.as_ref().expect("this process created the mapping")
     }
 
     /// Makes sure that the first use of these bytes raises no SIGBUS.
     pub(crate) fn promise(&self, range: Range<usize>) -> io::Result<()> {
-        system::promise(&self.file(), range)
+        request(range.len(), || system::promise(self.file(), range))
     }
 
     /// Asks for a huge page at each multiple of [`HUGE_BYTES`] in the range. Linux gives shared
@@ -168,49 +189,52 @@ impl Mapping {
         let starts = (range.start.next_multiple_of(HUGE_BYTES)..range.end).step_by(HUGE_BYTES);
         for start in starts.filter(|start| start + HUGE_BYTES <= self.bytes.get()) {
             // An empty range would be refused.
-            if system::allocate(&self.file(), start..start + 1).is_ok() {
+            if system::allocate(self.file(), start..start + 1).is_ok() {
                 self.advise(start..start + HUGE_BYTES, system::COLLAPSE);
             }
         }
     }
 
-    /// Goes on at the same addresses in a copy. The memory that others have mapped never changes
-    /// again. An error changes nothing.
+    /// Gives the memory and its addresses up.
     ///
     /// # Safety
     ///
-    /// Nothing writes meanwhile, and nothing relies on the bytes from `used` on.
-    pub(crate) unsafe fn leave(&self, used: usize, promised: usize) -> io::Result<()> {
-        let new = new_file(self.bytes.get())?;
-        system::promise(&new, 0..promised)?;
-        let (mut buffer, mut done) = (vec![0; 256 << 10], 0);
-        while done < used.min(self.bytes.get()) {
-            let count = pread(&*self.file(), &mut buffer, done as _)?;
-            done += pwrite(&new, &buffer[..count], done as _)?;
-        }
-        // SAFETY: the copy has the same bytes, and readers see one file or the other.
-        if unsafe { self.map(&new) }.and_then(|()| system::seal(&new, Others::Read)).is_err() {
-            #[allow(clippy::disallowed_methods, reason = "other threads read these addresses")]
-            std::process::abort(); // the kernel is out of memory, and the addresses may be a hole
-        }
-        *self.file() = new;
-        self.make_huge(HUGE_BYTES..used);
-        Ok(())
-    }
-
-    /// Gives the memory up, and keeps only the addresses.
-    ///
-    /// # Safety
-    ///
-    /// Nothing reads or writes it any more.
+    /// From now on the mapping is only dropped.
     pub(crate) unsafe fn release(&self) {
-        let flags = MapFlags::MAP_PRIVATE | MapFlags::MAP_FIXED;
-        // SAFETY: it replaces only our own addresses. If it fails, the memory goes with the
-        // mapping.
-        let _ = unsafe {
-            mmap_anonymous(Some(self.start.addr()), self.bytes, ProtFlags::PROT_NONE, flags)
-        };
+        self.pages.lock().unwrap_or_else(PoisonError::into_inner).take();
     }
+}
+
+/// The addresses that a segment needs for its alignment.
+fn slack_for(bytes: usize) -> usize {
+    if bytes > HUGE_BYTES { HUGE_BYTES } else { 1 }
+}
+
+/// Fails unless a mapping of `bytes` would leave `spare_bytes` of addresses.
+pub(crate) fn expect_addresses(bytes: usize, spare_bytes: usize) -> io::Result<()> {
+    reserve(bytes, slack_for(bytes) + spare_bytes).map(drop)
+}
+
+fn reserve(bytes: usize, more_bytes: usize) -> io::Result<Pages> {
+    Pages::reserve(bytes.saturating_add(more_bytes)).map_err(|error| refusal(bytes, error))
+}
+
+fn request<T>(bytes: usize, call: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    shortage::ask().and_then(|()| call()).map_err(|error| refusal(bytes, error))
+}
+
+/// Names the limit behind a lack of memory, which the system's own message does not.
+#[cold]
+pub(crate) fn refusal(bytes: usize, error: io::Error) -> io::Error {
+    use io::ErrorKind::{OutOfMemory, StorageFull, WouldBlock};
+    let limit = match (error.kind(), address_limit_bytes()) {
+        (WouldBlock, _) => "`ulimit -l` is too low for `mlockall`".to_owned(),
+        (OutOfMemory, Some(limit)) => format!("`ulimit -v` allows this process {limit} in all"),
+        (OutOfMemory | StorageFull, _) => "see vm.overcommit_memory and vm.max_map_count".into(),
+        _ => return error,
+    };
+    let text = format!("the operating system refused {bytes} bytes of memory ({limit})");
+    io::Error::new(OutOfMemory, text)
 }
 
 /// Refuses a size beyond the limit for files, at which the system would end the process by SIGXFSZ.
@@ -225,11 +249,12 @@ pub(crate) fn expect_file_size(bytes: u64) -> io::Result<()> {
     Ok(())
 }
 
-fn new_file(bytes: usize) -> io::Result<Descriptor> {
+fn new_file(bytes: usize) -> io::Result<Arc<Descriptor>> {
     expect_file_size(bytes as u64)?;
-    let file = system::create()?;
+    let file = request(bytes, system::create)?;
     nix::unistd::ftruncate(&file, bytes.try_into().map_err(io::Error::other)?)?;
-    Ok(file)
+    system::seal(&file)?;
+    Ok(Arc::new(file))
 }
 
 #[cfg(target_os = "linux")]
@@ -239,7 +264,7 @@ mod system {
     use nix::fcntl::{FallocateFlags, FcntlArg, SealFlag, fallocate, fcntl};
     use nix::sys::memfd::{MFdFlags, memfd_create};
 
-    use super::{Descriptor, Others, Range, io};
+    use super::{Descriptor, Range, io};
 
     pub(super) const NO_DUMP: i32 = nix::libc::MADV_DONTDUMP;
     /// `MADV_COLLAPSE`, from Linux 6.1 on.
@@ -251,13 +276,14 @@ mod system {
         Ok(Descriptor::new(memfd_create(c"quorate", flags)?))
     }
 
-    pub(super) fn seal(file: &Descriptor, others: Others) -> io::Result<()> {
+    pub(super) fn seal(file: &Descriptor) -> io::Result<()> {
         fcntl(file, FcntlArg::F_ADD_SEALS(SealFlag::F_SEAL_SHRINK | SealFlag::F_SEAL_GROW))?;
-        if others == Others::Read {
-            // Before Linux 5.1 this is refused, and only the rights of their mappings stop others.
-            let _ = fcntl(file, FcntlArg::F_ADD_SEALS(SealFlag::F_SEAL_FUTURE_WRITE));
-        }
         Ok(())
+    }
+
+    pub(super) fn refuse_writers(file: &Descriptor) {
+        // Before Linux 5.1 this is refused, and only the rights of their mappings stop others.
+        let _ = fcntl(file, FcntlArg::F_ADD_SEALS(SealFlag::F_SEAL_FUTURE_WRITE));
     }
 
     pub(super) fn expect_sealed(file: &Descriptor) -> io::Result<()> {
@@ -293,7 +319,7 @@ mod system {
 /// No memory can be created or opened here, so the other functions are never called.
 #[cfg(not(target_os = "linux"))]
 mod system {
-    use super::{Descriptor, Others, Range, io};
+    use super::{Descriptor, Range, io};
 
     pub(super) use {self::allocate as promise, nix::libc::MADV_NORMAL as COLLAPSE};
     pub(super) const NO_DUMP: i32 = COLLAPSE;
@@ -302,7 +328,9 @@ mod system {
         Err(io::Error::new(io::ErrorKind::Unsupported, "sharing memory with workers needs Linux"))
     }
 
-    pub(super) fn seal(file: &Descriptor, _: Others) -> io::Result<()> {
+    pub(super) fn refuse_writers(_: &Descriptor) {}
+
+    pub(super) fn seal(file: &Descriptor) -> io::Result<()> {
         expect_sealed(file)
     }
 

@@ -46,7 +46,7 @@ pub struct Publisher<V> {
 
 /// Some slots, and more if they did not suffice. They are never given back.
 struct Slots<V> {
-    slots: [Slot<V>; SLOTS],
+    slots: [Apart<V>; SLOTS],
     more: OnceLock<Box<Slots<V>>>,
 }
 
@@ -62,7 +62,11 @@ fn version_in<V>(slot: *mut V) -> *mut V {
 }
 
 /// One reader's slot, apart from the others: two cache lines, because processors fetch pairs.
-#[repr(C, align(128))]
+#[repr(align(128))]
+struct Apart<V>(Slot<V>);
+
+/// The place in which a reader pins a version.
+#[repr(C)]
 pub struct Slot<V> {
     /// The version that the slot's reader reads or is about to check; null while it reads nothing.
     pinned: AtomicPtr<V>,
@@ -139,18 +143,18 @@ unsafe impl<V: Send + Sync> Sync for Publisher<V> {}
 
 impl<V> Slots<V> {
     fn new() -> Slots<V> {
-        Slots { slots: std::array::from_fn(|_| Slot::default()), more: OnceLock::new() }
+        Slots { slots: std::array::from_fn(|_| Apart(Slot::default())), more: OnceLock::new() }
     }
 
     fn take(&self) -> &Slot<V> {
-        match self.slots.iter().find(|slot| slot.take()) {
-            Some(slot) => slot,
+        match self.slots.iter().find(|slot| slot.0.take()) {
+            Some(Apart(slot)) => slot,
             None => self.more.get_or_init(|| Box::new(Slots::new())).take(),
         }
     }
 
     fn for_each(&self, see: &mut impl FnMut(&Slot<V>, *mut V)) {
-        for slot in &self.slots {
+        for Apart(slot) in &self.slots {
             see(slot, slot.pinned.load(Ordering::Acquire));
         }
         if let Some(more) = self.more.get() {

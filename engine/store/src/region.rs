@@ -232,10 +232,10 @@ impl Region {
         self.space.raise_limit(bytes);
     }
 
-    /// Moves to all the addresses that its limit allows, unless it has few. That copies it, which
-    /// [`Region::ensure`] would else do when it has more data.
-    pub fn take_addresses(&mut self) {
-        self.space.take_addresses();
+    /// Moves to all the addresses that its limit allows, if it is large and has fewer than `bytes`.
+    /// That copies it, which [`Region::ensure`] would else do when it has more data.
+    pub fn take_addresses(&mut self, bytes: u64) {
+        self.space.take_addresses(bytes);
     }
 
     /// Lets nodes and buckets have few entries, at least 2, so that small tests see large trees.

@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use zerocopy::{FromBytes, Immutable, IntoBytes};
 
-use crate::mapping::{HUGE_BYTES, Mapping, Others};
+use crate::mapping::{HUGE_BYTES, Mapping, refusal};
 use crate::pages::Pages;
 
 /// The unit of addresses and sizes, bytes.
@@ -65,6 +65,8 @@ pub(crate) struct Segment {
     units: u32,
     /// How much of it can be used.
     opened_bytes: AtomicU64,
+    /// Its share of [`OPENED_BYTES`].
+    counted_bytes: AtomicU64,
     /// Owns the memory behind `base`.
     backing: Backing,
 }
@@ -87,24 +89,26 @@ impl Segment {
     pub(crate) fn reserve(bytes: u64, is_shared: bool) -> io::Result<Segment> {
         let units = bytes.min(SEGMENT_MAX_BYTES) / UNIT_BYTES as u64;
         let units = u32::try_from(units).expect("limited to what addresses can name");
+        let bytes = units as usize * UNIT_BYTES;
         if is_shared {
-            return Mapping::create(units as usize * UNIT_BYTES, Others::Read).map(Segment::of);
+            return Mapping::create_growing(bytes).map(Segment::of);
         }
-        let pages = Pages::reserve(units as usize * UNIT_BYTES)?;
+        let pages = Pages::reserve(bytes).map_err(|error| refusal(bytes, error))?;
         let (base, backing) = (pages.start(), Backing::Private(pages));
-        Ok(Segment { base, units, opened_bytes: AtomicU64::new(0), backing })
+        Ok(Segment { base, units, opened_bytes: 0.into(), counted_bytes: 0.into(), backing })
     }
 
     /// A segment in shared memory, of this process or another.
     pub(crate) fn of(mapping: Mapping) -> Segment {
         let units = u32::try_from(mapping.bytes() / UNIT_BYTES).unwrap_or(u32::MAX);
         let (base, backing) = (mapping.start(), Backing::Shared(mapping));
-        Segment { base, units, opened_bytes: AtomicU64::new(0), backing }
+        Segment { base, units, opened_bytes: 0.into(), counted_bytes: 0.into(), backing }
     }
 
     /// # Panics
     ///
     /// If the segment is private.
+    #[inline]
     pub(crate) fn mapping(&self) -> &Mapping {
         match &self.backing {
             Backing::Shared(mapping) => mapping,
@@ -147,9 +151,15 @@ impl Segment {
         let now = open(ample).or_else(|| open(wanted))?;
         let now_bytes = u64::from(now) * UNIT_BYTES as u64;
         let more = now_bytes - self.opened_bytes.swap(now_bytes, Ordering::Relaxed);
+        self.counted_bytes.fetch_add(more, Ordering::Relaxed);
         OPENED_BYTES.fetch_add(more, Ordering::Relaxed);
         self.close(Address(opened), now - opened);
         Some(now)
+    }
+
+    /// Takes it out of [`opened_bytes`], where its successor counts instead.
+    pub(crate) fn stop_counting(&self) {
+        OPENED_BYTES.fetch_sub(self.counted_bytes.swap(0, Ordering::Relaxed), Ordering::Relaxed);
     }
 
     /// Copies the first `units` of another segment, as far as those are opened there.
@@ -189,7 +199,7 @@ impl Segment {
     }
 
     /// The size of the pages that [`Segment::release`] takes; none if it can release nothing.
-    /// Shared memory is sealed against holes.
+    /// Shared memory keeps its pages, since filling a hole again could raise SIGBUS.
     #[inline]
     pub(crate) fn released_page_bytes(&self) -> Option<usize> {
         match &self.backing {
@@ -346,7 +356,7 @@ impl Segment {
 
 impl Drop for Segment {
     fn drop(&mut self) {
-        OPENED_BYTES.fetch_sub(self.opened_bytes(), Ordering::Relaxed);
+        self.stop_counting();
         // The next owner of these addresses may touch them.
         self.open(Address::NONE, self.units);
     }

@@ -86,17 +86,26 @@ pub struct Version<M> {
     is_ended: AtomicBool,
     /// Made by [`Writer::hold`].
     is_held: bool,
+    unmapped: Option<Box<str>>,
 }
 
 impl<M> Version<M> {
     fn new(meta: M, regions: [Frozen; REGIONS]) -> Version<M> {
-        Version { meta, regions, is_ended: AtomicBool::new(false), is_held: false }
+        Version { meta, regions, is_ended: AtomicBool::new(false), is_held: false, unmapped: None }
     }
 
     /// True if its readers are asked to end: see [`Writer::end_readers`]. It can still be read.
     #[inline]
     pub fn is_ended(&self) -> bool {
         self.is_ended.load(Ordering::Relaxed)
+    }
+
+    /// Why a worker could not map this version. It then has its metadata and counts, but no
+    /// records, and [is ended](Version::is_ended). If not even those could be mapped, they are an
+    /// earlier version's.
+    #[inline]
+    pub fn unmapped(&self) -> Option<&str> {
+        self.unmapped.as_deref()
     }
 
     /// The tables of a region.

@@ -20,7 +20,7 @@ use super::codes::{
 use super::detached;
 use super::instances::{GLANCE, Instance, instance_of};
 use super::node_params::{NodeParams, Settings};
-use super::opening::{Plan, not_opened};
+use super::opening::{Plan, admit_workers, not_opened};
 use super::runtime_options::has_detached_writes;
 use super::sessions::Session;
 use crate::border::on_helper_thread;
@@ -109,6 +109,7 @@ impl Node {
             };
             opened.map_err(not_opened)
         })?;
+        admit_workers(&database)?;
         // The program may change its directory later.
         let detached_file = std::path::absolute(&detached_file).unwrap_or(detached_file);
         let listener = Mutex::new((Some(database.spawn_listener().map_err(failed)?), Ok(S_OK)));

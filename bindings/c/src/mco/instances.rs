@@ -1,15 +1,18 @@
 //! The databases of this process, by their names.
 
 use std::ffi::{c_char, c_int};
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Release};
 use std::time::Duration;
 
 use quorate::forks::locks::{Mutex, RwLock};
-use quorate::{AttachOptions, Database, forks};
+use quorate::{AttachError, AttachOptions, Database, forks};
 
 use super::cluster::Node;
-use super::codes::{E_INSTANCE_DUPLICATE, E_NOINSTANCE, E_OPENED_SESSIONS, S_OK, call, refused};
+use super::codes::{
+    E_INSTANCE_DUPLICATE, E_NOINSTANCE, E_NOMEM, E_OPENED_SESSIONS, S_OK, call, refused,
+};
 use super::detached::{self, Detached};
 use super::events::Events;
 use super::sessions::Session;
@@ -87,8 +90,10 @@ impl Instance {
         let options =
             AttachOptions::default().with_max_connections(4096).with_transaction_limit_ms(0);
         let database = Database::attach(name, options).map_err(|why| {
+            let is_short =
+                matches!(&why, AttachError::Io(it) if it.kind() == ErrorKind::OutOfMemory);
             refused(
-                E_NOINSTANCE,
+                if is_short { E_NOMEM } else { E_NOINSTANCE },
                 format_args!("`{name}` is not open here, and attaching to it failed: {why}"),
             )
         })?;

@@ -172,7 +172,7 @@ impl Plan {
         Ok(Plan { schema, options, is_shared, tie_breaker: None })
     }
 
-    /// `open` gets the final options. No other process can connect before it has returned.
+    /// `open` gets the final options. No other process can connect before [`admit_workers`].
     pub(super) fn open(
         mut self,
         instance: &Instance,
@@ -195,7 +195,6 @@ impl Plan {
         }
         let database = open(Dictionary::parse(&self.schema).map_err(Failure::value)?, options)?;
         growth::prepare(instance, &database);
-        database.admit_workers().map_err(|why| not_opened(why.into()))?;
         Ok(database)
     }
 }
@@ -241,6 +240,27 @@ pub(super) fn open_standalone(
         })?;
         *instance.database.lock() = Some(database);
         Ok(S_OK)
+    })?;
+    // A thread that starts after the helper's end takes over its stack and its arena, for which
+    // glibc reserves 64 MiB.
+    let Some(instance) = Instance::named(name) else { return Ok(S_OK) };
+    let admitted = admit_workers(&instance.database()?);
+    admitted.inspect_err(|_| {
+        instance.leave();
+        instance.drop_original();
+    })
+}
+
+pub(super) fn admit_workers(database: &Database) -> Answer {
+    database.admit_workers().map(|()| S_OK).map_err(|why| {
+        use std::io::ErrorKind::{OutOfMemory, WouldBlock};
+        match &why {
+            // The system has refused a thread.
+            quorate::ShareError::Io(error) if matches!(error.kind(), OutOfMemory | WouldBlock) => {
+                Failure::new(E_NOMEM, &why).advise("Raise `ulimit -v`, `-d` or `-u`")
+            }
+            _ => not_opened(why.into()),
+        }
     })
 }
 

@@ -150,7 +150,10 @@ class DeniedError(CommitError):
 
 
 class SegmentFullError(CommitError):
-    """The database is full: delete records, or open it with a greater ``segment_size_bytes``."""
+    """The database is full: delete records, or open it with a greater ``segment_size_bytes``.
+
+    In a worker it may also mean that the process cannot map its owner's data.
+    """
 
 
 class ExpiredError(CommitError):

@@ -162,7 +162,11 @@ impl Running {
         channel.socket().set_read_timeout(Some(STALL))?;
         channel.send(GREETING, memory_layout().as_bytes())?;
         let room = if self.present + self.newcomers.len() < WORKERS_MAX {
-            expect_spare_descriptors(channel.socket().as_raw_fd())
+            expect_spare_descriptors(channel.socket().as_raw_fd()).and_then(|()| {
+                let advice = "Raise its `ulimit -v`, `-d` or `-u`";
+                let started = self.entrance.server.start();
+                started.map_err(|why| format!("it cannot start a thread: {why}. {advice}"))
+            })
         } else {
             Err(format!("it already has {WORKERS_MAX} workers"))
         };

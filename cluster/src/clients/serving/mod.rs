@@ -71,15 +71,15 @@ struct Common {
 }
 
 impl Server {
-    /// Starts the threads.
-    pub(crate) fn start(
+    /// It has no thread before [`Server::start`].
+    pub(crate) fn new(
         node: Arc<dyn Node>,
         applier: Applier,
         procedures: Arc<Procedures>,
         services: Arc<Services>,
         budget: Arc<Budget>,
     ) -> io::Result<Self> {
-        let pool = Pool::start()?;
+        let pool = Pool::new()?;
         let common = Arc::new(Common {
             node,
             applier,
@@ -92,6 +92,11 @@ impl Server {
             reports: Jobs::new("quorate-report", 2),
         });
         Ok(Self { common, pool })
+    }
+
+    /// Call it before adding a client.
+    pub(crate) fn start(&self) -> io::Result<()> {
+        self.pool.start()
     }
 }
 

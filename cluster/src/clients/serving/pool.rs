@@ -1,9 +1,12 @@
-//! A fixed number of threads that run steps of tasks: when a socket is ready, a waker is used or a
+//! A few threads that run steps of tasks: when a socket is ready, a waker is used or a
 //! time has come.
 //!
 //! Usually one thread does everything: it waits for the sockets, and then runs the tasks that are
 //! ready. That needs no handover between threads. The others stand by and look in every few
 //! milliseconds. So they take over when a step blocks, and help when many tasks are ready.
+//!
+//! A thread costs addresses for its stack and for an arena of the allocator. So another one starts
+//! only when none is left to stand by.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -83,6 +86,11 @@ struct State {
     /// The steps until the sockets are looked at again.
     round: usize,
     steps: u64,
+    threads: usize,
+    /// The threads that are in a step.
+    busy: usize,
+    /// When the system last refused a thread.
+    refused_at: Option<Instant>,
     polled_at: Option<Instant>,
     /// Threads stand by without a time limit, as nothing was going on.
     has_dozers: bool,
@@ -115,17 +123,19 @@ impl Context<'_> {
 }
 
 impl Pool {
-    pub(super) fn start() -> io::Result<Self> {
+    /// No task gets a step before [`Pool::start`].
+    pub(super) fn new() -> io::Result<Self> {
         let (watch, waker) = Watch::new()?;
         let sockets = watch.sockets();
         let state = State { watch: Some(Box::new((watch, Spin::default()))), ..State::default() };
         let shared = Shared { state: Mutex::new(state), standby: Condvar::new(), sockets, waker };
-        let pool = Self(Arc::new(shared));
-        for _ in 0..THREADS {
-            let shared = Arc::clone(&pool.0);
-            Thread::named("quorate-serve").spawn(move || shared.serve())?;
-        }
-        Ok(pool)
+        Ok(Self(Arc::new(shared)))
+    }
+
+    /// Starts the first thread, unless there is one.
+    pub(super) fn start(&self) -> io::Result<()> {
+        let mut state = self.0.state.lock();
+        if state.threads == 0 { self.0.add_thread(&mut state) } else { Ok(()) }
     }
 
     /// Adds the task that `make` builds with its waker. It gets its first step at once.
@@ -177,7 +187,25 @@ impl Shared {
         }
     }
 
-    fn serve(&self) {
+    fn add_thread(self: &Arc<Self>, state: &mut State) -> io::Result<()> {
+        let shared = Arc::clone(self);
+        Thread::named("quorate-serve").spawn(move || shared.serve())?;
+        state.threads += 1;
+        Ok(())
+    }
+
+    /// The step that begins may block, so another thread must be there to take over.
+    fn add_standby(self: &Arc<Self>, state: &mut State) {
+        if !state.is_closed
+            && state.refused_at.is_none_or(|at| at.elapsed() >= IDLE)
+            && let Err(error) = self.add_thread(state)
+        {
+            state.refused_at = Some(Instant::now());
+            warn!(%error, "clients may wait for each other: cannot start another thread for them");
+        }
+    }
+
+    fn serve(self: &Arc<Self>) {
         IS_SERVING.set(true);
         let mut state = self.state.lock();
         let mut seen_steps = 0;
@@ -239,11 +267,15 @@ impl Shared {
         state.watch = Some(both);
     }
 
-    fn take_step(&self, state: &mut MutexGuard<'_, State>, number: usize) {
+    fn take_step(self: &Arc<Self>, state: &mut MutexGuard<'_, State>, number: usize) {
         let entry = state.tasks.get_mut(&number).expect("a ready task is listed");
         let mut task = entry.task.take().expect("a ready task is not running");
         entry.is_woken = false;
         state.steps += 1;
+        state.busy += 1;
+        if state.busy == state.threads && state.threads < THREADS {
+            self.add_standby(state);
+        }
         if std::mem::take(&mut state.has_dozers) {
             self.standby.notify_all();
         }
@@ -253,6 +285,7 @@ impl Shared {
             let next = next.ok().filter(|next| *next != Next::Never && !context.is_closing);
             next.map(|next| (task, next))
         });
+        state.busy -= 1;
         let Some((task, next)) = kept else {
             state.set_due(number, None);
             state.tasks.remove(&number);
@@ -319,7 +352,8 @@ mod tests {
 
     #[test]
     fn a_step_that_blocks_holds_up_no_other_task() {
-        let pool = Pool::start().unwrap();
+        let pool = Pool::new().unwrap();
+        pool.start().unwrap();
         let (release, released) = mpsc::channel::<()>();
         let (tick, ticks) = mpsc::channel();
         pool.add(|_| {

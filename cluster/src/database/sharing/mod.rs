@@ -196,7 +196,7 @@ impl Sharing {
         let source = Arc::clone(held);
         let reporter = Arc::clone(held);
         let entrance = Entrance {
-            server: Server::start(node, database.applier(), procedures, services, budget)?,
+            server: Server::new(node, database.applier(), procedures, services, budget)?,
             workers: self.workers.clone(),
             place: Arc::clone(&self.place),
             backup: Arc::new(move |since, to| source.database.backup_for_worker(since, to)),

@@ -1,9 +1,9 @@
 //! How a space gets addresses and memory from the system.
 //!
 //! A space *moves* to a larger segment if it needs more addresses and its limit allows them.
-//! Addresses are offsets, so that is one copy. The old segment never changes again, and stays as
-//! long as a version shows it. A small private space begins with few addresses. A shared one does
-//! not, since its move needs a file descriptor, which the program may have used up.
+//! Addresses are offsets, so for a private space that is one copy. A shared one only maps more of
+//! its file. The old segment stays as long as a version shows it. A small space begins with few
+//! addresses.
 #![allow(unsafe_code)]
 
 use std::io;
@@ -12,14 +12,14 @@ use std::sync::Arc;
 use super::Space;
 use crate::mapping::{HUGE_BYTES, expect_file_size};
 use crate::pages::has_addresses;
-use crate::segment::{SEGMENT_MAX_BYTES, Segment, UNIT_BYTES};
+use crate::segment::{Address, SEGMENT_MAX_BYTES, Segment, UNIT_BYTES};
 use crate::slab::Slab;
 
 /// The addresses with which a small space begins.
 const FIRST_BYTES: u64 = 2 << 20;
 
 /// Up to this size a space doubles its addresses as needed, since moving it takes milliseconds. A
-/// larger one takes all that it may ever need.
+/// larger one takes all that it may ever need, unless it is shared and so moves without a copy.
 const SMALL_BYTES: u64 = 64 << 20;
 
 /// The least size of a segment that is halved for lack of addresses.
@@ -31,12 +31,12 @@ const SPARE_BYTES: (u64, u64) = (4 << 20, 64 << 20);
 /// The first segment of a space of at most `bytes`, and its slab.
 pub(super) fn begin(bytes: u64, is_shared: bool) -> io::Result<(Segment, Slab)> {
     let most_bytes = bytes.min(SEGMENT_MAX_BYTES);
-    let is_small = most_bytes <= SMALL_BYTES && !is_shared;
+    let is_small = most_bytes <= SMALL_BYTES;
     let first_bytes = if is_small { FIRST_BYTES.min(most_bytes) } else { most_bytes };
     if is_shared {
-        expect_file_size(first_bytes)?; // with half as much it would fail later
+        expect_file_size(most_bytes)?; // with less it would fail later
     }
-    let segment = reserve(STEP_BYTES, first_bytes, is_shared)?;
+    let segment = reserve(STEP_BYTES, first_bytes, |bytes| Segment::reserve(bytes, is_shared))?;
     let slab = Slab::new(if is_small { units_in(most_bytes) } else { segment.units() });
     Ok((segment, slab))
 }
@@ -58,10 +58,12 @@ impl Space {
         self.most_units = self.most_units.max(units_in(bytes));
     }
 
-    /// Takes all addresses up to its limit now, unless it is small. For a space that is about to
-    /// grow: later there would be more to copy, perhaps more than the machine can hold twice.
-    pub(crate) fn take_addresses(&mut self) {
-        if bytes_in(self.segment.units()) > SMALL_BYTES {
+    /// Takes all addresses up to its limit now if it has fewer than `bytes`, unless moving is
+    /// cheap. For a space that is about to grow: later there would be more to copy, perhaps more
+    /// than the machine can hold twice.
+    pub(crate) fn take_addresses(&mut self, bytes: u64) {
+        let present = bytes_in(self.segment.units());
+        if SMALL_BYTES < present && present < bytes && !self.segment.is_shared() {
             self.move_for(self.segment.units());
         }
     }
@@ -69,32 +71,66 @@ impl Space {
     /// Moves to a larger segment with at least `units`, if its limit and the system allow one.
     #[cold]
     fn move_for(&mut self, units: u32) {
-        let (present, most) = (bytes_in(self.segment.units()), bytes_in(self.most_units));
-        // A small step would not be worth its copy.
+        let shared = self.segment.is_shared().then(|| self.segment.mapping());
+        let file_units = shared.map_or(u32::MAX, |it| units_in(it.file_bytes() as u64));
+        let present = bytes_in(self.segment.units());
+        let most = bytes_in(self.most_units.min(file_units));
+        // A small step would not be worth a move.
         let least = bytes_in(units).max(present + present / 8);
         let least = least.next_multiple_of(STEP_BYTES).min(most);
         let doubled = least.next_power_of_two();
-        let wanted = if doubled <= SMALL_BYTES { doubled.min(most) } else { most };
+        let is_cheap = doubled <= SMALL_BYTES || shared.is_some();
+        let wanted = if is_cheap { doubled.min(most) } else { most };
+        let new = |bytes| match shared {
+            Some(mapping) => mapping.again(bytes as usize).map(Segment::of),
+            None => Segment::reserve(bytes, false),
+        };
         if present < most
-            && has_addresses(least + SPARE_BYTES.0)
-            && let Ok(segment) = reserve(least, wanted, self.segment.is_shared())
-            && let Some(opened) = segment.grow(0, self.slab.opened_units())
+            && let Some((segment, opened)) = self.successor(least, wanted, new)
         {
-            self.move_to(segment);
-            self.slab.open(opened);
+            let old = self.move_to(segment, opened);
+            if !old.is_shared() {
+                self.copy_from(&old);
+            }
         }
     }
 
-    fn move_to(&mut self, segment: Segment) {
-        let touched = self.slab.touched_units();
-        self.huge_units = first_huge_unit(segment.is_shared());
+    /// A segment from `new` that is opened at least as far as the present one, and how far.
+    fn successor(
+        &self,
+        least_bytes: u64,
+        bytes: u64,
+        new: impl Fn(u64) -> io::Result<Segment>,
+    ) -> Option<(Segment, u32)> {
+        let slack_bytes = if self.segment.is_shared() { HUGE_BYTES as u64 } else { 0 };
+        if !has_addresses(least_bytes + slack_bytes + SPARE_BYTES.0) {
+            return None;
+        }
+        let segment = reserve(least_bytes, bytes, new).ok()?;
+        let opened = segment.grow(0, self.slab.opened_units())?;
+        Some((segment, opened))
+    }
+
+    /// Gives the old segment.
+    fn move_to(&mut self, segment: Segment, opened: u32) -> Arc<Segment> {
+        segment.open(Address::NONE, self.slab.touched_units());
+        if segment.is_shared() {
+            self.segment.stop_counting();
+        }
+        self.slab.open(opened);
         self.moved_in = Some(self.version);
-        let old = std::mem::replace(&mut self.segment, Arc::new(segment));
+        std::mem::replace(&mut self.segment, Arc::new(segment))
+    }
+
+    /// Fills the segment that it has just moved to.
+    fn copy_from(&mut self, old: &Segment) {
+        let touched = self.slab.touched_units();
+        self.huge_units = first_huge_unit(old.is_shared());
         if touched > self.huge_units {
             self.add_huge_pages(touched);
         }
         // SAFETY: only the owner of the space writes, and no version shows the new segment yet.
-        unsafe { self.segment.copy_start_of(&old, touched) };
+        unsafe { self.segment.copy_start_of(old, touched) };
     }
 
     /// Opens more of the segment until there are `units` fresh ones, if the segment and the system
@@ -114,12 +150,16 @@ impl Space {
         self.huge_units = u32::try_from(end / UNIT_BYTES).unwrap_or(u32::MAX);
     }
 
-    /// Goes on in a copy of its shared memory, and leaves the old one to other processes.
-    pub(crate) fn leave_memory(&mut self) -> io::Result<()> {
-        let opened = self.segment.opened_bytes() as usize;
-        let used = opened.min(self.huge_units as usize * UNIT_BYTES);
-        // SAFETY: only the owner of the space writes, and no object ends beyond `huge_units`.
-        unsafe { self.segment.mapping().leave(used, opened) }
+    /// Goes on in a copy of its shared memory. The old file, which it leaves to its readers, never
+    /// changes again. False if the system refuses; nothing has changed then.
+    pub(crate) fn leave_memory(&mut self) -> bool {
+        let present = bytes_in(self.segment.units());
+        let least = bytes_in(self.slab.opened_units()).next_multiple_of(STEP_BYTES).min(present);
+        let new = |bytes| Segment::reserve(bytes, true);
+        let Some((segment, opened)) = self.successor(least, present, new) else { return false };
+        let old = self.move_to(segment, opened);
+        self.copy_from(&old);
+        true
     }
 }
 
@@ -137,10 +177,14 @@ pub(super) fn first_huge_unit(is_shared: bool) -> u32 {
 
 /// A segment of `bytes`. It is halved down to `least_bytes` while the system refuses it, or the
 /// program would be left without addresses: its next allocation would end it.
-fn reserve(least_bytes: u64, mut bytes: u64, is_shared: bool) -> io::Result<Segment> {
+fn reserve(
+    least_bytes: u64,
+    mut bytes: u64,
+    new: impl Fn(u64) -> io::Result<Segment>,
+) -> io::Result<Segment> {
     loop {
         let spare_bytes = (bytes / 2).clamp(SPARE_BYTES.0, SPARE_BYTES.1);
-        match Segment::reserve(bytes, is_shared) {
+        match new(bytes) {
             last if bytes <= least_bytes => return last,
             Ok(segment) if has_addresses(spare_bytes) => return Ok(segment),
             _ => bytes = (bytes / 2).max(least_bytes),

@@ -130,7 +130,7 @@ fn owner_and_worker() -> (Writer<Meta>, Arc<Mirror<Meta>>) {
     let mut writer = Writer::new([region(true), region(true)], Meta::default());
     writer.share(|meta| [meta.number, meta.sum, 0, 0, 0, 0], &[0], u32::MAX - 3).unwrap();
     let mirror = Mirror::new(|words, note| {
-        assert_eq!(note, [(words[0] / 10) as u8], "the note of version {}", words[0]);
+        assert_eq!(note.last(), Some(&((words[0] / 10) as u8)), "the note of version {}", words[0]);
         Meta { number: words[0], sum: words[1] }
     });
     let mirror = Arc::new(mirror.unwrap());
@@ -160,10 +160,9 @@ fn outgrow(writer: &mut Writer<Meta>, meta: &mut Meta, is_shared: bool) {
     match meta.number % 40 {
         0 => (_, meta.sum) = (writer.replace(0, region(is_shared)), 0),
         step @ (10 | 20 | 30) => {
-            let (region, first_bytes) =
-                (writer.region_mut(0), if is_shared { 16 } else { 2 } << 20);
+            let region = writer.region_mut(0);
             region.raise_limit(1 << 30);
-            assert!(region.ensure(&[], (first_bytes / 4) << (step / 10)));
+            assert!(region.ensure(&[], (512 << 10) << (step / 10)));
         }
         _ => {}
     }
@@ -183,10 +182,9 @@ fn workers_see_whole_versions_while_regions_move_and_roots_grow() {
     let (writer, mirror) = owner_and_worker();
     race(writer, &|| mirror.session(), |writer, meta| {
         if meta.number.is_multiple_of(10) {
-            if meta.number.is_multiple_of(100) && meta.number <= 400 {
-                writer.set_note(|| vec![0; (512 << 10) << (meta.number / 100)]); // never shown
-            }
-            writer.set_note(|| vec![(meta.number / 10) as u8]);
+            let is_long = meta.number.is_multiple_of(100) && meta.number <= 400;
+            let bytes = if is_long { (512 << 10) << (meta.number / 100) } else { 1 };
+            writer.set_note(|| vec![(meta.number / 10) as u8; bytes]);
         }
         outgrow(writer, meta, true);
         if mix(meta.number).is_multiple_of(50) {

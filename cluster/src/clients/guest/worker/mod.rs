@@ -9,6 +9,7 @@
 mod owner;
 mod owner_connection;
 
+use std::io;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -115,7 +116,9 @@ impl Guest {
         let attachment = Attachment::open(described, options.database, link.clone());
         let attachment = attachment.map_err(|error| match error {
             // Its advice is a smaller segment, which a worker cannot choose.
-            OpenError::Memory { problem } => AttachError::Io(std::io::Error::other(problem)),
+            OpenError::Memory { problem } => {
+                AttachError::from(io::Error::new(io::ErrorKind::OutOfMemory, problem))
+            }
             other => other.into(),
         })?;
         let engine = attachment.database().clone();
@@ -127,7 +130,8 @@ impl Guest {
         let owner_connection = Arc::new(Mutex::new(owner_connection));
         link.owner_connection.get_or_init(|| Arc::downgrade(&owner_connection));
         Thread::named("quorate-owner-link")
-            .spawn(|| OwnerConnection::run(owner_connection, watch))?;
+            .spawn(|| OwnerConnection::run(owner_connection, watch))
+            .map_err(no_thread)?;
         Ok((
             engine,
             Arc::new(Self {
@@ -138,4 +142,10 @@ impl Guest {
             }),
         ))
     }
+}
+
+/// The system's own error would be taken for a timeout.
+fn no_thread(error: io::Error) -> io::Error {
+    let problem = format!("cannot start a thread: {error} (see `ulimit -v`, `-d` and `-u`)");
+    io::Error::new(io::ErrorKind::OutOfMemory, problem)
 }

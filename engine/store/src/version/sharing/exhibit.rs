@@ -9,7 +9,10 @@ use std::sync::{Arc, Weak};
 use quorate_forks::{Descriptor, send_descriptors};
 
 use super::super::{Frozen, REGIONS, VERSIONS_MAX, Version, Writer};
-use super::layout::{Block, Board, MetaWords, Note, ROOTS_BYTES, Slots, era_of, word};
+use super::layout::{
+    Block, Board, MetaWords, NO_BLOCK, Note, ROOTS_BYTES, ROOTS_BYTES_MAX, Slots, era_of,
+    has_block, word,
+};
 use crate::mapping::{Others, is_mapped_for_writing};
 use crate::pins::Slot;
 use crate::region::Region;
@@ -18,9 +21,6 @@ use crate::space::Space;
 
 const NOT_SHARED: &str = "the writer is shared";
 
-/// As when an allocation fails, there is no way on: workers would read old data as the newest.
-const NO_BUFFER: &str = "the system has a buffer for one short message";
-
 /// See the module.
 pub(crate) struct Exhibit<M> {
     board: Arc<Slots>,
@@ -28,11 +28,13 @@ pub(crate) struct Exhibit<M> {
     era: u32,
     chutes: [Chute; 2],
     /// Those of the roots and the regions in this era. A version with others begins the next.
-    segments: [Weak<Segment>; 1 + REGIONS],
+    files: [Weak<Descriptor>; 1 + REGIONS],
     /// The published versions that were not freed, in ascending order.
     shown: Vec<Shown>,
     spare: Vec<Block>,
     note: Note,
+    /// The next note and its first version, until there is memory for it.
+    new_note: Option<(u64, Vec<u8>)>,
     /// Earlier notes, each with the first version that does not have it.
     old_notes: Vec<(u64, Note)>,
     workers: Vec<Worker>,
@@ -90,7 +92,8 @@ impl Chute {
 }
 
 impl<M> Exhibit<M> {
-    /// Writes the block of a version, and returns the word for [`Exhibit::show`].
+    /// Writes the block of a version, and returns the word for [`Exhibit::show`]. Publishing
+    /// cannot fail, so without memory the word says that workers must not begin to read.
     #[inline]
     pub(crate) fn add(
         &mut self,
@@ -98,12 +101,22 @@ impl<M> Exhibit<M> {
         version: &Version<M>,
         regions: &[Region; REGIONS],
     ) -> usize {
-        let head = (number, (self.words)(&version.meta), self.note);
-        let block =
-            Block::write(&mut self.roots, self.spare.pop(), head, &version.regions, regions);
-        let is_known = |(now, known): (_, &Weak<_>)| Arc::as_ptr(now) == known.as_ptr();
-        if !self.segments_of(&version.regions).into_iter().zip(&self.segments).all(is_known) {
-            self.begin_era(&version.regions).expect(NO_BUFFER);
+        if self.new_note.is_some() && !self.write_note(number) {
+            return word(self.era, NO_BLOCK);
+        }
+        let (head, spare) = ((number, (self.words)(&version.meta), self.note), self.spare.pop());
+        let Some(block) = Block::write(&mut self.roots, spare, head, &version.regions, regions)
+        else {
+            return word(self.era, NO_BLOCK);
+        };
+        let is_known = |(now, known): (&Arc<Segment>, &Weak<_>)| {
+            Arc::as_ptr(now.mapping().file()) == known.as_ptr()
+        };
+        if !self.segments_of(&version.regions).into_iter().zip(&self.files).all(is_known)
+            && self.begin_era(&version.regions).is_err()
+        {
+            block.free(&mut self.roots);
+            return word(self.era, NO_BLOCK);
         }
         let reaches = &self.board.counters().reach;
         for (reach, segment) in reaches.iter().zip(self.segments_of(&version.regions)) {
@@ -125,16 +138,29 @@ impl<M> Exhibit<M> {
 
     #[cold]
     fn begin_era(&mut self, regions: &[Frozen; REGIONS]) -> io::Result<()> {
-        self.era = self.era.wrapping_add(1);
-        self.segments = self.segments_of(regions).map(Arc::downgrade);
+        let era = self.era.wrapping_add(1);
         let files = self.segments_of(regions).map(|segment| segment.mapping().file());
-        let entry = &self.chutes[self.era as usize % 2].entry;
-        send_descriptors(entry, self.era, &files.each_ref().map(|file| file.as_fd()))
+        crate::shortage::ask()?;
+        send_descriptors(&self.chutes[era as usize % 2].entry, era, &files.map(|it| it.as_fd()))?;
+        (self.era, self.files) = (era, files.map(Arc::downgrade));
+        Ok(())
+    }
+
+    /// False if the new note is not that of this version, or there is no memory for it.
+    #[cold]
+    fn write_note(&mut self, number: u64) -> bool {
+        let due = self.new_note.as_ref().filter(|(first, _)| *first <= number);
+        let Some(new) = due.and_then(|(_, bytes)| Note::new(&mut self.roots, bytes)) else {
+            return false;
+        };
+        self.old_notes.push((number, std::mem::replace(&mut self.note, new)));
+        self.new_note = None;
+        true
     }
 
     #[inline]
     pub(crate) fn show(&mut self, word: usize) {
-        let newest = &self.board.all::<()>()[0];
+        let newest = self.board.first::<()>();
         let before = newest.word();
         newest.set_word(word);
         if era_of(before) != self.era {
@@ -200,13 +226,15 @@ impl<M> Writer<M> {
     ) -> io::Result<()> {
         assert!(self.exhibit.is_none(), "the writer is shared already");
         let mut roots = Space::new(ROOTS_BYTES, true)?;
+        roots.raise_limit(ROOTS_BYTES_MAX);
         let mut exhibit = Exhibit {
-            board: Arc::new(Slots::create(1, Others::Read)?),
-            note: Note::new(&mut roots, note),
+            board: Arc::new(Slots::create(Others::Read)?),
+            note: Note::new(&mut roots, note).ok_or(io::ErrorKind::OutOfMemory)?,
+            new_note: None,
             roots,
             era: random,
             chutes: [Chute::new()?, Chute::new()?],
-            segments: Default::default(),
+            files: Default::default(),
             shown: Vec::new(),
             spare: Vec::new(),
             old_notes: Vec::new(),
@@ -217,6 +245,9 @@ impl<M> Writer<M> {
         let newest = self.version(self.published);
         exhibit.begin_era(&newest.regions)?;
         let word = exhibit.add(self.published, newest, &self.regions);
+        if !has_block(word) {
+            return Err(io::ErrorKind::OutOfMemory.into());
+        }
         exhibit.show(word);
         self.exhibit = Some(Box::new(exhibit));
         Ok(())
@@ -235,8 +266,21 @@ impl<M> Writer<M> {
     /// Gives the versions from the next one on another note. Does nothing unless it is shared.
     pub fn set_note(&mut self, note: impl FnOnce() -> Vec<u8>) {
         if let Some(exhibit) = &mut self.exhibit {
-            let new = Note::new(&mut exhibit.roots, &note());
-            exhibit.old_notes.push((self.number, std::mem::replace(&mut exhibit.note, new)));
+            exhibit.new_note = Some((self.number, note()));
+        }
+    }
+
+    /// Shows the newest version, if there was no memory for that when it was published.
+    fn show_again(&mut self) {
+        let lacks_block = |it: &mut Box<Exhibit<M>>| !has_block(it.board.first::<()>().word());
+        if let Some(mut exhibit) = self.exhibit.take_if(lacks_block) {
+            // The regions may have changed since, and cannot tell what a spare block lacks.
+            for block in std::mem::take(&mut exhibit.spare) {
+                block.free(&mut exhibit.roots);
+            }
+            let word = exhibit.add(self.published, self.version(self.published), &self.regions);
+            exhibit.show(word);
+            self.exhibit = Some(exhibit);
         }
     }
 
@@ -270,14 +314,15 @@ impl<M> Writer<M> {
         Ok((files, life))
     }
 
-    /// Forgets the workers that can read no more, and lists the others.
+    /// Forgets the workers that can read no more, and lists the others. Call it now and then: it
+    /// also lets workers read again after the owner has run short of memory.
     pub fn workers(&mut self) -> Vec<WorkerPins<'_, M>> {
+        self.show_again();
         let Some(exhibit) = &mut self.exhibit else { return Vec::new() };
         exhibit.workers.retain(|worker| !worker.life.has_ended());
         let exhibit = self.exhibit.as_ref().expect(NOT_SHARED);
         let pins = |Worker { process, slots, .. }: &Worker| {
-            let oldest =
-                slots.used().iter().filter_map(|slot| exhibit.number_of(slot.word())).min();
+            let oldest = slots.used().filter_map(|slot| exhibit.number_of(slot.word())).min();
             WorkerPins {
                 process: *process,
                 oldest: oldest.map(|number| &self.version(number).meta),
@@ -346,8 +391,7 @@ impl<M> Writer<M> {
             return;
         }
         let spaces = self.regions.iter_mut().map(|region| region.space_mut());
-        exhibit.segments = Default::default(); // their files change
-        if spaces.chain([&mut exhibit.roots]).try_for_each(Space::leave_memory).is_err() {
+        if !spaces.chain([&mut exhibit.roots]).all(Space::leave_memory) {
             return; // some of the old files still change, so the pins go on counting
         }
         let own = pinned.into_iter().filter(|word| exhibit.number_of(*word).is_some()).collect();

@@ -4,13 +4,13 @@
 use std::borrow::Cow;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use quorate_forks::Descriptor;
 use zerocopy::{FromBytes, Immutable, IntoBytes};
 
-use super::super::{Frozen, REGIONS};
-use crate::mapping::{Mapping, Others};
+use super::super::{Frozen, REGIONS, Version};
+use crate::mapping::{Mapping, Others, SPARE_BYTES, expect_addresses};
 use crate::pins::Slot;
 use crate::region::{Index, Region, Table};
 use crate::segment::{Address, Object, Segment, UNIT_BYTES};
@@ -19,16 +19,25 @@ use crate::tracked::Tracked;
 
 /// Count this up with any change of an object in a segment, of a root, of this module, or of the
 /// messages between a worker and its owner.
-const REVISION: u32 = 5;
+const REVISION: u32 = 6;
 
 /// The most sessions that one worker can have at a time.
 pub const SESSIONS_MAX: usize = (1 << 16) - 1;
 
-/// The addresses for blocks and notes.
-pub(super) const ROOTS_BYTES: u64 = 1 << 30;
+/// A worker's slots: one for each session, and one for its mirror.
+pub(super) const SLOTS: usize = SESSIONS_MAX + 1;
 
-/// As fatal as a failed allocation of the version itself.
-const NO_MEMORY: &str = "the system gives no memory for the roots of a version";
+/// The slots in a pair of cache lines.
+const SLOTS_PER_LINE: usize = 8;
+
+/// The size that the space for blocks and notes is planned for. It begins with far fewer addresses.
+pub(super) const ROOTS_BYTES: u64 = 64 << 20;
+
+/// The size that it may grow to.
+pub(super) const ROOTS_BYTES_MAX: u64 = 1 << 30;
+
+/// In the word of a version for whose block there was no memory. No object begins here.
+pub(super) const NO_BLOCK: Address = Address(1);
 
 /// The user's metadata of a version, as plain numbers.
 pub type MetaWords = [u64; 6];
@@ -46,6 +55,11 @@ pub(super) fn word(era: u32, block: Address) -> usize {
 #[inline]
 pub(super) fn era_of(word: usize) -> u32 {
     (word as u64 >> 32) as u32
+}
+
+#[inline]
+pub(super) fn has_block(word: usize) -> bool {
+    word as u32 >> 1 != NO_BLOCK.0
 }
 
 /// Shared memory with a line of counters, and slots behind it.
@@ -85,21 +99,30 @@ impl std::fmt::Debug for Board {
 }
 
 impl Slots {
-    pub(super) fn create(count: usize, others: Others) -> io::Result<Slots> {
+    /// Those that others only read are a board, and the others a worker's.
+    fn bytes(others: Others) -> usize {
+        let count = if others == Others::Read { 1 } else { SLOTS };
+        size_of::<Counters>() + count * size_of::<Slot<()>>()
+    }
+
+    pub(super) fn create(others: Others) -> io::Result<Slots> {
         if usize::BITS < 64 {
             return Err(io::Error::other("sharing memory needs a 64-bit process"));
         }
-        let mapping =
-            Mapping::create(size_of::<Counters>() + count * size_of::<Slot<()>>(), others)?;
+        let mapping = Mapping::create(Slots::bytes(others), others)?;
         mapping.promise(0..mapping.bytes())?;
         mapping.allow_all().map(Slots)
     }
 
     /// With `Others::Read`, the caller only loads from the result.
     pub(super) fn open(file: &Descriptor, others: Others) -> io::Result<Slots> {
-        let mapping = Mapping::open(file, others)?.allow_all()?;
-        if mapping.bytes() < size_of::<Counters>() + size_of::<Slot<()>>() {
-            return Err(io::Error::other("shared memory without a slot"));
+        let bytes = Slots::bytes(others);
+        if others == Others::Write {
+            expect_addresses(bytes, SPARE_BYTES)?; // many workers must not end their owner
+        }
+        let mapping = Mapping::open(file, bytes, others)?.allow_all()?;
+        if mapping.bytes() < bytes {
+            return Err(io::Error::other("shared memory with too few slots"));
         }
         Ok(Slots(mapping))
     }
@@ -114,8 +137,26 @@ impl Slots {
         unsafe { self.0.start().cast().as_ref() }
     }
 
+    /// See [`Counters::reach`].
     #[inline]
-    pub(super) fn all<V>(&self) -> &[Slot<V>] {
+    pub(super) fn reach(&self, place: usize) -> usize {
+        self.counters().reach[place].load(Ordering::Acquire)
+    }
+
+    #[inline]
+    pub(super) fn first<V>(&self) -> &Slot<V> {
+        &self.all()[0]
+    }
+
+    /// A slot of a worker. Sessions share cache lines only once each line has one.
+    #[inline]
+    pub(super) fn at<V>(&self, position: usize) -> &Slot<V> {
+        const LINES: usize = SLOTS / SLOTS_PER_LINE;
+        &self.all()[position % LINES * SLOTS_PER_LINE + position / LINES]
+    }
+
+    #[inline]
+    fn all<V>(&self) -> &[Slot<V>] {
         let count = (self.0.bytes() - size_of::<Counters>()) / size_of::<Slot<V>>();
         // SAFETY: as in `counters`. A word in a slot is never followed as a pointer.
         unsafe {
@@ -125,15 +166,16 @@ impl Slots {
     }
 
     /// The slots that may hold a word. A reader counts its slot before the fence of its first pin.
-    pub(super) fn used(&self) -> &[Slot<()>] {
-        let (all, used) = (self.all(), self.counters().used.load(Ordering::Acquire));
-        &all[..used.min(all.len()).min(SESSIONS_MAX)]
+    pub(super) fn used(&self) -> impl Iterator<Item = &Slot<()>> {
+        let used = self.counters().used.load(Ordering::Acquire);
+        (0..used.min(SLOTS)).map(|position| self.at(position))
     }
 
-    pub(super) fn take<V>(&self) -> Option<&Slot<V>> {
-        let position = self.all::<V>().iter().position(Slot::take)?;
+    /// Gives the position of the slot.
+    pub(super) fn take(&self) -> Option<usize> {
+        let position = (0..SLOTS).find(|position| self.at::<()>(*position).take())?;
         self.counters().used.fetch_max(position + 1, Ordering::AcqRel);
-        Some(&self.all()[position])
+        Some(position)
     }
 }
 
@@ -181,10 +223,11 @@ pub(super) struct Note {
 }
 
 impl Note {
-    pub(super) fn new(roots: &mut Space, bytes: &[u8]) -> Note {
-        let length = u32::try_from(bytes.len()).expect("a note is smaller than its segment");
-        assert!(roots.ensure(8 + u64::from(length)), "{NO_MEMORY}");
-        Note { at: roots.create_from([&[0; 8], bytes]), bytes: length }
+    /// None if there is no memory for it.
+    pub(super) fn new(roots: &mut Space, bytes: &[u8]) -> Option<Note> {
+        let length = u32::try_from(bytes.len()).ok()?;
+        let has_room = roots.ensure(8 + u64::from(length));
+        has_room.then(|| Note { at: roots.create_from([&[0; 8], bytes]), bytes: length })
     }
 
     pub(super) fn free(self, roots: &mut Space) {
@@ -202,7 +245,7 @@ pub(super) struct Block {
 
 impl Block {
     /// Fills a spare block if that has the right size, else a new one. The `sources` of the regions
-    /// know which roots of the spare block are outdated.
+    /// know which roots of the spare block are outdated. None if there is no memory.
     #[inline]
     pub(super) fn write(
         roots: &mut Space,
@@ -210,11 +253,11 @@ impl Block {
         (number, meta, note): (u64, MetaWords, Note),
         regions: &[Frozen; REGIONS],
         sources: &[Region; REGIONS],
-    ) -> Block {
+    ) -> Option<Block> {
         let parts = regions.each_ref().map(Part::of);
         let block = match spare {
             Some(spare) if spare.bytes == parts.map(Part::bytes) => spare,
-            other => Block::anew(roots, other, parts.map(Part::bytes)),
+            other => Block::anew(roots, other, parts.map(Part::bytes))?,
         };
         // SAFETY: a block begins with a header, and was made in this version.
         let header = unsafe { roots.edit::<Header>(block.at) };
@@ -232,20 +275,22 @@ impl Block {
             }
             offset += block.bytes[region];
         }
-        block
+        Some(block)
     }
 
     #[cold]
-    fn anew(roots: &mut Space, unfit: Option<Block>, bytes: [usize; REGIONS]) -> Block {
+    fn anew(roots: &mut Space, unfit: Option<Block>, bytes: [usize; REGIONS]) -> Option<Block> {
         if let Some(unfit) = unfit {
             unfit.free(roots);
         }
         let mut block = Block { at: Address::NONE, bytes };
-        assert!(roots.ensure(u64::from(block.units()) * UNIT_BYTES as u64), "{NO_MEMORY}");
+        if !roots.ensure(u64::from(block.units()) * UNIT_BYTES as u64) {
+            return None;
+        }
         block.at = roots.create_bytes(block.units());
         // SAFETY: it was made just now, with room for a header.
         unsafe { roots.edit::<Header>(block.at) }.number = 0;
-        block
+        Some(block)
     }
 
     fn units(&self) -> u32 {
@@ -278,7 +323,7 @@ unsafe fn renew<T: Copy>(to: *mut T, before: u64, roots: &[T], changes: &Tracked
 
 /// A block as a worker reads it.
 pub(super) struct PinnedBlock<'r> {
-    roots: &'r Segment,
+    roots: &'r Arc<Segment>,
     at: Address,
     pub(super) header: &'r Header,
 }
@@ -289,7 +334,7 @@ impl<'r> PinnedBlock<'r> {
     /// `roots` are those of the word's era. The word stays pinned while the result, or a region
     /// that it has filled, is read.
     #[inline]
-    pub(super) unsafe fn new(roots: &'r Segment, word: usize) -> PinnedBlock<'r> {
+    pub(super) unsafe fn new(roots: &'r Arc<Segment>, word: usize) -> PinnedBlock<'r> {
         let at = Address(word as u32 >> 1);
         // SAFETY: the owner wrote the block before it published the word, and the pin keeps it.
         PinnedBlock { roots, at, header: unsafe { roots.get(at) } }
@@ -298,6 +343,16 @@ impl<'r> PinnedBlock<'r> {
     pub(super) fn note(&self) -> &'r [u8] {
         // SAFETY: the owner keeps a note as long as any block names it.
         unsafe { self.roots.bytes(self.header.note.at, 8, self.header.note.bytes as usize) }
+    }
+
+    pub(super) fn outline(&self) -> Outline {
+        let mut regions = std::array::from_fn(|_| without_tables(self.roots));
+        self.fill(&mut regions);
+        Outline {
+            meta: self.header.meta,
+            note: self.note().to_vec(),
+            regions: regions.each_ref().map(counts_of),
+        }
     }
 
     pub(super) fn fill(&self, regions: &mut [Frozen; REGIONS]) {
@@ -315,5 +370,45 @@ impl<'r> PinnedBlock<'r> {
             frozen.seed = part.seed;
             offset += part.bytes();
         }
+    }
+}
+
+/// A copy of a block without any address in it: see [`Version::unmapped`].
+pub(super) struct Outline {
+    pub(super) meta: MetaWords,
+    pub(super) note: Vec<u8>,
+    regions: [Frozen; REGIONS],
+}
+
+impl Outline {
+    pub(super) fn version<M>(&self, meta: M, why: &io::Error) -> Version<M> {
+        let version = Version::new(meta, self.regions.each_ref().map(counts_of));
+        Version {
+            is_ended: AtomicBool::new(true),
+            unmapped: Some(why.to_string().into()),
+            ..version
+        }
+    }
+}
+
+pub(super) fn without_tables(segment: &Arc<Segment>) -> Frozen {
+    let (tables, indexes) = Default::default();
+    Frozen { segment: Arc::clone(segment), tables, indexes, seed: 0, number: 0 }
+}
+
+/// The result has no object, so it never reads its segment.
+fn counts_of(region: &Frozen) -> Frozen {
+    let table = |it: &Table| Table { records: Default::default(), free: Default::default(), ..*it };
+    let index = |it: &Index| Index {
+        tree: Default::default(),
+        trie: Default::default(),
+        clusters: None,
+        ..*it
+    };
+    let (tables, indexes) = (region.tables.iter().map(table), region.indexes.iter().map(index));
+    Frozen {
+        tables: tables.collect(),
+        indexes: indexes.collect(),
+        ..without_tables(&region.segment)
     }
 }

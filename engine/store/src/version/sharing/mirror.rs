@@ -1,17 +1,17 @@
 //! The worker's side: sessions that read the versions of an owner, and then of its successors.
-//!
-//! Idle sessions must not keep the memory of an earlier era. So the mirror releases it by itself,
-//! as a writer frees a version: once the era is over and, after a fence, in no slot.
 #![allow(unsafe_code)]
 
 use std::io;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering, fence};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use quorate_forks::{Descriptor, receive_descriptors};
+use quorate_forks::Descriptor;
 
-use super::super::{Frozen, REGIONS, Reading, Version};
-use super::layout::{Board, MetaWords, PinnedBlock, SESSIONS_MAX, Slots, era_of};
+use super::super::{Reading, Version};
+use super::layout::{
+    Board, MetaWords, Outline, PinnedBlock, Slots, era_of, has_block, without_tables,
+};
+use super::windows::{FILES, Owner, Readers, Retired};
 use crate::mapping::{Mapping, Others};
 use crate::pins::{Remote, Session, Slot};
 use crate::segment::Segment;
@@ -21,9 +21,9 @@ type Decode<M> = dyn Fn(&MetaWords, &[u8]) -> M + Send + Sync;
 
 /// See the module. A forked child may only drop its parent's mirror and sessions.
 pub struct Mirror<M> {
-    slots: Slots,
-    /// How many owners it has followed. Changed under the lock.
-    owners: AtomicU64,
+    readers: Readers,
+    has_owner: AtomicBool,
+    was_behind: AtomicBool,
     state: Mutex<State>,
     decode: Box<Decode<M>>,
     life: Mapping,
@@ -31,79 +31,36 @@ pub struct Mirror<M> {
 
 #[derive(Default)]
 struct State {
-    owner: Option<Owner>,
-    eras: Vec<Era>,
+    /// With the last outline that could be read.
+    owner: Option<(Owner, Arc<Outline>)>,
+    retired: Retired,
 }
 
-struct Owner {
-    number: u64,
+/// The windows of one generation.
+struct View {
+    generation: u64,
+    era: u32,
     board: Arc<Slots>,
-    chutes: [Descriptor; 2],
-    /// Closed to make room for the files of an era: a read has no way to fail, and the program may
-    /// have used up its open files.
-    spare: Vec<Descriptor>,
-}
-
-/// The mapped memory of an era.
-#[derive(Clone)]
-struct Era {
-    owner: u64,
-    number: u32,
-    board: Arc<Slots>,
-    roots: Arc<Segment>,
-    regions: [Arc<Segment>; REGIONS],
+    windows: [Arc<Segment>; FILES],
 }
 
 /// The state of one session.
 struct Lens<M> {
-    era: Era,
-    /// The version of this era that was pinned last, with its number.
+    /// That of its slot.
+    position: usize,
+    view: Option<View>,
+    /// The version of this view that was pinned last, with its number.
     last: Option<(u64, Version<M>)>,
-    /// The word that was pinned last in this era, so the start of its block is accessible; or 0.
+    /// The word that was pinned last in this view, so the start of its block is accessible; or 0.
     word: usize,
     mirror: Arc<Mirror<M>>,
 }
 
-impl Era {
-    /// Makes all accessible that the versions published so far can reach.
+impl View {
+    /// Makes all accessible that the versions published so far can reach; false if it cannot.
     #[inline]
-    fn allow(&self) {
-        let segments = [&self.roots, &self.regions[0], &self.regions[1]];
-        for (segment, reach) in segments.into_iter().zip(&self.board.counters().reach) {
-            let bytes = reach.load(Ordering::Acquire);
-            segment.mapping().allow(bytes).expect("a worker can map its owner's new memory");
-        }
-    }
-}
-
-impl Owner {
-    fn newest_era(&self) -> u32 {
-        era_of(self.board.all::<()>()[0].word())
-    }
-
-    fn map_newest(&mut self) -> io::Result<Era> {
-        const SPARE_FILES: usize = 2 * (REGIONS + 1); // other threads may take some meanwhile
-        self.spare.clear();
-        let era = self.peek_and_map();
-        self.spare.extend((0..SPARE_FILES).flat_map(|_| self.chutes[0].try_clone()));
-        era
-    }
-
-    fn peek_and_map(&self) -> io::Result<Era> {
-        loop {
-            let number = self.newest_era();
-            let files = match receive_descriptors(&self.chutes[number as usize % 2], true) {
-                Ok((found, files)) if found == number => files,
-                _ if self.newest_era() != number => continue,
-                other => return other.and(Err(io::ErrorKind::InvalidData.into())),
-            };
-            let map = |place: usize| {
-                let file = files.get(place).ok_or(io::ErrorKind::InvalidData)?;
-                Mapping::open(file, Others::Read).map(|mapping| Arc::new(Segment::of(mapping)))
-            };
-            let (owner, board) = (self.number, Arc::clone(&self.board));
-            return Ok(Era { owner, number, board, roots: map(0)?, regions: [map(1)?, map(2)?] });
-        }
+    fn shows_all(&self) -> bool {
+        (0..FILES).all(|place| self.windows[place].mapping().shows(self.board.reach(place)))
     }
 }
 
@@ -116,9 +73,12 @@ impl<M: Send + Sync + 'static> Mirror<M> {
     pub fn new(
         decode: impl Fn(&MetaWords, &[u8]) -> M + Send + Sync + 'static,
     ) -> io::Result<Self> {
+        let slots = Slots::create(Others::Write)?;
+        slots.take();
         Ok(Mirror {
-            slots: Slots::create(SESSIONS_MAX, Others::Write)?,
-            owners: AtomicU64::new(0),
+            readers: Readers { slots, generation: AtomicU64::new(0) },
+            has_owner: AtomicBool::new(false),
+            was_behind: AtomicBool::new(false),
             state: Mutex::default(),
             decode: Box::new(decode),
             life: Mapping::create(1, Others::Write)?.allow_all()?,
@@ -131,7 +91,7 @@ impl<M: Send + Sync + 'static> Mirror<M> {
     ///
     /// If the process has too many open files.
     pub fn files(&self) -> io::Result<Vec<Descriptor>> {
-        Ok(vec![self.slots.file()?, self.life.file().try_clone()?])
+        Ok(vec![self.readers.slots.file()?, self.life.file().try_clone()?])
     }
 
     /// From now on sessions pin the versions of the owner that has admitted this mirror with these
@@ -140,115 +100,150 @@ impl<M: Send + Sync + 'static> Mirror<M> {
     ///
     /// # Errors
     ///
-    /// If its memory cannot be mapped; the mirror stays with the earlier owner.
+    /// If its roots cannot be mapped, or the data of the first owner; the mirror stays as it was.
     pub fn follow(&self, files: Vec<Descriptor>) -> io::Result<()> {
-        let [board, first, second] = files.try_into().map_err(|_| io::ErrorKind::InvalidInput)?;
-        let (board, mut state) = (Arc::new(Slots::open(&board, Others::Read)?), self.state());
-        let number = self.owners.load(Ordering::Relaxed) + 1;
-        let mut owner = Owner { number, board, chutes: [first, second], spare: Vec::new() };
-        state.eras.push(owner.map_newest()?);
-        state.owner = Some(owner);
-        self.owners.store(number, Ordering::Release);
+        let mut new = Owner::new(files)?;
+        let State { owner, retired } = &mut *self.state();
+        let outline = Arc::new(new.outline(retired, &self.readers)?);
+        match owner {
+            // The new data may fit only in place of the old, so the next pin maps it.
+            Some((old, _)) => old.retire_all(retired, &self.readers),
+            None => drop(new.map::<FILES>(retired, &self.readers)?),
+        }
+        *owner = Some((new, outline));
+        self.has_owner.store(true, Ordering::Release);
         Ok(())
+    }
+
+    /// True once [`Mirror::follow`] has succeeded.
+    #[inline]
+    pub fn has_owner(&self) -> bool {
+        self.has_owner.load(Ordering::Acquire)
     }
 
     /// The board of the owner that it follows.
     pub fn board(&self) -> Option<Board> {
-        self.state().owner.as_ref().map(|owner| Board(Arc::clone(&owner.board)))
+        self.state().owner.as_ref().map(|(owner, _)| Board(Arc::clone(&owner.board)))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn newest_era(&self) -> Era {
-        let State { owner, eras } = &mut *self.state();
-        let owner = owner.as_mut().expect("the mirror follows an owner");
-        let newest = (owner.number, owner.newest_era());
-        if eras.last().is_none_or(|era| (era.owner, era.number) != newest) {
-            // As for an allocation: the owner may have freed every version that is mapped here.
-            eras.push(owner.map_newest().expect("a worker can map its owner's new memory"));
-        }
-        eras[eras.len() - 1].clone()
-    }
-
-    /// Releases the memory of earlier eras and owners that no session reads.
-    pub fn tidy(&self) {
-        let State { owner: Some(owner), eras } = &mut *self.state() else { return };
-        let newest = (owner.number, owner.newest_era());
-        fence(Ordering::SeqCst);
-        let is_over = |era: &mut Era| {
-            let is_of_it = |slot: &Slot<()>| era_of(slot.word()) == era.number;
-            (era.owner, era.number) != newest && !self.slots.used().iter().any(is_of_it)
-        };
-        for era in eras.extract_if(.., is_over) {
-            for segment in era.regions.iter().chain([&era.roots]) {
-                // SAFETY: no slot has the era, and a session that is about to pin it will see,
-                // after its own fence, that it is over.
-                unsafe { segment.mapping().release() };
+    /// The present windows for the session of an empty slot, or else why there are none.
+    fn view(&self, position: usize) -> Result<View, (io::Error, Arc<Outline>)> {
+        let State { owner, retired } = &mut *self.state();
+        let (owner, outline) = owner.as_mut().expect("sessions begin after `follow`");
+        match owner.map(retired, &self.readers) {
+            Ok(windows) => {
+                retired.note_user(position, &windows);
+                let generation = self.readers.generation.load(Ordering::Relaxed);
+                Ok(View { generation, era: owner.era, board: Arc::clone(&owner.board), windows })
+            }
+            Err(why) => {
+                match owner.outline(retired, &self.readers) {
+                    Ok(newest) => *outline = Arc::new(newest),
+                    Err(_) => self.was_behind.store(true, Ordering::Relaxed),
+                }
+                Err((why, Arc::clone(outline)))
             }
         }
+    }
+
+    /// True if, since the last call, an [unmapped](Version::unmapped) version had the metadata of
+    /// an earlier one.
+    pub fn take_was_behind(&self) -> bool {
+        self.was_behind.swap(false, Ordering::Relaxed)
+    }
+
+    /// Unmaps the outgrown windows, and those of earlier eras and owners, that no session reads.
+    pub fn tidy(&self) {
+        let State { owner: Some((owner, _)), retired } = &mut *self.state() else { return };
+        owner.meet_era(retired, &self.readers);
+        retired.release(&self.readers);
     }
 
     /// A counter that the owner can read: see
     /// [`Writer::has_writing_workers`](crate::Writer::has_writing_workers).
     #[inline]
     pub fn writers(&self) -> &AtomicUsize {
-        &self.slots.counters().writers
+        &self.readers.slots.counters().writers
     }
 
     /// A counter that the owner can read: see
     /// [`Writer::has_commits_in_transit`](crate::Writer::has_commits_in_transit).
     pub fn in_transit(&self) -> &AtomicUsize {
-        &self.slots.counters().in_transit
+        &self.readers.slots.counters().in_transit
     }
 
-    /// A reader's place.
+    /// A reader's place. Its versions may be [unmapped](Version::unmapped).
     ///
     /// # Panics
     ///
-    /// Before [`Mirror::follow`], and if there are [`SESSIONS_MAX`] sessions.
+    /// Before [`Mirror::follow`], and if there are [`SESSIONS_MAX`](super::SESSIONS_MAX) sessions.
     pub fn session(self: &Arc<Self>) -> Reading<M> {
-        let lens = Lens { era: self.newest_era(), last: None, word: 0, mirror: Arc::clone(self) };
-        let slot = self.slots.take().expect("a worker has fewer sessions than slots");
+        assert!(self.has_owner(), "a session before `follow`");
+        let position = self.readers.slots.take().expect("a worker has fewer sessions than slots");
+        let lens = Lens { position, view: None, last: None, word: 0, mirror: Arc::clone(self) };
         // SAFETY: it was taken just now, and the lens keeps the mirror.
-        unsafe { Session::remote(Box::new(lens), slot) }
+        unsafe { Session::remote(Box::new(lens), self.readers.slots.at(position)) }
+    }
+}
+
+impl<M: Send + Sync + 'static> Lens<M> {
+    /// Pins the newest version as `last`. False if the view does not show it.
+    #[inline(always)]
+    fn pin_in_view(&mut self, slot: &Slot<Version<M>>) -> bool {
+        let Some(view) = &self.view else { return false };
+        let word = slot.pin_word(view.board.first());
+        assert_ne!(word, 0, "a forked child uses its parent's database; it must attach itself");
+        if self.mirror.readers.generation.load(Ordering::Acquire) != view.generation {
+            return false;
+        }
+        if word != self.word {
+            if era_of(word) != view.era || !has_block(word) || !view.shows_all() {
+                return false;
+            }
+            self.word = word;
+        }
+        let [roots, regions @ ..] = &view.windows;
+        // SAFETY: the word is of this era, and the session reads the version only under this pin or
+        // under a later one that finds the same number, and so the same block.
+        let block = unsafe { PinnedBlock::new(roots, word) };
+        if self.last.as_ref().is_some_and(|(number, _)| *number == block.header.number) {
+            return true;
+        }
+        // A later version may have the same word.
+        if !view.shows_all() {
+            return false;
+        }
+        let meta = || (self.mirror.decode)(&block.header.meta, block.note());
+        let first = || (0, Version::new(meta(), regions.each_ref().map(without_tables)));
+        let (number, version) = self.last.get_or_insert_with(first);
+        (version.meta, *number) = (meta(), block.header.number);
+        block.fill(&mut version.regions);
+        true
+    }
+
+    /// Gets the present view. If there is none, `last` is an unmapped version.
+    #[cold]
+    fn renew(&mut self, slot: &Slot<Version<M>>) -> bool {
+        slot.set_word(0);
+        (self.view, self.last, self.word) = (None, None, 0);
+        match self.mirror.view(self.position) {
+            Ok(view) => self.view = Some(view),
+            Err((why, outline)) => {
+                let meta = (self.mirror.decode)(&outline.meta, &outline.note);
+                self.last = Some((0, outline.version(meta, &why)));
+            }
+        }
+        self.view.is_some()
     }
 }
 
 impl<M: Send + Sync + 'static> Remote<Version<M>> for Lens<M> {
     fn pin(&mut self, slot: &Slot<Version<M>>) -> &Version<M> {
-        let word = loop {
-            let word = slot.pin_word(&self.era.board.all()[0]);
-            assert_ne!(word, 0, "a forked child uses its parent's database; it must attach itself");
-            let owner = self.mirror.owners.load(Ordering::Acquire);
-            if (owner, era_of(word)) == (self.era.owner, self.era.number) {
-                break word;
-            }
-            slot.set_word(0);
-            (self.last, self.word, self.era) = (None, 0, self.mirror.newest_era());
-        };
-        if word != self.word {
-            self.era.allow();
-            self.word = word;
-        }
-        // SAFETY: the word is of this era, and the session reads the version only under this pin or
-        // under a later one that finds the same number, and so the same block.
-        let block = unsafe { PinnedBlock::new(&self.era.roots, word) };
-        let meta = || (self.mirror.decode)(&block.header.meta, block.note());
-        let (number, version) = self.last.get_or_insert_with(|| {
-            (0, Version::new(meta(), self.era.regions.clone().map(without_tables)))
-        });
-        if *number != block.header.number {
-            self.era.allow(); // a later version may have the same word
-            (version.meta, *number) = (meta(), block.header.number);
-            block.fill(&mut version.regions);
-        }
-        version
+        while !self.pin_in_view(slot) && self.renew(slot) {}
+        &self.last.as_ref().expect("both ways out of the loop set it").1
     }
-}
-
-fn without_tables(segment: Arc<Segment>) -> Frozen {
-    let (tables, indexes) = Default::default();
-    Frozen { segment, tables, indexes, seed: 0, number: 0 }
 }

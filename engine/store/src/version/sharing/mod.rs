@@ -17,6 +17,9 @@
 //! word of the era, and empties the other. So the files of the newest word can always be had, also
 //! from an owner that is frozen or dead.
 //!
+//! A worker maps only as much of each file as versions reach (`windows`). If it cannot, or the
+//! owner had no memory for a block, it gets a version without records that says why.
+//!
 //! A worker's pins count until it has unmapped its life page, which it does last, or by its end.
 //! A closed socket proves nothing: the process may still read.
 //!
@@ -25,6 +28,7 @@
 mod exhibit;
 mod layout;
 mod mirror;
+mod windows;
 
 pub(super) use exhibit::Exhibit;
 pub use exhibit::{Life, WorkerPins};
