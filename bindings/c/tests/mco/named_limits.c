@@ -32,7 +32,7 @@ static void allow_more(int kind, size_t bytes) {
 
 static void limit(const char *kind) {
     if (!strcmp(kind, "addresses")) {
-        allow_more(RLIMIT_AS, MIB(400));
+        allow_more(RLIMIT_AS, MIB(600)); // most of it goes to the arenas of glibc
     } else if (!strcmp(kind, "data")) {
         allow_more(RLIMIT_DATA, MIB(64));
     } else if (!strcmp(kind, "locked")) {

@@ -15,6 +15,7 @@ use std::sync::{Arc, Weak};
 use std::task::{self, Wake};
 use std::time::{Duration, Instant};
 
+use nix::sys::resource::{Resource, getrlimit};
 use quorate_forks::Thread;
 use quorate_forks::locks::{Condvar, Mutex, MutexGuard};
 use tracing::warn;
@@ -25,6 +26,9 @@ use crate::transport::{Line, Sockets, Waker, Watch};
 
 /// One may check commits and two may wait for the writer's lock, while one still serves.
 const THREADS: usize = 4;
+
+/// Under a lower `ulimit -v` there are only half as many, or their arenas would crowd out the data.
+const AMPLE_ADDRESS_BYTES: u64 = 1 << 30;
 
 /// How long ready tasks wait for a thread that stands by.
 const STANDBY: Duration = Duration::from_millis(10);
@@ -66,6 +70,7 @@ pub(super) struct Pool(Arc<Shared>);
 struct Shared {
     state: Mutex<State>,
     standby: Condvar,
+    threads_max: usize,
     sockets: Sockets,
     /// Ends the wait for the sockets.
     waker: Arc<Waker>,
@@ -128,7 +133,10 @@ impl Pool {
         let (watch, waker) = Watch::new()?;
         let sockets = watch.sockets();
         let state = State { watch: Some(Box::new((watch, Spin::default()))), ..State::default() };
-        let shared = Shared { state: Mutex::new(state), standby: Condvar::new(), sockets, waker };
+        let is_ample = getrlimit(Resource::RLIMIT_AS)?.0 >= AMPLE_ADDRESS_BYTES;
+        let threads_max = if is_ample { THREADS } else { THREADS / 2 };
+        let (state, standby) = (Mutex::new(state), Condvar::new());
+        let shared = Shared { state, standby, threads_max, sockets, waker };
         Ok(Self(Arc::new(shared)))
     }
 
@@ -273,7 +281,7 @@ impl Shared {
         entry.is_woken = false;
         state.steps += 1;
         state.busy += 1;
-        if state.busy == state.threads && state.threads < THREADS {
+        if state.busy == state.threads && state.threads < self.threads_max {
             self.add_standby(state);
         }
         if std::mem::take(&mut state.has_dozers) {
