@@ -15,7 +15,7 @@ use nix::libc;
 use crate::{PLACES, register_handlers};
 
 /// Larger ranges are not writable in the child, since a system may count writable memory as used.
-const WRITABLE_BYTES_MAX: usize = 16 << 20;
+const WRITABLE_BYTES_MAX: usize = 3 << 19;
 
 /// Grows and never shrinks, as the table of descriptors.
 struct Table {
@@ -45,7 +45,7 @@ impl Table {
 }
 
 /// While this guard lives, a forked child finds zeros in place of a range of memory. It can write
-/// there if the range has at most 16 MiB.
+/// there if the range has at most 1.5 MiB.
 #[derive(Debug)]
 pub struct UnsharedMemory(&'static Place);
 

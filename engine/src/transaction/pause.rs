@@ -59,14 +59,19 @@ impl Transaction<'_> {
     #[inline]
     pub(super) fn expect_snapshot(&self) -> Result<(), Error> {
         if matches!(self.snapshot, Pinned::Ended(_)) || self.snapshot.is_ended() {
-            return Err(ended());
+            return Err(ended(&self.snapshot));
         }
         Ok(())
     }
 }
 
 #[cold]
-fn ended() -> Error {
+fn ended(snapshot: &Pinned<'_>) -> Error {
+    if let Pinned::Held(version) = snapshot
+        && let Some(problem) = version.unmapped()
+    {
+        return crate::BeginError::Memory { problem: problem.to_owned() }.into();
+    }
     CommitError::SnapshotEnded.into()
 }
 
