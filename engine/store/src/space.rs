@@ -155,7 +155,7 @@ impl Space {
         let unopened_units = self.segment.units() - self.slab.opened_units();
         units <= CHEAP_UNITS.max(self.slab.used_units() / 8)
             || self.has_fresh(bytes)
-            || units <= unopened_units.into() && !self.segment.is_shared() && !counts_promises()
+            || units <= unopened_units.into() && !counts_promises()
     }
 
     #[inline(always)]

@@ -13,7 +13,7 @@ use super::layout::{
     Block, Board, MetaWords, NO_BLOCK, Note, ROOTS_BYTES, ROOTS_BYTES_MAX, Slots, era_of,
     has_block, word,
 };
-use crate::mapping::{Others, is_mapped_for_writing};
+use crate::mapping::{HUGE_BYTES, Others, is_mapped_for_writing};
 use crate::pins::Slot;
 use crate::region::Region;
 use crate::segment::Segment;
@@ -119,9 +119,12 @@ impl<M> Exhibit<M> {
             return word(self.era, NO_BLOCK);
         }
         let reaches = &self.board.counters().reach;
-        for (reach, segment) in reaches.iter().zip(self.segments_of(&version.regions)) {
+        let spaces = [&self.roots, regions[0].space(), regions[1].space()];
+        for ((reach, segment), space) in
+            reaches.iter().zip(self.segments_of(&version.regions)).zip(spaces)
+        {
             // Workers read this line, so it is written only if it changes.
-            let bytes = segment.opened_bytes() as usize;
+            let bytes = reach_bytes(segment, space);
             if bytes > reach.load(Ordering::Relaxed) {
                 reach.store(bytes, Ordering::Release);
             }
@@ -399,4 +402,14 @@ impl<M> Writer<M> {
         // Workers read all these versions in the old files, the newest too until there is another.
         exhibit.shown.iter_mut().for_each(|shown| shown.word = 0);
     }
+}
+
+/// How much of a segment workers must map. Its space may have opened far more, for a worst case.
+#[inline]
+fn reach_bytes(segment: &Arc<Segment>, space: &Space) -> usize {
+    let opened_bytes = segment.opened_bytes() as usize;
+    if !Arc::ptr_eq(segment, space.segment()) {
+        return opened_bytes;
+    }
+    opened_bytes.min((space.memory().touched_bytes as usize).next_multiple_of(HUGE_BYTES))
 }
