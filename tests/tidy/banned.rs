@@ -79,6 +79,7 @@ const UNSAFE: &[&str] = &[
     "cli/src/name_services.rs",
     "cluster/src/transport/mpi/calls.rs",
     "cluster/tests/it/sockets/forks.rs",
+    "engine/forks/src/arenas.rs",
     "engine/forks/src/floats.rs",
     "engine/forks/src/lib.rs",
     "engine/forks/src/memory.rs",

@@ -7,6 +7,7 @@ use std::net::UdpSocket;
 use std::thread;
 use std::time::Duration;
 
+use quorate::forks::Thread;
 use quorate::{
     AdminAnswer, AdminClient, AdminError, AdminRequest, ClusterStatus, Database, DatabaseParams,
     GuestOptions, Phase, printable,
@@ -38,9 +39,15 @@ impl Discovery {
         let mut discovery = Self::default();
         thread::scope(|scope| {
             let others = ensemble.servers.0.keys().copied().filter(|id| *id != ensemble.myid);
-            let start = |id| scope.spawn(move || (id, ask(ensemble, id, &AdminRequest::Status)));
+            let status = move |id| (id, ask(ensemble, id, &AdminRequest::Status));
+            let start =
+                |id| (id, Thread::named("quorate-ask").spawn_scoped(scope, move || status(id)));
             let questions: Vec<_> = others.map(start).collect();
-            for (id, answer) in questions.into_iter().flat_map(|question| question.join()) {
+            let answers = questions.into_iter().flat_map(|(id, question)| match question {
+                Ok(thread) => thread.join(),
+                Err(_) => Ok(status(id)), // without threads, one after another
+            });
+            for (id, answer) in answers {
                 match answer {
                     Ok(AdminAnswer::Status(status)) => discovery.answers.push((id, *status)),
                     other => discovery.troubles.extend(trouble(id, other)),

@@ -24,7 +24,10 @@
 
 #![allow(unsafe_code)] // handlers of forks are registered with the C library, which calls them
 
+mod arenas;
 pub mod floats;
+#[doc(hidden)]
+pub mod limits;
 #[doc(hidden)]
 pub mod locks;
 mod memory;

@@ -2,11 +2,13 @@
 #![allow(unsafe_code)] // the C library lists the thread-local data through a callback
 
 use std::io;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Barrier, OnceLock};
 use std::thread::{self, Builder, JoinHandle, Scope, ScopedJoinHandle};
 
 use nix::sys::signal::{SigSet, SigmaskHow, Signal};
+
+use crate::{arenas, limits};
 
 /// A thread's own faults. If they were blocked, they would end the process without its handler.
 const FAULTS: [Signal; 6] = [
@@ -20,6 +22,9 @@ const FAULTS: [Signal; 6] = [
 
 /// Rust's default.
 const STACK_BYTES: usize = 2 << 20;
+
+/// More than a thread allocates before its body runs. The process would end if that failed.
+const START_BYTES: u64 = 1 << 18;
 
 static ON_START: OnceLock<fn(&str)> = OnceLock::new();
 
@@ -36,18 +41,21 @@ pub fn are_threads_quiet() -> bool {
 
 /// A thread of the library, before its start.
 #[derive(Debug)]
-pub struct Thread(Builder);
+pub struct Thread {
+    builder: Builder,
+    stack_bytes: usize,
+}
 
 impl Thread {
     /// A thread with this name.
     pub fn named(name: &str) -> Thread {
-        Thread(Builder::new().name(name.to_owned()).stack_size(stack_bytes()))
+        Thread { builder: Builder::new().name(name.to_owned()), stack_bytes: stack_bytes() }
     }
 
     /// The same thread with this many bytes of stack for its own use.
     #[must_use]
     pub fn stack_size(self, bytes: usize) -> Thread {
-        Thread(self.0.stack_size(bytes + thread_local_bytes()))
+        Thread { stack_bytes: bytes + thread_local_bytes(), ..self }
     }
 
     /// As [`Builder::spawn`].
@@ -55,7 +63,7 @@ impl Thread {
         self,
         body: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<JoinHandle<T>> {
-        quietly(|| self.0.spawn(announced(body)))
+        self.start(|builder, started| builder.spawn(announced(started, body)))
     }
 
     /// As [`Builder::spawn_scoped`].
@@ -64,12 +72,44 @@ impl Thread {
         scope: &'s Scope<'s, '_>,
         body: impl FnOnce() -> T + Send + 's,
     ) -> io::Result<ScopedJoinHandle<'s, T>> {
-        quietly(|| self.0.spawn_scoped(scope, announced(body)))
+        self.start(|builder, started| builder.spawn_scoped(scope, announced(started, body)))
+    }
+
+    fn start<H>(self, spawn: impl FnOnce(Builder, Started) -> io::Result<H>) -> io::Result<H> {
+        let (free_bytes, stack_bytes) = (limits::free_bytes(), self.stack_bytes as u64);
+        // Without room for a stack, that of an ended thread may still serve.
+        let left_bytes = |free: u64| free.checked_sub(stack_bytes).unwrap_or(free);
+        if free_bytes.is_some_and(|free| left_bytes(free) < START_BYTES) {
+            return Err(io::ErrorKind::OutOfMemory.into());
+        }
+        let started = limits::free_address_bytes().map(|free| {
+            arenas::guard(left_bytes(free));
+            Arc::new(Barrier::new(2))
+        });
+        match quietly(|| spawn(self.builder.stack_size(self.stack_bytes), started.clone())) {
+            Ok(handle) => {
+                // Its arena must count when the next thread or reservation is sized.
+                started.as_deref().map(Barrier::wait);
+                Ok(handle)
+            }
+            // The system has the same error for this as for too many threads.
+            Err(_) if free_bytes.is_some_and(|free| free < stack_bytes) => {
+                Err(io::ErrorKind::OutOfMemory.into())
+            }
+            Err(error) => Err(error),
+        }
     }
 }
 
-fn announced<T>(body: impl FnOnce() -> T) -> impl FnOnce() -> T {
+/// Where a new thread meets its parent after its first allocation, if addresses are limited.
+type Started = Option<Arc<Barrier>>;
+
+fn announced<T>(started: Started, body: impl FnOnce() -> T) -> impl FnOnce() -> T {
     move || {
+        if let Some(started) = started {
+            drop(std::hint::black_box(Box::new(0_u8)));
+            started.wait();
+        }
         crate::floats::reset();
         if let Some(on_start) = ON_START.get() {
             on_start(thread::current().name().unwrap_or_default());
