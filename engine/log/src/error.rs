@@ -13,6 +13,7 @@
 //! An error that is not in the table passes. A retry does no harm: nothing is acknowledged before
 //! it is stored, and any write that may be torn is repeated.
 
+use std::collections::TryReserveError;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
@@ -115,6 +116,16 @@ impl LogError {
                 Trouble::Lasts => LogError::Disk { what, error },
             }
         }
+    }
+
+    pub(crate) fn no_memory(_: TryReserveError) -> LogError {
+        LogError::disk("reading the log")(ErrorKind::OutOfMemory.into())
+    }
+
+    /// True if memory was lacking, which says nothing about the files.
+    #[doc(hidden)]
+    pub fn is_no_memory(&self) -> bool {
+        matches!(self, LogError::Away { error, .. } if error.kind() == ErrorKind::OutOfMemory)
     }
 
     /// The same error, for an operation that may or may not have taken effect.

@@ -49,6 +49,7 @@ mod read_folder;
 mod recovery;
 mod remains;
 mod samples;
+mod scan;
 mod seal;
 mod sealed;
 mod state;

@@ -272,7 +272,8 @@ impl Log {
     }
 
     fn read_at(&self, place: Place, length: usize) -> Result<Vec<u8>, LogError> {
-        let mut bytes = vec![0; length];
+        let mut bytes = Vec::new();
+        crate::scan::resize(&mut bytes, length)?;
         let read = self.files[&place.file].file.read(place.offset, &mut bytes);
         read.map(|()| bytes).map_err(LogError::disk("reading a batch"))
     }

@@ -15,6 +15,7 @@
 //! If the only loss is one batch with a whole header, and an end mark follows it, the header tells
 //! which entries are gone. Without that mark any number of later batches may be gone too.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
@@ -23,8 +24,8 @@ use quorate_planted::plant;
 use crate::batch::{BLOCK_BYTES, ENTRY_HEADER_BYTES, HEADER_BYTES, Header, Place, entry_at};
 use crate::disk::File;
 use crate::end;
-use crate::error::may_be_damage;
 use crate::log::{Log, Params};
+use crate::scan::Scan;
 use crate::state::Marks;
 use crate::{LogError, Sealer};
 
@@ -83,7 +84,8 @@ struct Found {
 struct Batches {
     /// Batches before this one are not needed. At least 1.
     needed: u64,
-    whole: BTreeMap<u64, Found>,
+    /// Once sorted, the newest first. A map would take several times the memory of the open log.
+    whole: Vec<Found>,
     /// Batches with a valid header and an invalid body.
     broken: BTreeMap<u64, Found>,
     /// The end marks, each with the highest sequence that it accounts for.
@@ -113,36 +115,6 @@ pub(crate) struct Chain {
     pub(crate) lost: Option<LostWrite>,
 }
 
-/// Reads the whole file into `bytes`. Unreadable blocks become zeros.
-fn read_all(file: &dyn File, bytes: &mut Vec<u8>) -> Result<(), LogError> {
-    const PIECE: usize = 1 << 20;
-    let length = file.bytes().map_err(LogError::disk("reading a file's length"))?;
-    bytes.resize(usize::try_from(length).unwrap_or(usize::MAX), 0);
-    let mut unread = Vec::new();
-    for (number, piece) in bytes.chunks_mut(PIECE).enumerate() {
-        let start = number * PIECE;
-        if file.read(start as u64, piece).is_err() {
-            unread.extend((start..start + piece.len()).step_by(BLOCK_BYTES));
-        }
-    }
-    let mut failures = 0;
-    for start in &unread {
-        let end = bytes.len().min(start + BLOCK_BYTES);
-        let block = &mut bytes[*start..end];
-        let Err(error) = file.read(*start as u64, block) else { continue };
-        block.fill(0);
-        failures += 1;
-        let may_be_damage = may_be_damage(&error);
-        let error = LogError::disk("reading a file")(error);
-        // If no block can be read and the error is temporary, the disk is away, not damaged.
-        let is_nothing_read = failures * BLOCK_BYTES >= length as usize && error.passes();
-        if is_nothing_read || !may_be_damage {
-            return Err(error);
-        }
-    }
-    Ok(())
-}
-
 impl Batches {
     /// Finds all batches in these files.
     fn find(
@@ -152,25 +124,53 @@ impl Batches {
         sealer: Option<Sealer>,
     ) -> Result<Batches, LogError> {
         let mut batches = Batches { needed, sealer, ..Batches::default() };
-        let mut bytes = Vec::new(); // the same for all: new memory costs as much as reading
         for (number, file) in files {
-            read_all(&**file, &mut bytes)?;
-            batches.search(key, *number, &bytes);
+            batches.search(key, *number, Scan::of(&**file)?)?;
         }
+        batches.sort();
         Ok(batches)
     }
 
-    fn search(&mut self, key: u64, number: u32, bytes: &[u8]) {
+    fn add_whole(&mut self, found: Found) -> Result<(), LogError> {
+        if self.whole.len() == self.whole.capacity() {
+            self.whole.try_reserve_exact(self.whole.len() / 8 + 64).map_err(LogError::no_memory)?;
+        }
+        self.whole.push(found);
+        Ok(())
+    }
+
+    /// Of two batches with one number, the one that was found last stays.
+    fn sort(&mut self) {
+        self.whole.sort_unstable_by_key(|found| Reverse((found.header.sequence, found.place)));
+        self.whole.dedup_by_key(|found| found.header.sequence);
+    }
+
+    /// The whole batches up to this one, the newest first.
+    fn whole_up_to(&self, sequence: u64) -> &[Found] {
+        &self.whole[self.whole.partition_point(|found| found.header.sequence > sequence)..]
+    }
+
+    fn whole(&self, sequence: u64) -> Option<&Found> {
+        self.whole_up_to(sequence).first().filter(|found| found.header.sequence == sequence)
+    }
+
+    /// The highest number of any batch; 0 if there is none.
+    fn highest(&self) -> u64 {
+        let newest = self.whole.first().into_iter().chain(self.broken.values().next_back());
+        newest.map(|found| found.header.sequence).max().unwrap_or(0)
+    }
+
+    fn search(&mut self, key: u64, number: u32, mut file: Scan<'_>) -> Result<(), LogError> {
         let mut at = 0;
-        while at + BLOCK_BYTES <= bytes.len() {
+        while let Some(block) = file.get(at..at + BLOCK_BYTES)? {
             let place = Place { file: number, offset: at as u64 };
-            let Some(header) = Header::decode(key, place, &bytes[at..]) else {
-                self.ends.extend(end::decode(key, place, &bytes[at..]).map(|mark| (place, mark)));
+            let Some(header) = Header::decode(key, place, block) else {
+                self.ends.extend(end::decode(key, place, block).map(|mark| (place, mark)));
                 at += BLOCK_BYTES;
                 continue;
             };
             let start = at + HEADER_BYTES;
-            let body = bytes.get(start..start + header.body_bytes as usize);
+            let body = file.get(start..start + header.body_bytes as usize)?;
             let is_whole = body.is_some_and(|body| {
                 header.fits(key, place, body)
                     && self.sealer.as_mut().is_none_or(|sealer| {
@@ -180,7 +180,7 @@ impl Batches {
             });
             let found = Found { header, place };
             if is_whole {
-                self.whole.insert(header.sequence, found);
+                self.add_whole(found)?;
                 at += header.bytes();
             } else {
                 self.broken.insert(header.sequence, found);
@@ -188,6 +188,7 @@ impl Batches {
             }
         }
         self.file_ends.push(Place { file: number, offset: at as u64 });
+        Ok(())
     }
 
     /// True if a batch may have been written after the end of this chain.
@@ -206,7 +207,7 @@ impl Batches {
         let Found { header, place } = *self.broken.get(&chain.highest)?;
         let end = Place { offset: place.offset + header.bytes() as u64, ..place };
         let with_it = Chain { end: Some(end), newest: header.sequence, ..Chain::default() };
-        let is_next = header.previous == chain.newest && !self.whole.contains_key(&chain.highest);
+        let is_next = header.previous == chain.newest;
         (marks.has_end && is_next && !self.was_cut(&with_it, marks)).then_some(header)
     }
 
@@ -214,7 +215,7 @@ impl Batches {
     fn head(&self) -> (Option<Found>, Option<u64>) {
         let mut missing = None;
         let mut below = u64::MAX;
-        while let Some((_, head)) = self.whole.range(..below).next_back() {
+        while let Some(head) = self.whole_up_to(below - 1).first() {
             match self.missing_before(head) {
                 None => return (Some(*head), missing),
                 Some(gone) => {
@@ -231,7 +232,7 @@ impl Batches {
         let mut at = head;
         while at.header.previous >= self.needed {
             let previous = at.header.previous;
-            match self.whole.get(&previous) {
+            match self.whole(previous) {
                 Some(found) if previous < at.header.sequence => at = found,
                 _ => return Some(previous.min(at.header.sequence - 1)),
             }
@@ -241,7 +242,7 @@ impl Batches {
 
     /// The newest batch that is known to have been on stable storage.
     fn synced(&self) -> u64 {
-        let headers = self.whole.values().chain(self.broken.values());
+        let headers = self.whole.iter().chain(self.broken.values());
         headers.map(|found| found.header.synced).max().unwrap_or(0)
     }
 }
@@ -253,12 +254,13 @@ pub(crate) fn recover(
     marks: Marks,
     params: &Params,
 ) -> Result<(Chain, bool), LogError> {
-    let batches = Batches::find(key, files, marks.needed.max(1), None)?;
+    let mut batches = Batches::find(key, files, marks.needed.max(1), None)?;
     let (head, missing) = batches.head();
     let newest = head.map_or(0, |head| head.header.sequence);
     let synced = batches.synced().max(marks.synced);
-    let mut chain = batches.chain(head, synced)?;
-    let broken = batches.only_broken(&chain, marks);
+    let ends_broken = batches.whole(batches.highest()).is_none();
+    let mut chain = batches.take_chain(head, synced)?;
+    let broken = batches.only_broken(&chain, marks).filter(|_| ends_broken);
     let is_last_write = broken.is_some_and(|header| header.sequence == synced);
     let is_damaged = newest < synced && !(is_last_write && params.cuts_last_write);
     plant!(params, DamageCut, is_damaged = false);
@@ -296,12 +298,13 @@ pub(crate) fn skim(
             if header.sequence > marks.synced || end > length {
                 return None;
             }
-            batches.whole.insert(header.sequence, Found { header, place });
+            batches.add_whole(Found { header, place }).ok()?;
             place.offset = end;
         }
     }
+    batches.sort();
     let head = batches.head().0.filter(|head| head.header.sequence == marks.synced)?;
-    batches.chain(Some(head), marks.synced).ok().filter(|_| all_bytes > least_bytes)
+    batches.take_chain(Some(head), marks.synced).ok().filter(|_| all_bytes > least_bytes)
 }
 
 /// Without end marks, a batch with a damaged header can only be guessed at.
@@ -328,35 +331,45 @@ pub(crate) fn parts(
     sealer: Option<Sealer>,
 ) -> Result<Vec<Chain>, LogError> {
     let oldest = marks.needed.max(1);
-    let mut batches = Batches::find(key, files, oldest, sealer)?;
+    let batches = Batches::find(key, files, oldest, sealer)?;
     let (mut found, mut below) = (Vec::new(), u64::MAX);
-    while let Some((_, head)) = batches.whole.range(oldest..below).next_back() {
-        let head = *head;
+    while let older @ [head, ..] = batches.whole_up_to(below - 1)
+        && head.header.sequence >= oldest
+    {
         let mut first = head.header;
-        while let Some(before) = batches.whole.get(&first.previous)
+        while let Some(before) = batches.whole(first.previous)
             && (oldest..first.sequence).contains(&first.previous)
         {
             first = before.header;
         }
-        (batches.needed, below) = (first.sequence, first.sequence);
-        found.push(batches.chain(Some(head), u64::MAX)?);
+        below = first.sequence;
+        let whole = older[..older.len() - batches.whole_up_to(below - 1).len()].to_vec();
+        let mut part = Batches { needed: below, whole, ..Batches::default() };
+        found.push(Chain { highest: batches.highest(), ..part.take_chain(Some(*head), u64::MAX)? });
     }
     Ok(found)
 }
 
 impl Batches {
-    /// Replays the chain that ends with `head`, from its start.
-    fn chain(&self, head: Option<Found>, synced: u64) -> Result<Chain, LogError> {
-        let highest = self.whole.keys().chain(self.broken.keys()).max().copied().unwrap_or(0);
-        let mut chain = Chain { highest, synced, ..Chain::default() };
+    /// Replays the chain that ends with `head`, from its start. It uses up the whole batches, whose
+    /// memory serves for the chain.
+    fn take_chain(&mut self, head: Option<Found>, synced: u64) -> Result<Chain, LogError> {
+        let mut chain = Chain { highest: self.highest(), synced, ..Chain::default() };
         let Some(head) = head else { return Ok(chain) };
-        let mut way = vec![head];
-        while let Some(before) = way.last().map(|at| at.header.previous)
-            && before >= self.needed
-        {
-            way.push(*self.whole.get(&before).expect("the way back was looked at"));
-        }
-        for Found { header, place } in way.into_iter().rev() {
+        let (mut way, mut next) = (std::mem::take(&mut self.whole), Some(head.header.sequence));
+        way.retain(|Found { header, .. }| {
+            let is_next = next == Some(header.sequence);
+            if is_next {
+                next = Some(header.previous).filter(|before| *before >= self.needed);
+            }
+            is_next
+        });
+        assert_eq!(next, None, "the way back was looked at");
+        while let Some(Found { header, place }) = way.pop() {
+            if chain.spans.len() == chain.spans.capacity() {
+                way.shrink_to_fit();
+                chain.spans.try_reserve(1).map_err(LogError::no_memory)?;
+            }
             chain.files.insert(place.file, header.sequence);
             if header.sequence > synced {
                 chain.unsure.push((header.sequence, place, header.bytes()));

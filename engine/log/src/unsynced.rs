@@ -9,12 +9,17 @@
 //! batches are left to the system's cache, from which they can be read back and checked. If the
 //! system has dropped one, it cannot be rewritten, and the log has to end.
 
+use std::sync::LazyLock;
+
+use quorate_forks::limits::limit_bytes;
+
 use crate::LogError;
 use crate::batch::{BLOCK_BYTES, Place};
 use crate::disk::File;
 
 /// The most bytes kept in memory, unless a single batch is larger.
-const KEPT_BYTES_MAX: usize = 16 << 20;
+static KEPT_BYTES_MAX: LazyLock<usize> =
+    LazyLock::new(|| (limit_bytes().unwrap_or(u64::MAX) / 32).min(16 << 20) as usize);
 
 /// The batches written since the last successful sync.
 #[derive(Debug, Default)]
@@ -77,7 +82,7 @@ pub(crate) fn put(
 impl Unsynced {
     /// Notes a batch that was written, or may have been.
     pub(crate) fn push(&mut self, sequence: u64, place: Place, bytes: Vec<u8>) {
-        if self.bytes + bytes.len() > KEPT_BYTES_MAX {
+        if self.bytes + bytes.len() > *KEPT_BYTES_MAX {
             self.batches.iter_mut().for_each(|older| older.bytes = None);
             self.bytes = 0;
         }
