@@ -9,8 +9,12 @@
 //!
 //! The log and the queues hold the same entries by reference, so their shares overlap. From 1 GiB
 //! on the sixteenths are constants. This module only computes; each owner keeps its own limit.
+//!
+//! For buffers and background work, `ulimit -v` and `ulimit -d` count as the memory if lower.
 
 use std::sync::LazyLock;
+
+use quorate_forks::limits;
 
 /// The size of a buffer on a machine with memory to spare.
 const BUFFER_BYTES_MAX: u64 = 64 << 20;
@@ -25,6 +29,8 @@ const TRANSFER_LOG_BYTES_MIN: u64 = 32 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryBudget {
     memory_bytes: u64,
+    /// The part of it that the limits of the process allow.
+    usable_bytes: u64,
 }
 
 impl MemoryBudget {
@@ -33,18 +39,31 @@ impl MemoryBudget {
 
     /// The budget of a machine or container with this much memory.
     pub const fn of(memory_bytes: u64) -> MemoryBudget {
-        MemoryBudget { memory_bytes }
+        MemoryBudget { memory_bytes, usable_bytes: memory_bytes }
     }
 
     /// The budget of this process. The system is asked once.
     pub fn of_machine() -> MemoryBudget {
-        static BYTES: LazyLock<Option<u64>> = LazyLock::new(quorate_store::memory_bytes);
-        BYTES.map_or(MemoryBudget::UNLIMITED, MemoryBudget::of)
+        static BUDGET: LazyLock<MemoryBudget> = LazyLock::new(|| {
+            let memory_bytes = quorate_store::memory_bytes().unwrap_or(u64::MAX);
+            let usable_bytes = limits::limit_bytes().unwrap_or(u64::MAX).min(memory_bytes);
+            MemoryBudget { memory_bytes, usable_bytes }
+        });
+        *BUDGET
+    }
+
+    /// True if loading must not buy speed with memory, because the run that wrote the data may have
+    /// had little to spare. Asks the system, which takes some microseconds.
+    #[doc(hidden)]
+    pub fn is_tight() -> bool {
+        MemoryBudget::of_machine().buffer_bytes() < BUFFER_BYTES_MAX
+            || limits::limit_bytes().is_some()
+            || limits::locks_memory()
     }
 
     /// The memory of the machine or container, bytes; none if the system does not tell.
     pub fn memory_bytes(self) -> Option<u64> {
-        (self != MemoryBudget::UNLIMITED).then_some(self.memory_bytes)
+        (self.memory_bytes != u64::MAX).then_some(self.memory_bytes)
     }
 
     /// The memory that this process has taken, without mapped files, bytes. Asks the system.
@@ -54,20 +73,20 @@ impl MemoryBudget {
 
     /// The default size of the history, of the kept log and of a queue, bytes.
     pub fn buffer_bytes(self) -> u64 {
-        (self.memory_bytes / 16).clamp(BUFFER_BYTES_MIN, BUFFER_BYTES_MAX)
+        (self.usable_bytes / 16).clamp(BUFFER_BYTES_MIN, BUFFER_BYTES_MAX)
     }
 
     /// The most log that a leader holds for the receiver of an image of `image_bytes`. The state
     /// and its old version for the image come first.
     pub fn transfer_log_bytes(self, image_bytes: u64) -> u64 {
-        let left = (self.memory_bytes / 4 * 3).saturating_sub(image_bytes.saturating_mul(2));
-        left.max(self.memory_bytes / 8).max(TRANSFER_LOG_BYTES_MIN)
+        let left = (self.usable_bytes / 4 * 3).saturating_sub(image_bytes.saturating_mul(2));
+        left.max(self.usable_bytes / 8).max(TRANSFER_LOG_BYTES_MIN)
     }
 
     /// True if this process has taken more than half of the memory. Background work that holds an
     /// old version must then finish at once. Asks the system, which takes some microseconds.
     pub fn is_short(self) -> bool {
-        quorate_store::resident_bytes().is_some_and(|bytes| bytes > self.memory_bytes / 2)
+        quorate_store::resident_bytes().is_some_and(|bytes| bytes > self.usable_bytes / 2)
     }
 
     /// The most that records and their old versions should take together.
@@ -77,7 +96,7 @@ impl MemoryBudget {
 
     /// The most that the history takes for its newest transactions, if they are very large.
     pub(crate) fn history_burst_bytes(self) -> u64 {
-        (self.memory_bytes / 16).max(BUFFER_BYTES_MIN)
+        (self.usable_bytes / 16).max(BUFFER_BYTES_MIN)
     }
 }
 

@@ -398,6 +398,12 @@ impl Shared {
 
     /// Empty tables for a copy of the replicated classes.
     pub(crate) fn empty_region(&self, dictionary: &Dictionary) -> io::Result<Region> {
+        if quorate_forks::limits::limits_addresses() {
+            let mut writer = self.writer.lock();
+            if writer.shrink_if_unused(self.params.is_shared)? {
+                self.publish(&mut writer);
+            }
+        }
         let reserved_bytes = self.reserved_bytes.load(Ordering::Relaxed);
         store::empty_region(dictionary, (reserved_bytes, self.growth_bytes), self.params.is_shared)
     }

@@ -8,11 +8,15 @@
 //! Items pass each stage in order, so the result is that of one thread doing all three. The last
 //! stage sets the pace, as a region has one writer; the other two take all work from it that needs
 //! no region. This module must never know what an item is.
+//!
+//! Where memory is tight the caller does it all: threads need stacks, arenas and items under way.
 
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread;
 
 use quorate_forks::Thread;
+
+use crate::MemoryBudget;
 
 /// The first bytes are loaded by the caller alone: a small database starts no thread.
 const ALONE_BYTES: usize = 1 << 20;
@@ -35,10 +39,10 @@ pub(crate) fn run<A: Send, B: Send, R: Send, E: Send>(
         alone_bytes += bytes;
         stored(store(&check(item))?);
     }
-    if items.peek().is_some() {
+    if items.peek().is_some() && !MemoryBudget::is_tight() {
         side_by_side(&mut items, &mut check, &mut store, &mut stored)?;
     }
-    // Items are left only if the system gave no threads.
+    // Items are left only if no threads were started.
     items.try_for_each(|(item, _)| store(&check(item)).map(&mut stored))
 }
 

@@ -7,7 +7,7 @@ use quorate_schema::bytes::Malformed;
 
 use super::Applier;
 use crate::write_set::listed_weight;
-use crate::{WriteSet, stages};
+use crate::{MemoryBudget, WriteSet, stages};
 
 /// How much of the log is applied at once: enough to prefetch the records of many entries in
 /// parallel, and little enough for them to stay in the processor's cache until they are used.
@@ -46,12 +46,21 @@ impl Applier {
     }
 
     /// [`Applier::replay`] for a log of any length. The caller's thread reads it, while two others
-    /// decode and apply the earlier write sets. Blocks until all are applied.
+    /// decode and apply the earlier write sets, unless memory is tight. Blocks until all are
+    /// applied.
     ///
     /// # Errors
     ///
     /// As [`Applier::replay`]. Later write sets may have been taken from the iterator.
     pub fn replay_all(&self, write_sets: impl Iterator<Item = Vec<u8>>) -> Result<(), Malformed> {
+        if MemoryBudget::is_tight() {
+            // As when they were committed: one is decoded at a time, and old versions are freed.
+            for write_set in write_sets {
+                self.replay(&[write_set])?;
+                self.publish();
+            }
+            return self.replay_decoded(&[]);
+        }
         let (writer, dictionary) = (&self.database.shared.writer, self.dictionary());
         let mut write_sets = write_sets.fuse().map(|write_set| {
             let bytes = write_set.len() + listed_weight(&write_set);
@@ -84,6 +93,9 @@ impl Applier {
     ) -> Result<(), E> {
         let writer = &self.database.shared.writer;
         let mut items = items.fuse();
+        if MemoryBudget::is_tight() {
+            return items.try_for_each(|(item, _)| apply(&item));
+        }
         let groups = std::iter::from_fn(|| next_group(&mut items));
         let store = |group: &Vec<T>| {
             group.iter().try_for_each(&mut apply)?;

@@ -24,7 +24,7 @@ use crate::database::Shared;
 use crate::outcome::{ExactlyOnce, Fate, ORIGINS_MAX, Origin};
 use crate::store::{self, Root, Tallies};
 use crate::writer::Built;
-use crate::{ImageError, Index, dictionary_digest, stages};
+use crate::{ImageError, Index, MemoryBudget, dictionary_digest, stages};
 
 /// An image that is being received. It is built beside the database without changing it; when it is
 /// complete, [`Applier::install_built`](crate::Applier::install_built) switches to it.
@@ -46,6 +46,8 @@ pub struct ImageBuilder {
     sums: Sums,
     tallies: Tallies,
     history: History,
+    /// The limit of this database for its history.
+    history_bytes: u64,
     objects: u64,
     objects_in_head: u64,
     failed: Option<ImageError>,
@@ -108,6 +110,7 @@ impl ImageBuilder {
             sums: Sums::default(),
             tallies: Tallies::default(),
             history: History { generations: Vec::new() },
+            history_bytes: shared.params.history_bytes,
             objects: 0,
             objects_in_head: 0,
             failed: None,
@@ -135,6 +138,7 @@ impl ImageBuilder {
             sums: Sums::default(),
             tallies,
             history,
+            history_bytes: u64::MAX,
             objects: 0,
             objects_in_head: 0,
             failed: None,
@@ -217,7 +221,10 @@ impl ImageBuilder {
     }
 
     fn check<P: AsRef<[u8]>>(&mut self, piece: P) -> Checked<P> {
-        let result = self.take(piece.as_ref());
+        let result = self.take(piece.as_ref()).map_err(|error| match error {
+            ImageError::Malformed(error) if error.is_no_memory() => ImageError::Memory,
+            error => error,
+        });
         Checked { piece, parts: std::mem::take(&mut self.parts), result }
     }
 
@@ -418,7 +425,7 @@ impl ImageBuilder {
 
     fn rows_of(
         &mut self,
-        generation: Box<Generation>,
+        mut generation: Box<Generation>,
         points: u64,
         ordered: u64,
         missing: u64,
@@ -427,8 +434,24 @@ impl ImageBuilder {
             return Expected::Rows { generation, points, ordered, missing };
         }
         generation.assert_invariants();
+        generation.points.shrink_to_fit();
+        generation.ordered.shrink_to_fit();
         self.history.generations.push(Arc::new(*generation));
-        if missing == 1 { Expected::End } else { Expected::Generation { missing: missing - 1 } }
+        if missing == 1 {
+            return Expected::End;
+        }
+        self.limit_history();
+        Expected::Generation { missing: missing - 1 }
+    }
+
+    /// The sender may have far more memory. This drops the closed generations that this database
+    /// would drop anyway when it closes the next one.
+    fn limit_history(&mut self) {
+        let closed = &mut self.history.generations;
+        let mut bytes: u64 = closed.iter().map(|generation| generation.bytes()).sum();
+        while closed.len() > 1 && bytes > self.history_bytes && MemoryBudget::is_tight() {
+            bytes -= closed.remove(0).bytes();
+        }
     }
 
     /// Reads a run of points or, once all points are read, a run of keys.
@@ -457,6 +480,7 @@ impl ImageBuilder {
                 if before.is_some_and(|(before, _)| *before >= point) {
                     return Err(from.malformed("points out of order").into());
                 }
+                generation.points.try_reserve(1).map_err(|_| ImageError::Memory)?;
                 generation.points.push((point, index(from)?));
             }
             return Ok(self.rows_of(generation, points - count, ordered, missing));
@@ -467,6 +491,7 @@ impl ImageBuilder {
             if generation.ordered.last().is_some_and(|(before, _)| *before >= key) {
                 return Err(from.malformed("keys out of order").into());
             }
+            generation.ordered.try_reserve(1).map_err(|_| ImageError::Memory)?;
             generation.ordered.push((key, index(from)?));
         }
         Ok(self.rows_of(generation, points, ordered - count, missing))

@@ -8,7 +8,8 @@
 //!
 //! Keys are computed while a record is at hand, and wait in a table by id until their index is
 //! read. Finding the record again would follow five uncached pointers, which costs more than all
-//! the rest.
+//! the rest. But the keys can take as much memory as the tables. So where memory is tight none
+//! wait, and `filling` gets the ids to look up and check.
 //!
 //! A clustering index gets each entry with its record, so that the record is written once, in its
 //! place. The list of that index is checked like any other.
@@ -21,13 +22,13 @@ use quorate_forks::Thread;
 use quorate_schema::bytes::{Malformed, Reader};
 use quorate_schema::{ClassDef, Dictionary, IndexKind, RecordRef};
 
-use super::builder::filling::{Content, Entries, Record, Records};
+use super::builder::filling::{Content, Entries, Order, Record, Records, STRAY_ENTRY};
 use super::{has_list, id_bytes};
-use crate::Index;
 use crate::digest::{free_digest, record_digest};
 use crate::elements::{self, keys_of};
 use crate::keys::{entry_bytes, key_of, record_bytes};
 use crate::store::KeyBytes;
+use crate::{Index, MemoryBudget};
 
 /// The sums over all classes, as `store` keeps them.
 #[derive(Clone, Copy, Debug, Default)]
@@ -60,10 +61,12 @@ pub(super) struct ClassBuilder {
     free_places: BTreeMap<u64, u64>,
     /// The least id the next record may have.
     least: u64,
-    /// By position of the index: the keys that are not in it yet.
+    /// By position of the index: the keys that are not in it yet. Empty if no keys wait.
     keys: Vec<WaitingKeys>,
     /// The last entry of the index that is being built.
     last: Option<(KeyBytes, u64)>,
+    /// Its id, if no keys wait.
+    last_id: Option<u64>,
     /// The position of the clustering index.
     clustering: Option<usize>,
 }
@@ -149,9 +152,15 @@ impl ClassBuilder {
             return Err(from.malformed("more record slots than a class can have"));
         }
         let listed = |index| if has_list(dictionary, index) { records } else { 0 };
+        let keeps_keys = records > 0 && !MemoryBudget::is_tight();
         Ok(ClassBuilder {
             clustering,
-            keys: class.indexes.iter().map(|_| WaitingKeys::default()).collect(),
+            keys: class
+                .indexes
+                .iter()
+                .filter(|_| keeps_keys)
+                .map(|_| WaitingKeys::default())
+                .collect(),
             next_id,
             next_autoid,
             free,
@@ -162,6 +171,7 @@ impl ClassBuilder {
             free_places: BTreeMap::new(),
             least: 1,
             last: None,
+            last_id: None,
         })
     }
 
@@ -204,8 +214,8 @@ impl ClassBuilder {
     ) -> Result<Content, Malformed> {
         debug_assert_eq!(self.missing_free, 0, "a record before the last free place");
         debug_assert!(count <= self.missing_records, "a record beyond the announced number");
-        let mut rows = Vec::with_capacity((from.remaining() / RECORD_BYTES).min(count as usize));
-        let mut keys = vec![Vec::new(); class.indexes.len()];
+        let mut rows = with_room((from.remaining() / RECORD_BYTES).min(count as usize))?;
+        let mut keys = vec![Vec::new(); self.keys.len()];
         let is_checked = dictionary.checks_keys(class.id);
         for _ in 0..count {
             let (id, creation) = (from.u64()?, from.u64()?);
@@ -232,8 +242,9 @@ impl ClassBuilder {
                 }
                 let key = key_of(dictionary, index, image);
                 sums.add(entry_bytes(&key.bytes), 0);
+                let Some(waiting) = self.keys.get_mut(position) else { continue };
                 if index.kind == IndexKind::Tree {
-                    self.keys[position].push(id, KeyBytes::from(&*key.bytes));
+                    waiting.push(id, KeyBytes::from(&*key.bytes));
                 }
                 if index.kind == IndexKind::Hash || self.clustering == Some(position) {
                     keys[position].push((KeyBytes::from(&*key.bytes), key.has_null));
@@ -263,60 +274,59 @@ impl ClassBuilder {
         debug_assert_eq!(class.indexes[position].kind, IndexKind::Tree, "a hash index has no list");
         debug_assert_eq!(self.missing_records, 0, "entries before the last record");
         debug_assert!(count <= self.missing_entries[position], "{count} entries too many");
-        // All keys are fetched first, so that the loads overlap.
-        let mut entries = self.take_entries(position, count, from)?;
-        let (mut last, mut repeated) = (self.last.as_ref(), Vec::new());
-        for entry in &entries {
-            if let Some(before) = last.replace(entry) {
-                if before >= entry {
-                    return Err(from.malformed("index entries out of order"));
-                }
-                if class.indexes[position].unique && before.0 == entry.0 {
-                    repeated.push(entry.1);
-                }
-            }
-        }
-        self.last = last.cloned();
+        let ids = self.ids(count, from)?;
         self.missing_entries[position] -= count;
+        if self.keys.is_empty() {
+            let last = ids.last().copied().filter(|_| self.missing_entries[position] > 0);
+            let after = std::mem::replace(&mut self.last_id, last);
+            return Ok(Content::Order(Order { position, after, ids }));
+        }
+        // All keys are fetched first, so that the loads overlap.
+        let entries = self.take_entries(position, &ids, from)?;
+        let run = Entries::checked((class, position), &mut self.last, entries, from.offset())?;
         if self.missing_entries[position] == 0 {
             self.last = None;
             self.keys[position] = WaitingKeys::default();
         }
-        if self.clustering == Some(position) {
-            entries.clear();
-        }
-        Ok(Content::Entries(Entries { position, entries, repeated }))
+        Ok(Content::Entries(run))
     }
 
-    fn take_entries(
-        &mut self,
-        position: usize,
-        count: u64,
-        from: &mut Reader<'_>,
-    ) -> Result<Vec<(KeyBytes, u64)>, Malformed> {
+    fn ids(&self, count: u64, from: &mut Reader<'_>) -> Result<Vec<u64>, Malformed> {
         let id_bytes = id_bytes(self.next_id);
         let room = (from.remaining() / id_bytes).min(usize::try_from(count).unwrap_or(usize::MAX));
-        let mut ids = Vec::with_capacity(room);
+        let mut ids = with_room(room)?;
         for _ in 0..count {
             let mut id = [0; 8];
             id[..id_bytes].copy_from_slice(from.raw(id_bytes)?);
             ids.push(u64::from_le_bytes(id));
         }
+        Ok(ids)
+    }
+
+    fn take_entries(
+        &mut self,
+        position: usize,
+        ids: &[u64],
+        from: &Reader<'_>,
+    ) -> Result<Vec<(KeyBytes, u64)>, Malformed> {
         let mut entries = Vec::with_capacity(ids.len());
         for ids in ids.chunks(SIDE_BY_SIDE) {
             self.keys[position].touch(ids);
             for id in ids {
                 let Some(key) = self.keys[position].take(*id) else {
-                    return Err(
-                        from.malformed("an index entry that is a duplicate or has no record")
-                    );
+                    return Err(from.malformed(STRAY_ENTRY));
                 };
                 entries.push((key, *id));
             }
         }
-        debug_assert_eq!(entries.len() as u64, count, "a run was read in part");
         Ok(entries)
     }
+}
+
+fn with_room<T>(count: usize) -> Result<Vec<T>, Malformed> {
+    let mut list = Vec::new();
+    list.try_reserve_exact(count).map_err(|_| Malformed::NO_MEMORY)?;
+    Ok(list)
 }
 
 /// Checks that a stored image awaits no patches, and that its autoid was assigned.

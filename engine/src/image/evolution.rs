@@ -9,6 +9,7 @@
 //!
 //! The result is a function of the old state, the dictionaries and the log index.
 
+use std::collections::TryReserveError;
 use std::sync::Arc;
 
 use quorate_schema::{ClassDef, ClassEvolution, Dictionary, IndexDef};
@@ -21,7 +22,7 @@ use crate::database::Shared;
 use crate::digest::{free_digest, record_digest};
 use crate::elements::{self, keys_of};
 use crate::keys::{entry_bytes, key_of, readable, record_bytes};
-use crate::store::{self, ClassView, KeyBytes, Root, Tallies};
+use crate::store::{self, ClassView, Root, Tallies};
 use crate::writer::Built;
 use crate::{EvolveError, Index};
 
@@ -59,6 +60,35 @@ pub(crate) fn evolve(
     Ok(ImageBuilder::complete(Arc::clone(dictionary), built))
 }
 
+/// The entries of one index, to be sorted. They take two allocations, whose failure is an error.
+#[derive(Default)]
+struct Entries {
+    list: Vec<Entry>,
+    keys: Vec<u8>,
+}
+
+struct Entry {
+    /// The first bytes of the key, which decide most comparisons.
+    prefix: u64,
+    /// The place of the key in [`Entries::keys`].
+    start: usize,
+    length: u32,
+    id: u64,
+    has_null: bool,
+}
+
+impl Entries {
+    fn push(&mut self, key: &[u8], id: u64, has_null: bool) -> Result<(), TryReserveError> {
+        self.list.try_reserve(1)?;
+        self.keys.try_reserve(key.len())?;
+        let prefix = u64::from_be_bytes(std::array::from_fn(|at| *key.get(at).unwrap_or(&0)));
+        let (start, length) = (self.keys.len(), key.len() as u32);
+        self.list.push(Entry { prefix, start, length, id, has_null });
+        self.keys.extend_from_slice(key);
+        Ok(())
+    }
+}
+
 /// The tables of the new dictionary, and the sums over them.
 struct Tables<'d> {
     dictionary: &'d Dictionary,
@@ -83,7 +113,7 @@ impl Tables<'_> {
         );
         self.region.set_counters(table, old.next_id(), old.next_autoid());
         for (position, id) in (0..).zip(old.free_from(0)) {
-            self.make_room(class, 0)?;
+            self.make_room(class, &[], &[])?;
             self.region.push_free(table, id);
             self.sums.digest = self.sums.digest.wrapping_add(free_digest(class.id, position, id));
         }
@@ -95,10 +125,10 @@ impl Tables<'_> {
             if let Some(position) = clustering {
                 // A duplicate key is found again, and refused, by `index`.
                 let key = key_of(self.dictionary, &class.indexes[position], &image).bytes;
-                self.make_room(class, key.len())?;
+                self.make_room(class, &[], &key)?;
                 self.region.try_add_entry(table, position, &key, id);
             }
-            self.make_room(class, image.len())?;
+            self.make_room(class, &image, &[])?;
             self.region.put_record(table, id, record.creation, &image);
             self.count(record_bytes(&image))?;
             let digest = record_digest(class.id, id, record.creation, &image);
@@ -122,7 +152,8 @@ impl Tables<'_> {
         index: &IndexDef,
     ) -> Result<(), EvolveError> {
         let view = ClassView::new(self.region.reader(), class.id);
-        let mut entries = Vec::with_capacity(view.records() as usize);
+        let mut entries = Entries::default();
+        entries.list.try_reserve_exact(view.records() as usize).map_err(|_| EvolveError::Memory)?;
         let mut bytes = 0;
         for (id, record) in view.records_from(0) {
             let keys = keys_of(self.dictionary, index, record.image);
@@ -130,24 +161,28 @@ impl Tables<'_> {
             if self.sums.bytes.saturating_add_signed(bytes) > self.allowed_bytes {
                 break;
             }
-            entries.extend(keys.iter().map(|key| (KeyBytes::from(&*key.bytes), id, key.has_null)));
+            let added = keys.iter().try_for_each(|key| entries.push(&key.bytes, id, key.has_null));
+            added.map_err(|_| EvolveError::Memory)?;
         }
         self.count(bytes)?;
-        entries.sort_unstable();
-        let is_twice = |pair: &&[(KeyBytes, u64, bool)]| pair[0].0 == pair[1].0 && !pair[0].2;
-        if let Some(pair) = entries.windows(2).find(is_twice).filter(|_| index.unique) {
+        let Entries { mut list, keys } = entries;
+        let key = |entry: &Entry| &keys[entry.start..][..entry.length as usize];
+        let order = |a: &Entry, b: &Entry| a.prefix.cmp(&b.prefix).then_with(|| key(a).cmp(key(b)));
+        list.sort_unstable_by(|a, b| order(a, b).then(a.id.cmp(&b.id)));
+        let is_twice = |pair: &&[Entry]| order(&pair[0], &pair[1]).is_eq() && !pair[0].has_null;
+        if let Some(pair) = list.windows(2).find(is_twice).filter(|_| index.unique) {
             return Err(EvolveError::NotUnique {
                 class: class.name.clone(),
                 index: index.name.clone(),
-                key: readable(self.dictionary, index, &pair[0].0),
+                key: readable(self.dictionary, index, key(&pair[0])),
             });
         }
         if self.region.reader().is_clustered_by(class.id.0 as usize, position) {
             return Ok(());
         }
-        for (key, id, _) in entries {
-            self.make_room(class, key.len())?;
-            self.region.add_entry(class.id.0 as usize, position, &key, id);
+        for entry in &list {
+            self.make_room(class, &[], key(entry))?;
+            self.region.add_entry(class.id.0 as usize, position, key(entry), entry.id);
         }
         Ok(())
     }
@@ -159,9 +194,9 @@ impl Tables<'_> {
     }
 
     /// Makes sure that there is memory for one more object of a class.
-    fn make_room(&mut self, class: &ClassDef, bytes: usize) -> Result<(), EvolveError> {
-        // Long keys are stored outside the tree nodes, and may be stored again as separators.
-        let has_room = self.region.ensure(&[(class.id.0 as usize, 1)], 2 * bytes as u64);
+    fn make_room(&mut self, class: &ClassDef, image: &[u8], key: &[u8]) -> Result<(), EvolveError> {
+        let has_room =
+            self.region.ensure_step(class.id.0 as usize, image.len() as u64, key.len() as u64);
         if has_room { Ok(()) } else { Err(EvolveError::Memory) }
     }
 }

@@ -33,7 +33,7 @@ impl Row {
     }
 
     /// Closes the frame.
-    pub(super) fn end(&mut self, mut to: Writer) -> Vec<u8> {
+    pub(super) fn end(&mut self, to: Writer) -> Vec<u8> {
         debug_assert_eq!(
             to.as_slice()[..4],
             self.number.to_le_bytes(),
@@ -41,8 +41,10 @@ impl Row {
         );
         self.pass(&to.as_slice()[8..]);
         let checksum = crc32c::crc32c(to.as_slice());
-        to.u32(checksum);
-        to.finish()
+        let mut piece = to.finish();
+        piece.reserve_exact(4); // a large record has filled the buffer, which must not double
+        piece.extend(checksum.to_le_bytes());
+        piece
     }
 
     /// The body of `piece`, if it is the next piece.

@@ -1,5 +1,6 @@
 //! The writer's work for images: pinning its state for an image, and installing an image.
 
+use std::io;
 use std::sync::Arc;
 
 use quorate_store::Region;
@@ -9,7 +10,7 @@ use crate::certify::History;
 use crate::dictionaries::Dictionaries;
 use crate::outcome::ExactlyOnce;
 use crate::schema_change::Plan;
-use crate::store::{HeldSnapshot, REPLICATED, Root, Tallies, Tally};
+use crate::store::{self, HeldSnapshot, REPLICATED, Root, Tallies, Tally};
 use crate::{ImageError, Index};
 
 /// Everything at one moment, for an image.
@@ -67,6 +68,21 @@ impl Writer {
         self.replace(built);
         self.switch_dictionary(&preparation, dictionaries);
         Ok(())
+    }
+
+    /// Gives up the addresses of the replicated classes if nothing was ever applied, because an
+    /// image needs them. They are free after the next publication. False if nothing changed.
+    pub(crate) fn shrink_if_unused(&mut self, is_shared: bool) -> io::Result<bool> {
+        /// The region moves to more if the image fails and it is used after all.
+        const FEW_BYTES: u64 = 2 << 20;
+        if self.root.index > Index(0) || self.preparation.is_some() {
+            return Ok(false);
+        }
+        let sizes = (FEW_BYTES, self.room.growth_bytes());
+        let region = store::empty_region(self.feed.dictionary(), sizes, is_shared)?;
+        self.root.lineage = self.root.lineage.wrapping_add(1);
+        drop(self.store.replace(REPLICATED, region));
+        Ok(true)
     }
 
     fn expect_newer(&self, built: &Built) -> Result<(), ImageError> {

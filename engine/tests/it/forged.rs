@@ -126,3 +126,16 @@ fn an_id_far_beyond_the_records_is_refused_before_it_takes_memory() {
     body[second..second + 8].copy_from_slice(&(most - 1).to_le_bytes());
     assert_eq!(refusal("tree<k>", &body), "a record after slots that do not exist");
 }
+
+/// Under a limit, the keys are not kept but made again from the stored records.
+#[cfg(target_os = "linux")]
+#[test]
+fn indexes_are_checked_under_a_limit_too() {
+    use nix::sys::resource::{Resource, setrlimit};
+    quorate_kit::in_own_process(|| {
+        setrlimit(Resource::RLIMIT_DATA, 1 << 32, 1 << 32).unwrap();
+        an_unforged_image_is_installed();
+        an_index_in_another_order_is_refused();
+        a_unique_key_twice_is_refused();
+    });
+}

@@ -2,7 +2,7 @@
 //!
 //! Only one thread can write a region, so this module gets the work that needs the region and no
 //! other. It refuses only what the tables alone can show: a key that a unique index has already,
-//! and a lack of memory.
+//! and a lack of memory. Where memory is tight it also makes the keys, a few at a time.
 
 use std::ops::Range;
 
@@ -18,8 +18,14 @@ use crate::store::{ClassView, KeyBytes};
 /// Memory is made sure of for this many neighbouring records or entries at once.
 const AT_ONCE: usize = 256;
 
+/// And for about this many of their bytes, since the worst case is several times as much.
+const AT_ONCE_BYTES: usize = 1 << 17;
+
 /// How many buckets of a hash index are prefetched together.
 const SIDE_BY_SIDE: usize = 16;
+
+pub(in crate::image) const STRAY_ENTRY: &str =
+    "an index entry that is a duplicate or has no record";
 
 /// A checked part of a piece, for the class at position `class` of the dictionary.
 #[derive(Debug)]
@@ -39,6 +45,7 @@ pub(in crate::image) enum Content {
     Free(Vec<u64>),
     Records(Records),
     Entries(Entries),
+    Order(Order),
     /// The class is complete.
     End,
 }
@@ -48,7 +55,7 @@ pub(in crate::image) enum Content {
 pub(in crate::image) struct Records {
     pub(in crate::image) rows: Vec<Record>,
     /// By position of the index: a key for each row, if the index gets its entries with the
-    /// records. The flag is true if a part of the key is null.
+    /// records. The flag is true if a part of the key is null. Empty if no keys were kept.
     pub(in crate::image) keys: Vec<Vec<(KeyBytes, bool)>>,
     /// The position of the clustering index.
     pub(in crate::image) clustering: Option<usize>,
@@ -65,11 +72,45 @@ pub(in crate::image) struct Record {
 /// A run of entries of an ordered index, which ascend.
 #[derive(Debug)]
 pub(in crate::image) struct Entries {
-    pub(in crate::image) position: usize,
-    /// Empty for a clustering index, which has them already.
-    pub(in crate::image) entries: Vec<(KeyBytes, u64)>,
+    position: usize,
+    entries: Vec<(KeyBytes, u64)>,
     /// In a unique index: the records with the same key as the entry before theirs.
-    pub(in crate::image) repeated: Vec<u64>,
+    repeated: Vec<u64>,
+}
+
+impl Entries {
+    /// Checks that `entries` ascend from `last`, which becomes the last of them.
+    pub(in crate::image) fn checked(
+        (class, position): (&ClassDef, usize),
+        last: &mut Option<(KeyBytes, u64)>,
+        entries: Vec<(KeyBytes, u64)>,
+        offset: usize,
+    ) -> Result<Entries, Malformed> {
+        let (mut previous, mut repeated) = (last.as_ref(), Vec::new());
+        for entry in &entries {
+            if let Some(before) = previous.replace(entry) {
+                if before >= entry {
+                    let what =
+                        if before == entry { STRAY_ENTRY } else { "index entries out of order" };
+                    return Err(Malformed { what, offset });
+                }
+                if class.indexes[position].unique && before.0 == entry.0 {
+                    repeated.push(entry.1);
+                }
+            }
+        }
+        *last = previous.cloned();
+        Ok(Entries { position, entries, repeated })
+    }
+}
+
+/// A run of an ordered index as the piece has it, not yet checked.
+#[derive(Debug)]
+pub(in crate::image) struct Order {
+    pub(in crate::image) position: usize,
+    /// The last id of the previous run.
+    pub(in crate::image) after: Option<u64>,
+    pub(in crate::image) ids: Vec<u64>,
 }
 
 /// Stores the parts of the piece with this body.
@@ -86,7 +127,13 @@ pub(super) fn fill(
                 region.set_counters(*table, *next_id, *next_autoid);
             }
             Content::Free(ids) => filling.free(ids)?,
-            Content::Records(records) => filling.records(body, records)?,
+            Content::Records(records) if records.keys.len() < class.indexes.len() => {
+                filling.records_without_keys(body, records)?;
+            }
+            Content::Records(Records { rows, keys, clustering }) => {
+                filling.records(body, rows, keys, *clustering)?;
+            }
+            Content::Order(order) => filling.order(order)?,
             Content::Entries(entries) => filling.entries(entries)?,
             Content::End => filling.view().assert_invariants(dictionary, class),
         }
@@ -111,34 +158,66 @@ impl Filling<'_> {
         Malformed { what: "a duplicate key in a unique index", offset: self.offset }.into()
     }
 
-    /// How many objects from the start of `wanted` have memory now: all of them, or a single one if
-    /// memory is short. `bytes_of` gives the bytes of an object.
+    /// Which objects from the start of `wanted` have memory now: fewer if they are large or memory
+    /// is short. `bytes_of` gives the bytes of an object's image and of its keys.
     fn make_room(
         &mut self,
         wanted: Range<usize>,
-        bytes_of: impl Fn(usize) -> usize,
+        bytes_of: impl Fn(usize) -> (usize, usize),
     ) -> Result<Range<usize>, ImageError> {
-        let mut has_room = |some: &Range<usize>| {
-            let bytes: usize = some.clone().map(&bytes_of).sum();
-            self.region.ensure(&[(self.table, some.len() as u64)], bytes as u64)
-        };
-        let one = wanted.start..wanted.start + 1;
-        [wanted, one].into_iter().find(&mut has_room).ok_or(ImageError::Memory)
+        let mut some = wanted;
+        while some.len() > 1 {
+            let bytes: usize = some.clone().map(&bytes_of).map(|(image, keys)| image + keys).sum();
+            if bytes <= AT_ONCE_BYTES
+                && self.region.ensure(&[(self.table, some.len() as u64)], bytes as u64)
+            {
+                return Ok(some);
+            }
+            some.end = some.start + some.len() / 2;
+        }
+        let (image_bytes, key_bytes) = bytes_of(some.start);
+        let has_room = self.region.ensure_step(self.table, image_bytes as u64, key_bytes as u64);
+        if has_room { Ok(some) } else { Err(ImageError::Memory) }
     }
 
     fn free(&mut self, ids: &[u64]) -> Result<(), ImageError> {
         for id in ids {
-            self.make_room(0..1, |_| 0)?;
+            self.make_room(0..1, |_| (0, 0))?;
             self.region.push_free(self.table, *id);
         }
         Ok(())
     }
 
-    fn records(&mut self, body: &[u8], records: &Records) -> Result<(), ImageError> {
-        let Records { rows, keys, clustering } = records;
+    fn records_without_keys(&mut self, body: &[u8], records: &Records) -> Result<(), ImageError> {
+        let Records { rows, clustering, .. } = records;
+        let Filling { dictionary, class, .. } = *self;
+        let mut keys = vec![Vec::new(); class.indexes.len()];
+        for rows in rows.chunk_by(|a, b| a.id / AT_ONCE as u64 == b.id / AT_ONCE as u64) {
+            for (position, index) in class.indexes.iter().enumerate() {
+                let is_hashed = index.kind == IndexKind::Hash && !dictionary.is_by_element(index);
+                if is_hashed || *clustering == Some(position) {
+                    keys[position].clear();
+                    keys[position].extend(rows.iter().map(|row| {
+                        let key = key_of(dictionary, index, &body[row.image.clone()]);
+                        (KeyBytes::from(&*key.bytes), key.has_null)
+                    }));
+                }
+            }
+            self.records(body, rows, &keys, *clustering)?;
+        }
+        Ok(())
+    }
+
+    fn records(
+        &mut self,
+        body: &[u8],
+        rows: &[Record],
+        keys: &[Vec<(KeyBytes, bool)>],
+        clustering: Option<usize>,
+    ) -> Result<(), ImageError> {
         let bytes_of = |at: usize| {
             let keys = keys.iter().filter_map(|keys| keys.get(at));
-            rows[at].image.len() + keys.map(|(key, _)| key.len()).sum::<usize>()
+            (rows[at].image.len(), keys.map(|(key, _)| key.len()).sum())
         };
         let (mut done, mut images) = (0, Vec::with_capacity(AT_ONCE));
         while let Some(first) = rows.get(done) {
@@ -147,7 +226,7 @@ impl Filling<'_> {
             let some = self.make_room(done..rows.len().min(done + count), bytes_of)?;
             done = some.end;
             let rows = &rows[some.clone()];
-            if let Some(position) = *clustering {
+            if let Some(position) = clustering {
                 for (row, (key, _)) in rows.iter().zip(&keys[position][some.clone()]) {
                     // A duplicate key is refused when the ids of the index are read.
                     self.region.try_add_entry(self.table, position, key, row.id);
@@ -222,19 +301,43 @@ impl Filling<'_> {
         Ok(())
     }
 
+    fn order(&mut self, Order { position, after, ids }: &Order) -> Result<(), ImageError> {
+        let mut last = after.map(|id| self.entry_of(*position, id)).transpose()?;
+        for ids in ids.chunks(AT_ONCE) {
+            let mut entries = Vec::with_capacity(ids.len());
+            for id in ids {
+                entries.push(self.entry_of(*position, *id)?);
+            }
+            let run = Entries::checked((self.class, *position), &mut last, entries, self.offset)?;
+            self.entries(&run)?;
+        }
+        Ok(())
+    }
+
+    fn entry_of(&self, position: usize, id: u64) -> Result<(KeyBytes, u64), Malformed> {
+        let missing = Malformed { what: STRAY_ENTRY, offset: self.offset };
+        let record =
+            (id < self.view().next_id()).then(|| self.view().place(id)).flatten().ok_or(missing)?;
+        let key = key_of(self.dictionary, &self.class.indexes[position], record.image);
+        Ok((KeyBytes::from(&*key.bytes), id))
+    }
+
     fn entries(&mut self, run: &Entries) -> Result<(), ImageError> {
         let Entries { position, entries, repeated } = run;
         let has_null = |id: &u64| {
-            let record = self.view().place(*id).expect("its key was waiting");
+            let record = self.view().place(*id).expect("its key came from it");
             key_of(self.dictionary, &self.class.indexes[*position], record.image).has_null
         };
         if !repeated.iter().all(has_null) {
             return Err(self.held_twice());
         }
+        if self.region.reader().is_clustered_by(self.table, *position) {
+            return Ok(()); // it got its entries with the records
+        }
         let (mut done, mut keys) = (0, Vec::with_capacity(AT_ONCE));
         while done < entries.len() {
             let wanted = done..entries.len().min(done + AT_ONCE);
-            let some = self.make_room(wanted, |at| 2 * entries[at].0.len())?;
+            let some = self.make_room(wanted, |at| (0, 2 * entries[at].0.len()))?;
             done = some.end;
             keys.clear();
             keys.extend(entries[some].iter().map(|(key, id)| (&**key, *id)));

@@ -17,8 +17,10 @@ impl Region {
     /// A function for any thread. Given the region's `touched_bytes`, it blocks until the system
     /// has provided the memory that the writer will use next.
     pub fn prepare_memory(&self) -> impl FnMut(u64) + Send + use<> {
-        let (segment, mut prepared_bytes) = (Arc::clone(self.space.segment()), 0);
+        // It must not keep a segment that the region has left.
+        let (segment, mut prepared_bytes) = (Arc::downgrade(self.space.segment()), 0);
         move |touched_bytes| {
+            let Some(segment) = segment.upgrade() else { return };
             let start = touched_bytes.max(prepared_bytes);
             let end = (touched_bytes + AHEAD_BYTES).min(segment.opened_bytes());
             if touched_bytes >= FROM_BYTES && start < end {
