@@ -15,8 +15,7 @@ use quorate::released_texts::{Cause, without_number};
 use quorate::schema::{SchemaErrors, ValueError};
 use quorate::{
     BackupError, BeginError, CallError, CloseError, ClusterError, CommitError, ConnectError,
-    DurableError, EngineOpenError, Error, FreshError, OpenError, OutcomeError, RestoreError,
-    ShareError,
+    DurableError, Error, FreshError, OpenError, OutcomeError, RestoreError, ShareError,
 };
 
 /// Mentions `listen()` only for `exdb`, because `quorate.open` starts the listener itself.
@@ -313,10 +312,7 @@ impl Raise for OpenError {
             OpenError::Share(ShareError::Taken { .. }) => {
                 with_cause(py, made("OpenError"), "taken")
             }
-            OpenError::Database(EngineOpenError::Memory { .. })
-            | OpenError::Durable(DurableError::Open(EngineOpenError::Memory { .. })) => {
-                with_cause(py, made("OpenError"), "memory")
-            }
+            _ if self.is_no_memory() => with_cause(py, made("OpenError"), "memory"),
             _ => made("OpenError"),
         }
     }

@@ -96,7 +96,7 @@ impl Database {
     /// of the previous backup. It needs a database on disk whose log reaches back that far. The log
     /// keeps at least the last [`checkpoint_bytes`](crate::Durability::checkpoint_bytes) of write
     /// sets, if the application set that or has made a backup while the database was open for
-    /// writing.
+    /// writing. Under `ulimit -v` or `ulimit -d`, only setting it ensures that.
     ///
     /// Blocks as [`Database::backup`] does; commits wait while a part of the log is read.
     ///

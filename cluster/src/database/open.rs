@@ -235,6 +235,19 @@ impl Worded for OpenError {
 }
 
 impl OpenError {
+    /// True if memory was lacking, which says nothing about the data.
+    #[doc(hidden)]
+    pub fn is_no_memory(&self) -> bool {
+        match self {
+            Self::Database(quorate_engine::OpenError::Memory { .. })
+            | Self::Cluster(ClusterError::Image(quorate_engine::ImageError::Memory)) => true,
+            Self::Durable(error) => error.is_no_memory(),
+            Self::Restore(error) => error.is_no_memory(),
+            Self::Io { source, .. } => source.kind() == io::ErrorKind::OutOfMemory,
+            _ => false,
+        }
+    }
+
     /// True if this node's own name does not resolve, or its address is not one of this machine.
     /// Both can pass, as while a machine boots or a container's network is set up.
     pub fn is_address_missing(&self) -> bool {
@@ -515,7 +528,10 @@ fn load_if_at(
         stored.has_image_only() && (applier.applied(), applier.state_hash()) == state
     };
     storage.keep_entries(u64::MAX); // the image itself is compared
-    let stored = storage.peek(applier).ok().filter(is_it).ok_or(RestoreError::NotEmpty)?;
+    let stored = match storage.peek(applier) {
+        Err(error) if error.is_no_memory() => return Err(error.into()),
+        stored => stored.ok().filter(is_it).ok_or(RestoreError::NotEmpty)?,
+    };
     Ok(storage.resume(birth.incarnation, stored)?)
 }
 

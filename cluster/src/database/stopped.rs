@@ -116,7 +116,7 @@ impl StoppedNode {
         let applier = database.applier();
         let mut stored = storage.peek(&applier)?;
         let applied = stored.apply_log(&applier, database.dictionary());
-        applied.map_err(|error| DurableError::Unfit { why: error.to_string() })?;
+        applied.map_err(|error| DurableError::of_entry(stored.last.next().0, error))?;
         let Stored { head, last, .. } = stored;
         Ok(Self {
             cluster_id: head.genesis.cluster_id,

@@ -50,6 +50,8 @@ mod procedures;
 mod queues;
 mod quorum_checks;
 mod renames;
+#[cfg(target_os = "linux")]
+mod reopening;
 mod restored;
 mod returning;
 mod roll_back;

@@ -5,7 +5,7 @@
 use std::borrow::BorrowMut;
 use std::sync::Arc;
 
-use quorate_engine::{Applier, ImageBuilder, ImageStream, Index};
+use quorate_engine::{Applier, ImageBuilder, ImageStream, Index, MemoryBudget};
 use quorate_log::{Disk, LogError, Params, Pieces};
 use tracing::warn;
 
@@ -27,7 +27,10 @@ pub(crate) struct Checkpoint {
 
 /// The remaining pieces of an image, in the size in which they are stored.
 pub fn pieces_of(mut image: impl BorrowMut<ImageStream>) -> impl Iterator<Item = impl AsRef<[u8]>> {
-    std::iter::from_fn(move || image.borrow_mut().next_piece(PIECE_OBJECTS, PIECE_BYTES))
+    // Writing or loading a piece takes several times its size, beside a database that may be full.
+    let parts = if MemoryBudget::is_tight() { 8 } else { 1 };
+    let (objects, bytes) = (PIECE_OBJECTS / parts, PIECE_BYTES / parts);
+    std::iter::from_fn(move || image.borrow_mut().next_piece(objects, bytes))
 }
 
 /// Gives the stored pieces of an image to `builder`, with the help of other threads.

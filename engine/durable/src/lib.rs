@@ -41,7 +41,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_engine::message::{Advice, Worded, Wording, in_rust};
-use quorate_engine::{EvolveError, ImageError, OpenError};
+use quorate_engine::{EvolveError, ImageError, Malformed, OpenError};
 use quorate_log::{Key, LogError, Params};
 use quorate_planted::plant;
 use thiserror::Error;
@@ -204,7 +204,7 @@ pub enum DurableError {
     },
     /// The log or a checkpoint cannot be read.
     #[error(transparent)]
-    Log(#[from] LogError),
+    Log(LogError),
     /// Stored data cannot be read any more. [`doctor`] reports the damage and salvages the rest.
     #[error(
         "cannot read the log in {0}: {error}. Run `quorate doctor {0}` to see how much can be \
@@ -318,13 +318,35 @@ pub enum DurableError {
     /// A restore into the data directory did not finish.
     #[error("a restore into this data directory did not finish. Restore the backup into it again")]
     Unfinished,
-    /// The data on disk is intact but does not fit into the database: the memory limit may be too
-    /// low.
+    /// The files are intact, but the database cannot use their content.
     #[error("cannot load the data on disk: {why}")]
     Unfit {
         /// Why.
         why: String,
     },
+    /// The system refused the memory for the data, or the memory limit is far too low.
+    #[error(
+        "cannot load the data on disk: out of memory. No data was changed. Allow this process more \
+         memory (`ulimit -v`, `ulimit -d`), or raise the database's memory limit"
+    )]
+    Memory,
+}
+
+impl DurableError {
+    /// True if memory was lacking, which says nothing about the files.
+    #[doc(hidden)]
+    pub fn is_no_memory(&self) -> bool {
+        matches!(self, Self::Memory | Self::Open(OpenError::Memory { .. }))
+    }
+
+    /// The error for a log entry that was not applied.
+    #[doc(hidden)]
+    pub fn of_entry(index: u64, error: Malformed) -> DurableError {
+        match error.is_no_memory() {
+            true => DurableError::Memory,
+            false => DurableError::Unfit { why: format!("log entry {index}: {error}") },
+        }
+    }
 }
 
 impl Worded for DurableError {
@@ -344,6 +366,15 @@ impl Worded for DurableError {
 
 impl From<ImageError> for DurableError {
     fn from(error: ImageError) -> DurableError {
-        DurableError::Unfit { why: error.to_string() }
+        match error {
+            ImageError::Memory => DurableError::Memory,
+            error => DurableError::Unfit { why: error.to_string() },
+        }
+    }
+}
+
+impl From<LogError> for DurableError {
+    fn from(error: LogError) -> DurableError {
+        if error.is_no_memory() { DurableError::Memory } else { DurableError::Log(error) }
     }
 }

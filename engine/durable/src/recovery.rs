@@ -180,8 +180,11 @@ pub fn open_on(
         durability,
     );
     let log_writer = log_writer.map_err(|error| {
-        let source =
-            io::Error::new(error.kind(), format!("cannot start the log writer thread: {error}"));
+        if error.kind() == io::ErrorKind::OutOfMemory {
+            return DurableError::Memory;
+        }
+        // Not with the system's `WouldBlock`, which here means that another process has the folder.
+        let source = io::Error::other(format!("cannot start the log writer thread: {error}"));
         DurableError::Folder { folder: durability.folder.clone(), source }
     })?;
     Ok((database, log_writer))
@@ -242,6 +245,7 @@ fn load(
             "the stored schema has additions or other names compared with the application's"
         );
         let params = database.params().clone();
+        drop(database); // its addresses are wanted
         database = Database::open_with(name, opened, params, Arc::clone(&path) as _)?;
     }
     let since = take_in(&database, &mut files, schema.as_ref())?;
@@ -357,6 +361,7 @@ fn install(
         };
         match take_schema_at(applier, schema, index).and_then(|()| checkpoint.install(applier)) {
             Ok(_) => return Ok(()),
+            Err(error) if error.is_no_memory() => return Err(error),
             Err(error) => {
                 warn!(index = index.0, %error, "a checkpoint cannot be used");
                 why = error.to_string();
@@ -377,8 +382,8 @@ fn take_schema_at(applier: &Applier, schema: &Schema, index: Index) -> Result<()
     if dictionary_digest(&dictionary) == applier.dictionary_digest() {
         return Ok(());
     }
-    let database = applier.database();
-    let empty = Database::open(database.name(), dictionary, database.params().clone())?.applier();
+    let small = DatabaseParams::default().with_segment_size_bytes(1 << 20);
+    let empty = Database::open(applier.database().name(), dictionary, small)?.applier();
     let mut builder = applier.image_builder_of(Arc::clone(empty.dictionary()));
     pieces_of(empty.image_stream()).try_for_each(|piece| builder.push(piece.as_ref()))?;
     applier.adopt_built(builder)?;
@@ -402,9 +407,8 @@ fn apply(applier: &Applier, log: &Log, since: Index) -> Result<u64, DurableError
             bytes += entry.len() as u64;
             Some(entry)
         });
-        applier.replay_all(write_sets).map_err(|error| DurableError::Unfit {
-            why: format!("log entry {}: {error}", applier.applied().next().0),
-        })?;
+        let replayed = applier.replay_all(write_sets);
+        replayed.map_err(|error| DurableError::of_entry(applier.applied().next().0, error))?;
         let Some((index, entry)) = stop? else { break };
         bytes += change(applier, index, &entry, since)?;
     }
@@ -425,7 +429,10 @@ fn change(
     }
     let to = Arc::new(dictionary_after(applier.dictionary(), entry).ok_or(DurableError::Newer)?);
     let bytes = weight_bytes(applier, entry, &to);
-    applier.switch_schema(index, &to)?;
+    applier.switch_schema(index, &to).map_err(|error| match error {
+        EvolveError::Memory => DurableError::Memory, // the program's schema is not at fault
+        error => error.into(),
+    })?;
     applier.publish(); // frees the state before it
     Ok(bytes)
 }

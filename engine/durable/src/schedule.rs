@@ -14,13 +14,15 @@
 //! ```
 //!
 //! The fixed default interval still applies in two cases. It is the most if the disk is short of
-//! room. It is the least in a database alone, because increments are read from its log.
+//! room. It is the least in a database alone, because increments are read from its log. That
+//! yields only to a limit of the process, since the log takes some memory for each of its batches.
 //!
 //! This module must never use a clock or a thread: its caller reports each second.
 
 use std::sync::Arc;
 
 use quorate_engine::Applier;
+use quorate_forks::limits::limit_bytes;
 use quorate_log::{Disk, Log};
 use tracing::warn;
 
@@ -72,6 +74,9 @@ struct Data {
     /// [`Applier::visible_bytes`] when the last checkpoint began.
     bytes_then: u64,
     is_short_of_room: bool,
+    /// The most padding in an interval. A small batch has nearly 4 KiB of it, and takes 48 bytes of
+    /// memory for two intervals. So four times a limit of the process stand for a tenth of it.
+    padding_bytes_max: u64,
 }
 
 impl Schedule {
@@ -94,7 +99,15 @@ impl Schedule {
     /// checkpoints, the newest first, in which the records took `bytes_then`.
     pub fn follow(&mut self, applier: &Applier, log: &Log, lengths: [u64; 2], bytes_then: u64) {
         let (applier, disk) = (applier.clone(), Arc::clone(log.disk()));
-        self.data = Some(Data { applier, disk, lengths, bytes_then, is_short_of_room: false });
+        let padding_bytes_max = limit_bytes().unwrap_or(u64::MAX).saturating_mul(4);
+        self.data = Some(Data {
+            applier,
+            disk,
+            lengths,
+            bytes_then,
+            is_short_of_room: false,
+            padding_bytes_max,
+        });
     }
 
     /// The log has to reach back by the fixed interval, however little data there is.
@@ -195,7 +208,8 @@ impl Schedule {
         let of_entries = share(self.entry_bytes, interval(LEAST_BYTES));
         let mut own = of_entries.max(share(self.disk_bytes, interval(LEAST_DISK_BYTES)));
         if self.has_increments && !self.has_change {
-            own = own.min(fixed);
+            let padding_bytes = self.disk_bytes.saturating_sub(self.entry_bytes);
+            own = own.min(fixed.max(share(padding_bytes, data.padding_bytes_max)));
         }
         if data.is_short_of_room {
             own = own.max(share(self.disk_bytes, self.checkpoint_bytes));

@@ -139,12 +139,13 @@ fn compare_schemas(saved: &Dictionary, program: &Dictionary) -> Answer<bool> {
 
 fn not_loaded(error: RestoreError) -> Failure {
     let (code, why) = match error {
-        RestoreError::Read(why) => (E_READ_STREAM, format!("the stream failed: {why}")),
-        RestoreError::Cut { .. } => (E_READ_STREAM, error.to_string()),
         RestoreError::Image(ImageError::Memory) => {
             return refused(E_NOMEM, "not loaded: the data does not fit")
-                .advise("Pass a larger memory device");
+                .advise("Pass a larger memory device, or allow this process more memory");
         }
+        error if error.is_no_memory() => (E_NOMEM, error.to_string()),
+        RestoreError::Read(why) => (E_READ_STREAM, format!("the stream failed: {why}")),
+        RestoreError::Cut { .. } => (E_READ_STREAM, error.to_string()),
         RestoreError::KeyNeeded => {
             return refused(E_LOAD_DATA, "not loaded: the image is encrypted")
                 .advise("Pass a persistent device and the image's cipher_key");

@@ -201,7 +201,7 @@ impl Plan {
 
 pub(super) fn not_opened(error: OpenError) -> Failure {
     let code = match &error {
-        OpenError::Database(quorate::EngineOpenError::Memory { .. }) => E_NOMEM,
+        error if error.is_no_memory() => E_NOMEM,
         OpenError::Share(quorate::ShareError::Taken { .. }) => E_INSTANCE_DUPLICATE,
         OpenError::Database(_) | OpenError::Share(_) => E_ILLEGAL_PARAM,
         OpenError::Params(_) => E_CLUSTER_INVALID_PARAMETER,

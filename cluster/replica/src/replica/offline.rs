@@ -104,11 +104,7 @@ fn apply_item(
             });
             match switched {
                 Some(Ok(next)) => head.lineage = next,
-                Some(Err(EvolveError::Memory)) => {
-                    return Err(malformed(
-                        "not enough memory to copy all records for a schema change",
-                    ));
-                }
+                Some(Err(EvolveError::Memory)) => return Err(Malformed::NO_MEMORY),
                 _ => applier.skip(index),
             }
         }

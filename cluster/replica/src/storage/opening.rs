@@ -66,7 +66,7 @@ impl Storage {
         }
         let cut_from = recovered.was_cut.then(|| end_before_cut(recovered.lost));
         let storage = Storage { cut_from, ..Storage::new((log, disk), slots, params, Some(life)) };
-        if recovered.lost.is_some_and(|lost| lost.was_synced) && storage.may_decide_alone() {
+        if recovered.lost.is_some_and(|lost| lost.was_synced) && storage.may_decide_alone()? {
             // That write was probably acknowledged, and no other node need have it.
             let params = Params { cuts_last_write: false, ..log_params(&params) };
             Log::open(Arc::clone(&storage.disk), params)?;
@@ -75,12 +75,15 @@ impl Storage {
     }
 
     /// False if the newest stored configuration shows that this node is no quorum by itself.
-    fn may_decide_alone(&self) -> bool {
+    fn may_decide_alone(&self) -> Result<bool, LogError> {
         let Life { generation, incarnation, .. } = self.life;
-        let Some((label, head)) = self.newest_head() else { return true };
+        let Some((label, head)) = self.newest_head() else { return Ok(true) };
         let mut config = head.config;
         for entry in self.log.entries(label.last.next().0) {
-            let Ok((index, term, bytes)) = entry else { return true };
+            let (index, term, bytes) = match entry {
+                Err(error) if !error.is_no_memory() => return Ok(true),
+                entry => entry?,
+            };
             match decode_entry(generation, EntryIndex(index), Term(term), &bytes) {
                 Ok(Some(entry)) => {
                     if let Body::Config(newer) = entry.body {
@@ -88,10 +91,10 @@ impl Storage {
                     }
                 }
                 Ok(None) => break,
-                Err(_) => return true,
+                Err(_) => return Ok(true),
             }
         }
-        config.is_quorum(|who| who.incarnation.0 == incarnation)
+        Ok(config.is_quorum(|who| who.incarnation.0 == incarnation))
     }
 
     /// The newest checkpoint whose head can be read.
@@ -323,6 +326,7 @@ impl Storage {
             }
             match slot.install(label, applier) {
                 Ok(stored) => return Ok(stored),
+                Err(error) if error.is_no_memory() => return Err(error),
                 Err(error) => {
                     warn!(entry = label.last.0, %error, "a checkpoint cannot be used");
                     why = error.to_string();

@@ -10,9 +10,9 @@ use std::collections::VecDeque;
 use quorate_consensus::{Entry, EntryIndex, Term};
 use quorate_durable::DurableError;
 use quorate_engine::Applier;
+use quorate_forks::limits::limits_addresses;
 use quorate_log::Entries;
 use quorate_schema::Dictionary;
-use quorate_schema::bytes::Malformed;
 
 use super::Storage;
 use super::format::decode_entry;
@@ -21,12 +21,17 @@ use crate::replica::Stored;
 /// The default of [`Storage::keep_entries`].
 pub(super) const KEEP_BYTES: u64 = 64 << 20;
 
+/// Under `ulimit -v` a thread may have no arena, and then takes a page for each allocation.
+const PAGE_BYTES: usize = 4096;
+
 /// Reads entries, and gives out the committed ones that are too old to keep.
 struct Reading<'l> {
     entries: Entries<'l>,
     generation: u32,
     commit: EntryIndex,
     keep_bytes: u64,
+    /// The least size that an entry counts as.
+    least_bytes: usize,
     /// The entries that were read and not given out, each with its size.
     kept: VecDeque<(Entry, usize)>,
     kept_bytes: u64,
@@ -42,15 +47,16 @@ impl Reading<'_> {
         let Some((index, term, bytes)) = self.entries.next().transpose()? else { return Ok(false) };
         let index = EntryIndex(index);
         let entry = decode_entry(self.generation, index, Term(term), &bytes);
-        let Some(entry) = entry.map_err(|error| unfit(index, error))? else {
+        let Some(entry) = entry.map_err(|error| DurableError::of_entry(index.0, error))? else {
             self.end = Some(Ok(()));
             return Ok(false);
         };
         assert_eq!(index, self.next, "the log has no gaps");
         self.next = index.next();
         self.read_bytes += bytes.len() as u64;
-        self.kept_bytes += bytes.len() as u64;
-        self.kept.push_back((entry, bytes.len()));
+        let size = bytes.len().max(self.least_bytes);
+        self.kept_bytes += size as u64;
+        self.kept.push_back((entry, size));
         Ok(true)
     }
 }
@@ -76,10 +82,6 @@ impl Iterator for Reading<'_> {
         }
         None
     }
-}
-
-fn unfit(index: EntryIndex, error: Malformed) -> DurableError {
-    DurableError::Unfit { why: format!("entry {}: {error}", index.0) }
 }
 
 impl Storage {
@@ -113,6 +115,7 @@ impl Storage {
             generation: self.life.generation,
             commit: self.life.commit,
             keep_bytes: self.keep_bytes,
+            least_bytes: if limits_addresses() { PAGE_BYTES } else { 0 },
             kept: VecDeque::new(),
             kept_bytes: 0,
             read_bytes: 0,
@@ -120,7 +123,8 @@ impl Storage {
             end: None,
         };
         applier.apply_beside(&mut reading, |entry| {
-            stored.advance(entry, applier, own).map_err(|error| unfit(entry.index, error))
+            let applied = stored.advance(entry, applier, own);
+            applied.map_err(|error| DurableError::of_entry(entry.index.0, error))
         })?;
         self.begins_anew |= reading.end.transpose()?.is_some();
         stored.log.entries = reading.kept.into_iter().map(|(entry, _)| entry).collect();

@@ -147,6 +147,8 @@ impl<R: Read> FrameReader<R> {
             return Err(damaged("a frame is too long"));
         }
         self.body.clear();
+        // Growing would take up to twice as much. Reading reports a lack of memory.
+        let _ = self.body.try_reserve_exact(length as usize);
         let read = self.from.by_ref().take(length.into()).read_to_end(&mut self.body);
         let read = read.map_err(unread)?;
         self.offset += read as u64;

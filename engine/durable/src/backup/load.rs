@@ -4,7 +4,8 @@ use std::fmt;
 use std::io::{BufReader, Read};
 
 use quorate_engine::{
-    Applier, Database, DatabaseParams, ImageError, Index, Malformed, WriteSet, dictionary_digest,
+    Applier, Database, DatabaseParams, ImageError, Index, Malformed, MemoryBudget, WriteSet,
+    dictionary_digest,
 };
 use quorate_log::Key;
 use quorate_schema::Dictionary;
@@ -208,6 +209,7 @@ impl<'r> Backup<'r> {
     /// that diverged have no later transaction in common, so the transactions already applied show
     /// whether the increment belongs to the same history.
     fn apply(mut self, applier: &Applier, wanted: Index) -> Result<(), RestoreError> {
+        let is_tight = MemoryBudget::is_tight();
         while let Some((index, write_set)) = self.next_write_set()? {
             let applied = applier.applied();
             if index > wanted {
@@ -222,7 +224,7 @@ impl<'r> Backup<'r> {
                 }
             } else if index == applied.next() {
                 applier.apply(index, write_set).map_err(refused)?;
-                if index.0 % PUBLISH_EVERY == 0 {
+                if is_tight || index.0 % PUBLISH_EVERY == 0 {
                     applier.publish();
                 }
             } else {

@@ -224,6 +224,21 @@ pub enum RestoreError {
     Open(#[from] OpenError),
 }
 
+impl RestoreError {
+    /// True if memory was lacking, which says nothing about the backup.
+    #[doc(hidden)]
+    pub fn is_no_memory(&self) -> bool {
+        match self {
+            Self::Image(ImageError::Memory) | Self::Open(OpenError::Memory { .. }) => true,
+            Self::Read(error) => error.kind() == io::ErrorKind::OutOfMemory,
+            Self::WriteSet { error, .. } => error.is_no_memory(),
+            Self::Increment { error, .. } => error.is_no_memory(),
+            Self::Durable(error) => error.is_no_memory(),
+            _ => false,
+        }
+    }
+}
+
 impl From<LogError> for RestoreError {
     fn from(error: LogError) -> RestoreError {
         RestoreError::Durable(error.into())

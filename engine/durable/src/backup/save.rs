@@ -9,12 +9,8 @@ use tracing::warn;
 
 use super::frame::{FrameWriter, Kind, PLAIN};
 use super::{BackupError, BackupInfo};
-use crate::LogWriter;
 use crate::schema_change::is_change;
-
-/// How much of the image is read at once.
-const PIECE_OBJECTS: usize = 1 << 14;
-const PIECE_BYTES: usize = 1 << 20;
+use crate::{LogWriter, pieces_of};
 
 /// Writes a full backup of `database` at its newest log index, without its `local` classes. Pass
 /// the `log_writer` if the database is on disk.
@@ -30,7 +26,7 @@ pub fn backup(
     log_writer: Option<&LogWriter>,
     to: impl Write,
 ) -> Result<BackupInfo, BackupError> {
-    let mut image = database.applier().image_stream();
+    let image = database.applier().image_stream();
     sync_log(log_writer);
     let info = BackupInfo {
         name: database.name().to_owned(),
@@ -39,8 +35,8 @@ pub fn backup(
         state_hash: image.state_hash(),
     };
     let mut frames = begin(image.dictionary(), &info, to)?;
-    while let Some(piece) = image.next_piece(PIECE_OBJECTS, PIECE_BYTES) {
-        frames.put(Kind::Piece, &piece)?;
+    for piece in pieces_of(image) {
+        frames.put(Kind::Piece, piece.as_ref())?;
     }
     frames.finish()?;
     Ok(info)

@@ -304,6 +304,7 @@ fn look_at_checkpoint(disk: &Arc<dyn Disk>) -> Result<CheckpointFound, LogError>
         opened => opened?.0.entries(0).find_map(Result::err),
     };
     let index = match damage {
+        Some(error) if error.is_no_memory() => return Err(error),
         None => Checkpoint::open(untouched(), Params::default())?.index,
         Some(_) => None,
     };

@@ -47,8 +47,8 @@ pub(in super::super::super) struct ReceivedImage {
 ///
 /// # Errors
 ///
-/// [`ImageError`]: the sender's image is invalid. The partial image is dropped; the node's own
-/// state is untouched.
+/// [`ImageError`]: the sender's image is invalid, or memory is short. The partial image is dropped;
+/// the node's own state is untouched.
 pub(in super::super::super) fn receive_piece(
     node: &mut Node,
     receiving: &mut Option<Receiving>,
