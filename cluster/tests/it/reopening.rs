@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use nix::sys::resource::{RLIM_INFINITY, Resource, setrlimit};
-use quorate_cluster::{Database, Durability, OpenError, Options};
+use quorate_cluster::{Backup, Database, Durability, OpenError, Options};
 use quorate_engine::{DatabaseParams, Isolation};
 use quorate_kit::in_own_process;
 use quorate_schema::{Dictionary, Value};
@@ -56,4 +56,41 @@ fn a_log_file_may_be_longer_than_the_memory() {
         drop(db);
         assert_eq!(open(DDL, options()).unwrap().visible_index(), index);
     });
+}
+
+/// Writes as many pictures as the limit allows, and opens and restores them under it.
+fn all_that_fitted_is_restored(resource: Resource, bytes: u64, picture_bytes: usize) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    // Large records get no checkpoint, whose copy of one would not fit beside a commit.
+    let disk = Durability::sync(folder.path()).checkpoint_bytes(600 * picture_bytes as u64);
+    let options = || sized(64 * MIB).durable(disk.clone());
+    limit(resource, bytes);
+    let db = open(DDL, options()).unwrap();
+    let is_stored = |number: &u64| {
+        let bytes = Value::Bytes(vec![7; picture_bytes]);
+        let fields = [("number", Value::Unsigned(*number)), ("bytes", bytes)];
+        db.transact(Isolation::Snapshot, |tx| tx.insert_values("Picture", &fields)).is_ok()
+    };
+    assert!((0..).take_while(is_stored).count() * picture_bytes > 16 << 20);
+    let hash = db.backup(file.as_file()).unwrap().state_hash;
+    drop(db);
+    assert_eq!(open(DDL, options()).unwrap().state_hash(), hash);
+    let backup = Backup::read(file.reopen().unwrap()).unwrap();
+    assert_eq!(Database::restore("test", backup, sized(64 * MIB)).unwrap().state_hash(), hash);
+}
+
+#[test]
+fn an_image_gets_the_addresses_of_the_empty_tables() {
+    in_own_process(|| all_that_fitted_is_restored(Resource::RLIMIT_AS, 110 * MIB, 20_000));
+}
+
+#[test]
+fn data_that_grew_until_the_system_refused_is_restored() {
+    in_own_process(|| all_that_fitted_is_restored(Resource::RLIMIT_DATA, 36 * MIB, 20_000));
+}
+
+#[test]
+fn large_records_are_restored_without_their_worst_case() {
+    in_own_process(|| all_that_fitted_is_restored(Resource::RLIMIT_DATA, 64 * MIB, 4_000_000));
 }

@@ -4,6 +4,7 @@
 
 use quorate_schema::Dictionary;
 use quorate_schema::bytes::Malformed;
+use quorate_store::loading;
 
 use super::Applier;
 use crate::write_set::listed_weight;
@@ -56,7 +57,7 @@ impl Applier {
         if MemoryBudget::is_tight() {
             // As when they were committed: one is decoded at a time, and old versions are freed.
             for write_set in write_sets {
-                self.replay(&[write_set])?;
+                loading(|| self.replay(&[write_set]))?;
                 self.publish();
             }
             return self.replay_decoded(&[]);
@@ -94,7 +95,7 @@ impl Applier {
         let writer = &self.database.shared.writer;
         let mut items = items.fuse();
         if MemoryBudget::is_tight() {
-            return items.try_for_each(|(item, _)| apply(&item));
+            return loading(|| items.try_for_each(|(item, _)| apply(&item)));
         }
         let groups = std::iter::from_fn(|| next_group(&mut items));
         let store = |group: &Vec<T>| {

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use quorate_schema::bytes::{Malformed, Reader};
 use quorate_schema::{ClassDef, Dictionary};
-use quorate_store::Region;
+use quorate_store::{Region, loading};
 
 use self::filling::{Content, Part, fill};
 use super::class::{ClassBuilder, Sums};
@@ -96,7 +96,7 @@ impl ImageBuilder {
     pub(crate) fn new(dictionary: Arc<Dictionary>, shared: &Shared) -> ImageBuilder {
         // Only the program's own view of a dictionary says which classes are clustered.
         let seen = shared.dictionaries.seen(&dictionary);
-        let region = shared.empty_region(&seen).ok();
+        let region = loading(|| shared.empty_region(&seen)).ok();
         let clustering = |class| store::clustering_position(region.as_ref()?.reader(), class);
         ImageBuilder {
             root: Root::default(),
@@ -523,7 +523,7 @@ impl<P: AsRef<[u8]>> Checked<P> {
     fn store(&self, region: Option<&mut Region>, schema: &Dictionary) -> Result<(), ImageError> {
         if !self.parts.is_empty() {
             let body = &self.piece.as_ref()[BODY_START..];
-            fill(region.ok_or(ImageError::Memory)?, schema, (body, &self.parts))?;
+            loading(|| fill(region.ok_or(ImageError::Memory)?, schema, (body, &self.parts)))?;
         }
         self.result.clone()
     }

@@ -16,6 +16,7 @@
 
 mod cycles;
 mod entries;
+mod loading;
 mod machine;
 mod mapping;
 mod mark;
@@ -42,6 +43,7 @@ mod version;
 
 pub use cycles::Moment;
 pub use entries::Entries;
+pub use loading::loading;
 pub use machine::{memory_bytes, resident_bytes};
 pub use pages::{address_limit_bytes, has_addresses};
 pub use pins::{Head, Held, Paused, Pinned, Publisher, Session, Slot};

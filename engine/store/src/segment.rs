@@ -132,6 +132,7 @@ impl Segment {
         const SPARE_BYTES: (usize, usize) = (4 << 20, 64 << 20);
         let before = opened as usize * UNIT_BYTES;
         let spare = (before / 8).clamp(SPARE_BYTES.0, SPARE_BYTES.1);
+        let spare = crate::loading::spare(spare as u64) as usize;
         let open = |wanted: u32| {
             let (wanted, most) = (wanted as usize * UNIT_BYTES, self.units as usize * UNIT_BYTES);
             let opened = match &self.backing {
@@ -147,7 +148,8 @@ impl Segment {
             opened.ok().map(|end| (end / UNIT_BYTES) as u32)
         };
         // By an eighth if that can be had, so that the system is seldom asked.
-        let ample = opened.saturating_add(opened / 8).clamp(wanted, self.units);
+        let ahead = if crate::loading::is_frugal() { 0 } else { opened / 8 };
+        let ample = opened.saturating_add(ahead).clamp(wanted, self.units);
         let now = open(ample).or_else(|| open(wanted))?;
         let now_bytes = u64::from(now) * UNIT_BYTES as u64;
         let more = now_bytes - self.opened_bytes.swap(now_bytes, Ordering::Relaxed);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
 
-use quorate_cluster::{Backup, DurableError};
+use quorate_cluster::DurableError;
 use quorate_engine::{EvolveError, ImageError, SchemaChangeError, refuse_memory};
 
 use super::*;

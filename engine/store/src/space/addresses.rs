@@ -10,6 +10,7 @@ use std::io;
 use std::sync::Arc;
 
 use super::Space;
+use crate::loading::spare;
 use crate::mapping::{HUGE_BYTES, expect_file_size};
 use crate::pages::has_addresses;
 use crate::segment::{Address, SEGMENT_MAX_BYTES, Segment, UNIT_BYTES};
@@ -103,7 +104,7 @@ impl Space {
         new: impl Fn(u64) -> io::Result<Segment>,
     ) -> Option<(Segment, u32)> {
         let slack_bytes = if self.segment.is_shared() { HUGE_BYTES as u64 } else { 0 };
-        if !has_addresses(least_bytes + slack_bytes + SPARE_BYTES.0) {
+        if !has_addresses(least_bytes + slack_bytes + spare(SPARE_BYTES.0)) {
             return None;
         }
         let segment = reserve(least_bytes, bytes, new).ok()?;
@@ -183,7 +184,7 @@ fn reserve(
     new: impl Fn(u64) -> io::Result<Segment>,
 ) -> io::Result<Segment> {
     loop {
-        let spare_bytes = (bytes / 2).clamp(SPARE_BYTES.0, SPARE_BYTES.1);
+        let spare_bytes = spare((bytes / 2).clamp(SPARE_BYTES.0, SPARE_BYTES.1));
         match new(bytes) {
             last if bytes <= least_bytes => return last,
             Ok(segment) if has_addresses(spare_bytes) => return Ok(segment),
