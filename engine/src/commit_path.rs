@@ -79,6 +79,12 @@ pub trait CommitPath: Send + Sync + 'static {
         true
     }
 
+    /// True if the next write set may empty a class in one operation, which the first four releases
+    /// cannot read. Otherwise it has a delete for each record.
+    fn may_send_emptyings(&self) -> bool {
+        self.is_alone()
+    }
+
     /// Calls `work` once. It keeps the writer's lock for about this many microseconds, so a path
     /// that must not wait so long can prepare for it.
     fn keep_writer(&self, _effort_us: u64, work: &mut dyn FnMut()) {

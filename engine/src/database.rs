@@ -522,6 +522,28 @@ impl Shared {
         self.commit_path.as_ref().is_none_or(|path| path.may_send_autoids())
     }
 
+    /// See [`CommitPath::may_send_emptyings`].
+    pub(crate) fn may_send_emptyings(&self) -> bool {
+        self.commit_path.as_ref().is_none_or(|path| path.may_send_emptyings())
+    }
+
+    /// Guests and workers do not know the releases of their cluster. This gives other bytes for
+    /// their write set if it empties a class, and the cluster may not read that.
+    pub(crate) fn older_form(
+        &self,
+        dictionary: &Dictionary,
+        write_set: &crate::WriteSet<'_>,
+    ) -> Result<Option<Vec<u8>>, crate::CommitError> {
+        if write_set.emptied.is_empty() || self.may_send_emptyings() {
+            return Ok(None);
+        }
+        let version = self.newest();
+        if !std::ptr::eq(&*self.dictionaries.of(version.meta.dictionary).dictionary, dictionary) {
+            return Err(crate::CommitError::SnapshotTooOld { floor: version.meta.index });
+        }
+        write_set.with_single_deletes(dictionary, version.reader(store::REPLICATED)).map(Some)
+    }
+
     pub(crate) fn is_closed(&self) -> bool {
         self.connections.load(Ordering::Acquire) == CLOSED
     }

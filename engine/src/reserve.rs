@@ -65,11 +65,12 @@ impl Remedies {
             return None;
         }
         let WriteSet { changes, inserts, additions, byte_delta, .. } = write_set;
-        let deletes = changes.iter().any(|change| change.image.is_none());
+        let empties = !write_set.emptied.is_empty();
+        let deletes = empties || changes.iter().any(|change| change.image.is_none());
         if deletes && inserts.is_empty() && *byte_delta < 0 {
             return Some(Remedy::Delete);
         }
-        if !additions.is_empty() || changes.is_empty() && inserts.is_empty() {
+        if empties || !additions.is_empty() || changes.is_empty() && inserts.is_empty() {
             return None;
         }
         let written = |ClassId(class), is_new, image: Option<_>| {

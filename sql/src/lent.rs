@@ -67,6 +67,12 @@ impl Session {
         self.context.rowids.touched.take()
     }
 
+    /// The class that it has emptied. [`Session::take_touched`] has only its new records.
+    #[doc(hidden)]
+    pub fn take_emptied(&mut self) -> Option<quorate::schema::ClassId> {
+        self.context.rowids.emptied.take()
+    }
+
     fn borrow(
         &mut self,
         transaction: &Transaction<'_>,
@@ -75,6 +81,7 @@ impl Session {
     ) -> Result<Done, Error> {
         self.finish();
         self.take_touched();
+        self.take_emptied();
         if self.explicit.is_some() {
             let message = "statement not run: the session has its own open transaction. Commit or \
                            roll it back first";

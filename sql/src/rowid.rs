@@ -44,6 +44,8 @@ pub(crate) struct Rowids {
     /// The records that a statement updates or deletes in a lent transaction.
     pub(crate) touched: RefCell<Vec<Handle>>,
     pub(crate) notes_touched: Cell<bool>,
+    /// The class that the statement has emptied. Only its new records are in `touched`.
+    pub(crate) emptied: Cell<Option<quorate::schema::ClassId>>,
 }
 
 impl Rowids {

@@ -63,6 +63,17 @@ fn a_transaction_counts_the_rows_that_it_holds(session: &mut Session) {
     session.execute_script(&format!("{ignored}; COMMIT")).unwrap();
 }
 
+fn the_rows_of_an_emptied_table_do_not_count(session: &mut Session) {
+    session.execute("DELETE FROM T", ()).unwrap();
+    for first in (0..80_000).step_by(10_000) {
+        let fill = format!("{ENDLESS} INSERT INTO T SELECT {first} + i, x'' FROM c LIMIT 10000");
+        session.execute(&fill, ()).unwrap();
+    }
+    session.execute("BEGIN", ()).unwrap();
+    assert_eq!(session.execute("DELETE FROM T", ()).unwrap(), 80_000);
+    session.execute("COMMIT", ()).unwrap();
+}
+
 /// The process has room for four such sessions.
 fn an_allowance_limits_one_session_and_its_stack(database: &Database) {
     let open = || (Session::new(database).unwrap(), Allowance::default());
@@ -110,6 +121,7 @@ fn a_statement_ends_at_the_limit_and_the_session_goes_on() {
     session.execute_script("PRAGMA memory_limit = 16777216; CREATE TEMP TABLE own (i, a)").unwrap();
     statements_without_an_end_fail(&mut session);
     a_transaction_counts_the_rows_that_it_holds(&mut session);
+    the_rows_of_an_emptied_table_do_not_count(&mut session);
     // A query that is read row by row holds none of them.
     session.execute(&format!("{ENDLESS} SELECT * FROM c LIMIT 2000"), ()).unwrap();
 

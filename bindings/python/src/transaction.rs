@@ -308,6 +308,26 @@ impl Transaction {
         row.get().delete(slf)
     }
 
+    /// Deletes all records of a class, without making their rows.
+    #[pyo3(name = "_delete_all")]
+    fn delete_all(slf: &Bound<'_, Self>, name: &str) -> PyResult<()> {
+        let (mut class, mut new) = (None, Vec::new());
+        let delete = |tx: &quorate::Transaction<'_>| {
+            tx.attempt(|| {
+                tx.scan(name)?.try_for_each(|(record, _)| {
+                    class = Some(record.class);
+                    new.extend(record.is_provisional().then_some(record));
+                    tx.delete(record)
+                })
+            })
+        };
+        slf.get().detached(slf.py(), delete)?.or_raise(slf.py())?;
+        if let Some(class) = class {
+            slf.get().written.note_emptied(class);
+        }
+        Written::follow(slf, new)
+    }
+
     /// Runs a query, INSERT, UPDATE or DELETE in this transaction, and returns all its rows. SQL
     /// and objects see each other's writes. A statement that fails leaves the transaction open.
     #[pyo3(signature = (statement, parameters=None))]

@@ -9,9 +9,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import quorate
 from conftest import SCHEMA
 from kit import free_addresses, outputs_of_nodes
-from quorate import BusyError, UniqueViolation, exdb
+from quorate import BusyError, GoneError, UniqueViolation, exdb
 
 SAMPLES = Path(__file__).parents[1] / "samples"
 
@@ -71,6 +72,25 @@ def test_objects_are_inserted_once_their_fields_are_there(db: exdb.Database) -> 
         con.deleteAll("Item")
         con.commit()
         assert con.getClassStats("Item") == {"records": 0}
+
+
+@pytest.mark.parametrize("by_sql", [False, True])
+def test_the_rows_of_an_emptied_class_are_gone(by_sql: bool) -> None:
+    with quorate.open("d", "declare database d; class A { int4 n; list; };") as db:
+        with db.transaction() as tx:
+            for n in range(1100):
+                tx.table("A").insert(n=n)
+        with db.transaction() as tx:
+            rows = [next(iter(tx.table("A"))), tx.table("A").insert(n=-1)]
+            if by_sql:
+                tx.sql("DELETE FROM A")
+            else:
+                tx._delete_all("A")
+            assert tx.table("A").insert(n=7).n == 7
+            for row in rows:
+                with pytest.raises(GoneError):
+                    _ = row.n
+        assert [row[0] for row in db.sql("SELECT n FROM A")] == [7]
 
 
 def test_search_finds_on_both_sides_of_a_key(db: exdb.Database) -> None:

@@ -101,12 +101,17 @@ pub const READS_LEASES: u64 = 1 << 48;
 /// Capability: the application reads configurations with an arbiter, and the reports of a pair.
 pub const READS_PAIRS: u64 = 1 << 49;
 
+/// Capability: the application reads write sets that empty a class. A guest without it is sent a
+/// new image instead. In a guest's welcome: the node takes such write sets.
+pub const READS_EMPTYINGS: u64 = 1 << 52;
+
 /// The capabilities that this application has as a node and as an operator.
 pub const READS: u64 = READS_COMPRESSED
     | READS_LOSSES
     | READS_QUALIFIED_VOTES
     | READS_SECRETS
     | READS_DISKS
+    | READS_EMPTYINGS
     | READS_CALL_LIMITS
     | READS_CLAIMS
     | READS_CLOCKS

@@ -18,7 +18,9 @@ use crate::procedure::{Budget, Procedures};
 use crate::rights::UserRole;
 use crate::wall_clock::unix_ms;
 use crate::wire::guest::Standing;
-use crate::wire::{READS_CLIENT_IDS, READS_GUEST_CALLS, READS_GUEST_CHANGES, WANTS_BACKUP};
+use crate::wire::{
+    READS_CLIENT_IDS, READS_EMPTYINGS, READS_GUEST_CALLS, READS_GUEST_CHANGES, WANTS_BACKUP,
+};
 
 /// This many operators can visit even if other guests have taken all places.
 const OPERATOR_PLACES: usize = 4;
@@ -100,8 +102,12 @@ impl Runtime {
             let limit = self.guests.limit_of(is_backup);
             return self.transport().refuse_guest(token, limit);
         }
-        let granted =
-            reads & (READS_CLIENT_IDS | READS_GUEST_CALLS | READS_GUEST_CHANGES | WANTS_BACKUP);
+        let granted = reads
+            & (READS_CLIENT_IDS
+                | READS_EMPTYINGS
+                | READS_GUEST_CALLS
+                | READS_GUEST_CHANGES
+                | WANTS_BACKUP);
         let Some(line) = self.transport().release_guest(token, version, granted) else { return };
         self.guests.count += 1;
         let caller = line.caller();
@@ -121,7 +127,14 @@ impl Runtime {
             standing: self.standing(),
         };
         match self.guest_server().map(|server| server.add_guest(arrival)) {
-            Ok(presence) => self.guests.visits.push(Visit { presence, info, role, is_backup }),
+            Ok(presence) => {
+                if reads & READS_EMPTYINGS == 0 && !is_backup {
+                    let mut older = self.shared.older_guests.lock();
+                    older.retain(Presence::is_here);
+                    older.push(presence.clone());
+                }
+                self.guests.visits.push(Visit { presence, info, role, is_backup });
+            }
             Err(error) => warn!(
                 %error,
                 "closed a guest's connection: cannot start a thread for it"

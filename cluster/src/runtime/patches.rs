@@ -1,6 +1,6 @@
 //! Passes on what the replica concludes from its peers' releases: to committing threads, whether
-//! write sets may have patches and early autoids, and to the transport, which nodes are too old.
-//! The rules themselves are in `replica::peers`.
+//! write sets may have patches, emptyings and early autoids, and to the transport, which nodes are
+//! too old. The rules themselves are in `replica::peers`.
 
 use std::sync::atomic::Ordering;
 
@@ -17,6 +17,7 @@ impl Runtime {
     /// Called when the node list changes, or a link goes up or down.
     pub(super) fn decide_on_patches(&mut self) {
         self.shared.all_read_patches.store(self.replica.may_send_patches(), Ordering::Relaxed);
+        self.shared.all_read_emptyings.store(self.replica.may_send_emptyings(), Ordering::Relaxed);
         self.shared.has_older_node.store(!self.replica.may_send_autoids(), Ordering::Relaxed);
     }
 }
@@ -30,7 +31,7 @@ mod tests {
     use super::super::pair::Pair;
     use super::*;
     use crate::replica::{ChangeRequest, Input};
-    use crate::wire::{READS_AUTOIDS, READS_PATCHES, READS_SCHEMA_FEATURES};
+    use crate::wire::{READS_AUTOIDS, READS_EMPTYINGS, READS_PATCHES, READS_SCHEMA_FEATURES};
 
     /// Repeats the handshake of node 1 with these capabilities.
     fn announce(runtime: &mut Runtime, reads: u64) {
@@ -71,6 +72,20 @@ mod tests {
         runtime.transport().pretend_reads(NodeId(1), !READS_SCHEMA_FEATURES);
         runtime.transport().need_schema_features(true);
         assert!(!runtime.transport().is_up(NodeId(1)));
+    }
+
+    #[test]
+    fn a_class_is_emptied_at_once_unless_a_node_was_last_seen_as_older() {
+        for (reads, may) in [(!READS_EMPTYINGS, false), (READS_EMPTYINGS, true)] {
+            let Pair { own: _own, mut runtime, other, _folder } = Pair::start();
+            announce(&mut runtime, reads);
+            assert_eq!(runtime.shared.may_send_emptyings(), may);
+            drop(other);
+            while !runtime.connected.is_empty() {
+                runtime.iterate(runtime.now() + 10).unwrap();
+            }
+            assert_eq!(runtime.shared.may_send_emptyings(), may);
+        }
     }
 
     #[test]

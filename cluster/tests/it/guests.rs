@@ -5,6 +5,7 @@ mod calls;
 mod changes;
 mod chosen;
 mod doors;
+pub(crate) mod emptying;
 mod faults;
 mod roles;
 mod wire;

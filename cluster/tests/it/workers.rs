@@ -74,6 +74,16 @@ fn a_call_waits_for_a_node_that_is_about_to_listen() {
 }
 
 #[test]
+fn a_worker_empties_a_class_in_one_operation() {
+    with_each_owner(|owner, worker| {
+        for (class, field) in [("Counter", "name"), ("Note", "text")] {
+            assert!(crate::guests::emptying::is_emptied_at_once(worker, class, field));
+        }
+        owner.check().unwrap();
+    });
+}
+
+#[test]
 fn owner_and_worker_add_to_one_counter_and_lose_nothing() {
     with_each_owner(|owner, worker| {
         side_by_side([owner, worker, worker], |db| {

@@ -201,6 +201,11 @@ impl Applier {
         let submission =
             Submission::decode(&mut Reader::new(submission), dictionary).map_err(rejected)?;
         let write_set = WriteSet::decode(&submission.write_set, dictionary).map_err(rejected)?;
+        if let Some(bytes) = shared.older_form(dictionary, &write_set)? {
+            let mut to = quorate_schema::bytes::Writer::new();
+            Submission { write_set: bytes.into(), ..submission.clone() }.encode(&mut to);
+            return self.try_out_without(&to.finish(), closed);
+        }
         let mut closed = closed.iter().filter_map(|name| dictionary.class_by_name(name));
         if let Some(class) = closed.find(|class| write_set.writes(class.id)) {
             let reason = format!("only nodes may write to class {}", class.name);

@@ -3,6 +3,7 @@
 use quorate_schema::ClassId;
 
 use super::Applier;
+use crate::certify::ages::HAS_AGES;
 use crate::digest::{membership_point, record_point};
 use crate::writer::Writer;
 use crate::{Footprint, Index, Isolation, ReadSet, Tail, TransactionId};
@@ -58,6 +59,7 @@ impl Applier {
                 next = id + 1;
             }
         }
+        reads.point(HAS_AGES); // an emptying writes the membership
         reads.normalise();
         reads
     }

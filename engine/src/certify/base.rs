@@ -38,6 +38,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use super::ages;
 use super::footprint::{Footprint, RangeRead, adder_point, raise};
 use super::history::{self, Generation, History};
 use super::points::{Points, sorted};
@@ -74,6 +75,8 @@ pub(crate) struct Base {
     sorted: Option<Arc<Generation>>,
     /// No adder is newer than this. Most databases have no adders, and skip the search for them.
     last_adder: Index,
+    /// The same for emptyings.
+    last_emptying: Index,
 }
 
 /// The newest generation: everything written after `start`.
@@ -98,6 +101,7 @@ impl Base {
             open: Open::default(),
             sorted: None,
             last_adder: Index(0),
+            last_emptying: Index(0),
         }
     }
 
@@ -123,6 +127,7 @@ impl Base {
         base.closed_bytes -= newest.bytes();
         base.open = Open::from(Arc::unwrap_or_clone(newest));
         base.last_adder = base.last; // unknown, so always search for adders
+        base.last_emptying = base.last;
         base
     }
 
@@ -185,6 +190,9 @@ impl Base {
         }
         if !footprint.adders.is_empty() {
             self.last_adder = index;
+        }
+        if !footprint.emptied.is_empty() {
+            self.last_emptying = index;
         }
         self.open.points.reserve(footprint.points.len());
         for point in footprint.written() {
@@ -295,6 +303,14 @@ impl Base {
         debug_assert!(snapshot >= self.floor(), "{snapshot} is below the floor {}", self.floor());
         self.open.points.get(&point).is_some_and(|last| *last > snapshot)
             || self.after(snapshot).any(|generation| generation.written_after(point, snapshot))
+            || self.last_emptying > snapshot
+                && ages::writers_of(point)
+                    .is_some_and(|keys| self.range_written_after(&keys, snapshot))
+    }
+
+    /// No emptying is newer than this.
+    pub(super) fn last_emptying(&self) -> Index {
+        self.last_emptying
     }
 
     /// A copy that ignores adders.
@@ -364,6 +380,8 @@ mod tests {
             ordered: points.iter().map(|p| (IndexId(1), key_prefix(&p.to_be_bytes()))).collect(),
             dependencies: Vec::new(),
             adders: Vec::new(),
+            ages: crate::certify::Ages::default(),
+            emptied: Vec::new(),
             byte_delta: 0,
         }
     }

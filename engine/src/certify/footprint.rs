@@ -8,6 +8,7 @@ use std::ops::Bound;
 use quorate_schema::IndexId;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
+use super::ages::{Ages, Emptying, HAS_AGES};
 use crate::{Index, TransactionId};
 
 /// The first bytes of a key, filled with zeros. The order of prefixes follows that of keys,
@@ -57,6 +58,9 @@ pub struct Footprint {
     pub adders: Vec<u64>,
     /// How many bytes records and indexes grow by, by the logical formula.
     pub byte_delta: i64,
+    /// Checked against emptyings: the records updated, deleted and added to.
+    pub(crate) ages: Ages,
+    pub(crate) emptied: Vec<Emptying>,
 }
 
 impl Footprint {
@@ -70,6 +74,8 @@ impl Footprint {
             ordered: Vec::new(),
             dependencies: Vec::new(),
             adders: Vec::new(),
+            ages: Ages::default(),
+            emptied: Vec::new(),
             byte_delta: 0,
         }
     }
@@ -123,6 +129,15 @@ impl ReadSet {
                 self.make_room();
             }
             self.points.push(point);
+        }
+    }
+
+    /// Completes the reads with the ages of the records that were found.
+    #[inline]
+    pub(crate) fn add_ages(&mut self, found: &Ages) {
+        if !self.is_empty() {
+            found.points().iter().for_each(|age| self.points.push(*age));
+            self.points.push(HAS_AGES);
         }
     }
 

@@ -29,10 +29,14 @@
 //! readers against both. Adders are not checked against each other, since they can be applied in
 //! any order.
 //!
+//! An emptying stands for the deletes of all records of a class: see `ages`. The base does not know
+//! the classes of its points, so the writer asks it about each record (`writer::emptying`).
+//!
 //! Architecture invariant: this module is pure and must compile without `store`. A decision is a
 //! function of the log up to the end of the tail and of the configured budget. So a new leader
 //! decides as the old one would have.
 
+pub(crate) mod ages;
 mod base;
 mod footprint;
 mod history;
@@ -42,6 +46,7 @@ mod runs;
 mod tail;
 mod turns;
 
+pub(crate) use ages::{Ages, Emptying};
 pub(crate) use base::{BOUNDARY, Base};
 pub use footprint::{Footprint, ReadSet};
 pub(crate) use footprint::{RangeRead, key_prefix, key_prefix_up_to};
@@ -153,10 +158,30 @@ pub(crate) fn certify(
     if footprint.points.iter().any(|point| written(point) || added(point))
         || footprint.dependencies.iter().any(written)
         || footprint.adders.iter().any(written)
+        || base.last_emptying().max(tail.last_emptying()) > snapshot
+            && footprint.ages.points().iter().any(written)
+        || footprint.emptied.iter().any(|it| tail.last_within(it.age()) > Some(snapshot))
     {
         return Err(Refusal::Conflict);
     }
     check_budget(base, tail, footprint.byte_delta, budget)
+}
+
+/// Refuses a transaction of an older release that may have used a record of a later emptying.
+#[inline]
+pub(crate) fn check_without_ages(
+    base: &Base,
+    tail: &Tail,
+    request: Request<'_>,
+) -> Result<(), Refusal> {
+    let Request { snapshot, footprint: Footprint { dependencies, .. }, reads, .. } = request;
+    let is_in_doubt = base.last_emptying().max(tail.last_emptying()) > snapshot
+        && snapshot >= base.floor()
+        && (!reads.is_empty() && !reads.points.contains(&ages::HAS_AGES)
+            || !dependencies.is_empty() && !dependencies.contains(&ages::HAS_AGES))
+        && (base.range_written_after(&ages::ANY_EMPTYING, snapshot)
+            || tail.range_written_after(&ages::ANY_EMPTYING, snapshot));
+    if is_in_doubt { Err(Refusal::Conflict) } else { Ok(()) }
 }
 
 /// The newest log index in `tail` that conflicts with `request`, if any.
@@ -167,6 +192,8 @@ pub(crate) fn rival(tail: &Tail, request: Request<'_>) -> Option<Index> {
     let mut newest = footprint.points.iter().map(touched).max().flatten();
     newest = newest.max(footprint.dependencies.iter().map(written).max().flatten());
     newest = newest.max(footprint.adders.iter().map(written).max().flatten());
+    newest = newest.max(footprint.ages.points().iter().map(written).max().flatten());
+    newest = newest.max(footprint.emptied.iter().filter_map(|it| tail.last_within(it.age())).max());
     if isolation == Isolation::Serializable {
         newest = newest.max(reads.points.iter().map(touched).max().flatten());
         let ranges = reads.ranges.iter().map(|range| tail.last_in_range(range));

@@ -26,6 +26,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use super::ages::{Emptying, is_age, is_within};
 use super::footprint::{Footprint, RangeRead, adder_point};
 use crate::{Isolation, Refusal, Remedy, Submission};
 
@@ -69,6 +70,9 @@ struct Claim {
 pub(super) struct Uses {
     points: HashSet<u64>,
     ranges: Vec<RangeRead>,
+    /// The ages of its records, and those of its emptyings.
+    ages: Vec<u64>,
+    emptied: Vec<u64>,
 }
 
 impl Reservations {
@@ -107,7 +111,7 @@ impl Reservations {
     /// In debug builds, panics if a bound of the module is exceeded.
     fn assert_invariants(&self) {
         debug_assert!(self.claims.len() <= CLAIMS_MAX, "{} losers are known", self.claims.len());
-        for (series, Claim { uses: Uses { points, ranges }, .. }) in &self.claims {
+        for (series, Claim { uses: Uses { points, ranges, .. }, .. }) in &self.claims {
             // A record is reserved with its adder point.
             debug_assert!(points.len() <= 2 * USES_MAX, "{series:?} holds too many points");
             debug_assert!(ranges.len() <= USES_MAX, "{series:?} holds too many ranges");
@@ -164,7 +168,8 @@ pub(super) fn series(submission: &Submission) -> Series {
 pub(super) fn uses(submission: &Submission, footprint: &Footprint) -> usize {
     let Footprint { points, dependencies, adders, .. } = footprint;
     let reads = submission.reads.points.len() + submission.reads.ranges.len();
-    points.len() + dependencies.len() + adders.len() + reads
+    let emptied: u64 = footprint.emptied.iter().map(|it| it.records).sum();
+    points.len() + dependencies.len() + adders.len() + reads + emptied as usize
 }
 
 impl Claim {
@@ -188,6 +193,9 @@ impl Uses {
         uses.points.extend(alone.iter().map(|point| adder_point(*point)));
         uses.points.extend(alone);
         uses.points.extend(footprint.dependencies.iter().chain(&footprint.adders));
+        uses.ages.extend(uses.points.iter().filter(|point| is_age(**point)));
+        uses.ages.extend(footprint.ages.points());
+        uses.emptied.extend(footprint.emptied.iter().map(Emptying::age));
         uses
     }
 
@@ -200,6 +208,12 @@ impl Uses {
         };
         footprint.written().any(|point| self.points.contains(&point))
             || self.ranges.iter().any(inside)
+            || self.emptied.iter().any(|emptied| footprint.ages.meet(*emptied))
+            || footprint.emptied.iter().any(|it| self.are_within(it.age()))
+    }
+
+    fn are_within(&self, emptied: u64) -> bool {
+        self.ages.iter().any(|age| is_within(*age, emptied))
     }
 
     /// True if the two share a point or part of a range.
@@ -207,7 +221,13 @@ impl Uses {
         let meets =
             |a: &RangeRead, b: &RangeRead| a.index == b.index && a.low <= b.high && b.low <= a.high;
         let ranges = self.ranges.iter().any(|a| other.ranges.iter().any(|b| meets(a, b)));
-        ranges || !self.points.is_disjoint(&other.points)
+        let empties = |a: &Uses, b: &Uses| a.emptied.iter().any(|emptied| b.are_within(*emptied));
+        // Different records may have the same age.
+        let mut shared = self.points.intersection(&other.points);
+        ranges
+            || shared.any(|point| !is_age(*point) && !is_age(adder_point(*point)))
+            || empties(self, other)
+            || empties(other, self)
     }
 }
 
@@ -240,6 +260,8 @@ pub(super) mod tests {
             ordered: points.iter().map(|p| (IndexId(0), key_prefix(&p.to_be_bytes()))).collect(),
             dependencies: Vec::new(),
             adders: Vec::new(),
+            ages: crate::certify::Ages::default(),
+            emptied: Vec::new(),
             byte_delta: 0,
         }
     }

@@ -16,6 +16,7 @@ use std::hash::BuildHasher;
 use quorate_schema::IndexId;
 use smallvec::SmallVec;
 
+use super::ages::{self, Ages};
 use super::footprint::{Footprint, KeyPrefix, RangeRead, adder_point, raise};
 use super::points::Points;
 use crate::outcome::Fate;
@@ -34,6 +35,8 @@ pub struct Tail {
     known: foldhash::HashMap<TransactionId, (Index, Fate)>,
     /// The newest log index that added to a record, or a later one.
     last_adder: Index,
+    /// The same for emptyings.
+    last_emptying: Index,
     /// By origin: its highest low water mark here, and the log index of its newest entry with a
     /// mark.
     low_waters: foldhash::HashMap<u128, (u64, Index)>,
@@ -54,6 +57,7 @@ struct Writes {
     id: TransactionId,
     byte_delta: i64,
     points: SmallVec<[u64; 3]>,
+    ages: Ages,
     ordered: Vec<(IndexId, KeyPrefix)>,
 }
 
@@ -74,6 +78,7 @@ impl Tail {
             ordered: BTreeMap::new(),
             known: HashMap::default(),
             last_adder: Index(0),
+            last_emptying: Index(0),
             low_waters: HashMap::default(),
         }
     }
@@ -107,10 +112,14 @@ impl Tail {
         if !footprint.adders.is_empty() {
             self.last_adder = index;
         }
+        if !footprint.emptied.is_empty() {
+            self.last_emptying = index;
+        }
         self.commit(index, footprint.id, footprint.low_water);
         self.byte_delta += i128::from(footprint.byte_delta);
         let (id, byte_delta, ordered) = (footprint.id, footprint.byte_delta, &footprint.ordered);
-        let writes = Writes { id, byte_delta, points, ordered: ordered.clone() };
+        let ages = footprint.ages.clone();
+        let writes = Writes { id, byte_delta, points, ages, ordered: ordered.clone() };
         self.entries.push_back((index, Entry::Transaction(writes)));
         self.assert_invariants();
     }
@@ -238,7 +247,24 @@ impl Tail {
 
     /// The newest log index that wrote `point`.
     pub(super) fn last_written(&self, point: u64) -> Option<Index> {
-        self.points.get(&point).copied()
+        let written = self.points.get(&point).copied();
+        match ages::writers_of(point) {
+            Some(keys) => written.max(self.last_in_range(&keys)),
+            None => written,
+        }
+    }
+
+    /// No emptying is newer than this.
+    pub(super) fn last_emptying(&self) -> Index {
+        self.last_emptying
+    }
+
+    /// The newest log index that touched a record which the emptying with this age deletes.
+    #[cold]
+    pub(super) fn last_within(&self, emptied: u64) -> Option<Index> {
+        let meets =
+            |entry: &Entry| matches!(entry, Entry::Transaction(it) if it.ages.meet(emptied));
+        self.entries.iter().rfind(|(_, entry)| meets(entry)).map(|(index, _)| *index)
     }
 
     /// The newest log index that wrote the record of `point`, or added to it.
@@ -318,6 +344,8 @@ mod tests {
             ordered: vec![(IndexId(0), key_prefix(&[point as u8]))],
             dependencies: Vec::new(),
             adders: Vec::new(),
+            ages: Ages::default(),
+            emptied: Vec::new(),
             byte_delta,
         }
     }

@@ -42,7 +42,7 @@ pub(super) struct Change {
 }
 
 /// The bytes that an event takes beside its images: itself, its slot in a queue, the allocations.
-const EVENT_BYTES: usize = 160;
+pub(super) const EVENT_BYTES: usize = 160;
 
 impl Change {
     pub(super) fn bytes(&self) -> usize {

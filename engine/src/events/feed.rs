@@ -9,11 +9,11 @@ mod relayed;
 use std::sync::Arc;
 
 use quorate_planted::plant;
-use quorate_schema::Dictionary;
+use quorate_schema::{ClassId, Dictionary};
 use quorate_store::{Reader, Region};
 
 use super::Delivery;
-use super::event::{Change, EventKind};
+use super::event::{Change, EVENT_BYTES, EventKind};
 use super::interest::{Interest, Wanted};
 use super::queue::{Queue, Queued};
 use crate::store::{ClassView, Given};
@@ -166,9 +166,27 @@ impl Feed {
 
     #[inline(never)]
     fn note_wanted(&self, at: At, write_set: &WriteSet<'_>, reader: Reader<'_>) -> Noted {
+        if write_set.emptied.is_empty() {
+            return self.note_each(at, write_set, reader, changed(write_set));
+        }
+        let emptied = write_set.emptied.iter();
+        let wanted = emptied.filter(|it| self.wanted.may_have(it.class, EventKind::Deleted));
+        if wanted.map(|it| it.records as usize).sum::<usize>() > self.most_bytes / EVENT_BYTES {
+            return Noted { changes: Vec::new(), is_too_much: true };
+        }
+        self.note_each(at, write_set, reader, changed_or_emptied(write_set, reader))
+    }
+
+    fn note_each(
+        &self,
+        at: At,
+        write_set: &WriteSet<'_>,
+        reader: Reader<'_>,
+        records: impl Iterator<Item = (ClassId, u64, EventKind)>,
+    ) -> Noted {
         let mut noted = Noted::default();
         let mut bytes = 0;
-        for ((class, id, kind), position) in changed(write_set).zip(0..) {
+        for ((class, id, kind), position) in records.zip(0..) {
             if !self.wanted.may_have(class, kind) {
                 continue;
             }
@@ -238,7 +256,8 @@ impl Feed {
             }
             self.offer(change);
         }
-        let first = (write_set.changes.len() + write_set.additions.len()) as u32;
+        let changes = write_set.changes.len() + write_set.emptied_records();
+        let first = (changes + write_set.additions.len()) as u32;
         for (Given { class, id, creation, .. }, position) in given.iter().copied().zip(first..) {
             if self.wanted.may_have(class, EventKind::Inserted) {
                 let (kind, handle) = (EventKind::Inserted, Handle { class, id, creation });
@@ -286,7 +305,8 @@ impl Feed {
     fn pass_over(&mut self, index: Index, write_set: &WriteSet<'_>) {
         let inserts = write_set.inserts.iter().map(|insert| (insert.class, EventKind::Inserted));
         let changes = changed(write_set).map(|(class, _, kind)| (class, kind));
-        let kinds: Vec<_> = changes.chain(inserts).collect();
+        let emptied = write_set.emptied.iter().map(|it| (it.class, EventKind::Deleted));
+        let kinds: Vec<_> = changes.chain(emptied).chain(inserts).collect();
         for sink in &mut self.sinks {
             if kinds.iter().any(|(class, kind)| sink.wanted.may_have(*class, *kind)) {
                 sink.lose(index);
@@ -382,9 +402,7 @@ impl Sink {
 }
 
 /// The existing records that a write set changes, in the order of events.
-fn changed(
-    write_set: &WriteSet<'_>,
-) -> impl Iterator<Item = (quorate_schema::ClassId, u64, EventKind)> {
+fn changed(write_set: &WriteSet<'_>) -> impl Iterator<Item = (ClassId, u64, EventKind)> {
     let changes = write_set.changes.iter().map(|change| {
         let is_deleted = change.image.is_none();
         let kind = if is_deleted { EventKind::Deleted } else { EventKind::Updated };
@@ -392,4 +410,22 @@ fn changed(
     });
     let additions = write_set.additions.iter();
     changes.chain(additions.map(|addition| (addition.class, addition.id, EventKind::Updated)))
+}
+
+/// [`changed`], with the records of emptied classes where their single deletes would be.
+fn changed_or_emptied(
+    write_set: &WriteSet<'_>,
+    reader: Reader<'_>,
+) -> impl Iterator<Item = (ClassId, u64, EventKind)> {
+    let emptied = write_set.emptied.iter().flat_map(move |emptying| {
+        let records = ClassView::new(reader, emptying.class).created_up_to(emptying.as_of);
+        records.map(|(id, _)| (emptying.class, id, EventKind::Deleted))
+    });
+    let (mut emptied, count) = (emptied.peekable(), write_set.changes.len());
+    let mut changes = changed(write_set).take(count).peekable();
+    let merged = std::iter::from_fn(move || {
+        let is_first = |it: &(ClassId, _, _)| changes.peek().is_none_or(|next| it.0 < next.0);
+        emptied.next_if(is_first).or_else(|| changes.next())
+    });
+    merged.chain(changed(write_set).skip(count))
 }

@@ -24,6 +24,7 @@ use std::time::{Duration, Instant};
 use quorate_forks::locks::Mutex;
 use quorate_schema::ClassId;
 
+use crate::certify::ages::{age, is_age, is_within};
 use crate::digest::record_point;
 use crate::{Index, ReadSet, Refusal, WriteSet, clock};
 
@@ -37,7 +38,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// How many swept records of a class are remembered: four of the largest sweeps.
 const SWEPT_MAX: usize = 4096;
 
-/// The records that the newest sweeps of each class deleted, with the sweeps' log indexes.
+/// The records that the newest sweeps of each class deleted, with the sweeps' log indexes. Each
+/// sweep also has the age of its oldest record.
 #[derive(Default)]
 pub(crate) struct RecentSweeps(BTreeMap<ClassId, VecDeque<(Index, u64)>>);
 
@@ -66,6 +68,7 @@ impl RecentSweeps {
         let swept = self.0.entry(class).or_default();
         if swept.back().is_none_or(|(newest, _)| *newest != index) {
             swept.extend(sweep.changes.iter().map(|it| (index, record_point(it.class, it.id))));
+            swept.extend(sweep.changes.iter().map(|it| (index, age(class, it.creation))).min());
             swept.drain(..swept.len().saturating_sub(SWEPT_MAX));
         }
     }
@@ -84,7 +87,11 @@ impl RecentSweeps {
         let has_won = |swept: &VecDeque<(Index, u64)>| {
             let newer = swept.iter().rev().take_while(|(index, _)| *index > snapshot);
             let gone: foldhash::HashSet<u64> = newer.map(|(_, point)| *point).collect();
-            !gone.is_empty() && points(write_set, reads).any(|point| gone.contains(&point))
+            let is_emptied =
+                |point: &u64| write_set.emptied.iter().any(|it| is_within(*point, it.age()));
+            !gone.is_empty()
+                && points(write_set, reads).any(|point| gone.contains(&point) && !is_age(point))
+                || gone.iter().any(is_emptied)
         };
         self.0.iter().filter(|(_, swept)| has_won(swept)).map(|(class, _)| *class).collect()
     }
@@ -179,8 +186,9 @@ impl Pause {
 
 /// How many existing records a transaction uses. One that it reads and writes counts once.
 fn records(write_set: &WriteSet<'_>, reads: &ReadSet) -> usize {
-    let written = write_set.changes.len() + write_set.additions.len();
-    written.max(write_set.dependencies.len()).max(reads.points.len())
+    let written = write_set.changes.len() + write_set.additions.len() + write_set.emptied_records();
+    let count = |points: &[u64]| points.iter().filter(|point| !is_age(**point)).count();
+    written.max(count(&write_set.dependencies)).max(count(&reads.points))
 }
 
 fn points<'a>(write_set: &'a WriteSet<'_>, reads: &'a ReadSet) -> impl Iterator<Item = u64> + 'a {

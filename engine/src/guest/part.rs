@@ -36,14 +36,13 @@ pub(super) fn of(
     let mut changes = ChangeWriter::default();
     for change in whole.changes.iter().filter(|change| is_chosen(change.class)) {
         let image = change.image.map(|image| numbers.image(image, &change.patches(dictionary)));
-        changes.begin(change.handle(), image.as_deref(), &change.kept());
-        // Only the encoding is used, which has no totals.
-        change.removed().for_each(|removed| changes.remove(removed, 0));
+        changes.copy(&change, image.as_deref());
     }
     let inserts = whole.inserts.iter().filter(|insert| is_chosen(insert.class));
     let additions = whole.additions.iter().filter(|addition| is_chosen(addition.class));
     let mut draft = Draft::new(Kind::Replicated, whole.isolation, whole.snapshot);
     draft.is_expiry = whole.is_expiry;
+    draft.emptied = whole.emptied.iter().filter(|one| is_chosen(one.class)).copied().collect();
     draft.changes = changes.finish();
     draft.inserts = Inserts::Many(inserts.map(|insert| numbers.insert(insert)).collect());
     draft.additions = additions.cloned().collect();
@@ -53,8 +52,7 @@ pub(super) fn of(
         draft.list(dictionary, changes.map(|one| numbers.rekeyed(one)).collect());
         draft.byte_delta = 0;
     }
-    let parts = draft.changes.len() + draft.inserts.len() + draft.additions.len();
-    if parts + draft.counters.len() == 0 {
+    if draft.operation_count() + draft.counters.len() == 0 {
         return None;
     }
     let mut bytes = draft.encode();
@@ -82,6 +80,7 @@ pub(crate) fn byte_delta(dictionary: &Dictionary, tables: Reader<'_>, part: &Wri
     part.changes.iter().map(change).sum::<i64>()
         + part.inserts.iter().map(insert).sum::<i64>()
         + part.listed.as_deref().map_or(0, Listed::byte_delta)
+        - part.emptied.iter().map(|emptying| emptying.bytes as i64).sum::<i64>()
 }
 
 /// The numbers of each insert, indexed by its position in the whole write set.

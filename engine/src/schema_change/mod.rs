@@ -47,7 +47,11 @@ pub(crate) struct Preparation {
 }
 
 /// The records that a write set is about to change, for each conversion of its region.
-pub(crate) struct Outdated(Vec<Vec<Leaving>>);
+pub(crate) struct Outdated {
+    leaving: Vec<Vec<Leaving>>,
+    /// It empties the class of a conversion, which cannot follow that.
+    pub(crate) is_emptied: bool,
+}
 
 impl Preparation {
     /// A preparation without drafts: [`Preparation::start`] adds them.
@@ -108,7 +112,12 @@ impl Preparation {
                 let task = self.plan.task(conversion.class);
                 conversion.leaving(task, drafts, ids_in(task.shared.old, written.clone()))
             };
-            Outdated(self.conversions[number].iter().map(leaving).collect())
+            let is_emptied =
+                |it: &Conversion| write_set.empties(self.plan.task(it.class).shared.old);
+            Outdated {
+                leaving: self.conversions[number].iter().map(leaving).collect(),
+                is_emptied: self.conversions[number].iter().any(is_emptied),
+            }
         })
     }
 
@@ -116,14 +125,14 @@ impl Preparation {
     pub(crate) fn follow(
         &mut self,
         (number, region): (usize, &mut Region),
-        Outdated(outdated): Outdated,
+        outdated: Outdated,
         given: &[Given],
     ) -> Result<(), NoMemory> {
         // A reservation of autoids has no place.
         let inserted = given.iter().filter(|one| one.id > 0).map(|one| (one.class, one.id));
         let (plan, conversions) = (&self.plan, &mut self.conversions[number]);
         region.with_drafts(|drafts| {
-            conversions.iter_mut().zip(outdated).try_for_each(|(conversion, leaving)| {
+            conversions.iter_mut().zip(outdated.leaving).try_for_each(|(conversion, leaving)| {
                 let task = plan.task(conversion.class);
                 conversion.follow(task, drafts, leaving, ids_in(task.shared.old, inserted.clone()))
             })

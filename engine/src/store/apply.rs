@@ -1,7 +1,8 @@
 //! Apply: a write set changes the working state. Total, and takes no decision.
 //!
 //! The order of steps is fixed, because it assigns ids, which must be equal on all nodes:
-//! 1. changes, in order: deleted places go to the free list, and old index keys are removed;
+//! 1. emptyings; then changes, in order: deleted places go to the free list, and old index keys
+//!    are removed;
 //! 2. the counters of autoids are raised; then inserts, in order: each takes the place freed last,
 //!    else a new one, and its autoid unless it has one;
 //! 3. images and keys are patched with these numbers, then records and index keys are stored;
@@ -18,6 +19,8 @@
 //!
 //! If the region is in an attempt, each write first secures its memory, and a lack of it is such a
 //! refusal too. Otherwise the caller has secured the worst case.
+
+mod emptying;
 
 use std::borrow::Cow;
 
@@ -220,6 +223,7 @@ impl<'r, 'd> Step<'r, 'd> {
 
     #[inline(always)]
     fn apply(&mut self, write_set: &WriteSet<'_>) -> Result<Vec<Given>, Malformed> {
+        write_set.emptied.iter().try_for_each(|emptying| self.empty(emptying))?;
         if let Some(listed) = &write_set.listed {
             self.give_up_listed(listed, &write_set.changes)?;
         }

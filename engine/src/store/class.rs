@@ -81,6 +81,20 @@ impl<'s> ClassView<'s> {
         })
     }
 
+    /// All records in order of their places. It is quicker than [`ClassView::records_from`].
+    pub(crate) fn all(&self) -> impl Iterator<Item = (u64, Stored<'s>)> + use<'s> {
+        let (mut places, mut last) = (self.by_place(), 0);
+        std::iter::from_fn(move || places.after(last).inspect(|(id, _)| last = *id))
+    }
+
+    /// The records that an emptying as of this index deletes.
+    pub(crate) fn created_up_to(
+        &self,
+        index: u64,
+    ) -> impl Iterator<Item = (u64, Stored<'s>)> + use<'s> {
+        self.all().filter(move |(_, record)| record.creation <= index)
+    }
+
     pub(crate) fn records(&self) -> u64 {
         self.reader.records(self.table())
     }
@@ -112,6 +126,11 @@ impl<'s> ClassView<'s> {
     pub(crate) fn index_bytes(&self, position: usize) -> u64 {
         let fixed_bytes = self.entries(position) * keys::entry_bytes(&[]) as u64;
         fixed_bytes + self.reader.key_bytes(self.table(), position)
+    }
+
+    /// The size of all indexes of this class by the logical formula.
+    pub(crate) fn indexes_bytes(&self, class: &ClassDef) -> u64 {
+        (0..class.indexes.len()).map(|position| self.index_bytes(position)).sum()
     }
 
     /// How many nodes an index has.

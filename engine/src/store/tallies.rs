@@ -5,6 +5,8 @@
 
 use quorate_schema::ClassId;
 
+use crate::certify::Emptying;
+
 /// The share of one class.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Tally {
@@ -32,6 +34,13 @@ impl Tallies {
         let tally = &mut self.0[at];
         tally.bytes = tally.bytes.wrapping_add_signed(bytes);
         tally.digest = tally.digest.wrapping_add(digest);
+    }
+
+    /// Takes the digests of emptied classes away, and gives their sum.
+    #[cold]
+    pub(crate) fn take_digests(&mut self, emptied: &[Emptying]) -> u128 {
+        let take = |it: &Emptying| std::mem::take(&mut self.0[it.class.0 as usize].digest);
+        emptied.iter().map(take).fold(0, u128::wrapping_add)
     }
 
     /// Notes a class that was built after all the others, given the sums over all of them.

@@ -58,7 +58,7 @@ impl Transaction<'_> {
         // Success reveals only that the record exists, which certification checks anyway. A failure
         // counts as a read.
         let Some((stored, kept)) = self.version(class, handle) else {
-            self.note_record(handle);
+            self.note_sought(handle, false);
             return Err(Error::Gone(handle));
         };
         let operation = Operation::new(id, operator, operand);

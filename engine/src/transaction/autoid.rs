@@ -22,11 +22,11 @@ use std::sync::Arc;
 use quorate_schema::{ClassDef, ClassId, FieldId, IndexDef, PatchWhat, RecordRef, Value};
 
 use super::overlay::{Own, RecordKey};
+use super::references::Dependency;
 use super::undo::Step;
 use super::write::Replacement;
 use super::{Pinned, Transaction, kind_of};
 use crate::blocks::{Loan, Owner};
-use crate::digest::membership_point;
 use crate::released_texts::{Cause, OLDER_NODE};
 use crate::write_set::{AUTOID_MAX, Counter, RESERVED_MAX};
 use crate::{Access, CommitError, CommitOptions, Error, Handle, Isolation};
@@ -349,9 +349,9 @@ impl<'c> Transaction<'c> {
         let counter = self.table(class).next_autoid();
         if unique_index(class).is_some() {
             let overlay = &mut *self.state.borrow_mut().overlay;
-            let point = membership_point(class.id);
-            if autoid >= counter && overlay.dependencies.last() != Some(&point) {
-                overlay.dependencies.push(point);
+            let members = Dependency::Members(class.id);
+            if autoid >= counter && overlay.dependencies.last() != Some(&members) {
+                overlay.dependencies.push(members);
             }
             blocks.take(owner, autoid + 1, 0, counter);
             return Ok(());

@@ -101,8 +101,11 @@ impl<'a> Batch<'a> {
         debug_assert_ne!(state.overlay.kind, Some(crate::write_set::Kind::Local), "a local batch");
         if state.overlay.is_empty() {
             // No write set will carry the dependencies, so they become reads.
-            state.overlay.dependencies.iter().for_each(|point| state.reads.point(*point));
+            for target in &state.overlay.dependencies {
+                state.reads.point(target.point(&mut state.found));
+            }
         }
+        state.read_ages();
         state.reads.normalise();
         state.local_reads.normalise();
         if !state.local_reads.is_empty() {

@@ -140,11 +140,12 @@ impl Changes {
         self.list.len()
     }
 
-    /// About how long its part of the write set will be.
-    pub(super) fn estimated_bytes(&self) -> usize {
+    /// About how long its part of the write set will be, without the `emptied` classes.
+    pub(super) fn estimated_bytes(&self, emptied: &[ClassId]) -> usize {
         /// A delete with one short key.
         const DELETE_BYTES: usize = 48;
-        self.encoded.len() + DELETE_BYTES * self.deleted.len()
+        let left_out: usize = emptied.iter().map(|class| self.deleted.count_of(*class)).sum();
+        self.encoded.len() + MAX_WRITE_SET_BYTES.min(DELETE_BYTES * (self.deleted.len() - left_out))
     }
 
     /// In debug builds, panics if the hash table does not cover the list.
@@ -327,9 +328,13 @@ impl Changes {
         })
     }
 
-    /// Visits all records in the order of class and id.
+    /// Visits all records in the order of class and id, except those of the `emptied` classes.
     #[inline]
-    pub(super) fn in_order<'c>(&'c self, mut show: impl FnMut((ClassId, u64), Written<'c>)) {
+    pub(super) fn in_order<'c>(
+        &'c self,
+        emptied: &[ClassId],
+        mut show: impl FnMut((ClassId, u64), Written<'c>),
+    ) {
         let mut sorted = Vec::new();
         if self.is_unsorted {
             // Places have 32 bits. One word has a place and a position, and sorts without a branch.
@@ -340,7 +345,7 @@ impl Changes {
                 sorted.sort_by_key(|number| self.list[*number as u32 as usize].class);
             }
         }
-        let mut deleted = self.deleted.in_order();
+        let mut deleted = self.deleted.in_order(emptied);
         let mut next_deleted = deleted.next();
         for rank in 0..self.list.len() {
             let entry = &self.list[sorted.get(rank).map_or(rank, |number| *number as u32 as usize)];
@@ -348,7 +353,9 @@ impl Changes {
                 show(record, Written::Deleted);
                 next_deleted = deleted.next();
             }
-            show(entry.record(), self.written(entry));
+            if !emptied.contains(&entry.class) {
+                show(entry.record(), self.written(entry));
+            }
         }
         next_deleted.into_iter().chain(deleted).for_each(|record| show(record, Written::Deleted));
     }
@@ -441,7 +448,7 @@ mod tests {
                 let image_of = |written: Written<'_>| written.image().map(<[u8]>::to_vec);
                 prop_assert_eq!(changes.get(&record).map(image_of), model.get(&record).cloned());
                 let mut all = Vec::new();
-                changes.in_order(|record, written| all.push((record, image_of(written))));
+                changes.in_order(&[], |record, written| all.push((record, image_of(written))));
                 prop_assert_eq!(&all, &Vec::from_iter(model.clone()));
                 let deleted = all.iter().filter(|(of, image)| of.0 == class.id && image.is_none());
                 prop_assert_eq!(changes.deleted_of(class.id), deleted.count());

@@ -219,7 +219,10 @@ impl Transaction<'_> {
         self.resume()?;
         self.expect_same_history()?;
         let state = &mut *self.state.borrow_mut();
-        state.read_targets();
+        if self.isolation == Isolation::Serializable {
+            state.read_targets();
+            state.read_ages();
+        }
         if !self.may_leave_unsorted(state) {
             state.reads.normalise();
             state.local_reads.normalise();
@@ -320,6 +323,7 @@ impl Transaction<'_> {
         self.check_local_reads(state)?;
         // A second loss must reach the leader, which gives turns and reservations.
         let changes = draft.changes.len()
+            + draft.emptied_records()
             + draft.inserts.len()
             + draft.additions.len()
             + draft.listed.as_deref().map_or(0, Listed::entry_count);

@@ -8,16 +8,21 @@ use std::hash::BuildHasherDefault;
 use std::ops::Range;
 
 use quorate_schema::{ClassDef, ClassId, IndexId};
+use smallvec::SmallVec;
 
 use crate::hashing::MultiplyHasher;
 
 const WORD_BITS: u64 = u64::BITS as u64;
 
+/// With fewer words in a block, the hash table would be several times as large as its bits.
+const BLOCK_WORDS: usize = 4;
+const BLOCK_BITS: u64 = BLOCK_WORDS as u64 * WORD_BITS;
+
 /// A set of records. Invariant: each class in `classes` has as many bits as it counts, and some.
 #[derive(Debug, Default)]
 pub(super) struct Deleted {
-    /// By class, and by the id divided by [`WORD_BITS`].
-    words: HashMap<(ClassId, u64), u64, BuildHasherDefault<MultiplyHasher>>,
+    /// By class, and by the id divided by [`BLOCK_BITS`].
+    blocks: HashMap<(ClassId, u64), [u64; BLOCK_WORDS], BuildHasherDefault<MultiplyHasher>>,
     classes: Vec<Class>,
 }
 
@@ -33,9 +38,39 @@ fn bit(id: u64) -> u64 {
     1 << (id % WORD_BITS)
 }
 
+fn word(id: u64) -> usize {
+    (id % BLOCK_BITS / WORD_BITS) as usize
+}
+
+/// The ids of a word with this number.
+fn ids_of((number, mut word): (u64, u64)) -> impl Iterator<Item = u64> {
+    std::iter::from_fn(move || {
+        let lowest = (word != 0).then(|| u64::from(word.trailing_zeros()))?;
+        word &= word - 1;
+        Some(number * WORD_BITS + lowest)
+    })
+}
+
+/// Ids in words with their numbers. Those of a scan take two bits for each place.
+#[derive(Debug, Default)]
+pub(super) struct Ids(SmallVec<[(u64, u64); 2]>);
+
+impl Ids {
+    pub(super) fn push(&mut self, id: u64) {
+        match self.0.last_mut() {
+            Some((number, word)) if *number == id / WORD_BITS => *word |= bit(id),
+            _ => self.0.push((id / WORD_BITS, bit(id))),
+        }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = u64> {
+        self.0.iter().copied().flat_map(ids_of)
+    }
+}
+
 impl Deleted {
     pub(super) const fn new() -> Deleted {
-        Deleted { words: HashMap::with_hasher(BuildHasherDefault::new()), classes: Vec::new() }
+        Deleted { blocks: HashMap::with_hasher(BuildHasherDefault::new()), classes: Vec::new() }
     }
 
     #[inline]
@@ -61,13 +96,16 @@ impl Deleted {
     #[inline]
     pub(super) fn contains(&self, class: ClassId, id: u64) -> bool {
         !self.is_empty()
-            && self.words.get(&(class, id / WORD_BITS)).is_some_and(|word| word & bit(id) != 0)
+            && self
+                .blocks
+                .get(&(class, id / BLOCK_BITS))
+                .is_some_and(|it| it[word(id)] & bit(id) != 0)
     }
 
     /// Adds a record that is not here.
     pub(super) fn insert(&mut self, class: &ClassDef, id: u64) {
         debug_assert!(!self.contains(class.id, id), "record {id} is deleted twice");
-        *self.words.entry((class.id, id / WORD_BITS)).or_default() |= bit(id);
+        self.blocks.entry((class.id, id / BLOCK_BITS)).or_default()[word(id)] |= bit(id);
         match self.classes.iter_mut().find(|one| one.id == class.id) {
             Some(class) => class.count += 1,
             None => {
@@ -81,33 +119,34 @@ impl Deleted {
     /// Removes a record that is here.
     pub(super) fn remove(&mut self, class: ClassId, id: u64) {
         debug_assert!(self.contains(class, id), "record {id} is not deleted");
-        self.words.entry((class, id / WORD_BITS)).and_modify(|word| *word &= !bit(id));
+        self.blocks.entry((class, id / BLOCK_BITS)).and_modify(|it| it[word(id)] &= !bit(id));
         self.classes.retain_mut(|one| {
             one.count -= usize::from(one.id == class);
             one.count > 0
         });
     }
 
-    /// All records, in order of class and id.
-    pub(super) fn in_order(&self) -> impl Iterator<Item = (ClassId, u64)> + use<> {
-        let mut words: Vec<_> = self.words.iter().map(|(place, word)| (*place, *word)).collect();
+    /// All records but those of the `emptied` classes, in order of class and id.
+    pub(super) fn in_order(
+        &self,
+        emptied: &[ClassId],
+    ) -> impl Iterator<Item = (ClassId, u64)> + use<> {
+        let mut words = Vec::new();
+        for ((class, number), block) in self.blocks.iter().filter(|it| !emptied.contains(&it.0.0)) {
+            let numbered = (number * BLOCK_WORDS as u64..).zip(*block);
+            words.extend(numbered.filter(|(_, word)| *word != 0).map(|word| (*class, word)));
+        }
         words.sort_unstable();
-        words.into_iter().flat_map(|((class, number), mut word)| {
-            std::iter::from_fn(move || {
-                let lowest = (word != 0).then(|| u64::from(word.trailing_zeros()))?;
-                word &= word - 1;
-                Some((class, number * WORD_BITS + lowest))
-            })
-        })
+        words.into_iter().flat_map(|(class, word)| ids_of(word).map(move |id| (class, id)))
     }
 
     /// Empties it, and keeps the memory of a small set.
     #[inline]
     pub(super) fn clear(&mut self) {
-        const KEPT_WORDS: usize = 256;
-        if !self.words.is_empty() {
-            self.words.clear();
-            self.words.shrink_to(KEPT_WORDS);
+        const KEPT_BLOCKS: usize = 256;
+        if !self.blocks.is_empty() {
+            self.blocks.clear();
+            self.blocks.shrink_to(KEPT_BLOCKS);
             self.classes.clear();
         }
     }

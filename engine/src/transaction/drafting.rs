@@ -6,11 +6,20 @@ use quorate_schema::{ClassDef, ClassId, Dictionary, Key, PatchWhat, Reference};
 
 use super::changes::Written;
 use super::overlay::{Changed, Overlay, Own};
+use super::references::Dependency;
 use super::{Numbers, Transaction};
 use crate::Handle;
+use crate::certify::ages::HAS_AGES;
+use crate::certify::{Ages, Emptying};
 use crate::elements::by_position;
 use crate::keys::{entry_bytes, key_of, record_bytes};
-use crate::write_set::{Addition, ChangeWriter, Counter, Draft, Insert, Inserts, Removed, kept};
+use crate::write_set::{
+    Addition, ChangeWriter, Counter, Draft, Insert, Inserts, MAX_WRITE_SET_BYTES, Removed, kept,
+    put_delete,
+};
+
+/// Fewer records are deleted one by one. That takes little memory, and every release reads it.
+const EMPTIED_MIN: usize = 1024;
 
 impl Transaction<'_> {
     #[inline(always)]
@@ -22,9 +31,7 @@ impl Transaction<'_> {
     #[inline(always)]
     pub(super) fn fill_draft<'o>(&self, overlay: &'o Overlay, draft: &mut Draft<'o>) {
         if !overlay.dependencies.is_empty() {
-            draft.dependencies.extend(&overlay.dependencies);
-            draft.dependencies.sort_unstable();
-            draft.dependencies.dedup();
+            draft.dependencies = points_of(&overlay.dependencies);
         }
         match overlay.changed.as_written() {
             Some(written) => (draft.changes, draft.byte_delta) = written,
@@ -48,8 +55,14 @@ impl Transaction<'_> {
     #[inline(never)]
     fn draft_changes(&self, overlay: &Overlay, draft: &mut Draft<'_>) {
         let (dictionary, places) = (self.dictionary, overlay.inserted_numbers());
-        let mut to = ChangeWriter::with_capacity(overlay.changed.estimated_bytes());
+        let emptied = if overlay.changed.len() < EMPTIED_MIN {
+            Vec::new()
+        } else {
+            self.draft_emptyings(overlay, draft)
+        };
+        let mut to = ChangeWriter::with_capacity(overlay.changed.estimated_bytes(&emptied));
         overlay.changed.in_order(
+            &emptied,
             #[inline(always)]
             |(class, id), written| match written {
                 Written::Plain { encoded, growth_bytes } => {
@@ -77,10 +90,34 @@ impl Transaction<'_> {
                         self.table(class).place_again(id).expect("it was there to be deleted");
                     let record = Handle { class: class.id, id, creation: old.creation };
                     draft.byte_delta += put_delete(&mut to, dictionary, record, old.image);
+                    if to.encoded_bytes() > MAX_WRITE_SET_BYTES {
+                        // It will be refused, and the error needs only its size.
+                        draft.implied_bytes += std::mem::take(&mut to).encoded_bytes();
+                    }
                 }
             },
         );
         draft.changes = to.finish();
+    }
+
+    /// Adds an emptying for each large class of which no record is left, and gives those classes.
+    #[cold]
+    fn draft_emptyings(&self, overlay: &Overlay, draft: &mut Draft<'_>) -> Vec<ClassId> {
+        let (root, sizes) = (&self.snapshot.meta, EMPTIED_MIN..=overlay.changed.len());
+        for class in self.dictionary.classes() {
+            let (table, records) = (self.table(class), self.table(class).records());
+            if sizes.contains(&(records as usize))
+                && overlay.changed.deleted_of(class.id) as u64 == records
+                && (class.local || self.shared.may_send_emptyings())
+            {
+                let as_of = if class.local { root.local_index.0 } else { root.index.0 };
+                let images = table.all().map(|(_, record)| record_bytes(record.image) as u64);
+                let bytes = images.sum::<u64>() + table.indexes_bytes(class);
+                draft.byte_delta -= bytes as i64;
+                draft.emptied.push(Emptying { class: class.id, as_of, records, bytes });
+            }
+        }
+        draft.emptied.iter().map(|emptying| emptying.class).collect()
     }
 
     #[inline(never)]
@@ -128,22 +165,15 @@ impl Transaction<'_> {
     }
 }
 
-/// Writes the delete of a record with this image. Returns the change of the bytes used, without
-/// listed entries.
-pub(super) fn put_delete(
-    to: &mut ChangeWriter,
-    dictionary: &Dictionary,
-    record: Handle,
-    image: &[u8],
-) -> i64 {
-    to.begin(record, None, &[]);
-    let mut bytes = record_bytes(image);
-    for (position, index) in by_position(dictionary, record.class).iter().enumerate() {
-        let key = key_of(dictionary, index, image);
-        to.remove(Removed { position, key: &key.bytes, has_null: key.has_null }, 0);
-        bytes += entry_bytes(&key.bytes);
-    }
-    -bytes
+/// The dependencies of a write set, with their ages.
+#[inline(never)]
+fn points_of(targets: &[Dependency]) -> Vec<u64> {
+    let (mut points, mut ages) = (Vec::with_capacity(targets.len() + 3), Ages::default());
+    points.extend(targets.iter().map(|target| target.point(&mut ages)));
+    points.sort_unstable();
+    points.dedup();
+    points.extend(ages.points().iter().chain(&[HAS_AGES]));
+    points
 }
 
 #[inline(never)]

@@ -22,7 +22,7 @@ impl Transaction<'_> {
         }
         let mut bytes = overlay.load.records.images.len();
         bytes += overlay.unpacked().map(|own| own.image.len()).sum::<usize>();
-        overlay.changed.in_order(|(class, id), written| {
+        overlay.changed.in_order(&[], |(class, id), written| {
             // A small change of a long record copies all of it.
             let class = &self.dictionary().classes()[class.0 as usize];
             bytes += self.committed_image(class, id).len();

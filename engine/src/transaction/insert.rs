@@ -17,7 +17,7 @@ use smallvec::SmallVec;
 
 use super::load::{NewRecords, is_before};
 use super::overlay::{Own, RecordKey};
-use super::references::new_targets;
+use super::references::{Dependency, new_targets};
 use super::write::PerField;
 use super::{Transaction, kind_of};
 use crate::elements::{self, by_position};
@@ -45,8 +45,8 @@ pub(super) struct Group {
 /// The references of a new record.
 #[derive(Debug, Default)]
 struct Links {
-    /// The points of the committed records that it refers to.
-    targets: Vec<u64>,
+    /// The committed records that it refers to.
+    targets: Vec<Dependency>,
     /// The numbers of the new records that it refers to.
     refers_to: Vec<u64>,
 }

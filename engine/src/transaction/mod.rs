@@ -76,6 +76,7 @@ pub(crate) use retry::RetryHistory;
 pub use savepoint::Savepoint;
 pub use search::{Matches, Search, SearchProgress};
 
+use crate::certify::Ages;
 use crate::clock::Age;
 use crate::database::Shared;
 use crate::dictionaries::Known;
@@ -160,9 +161,11 @@ struct State {
     /// The reads of replicated classes.
     reads: ReadSet,
     local_reads: ReadSet,
-    /// For a serializable transaction: the points of the local records that new references led to.
+    /// For a serializable transaction: the local records that new references led to.
     /// See [`State::read_targets`].
-    local_targets: Vec<u64>,
+    local_targets: Vec<references::Dependency>,
+    /// The records that its reads have found, of both kinds of classes.
+    found: Ages,
 }
 
 impl<'c> Transaction<'c> {
@@ -302,8 +305,17 @@ impl State {
     /// write set on replicated classes says nothing about local classes.
     fn read_targets(&mut self) {
         if self.overlay.kind == Some(Kind::Replicated) {
-            self.local_targets.iter().for_each(|point| self.local_reads.point(*point));
+            for target in &self.local_targets {
+                self.local_reads.point(target.point(&mut self.found));
+            }
         }
+    }
+
+    /// Completes the reads. An age of the other kind of classes is never written, and does no harm.
+    #[inline]
+    fn read_ages(&mut self) {
+        self.reads.add_ages(&self.found);
+        self.local_reads.add_ages(&self.found);
     }
 
     /// The size of both read sets in their encoding.

@@ -22,8 +22,10 @@ use super::added::Added;
 use super::ascending::Ascending;
 use super::autoid::Numbering;
 use super::changes::{Changes, Written};
+use super::deleted::Ids;
 use super::insert::Group;
 use super::load::{KEPT_BYTES, Load};
+use super::references::Dependency;
 use super::removed::Removed;
 use super::size::Size;
 use super::undo::{Step, UndoLog};
@@ -116,7 +118,7 @@ pub(super) enum Learned {
     /// An index took this key, so a unique index did not have it.
     KeyAccepted(IndexId, KeyBytes),
     /// This record could be added to.
-    RecordThere(ClassId, u64),
+    RecordThere(Handle),
     /// The new record with this provisional number has this autoid.
     Autoid { class: ClassId, number: u64, autoid: u64 },
 }
@@ -135,7 +137,7 @@ pub(super) struct Overlay {
     size: Size,
     /// Some record was added to, if only before a rollback.
     pub(super) has_added: bool,
-    pub(super) dependencies: Vec<u64>,
+    pub(super) dependencies: Vec<Dependency>,
     /// The own records that refer, or once referred, to a new record; sorted by the number of the
     /// new record.
     referrers: BTreeSet<(u64, ClassId, RecordKey)>,
@@ -143,7 +145,7 @@ pub(super) struct Overlay {
     pub(super) removed: BTreeMap<IndexId, Removed>,
     /// Records whose deletes were taken back, and that may still stand in gaps of `removed`. Only
     /// a paused transaction has any, since it cannot read their keys.
-    pub(super) undeleted: Vec<(ClassId, Range<u64>)>,
+    pub(super) undeleted: Vec<(ClassId, Ids)>,
     pub(super) undo: UndoLog,
     pub(super) numbering: Numbering,
     /// The reservation of autoids, in a transaction that is made for nothing else.
@@ -625,7 +627,7 @@ impl Overlay {
                 self.size.remove(&self.inserted.remove(&number).expect(THERE).image);
             }
             Step::DeletedUnwritten(class, ids) => {
-                ids.clone().for_each(|id| self.changed.deleted.remove(class, id));
+                ids.iter().for_each(|id| self.changed.deleted.remove(class, id));
                 if self.removed.values().any(Removed::has_gaps) {
                     self.undeleted.push((class, ids));
                 }
@@ -678,9 +680,14 @@ impl Overlay {
     pub(super) fn revert_first_write(&mut self) -> Option<Learned> {
         let ((class, id), written) = self.changed.last().expect("the mark counts fewer");
         written.image().into_iter().for_each(|image| self.size.remove(image));
-        let was_added_to = matches!(written, Written::Changed(it) if it.added.is_some());
+        let added_to = match written {
+            Written::Changed(&Changed { creation, added: Some(_), .. }) => {
+                Some(Handle { class, id, creation })
+            }
+            _ => None,
+        };
         self.changed.pop();
-        was_added_to.then_some(Learned::RecordThere(class, id))
+        added_to.map(Learned::RecordThere)
     }
 
     fn put_in(&mut self, index: IndexId, entry: EntryKey) {

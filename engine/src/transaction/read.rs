@@ -20,10 +20,11 @@ impl<'c> Transaction<'c> {
     /// The record of a handle, if it exists in the transaction's view.
     pub fn record(&self, handle: Handle) -> Result<Option<Record<'_>>, Error> {
         self.expect_snapshot()?;
-        self.note_record(handle);
         let Some(class) = self.dictionary().class(handle.class) else { return Ok(None) };
         self.shared.chosen.expect(class)?;
-        Ok(self.image(class, handle).map(|image| self.to_record(class, image)))
+        let image = self.image(class, handle);
+        self.note_sought(handle, image.is_some());
+        Ok(image.map(|image| self.to_record(class, image)))
     }
 
     /// Separates earlier from later inserts of this transaction: the provisional handles of later
@@ -185,16 +186,22 @@ impl<'c> Transaction<'c> {
         Record::new(self.dictionary(), class, image)
     }
 
-    /// Notes that a record was read. For a record created after the snapshot, the transaction saw
-    /// only its absence, which is a read of the class's membership.
+    /// Notes that a record of the view was read.
     #[inline]
     pub(super) fn note_record(&self, handle: Handle) {
+        self.note_sought(handle, true);
+    }
+
+    /// Notes that a record was looked for. For a record created after the snapshot, the transaction
+    /// saw only its absence, which is a read of the class's membership.
+    #[inline]
+    pub(super) fn note_sought(&self, handle: Handle, is_found: bool) {
         if self.is_certified() && !handle.is_provisional() {
-            self.note_committed(handle);
+            self.note_committed(handle, is_found);
         }
     }
 
-    fn note_committed(&self, handle: Handle) {
+    fn note_committed(&self, handle: Handle, is_found: bool) {
         debug_assert!(!handle.is_provisional(), "{handle} has no point");
         let Some(class) = self.dictionary().class(handle.class) else { return };
         let root = &self.snapshot.meta;
@@ -204,7 +211,11 @@ impl<'c> Transaction<'c> {
         } else {
             record_point(class.id, handle.id)
         };
-        self.state.borrow_mut().reads_of(class).point(point);
+        let state = &mut *self.state.borrow_mut();
+        state.reads_of(class).point(point);
+        if is_found {
+            state.found.note(class.id, handle.creation);
+        }
     }
 
     /// Notes that all records of a class were looked for.

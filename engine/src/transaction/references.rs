@@ -6,8 +6,31 @@ use std::collections::BTreeSet;
 use quorate_schema::{ClassDef, ClassId, FieldDef, Patch, PatchWhat, Reference, Type, Value};
 
 use super::Transaction;
-use crate::digest::record_point;
+use crate::certify::Ages;
+use crate::digest::{membership_point, record_point};
 use crate::{Error, Handle};
+
+/// Something that a transaction relies on at any isolation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Dependency {
+    /// This committed record is neither updated nor deleted.
+    Record(Handle),
+    /// This class neither gains nor loses a record.
+    Members(ClassId),
+}
+
+impl Dependency {
+    /// Its point. A record is also noted in `ages`.
+    pub(super) fn point(self, ages: &mut Ages) -> u64 {
+        match self {
+            Dependency::Record(Handle { class, id, creation }) => {
+                ages.note(class, creation);
+                record_point(class, id)
+            }
+            Dependency::Members(class) => membership_point(class),
+        }
+    }
+}
 
 impl Transaction<'_> {
     /// True if a value of this type can hold references.
@@ -71,44 +94,43 @@ impl Transaction<'_> {
         &self,
         class: &ClassDef,
         values: &[V],
-    ) -> Result<Vec<u64>, Error> {
-        let mut points = Vec::new();
+    ) -> Result<Vec<Dependency>, Error> {
+        let mut records = Vec::new();
         let refer = |(field, _): &(&FieldDef, &V)| self.may_refer(&field.ty);
         for (field, value) in class.fields.iter().zip(values).filter(refer) {
-            points.extend(self.new_targets_of(&field.ty, value.borrow(), &[])?);
+            records.extend(self.new_targets_of(&field.ty, value.borrow(), &[])?);
         }
-        Ok(points)
+        Ok(records)
     }
 
-    /// The points of the committed records that `value` refers to and `known` does not. A new
-    /// reference to a missing record is refused.
+    /// The committed records that `value` refers to and `known` does not. A new reference to a
+    /// missing record is refused.
     pub(super) fn new_targets_of(
         &self,
         ty: &Type,
         value: &Value,
         known: &[Value],
-    ) -> Result<Vec<u64>, Error> {
+    ) -> Result<Vec<Dependency>, Error> {
         let mut targets = BTreeSet::new();
         self.references(ty, value, false, &mut targets);
         let mut old = BTreeSet::new();
         known.iter().for_each(|value| self.references(ty, value, false, &mut old));
-        let mut points = Vec::new();
+        let mut records = Vec::new();
         for (class, reference) in targets.difference(&old) {
             let target = Handle::from_reference(*class, *reference);
             let class = self.class_of(target)?;
             if self.image(class, target).is_none() {
-                self.note_record(target);
+                self.note_sought(target, false);
                 return Err(Error::Gone(target));
             }
             if !target.is_provisional() {
-                let point = record_point(class.id, reference.id);
-                points.push(point);
+                records.push(Dependency::Record(target));
                 if class.local && self.is_certified() {
-                    self.state.borrow_mut().local_targets.push(point);
+                    self.state.borrow_mut().local_targets.push(Dependency::Record(target));
                 }
             }
         }
-        Ok(points)
+        Ok(records)
     }
 
     /// The records that `value` refers to. A list item may be [`Handle::NOTHING`]; a field uses

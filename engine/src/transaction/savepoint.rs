@@ -10,7 +10,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use quorate_schema::ClassId;
 
 use super::overlay::{Learned, RecordKey};
-use super::undo::Mark;
+use super::references::Dependency;
+use super::undo::{Mark, Step};
 use super::{Pinned, State, Transaction};
 use crate::Error;
 use crate::digest::record_point;
@@ -124,6 +125,13 @@ impl Transaction<'_> {
         let mark = state.overlay.undo.marks[depth];
         state.overlay.undo.release(depth + 1);
         for step in state.overlay.undo.steps.split_off(mark.steps).into_iter().rev() {
+            if let Step::DeletedUnwritten(class, ids) = &step
+                && self.is_certified()
+            {
+                // The deletes stood for the reads of their records.
+                let reads = state.reads_of(&self.dictionary.classes()[class.0 as usize]);
+                ids.iter().for_each(|id| reads.point(record_point(*class, id)));
+            }
             match state.overlay.revert(step) {
                 Some(Learned::Autoid { class, number, autoid }) => {
                     autoids.push((class, number, autoid));
@@ -157,7 +165,7 @@ impl Transaction<'_> {
             for index in &class.indexes {
                 let removed = overlay.removed.get_mut(&index.id);
                 let Some(removed) = removed.filter(|removed| removed.has_gaps()) else { continue };
-                for id in ids.clone() {
+                for id in ids.iter() {
                     for key in keys_of(self.dictionary, index, self.committed_image(class, id)) {
                         let key = KeyBytes::from(&key.bytes[..]);
                         removed.split_gap(&(key, RecordKey::Committed(id)));
@@ -178,11 +186,10 @@ impl Transaction<'_> {
                 }
             }
             Learned::Autoid { .. } => {}
-            Learned::RecordThere(class, id) => {
-                let point = record_point(class, id);
-                state.overlay.dependencies.push(point);
-                if classes[class.0 as usize].local {
-                    state.local_targets.push(point);
+            Learned::RecordThere(record) => {
+                state.overlay.dependencies.push(Dependency::Record(record));
+                if classes[record.class.0 as usize].local {
+                    state.local_targets.push(Dependency::Record(record));
                 }
             }
         }

@@ -9,12 +9,12 @@ use quorate_schema::{ClassDef, ClassId};
 use quorate_store::Stored;
 
 use super::commit::commit_alone;
-use super::drafting::put_delete;
 use super::{RetryHistory, State, Transaction, kind_of};
+use crate::certify::ages::HAS_AGES;
 use crate::digest::kept_point;
 use crate::expiry::{beyond_keep, by_deadline, surplus};
 use crate::keys::total_bytes;
-use crate::write_set::{ChangeWriter, Draft, Kind};
+use crate::write_set::{ChangeWriter, Draft, Kind, put_delete};
 use crate::{Access, CommitError, CommitOptions, Handle, Isolation, Pace, Swept};
 
 /// A sweep takes no further record once it frees this much: each is hashed, and copied for events.
@@ -45,7 +45,7 @@ impl Transaction<'_> {
         if is_for_keep {
             (draft, has_more) =
                 self.deletes(class, beyond_keep(self.dictionary, class, table), pace);
-            draft.dependencies.push(kept_point(class.id));
+            draft.dependencies.extend([kept_point(class.id), HAS_AGES]);
             plant!(self.shared.params, KeepIgnoresDeletes, draft.dependencies.clear());
         } else {
             has_more |= surplus(self.dictionary, class, table) > draft.changes.len() as u64;

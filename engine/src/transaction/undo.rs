@@ -5,10 +5,9 @@
 //!
 //! Invariants: without a mark the log is empty; the serials and positions of marks ascend.
 
-use std::ops::Range;
-
 use quorate_schema::{ClassId, IndexId};
 
+use super::deleted::Ids;
 use super::overlay::{EntryKey, Own, RecordKey};
 use crate::write_set::{Kind, Operation};
 
@@ -22,7 +21,7 @@ pub(super) enum Step {
     /// A new record got this number.
     Inserted(u64),
     /// The records of the snapshot with these ids were deleted without another write.
-    DeletedUnwritten(ClassId, Range<u64>),
+    DeletedUnwritten(ClassId, Ids),
     /// An own version was replaced by another, which may have inherited its keys.
     Replaced { record: RecordKey, old: Own, gave_keys: bool },
     /// A new record got its autoid, by the steps before this one. A rollback gives it again.
@@ -68,12 +67,16 @@ impl UndoLog {
         }
     }
 
-    /// Logs the delete of an unwritten record. Neighbours share a step.
+    /// Logs the delete of an unwritten record. Deletes in one class share a step.
     pub(super) fn note_delete(&mut self, class: ClassId, id: u64) {
         let Some(mark) = self.marks.last() else { return };
         match &mut self.steps[mark.steps..] {
-            [.., Step::DeletedUnwritten(of, ids)] if (*of, ids.end) == (class, id) => ids.end += 1,
-            _ => self.steps.push(Step::DeletedUnwritten(class, id..id + 1)),
+            [.., Step::DeletedUnwritten(of, ids)] if *of == class => ids.push(id),
+            _ => {
+                let mut ids = Ids::default();
+                ids.push(id);
+                self.steps.push(Step::DeletedUnwritten(class, ids));
+            }
         }
     }
 

@@ -13,9 +13,10 @@ use smallvec::SmallVec;
 use super::insert::is_always_free;
 use super::overlay::{Keys, Own, RecordKey};
 use super::record::Image;
-use super::references::{new_targets, without};
+use super::references::{Dependency, new_targets, without};
 use super::{State, Transaction, kind_of};
 use crate::clock::Age;
+use crate::digest::record_point;
 use crate::elements::{self, Difference, by_position};
 use crate::names::nearest;
 use crate::store::KeyBytes;
@@ -98,20 +99,35 @@ impl<'c> Transaction<'c> {
         let class = self.class_of(handle)?;
         self.expect_time()?;
         self.expect_writable(class)?;
-        self.note_record(handle);
-        if !self.has_written(handle) {
-            let old = self.table(class).place_again(handle.id);
-            old.filter(|old| old.creation == handle.creation).ok_or(Error::Gone(handle))?;
-            self.state.borrow_mut().overlay.delete_unwritten(class, handle.id);
-            return Ok(());
+        if self.has_written(handle) {
+            return self.delete_written(class, handle);
         }
-        self.delete_written(class, handle)
+        let old = self.table(class).place_again(handle.id);
+        if old.is_none_or(|old| old.creation != handle.creation) {
+            return Err(self.gone(handle));
+        }
+        let state = &mut *self.state.borrow_mut();
+        state.overlay.delete_unwritten(class, handle.id);
+        if self.is_certified() {
+            // A delete is certified as a read is, so a scan that deletes need keep no reads.
+            state.reads_of(class).points.pop_if(|last| *last == record_point(class.id, handle.id));
+            state.found.note(class.id, handle.creation);
+        }
+        Ok(())
+    }
+
+    /// The error for a record that is not there, which counts as a read.
+    #[cold]
+    fn gone(&self, handle: Handle) -> Error {
+        self.note_sought(handle, false);
+        Error::Gone(handle)
     }
 
     /// Deletes a record that the transaction has inserted or changed.
     fn delete_written(&self, class: &'c ClassDef, handle: Handle) -> Result<(), Error> {
         let record = RecordKey::of(handle);
-        let (image, _) = self.version(class, handle).ok_or(Error::Gone(handle))?;
+        let (image, _) = self.version(class, handle).ok_or_else(|| self.gone(handle))?;
+        self.note_record(handle);
         let current_keys = self.keys(class, &image);
         let cleared = self.without_references_to(handle)?;
         // From here on nothing is refused.
@@ -211,8 +227,8 @@ impl<'c> Transaction<'c> {
         handle: Handle,
         changes: &[(FieldId, V)],
     ) -> Result<(Image<'_>, Replacement<'c>), Error> {
+        let (image, kept) = self.version(class, handle).ok_or_else(|| self.gone(handle))?;
         self.note_record(handle);
-        let (image, kept) = self.version(class, handle).ok_or(Error::Gone(handle))?;
         let (dictionary, layout) = (self.dictionary(), self.dictionary().layout(class.id));
         let mut new = self.updated(class, handle, (&image, kept), changes)?;
         let has_new_keys = self.changes_keys(class, changes, (&image, &new.image));
@@ -230,7 +246,7 @@ impl<'c> Transaction<'c> {
 
     /// Puts the new version of a record in its place; everything was checked.
     #[inline(always)]
-    pub(super) fn replace(&self, replacement: Replacement<'c>, targets: Vec<u64>) {
+    pub(super) fn replace(&self, replacement: Replacement<'c>, targets: Vec<Dependency>) {
         let Replacement { class, record, current_keys, listed, new, refers_to } = replacement;
         debug_assert!(self.expect_writable(class).is_ok(), "{} may not be written", class.name);
         debug_assert_eq!(new.class, class.id, "a version of another class");
@@ -360,8 +376,9 @@ impl<'c> Transaction<'c> {
         key: &Key,
         record: RecordKey,
     ) -> Result<(), Error> {
-        if self.holder(class, index, &key.bytes, record).is_none() {
-            return Ok(());
+        let Some(holder) = self.holder(class, index, &key.bytes, record) else { return Ok(()) };
+        if let Some(stored) = holder.committed().and_then(|id| self.table(class).place(id)) {
+            self.state.borrow_mut().found.note(class.id, stored.creation);
         }
         self.note_key(class, index, &key.bytes, false);
         Err(Error::UniqueViolation {

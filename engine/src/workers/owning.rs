@@ -247,13 +247,18 @@ impl Workers {
         if !write_set.counters.is_empty() && !path.may_send_autoids() {
             return Err(CommitError::Rejected { reason: OLDER_NODE.to_owned() });
         }
+        let older = shared.older_form(dictionary, write_set)?;
+        let decoded = older.as_ref().map(|bytes| WriteSet::decode(bytes, dictionary));
+        let decoded = decoded.transpose().map_err(rejected)?;
+        let (bytes, write_set) =
+            older.as_deref().zip(decoded.as_ref()).unwrap_or((parcel.write_set, write_set));
         let footprint = write_set.footprint_in(dictionary, shared.key_points);
-        shared.keep_writer(parcel.write_set, |writer| {
+        shared.keep_writer(bytes, |writer| {
             self.snapshot(writer, opened)?;
             let tried = writer.try_out(dictionary, write_set, &footprint);
             tried.map_err(Refusal::into_commit_error)?.map_err(rejected)
         })?;
-        let (mut bytes, (id, low_water)) = (Arc::<[u8]>::from(parcel.write_set), path.next_id());
+        let (mut bytes, (id, low_water)) = (Arc::<[u8]>::from(bytes), path.next_id());
         stamp(Arc::make_mut(&mut bytes), id, low_water);
         // Reservations of keys go by origin and series, and the origin is the owner's.
         let series = parcel.retries.series & 0xffff_ffff;

@@ -17,7 +17,8 @@ use std::borrow::Cow;
 use quorate_schema::{ClassId, Dictionary, FieldId, Key, Patch};
 
 use crate::Handle;
-use crate::keys::key_of;
+use crate::elements::by_position;
+use crate::keys::{entry_bytes, key_of, record_bytes};
 
 pub(super) const UPDATE: u8 = 1;
 pub(super) const DELETE: u8 = 2;
@@ -308,6 +309,16 @@ impl ChangeWriter {
         self.totals.changes += 1;
     }
 
+    /// Copies a change with this image. Only the encoding is right afterwards, not the totals.
+    pub(crate) fn copy(&mut self, change: &Change<'_>, image: Option<&[u8]>) {
+        self.begin(change.handle(), image, &change.kept());
+        change.removed().for_each(|removed| self.remove(removed, 0));
+    }
+
+    pub(crate) fn encoded_bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
     /// Begins an update, or without an image a delete.
     pub(crate) fn begin(&mut self, record: Handle, image: Option<&[u8]>, kept: &[FieldId]) {
         debug_assert!(image.is_some() || kept.is_empty(), "the delete of {record} keeps fields");
@@ -350,4 +361,22 @@ impl ChangeWriter {
     pub(crate) fn finish(self) -> Changes<'static> {
         Changes { bytes: Cow::Owned(self.bytes), totals: self.totals }
     }
+}
+
+/// Writes the delete of a record with this image. Returns the change of the bytes used, without
+/// listed entries.
+pub(crate) fn put_delete(
+    to: &mut ChangeWriter,
+    dictionary: &Dictionary,
+    record: Handle,
+    image: &[u8],
+) -> i64 {
+    to.begin(record, None, &[]);
+    let mut bytes = record_bytes(image);
+    for (position, index) in by_position(dictionary, record.class).iter().enumerate() {
+        let key = key_of(dictionary, index, image);
+        to.remove(Removed { position, key: &key.bytes, has_null: key.has_null }, 0);
+        bytes += entry_bytes(&key.bytes);
+    }
+    -bytes
 }

@@ -18,7 +18,7 @@ use super::listed::{self, LISTED};
 use super::{
     Addition, Change, Changes, Counter, EXPIRY, Insert, Inserts, KEYED_INSERTS_MAX, Kind,
     MAX_WRITE_SET_BYTES, Operation, Operator, RESERVED_MAX, VERSION, VERSION_WITH_COUNTERS,
-    WriteSet, kept, refusal, version,
+    VERSION_WITH_EMPTYINGS, WriteSet, emptying, kept, refusal, version,
 };
 use crate::elements::by_position;
 use crate::expiry::has_rule;
@@ -37,6 +37,9 @@ pub(super) fn decode<'a>(
     }
     let mut write_set = header(&mut from, kind)?;
     write_set.encoded_bytes = bytes.len() as u64;
+    if WriteSet::has_emptying(bytes) {
+        emptying::decode(&mut from, dictionary, kind, &mut write_set)?;
+    }
     for _ in 0..from.count(8)? {
         write_set.dependencies.push(from.u64()?);
     }
@@ -69,10 +72,8 @@ pub(super) fn decode<'a>(
         }
         write_set.additions.push(addition);
     }
-    if adds_to_changed(&write_set.additions, &write_set.changes) {
-        return Err(from.malformed("an addition to a record that is changed too"));
-    }
-    if bytes[0] == VERSION_WITH_COUNTERS {
+    check_overlap(&from, &write_set)?;
+    if bytes[0] >= VERSION_WITH_COUNTERS {
         for _ in 0..from.count(Counter::BYTES)? {
             write_set.counters.push(counter(&mut from, dictionary, kind)?);
         }
@@ -80,7 +81,7 @@ pub(super) fn decode<'a>(
     if dictionary.has_derived_keys() || bytes[1] & LISTED != 0 {
         write_set.listed = listed::decode((bytes, &mut from), dictionary, &write_set)?;
     }
-    if bytes[0] != version(seen.totals.has_patches, &write_set.counters) {
+    if bytes[0] != version(&write_set) {
         return Err(Malformed { what: OTHER_VERSION, offset: 0 });
     }
     if write_set.is_expiry && !is_sweep(dictionary, &write_set) {
@@ -90,6 +91,17 @@ pub(super) fn decode<'a>(
     check_numbers(&from, &write_set, &seen)?;
     from.finish()?;
     Ok(write_set)
+}
+
+#[inline]
+fn check_overlap(from: &Reader<'_>, write_set: &WriteSet<'_>) -> Result<(), Malformed> {
+    if adds_to_changed(&write_set.additions, &write_set.changes) {
+        return Err(from.malformed("an addition to a record that is changed too"));
+    }
+    if !write_set.emptied.is_empty() && write_set.changes_emptied_class() {
+        return Err(from.malformed("a change in a class that is emptied"));
+    }
+    Ok(())
 }
 
 fn is_sweep(dictionary: &Dictionary, write_set: &WriteSet<'_>) -> bool {
@@ -108,7 +120,7 @@ pub(super) fn peek_snapshot(bytes: &[u8]) -> Result<Index, Malformed> {
 }
 
 fn header<'a>(from: &mut Reader<'_>, kind: Kind) -> Result<WriteSet<'a>, Malformed> {
-    if !(VERSION..=VERSION_WITH_COUNTERS).contains(&from.u8()?) {
+    if !(VERSION..=VERSION_WITH_EMPTYINGS).contains(&from.u8()?) {
         return Err(from.malformed(OTHER_VERSION));
     }
     let flags = from.u8()?;
@@ -135,6 +147,7 @@ fn header<'a>(from: &mut Reader<'_>, kind: Kind) -> Result<WriteSet<'a>, Malform
         isolation,
         is_expiry: flags & EXPIRY != 0,
         byte_delta,
+        emptied: Vec::new(),
         dependencies: Vec::new(),
         changes: Changes::default(),
         inserts: Inserts::Many(Vec::new()),
@@ -328,7 +341,7 @@ fn addition(
     Ok(Addition { class: class.id, id, creation, operations })
 }
 
-fn class<'d>(
+pub(super) fn class<'d>(
     from: &mut Reader<'_>,
     dictionary: &'d Dictionary,
     kind: Kind,

@@ -8,7 +8,7 @@ use quorate_schema::{ClassId, Dictionary, Key};
 
 use super::{
     Addition, Changes, Counter, EXPIRY, Insert, Inserts, KEYED_INSERTS_MAX, Kind, Listed, Operator,
-    VERSION, VERSION_WITH_COUNTERS, WriteSet, version,
+    VERSION, VERSION_WITH_EMPTYINGS, WriteSet, emptying, version,
 };
 use crate::elements::by_position;
 use crate::keys::key_of;
@@ -61,6 +61,7 @@ impl<'o> Draft<'o> {
             isolation,
             is_expiry: false,
             byte_delta: 0,
+            emptied: Vec::new(),
             dependencies: Vec::new(),
             changes: Changes::default(),
             inserts: Inserts::Many(Vec::new()),
@@ -102,14 +103,21 @@ impl<'o> Draft<'o> {
             + self.changes.as_bytes().len()
             + self.inserts.iter().map(|insert| 4 + 4 + insert.image.len()).sum::<usize>()
             + self.additions.iter().map(addition).sum::<usize>()
-            + if self.counters.is_empty() { 0 } else { 4 + Counter::BYTES * self.counters.len() }
+            + if self.has_counters() { 4 + Counter::BYTES * self.counters.len() } else { 0 }
+            + if self.emptied.is_empty() { 0 } else { 4 + emptying::BYTES * self.emptied.len() }
             + self.listed.as_deref().map_or(0, Listed::encoded_bytes)
+    }
+
+    /// True if its version has the list of counters.
+    #[inline(always)]
+    fn has_counters(&self) -> bool {
+        !self.counters.is_empty() || !self.emptied.is_empty()
     }
 
     /// The bytes of the write set, valid but with a placeholder id: see [`stamp`].
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut to = Writer::with_capacity(self.count_bytes());
-        to.u8(version(self.changes.totals.has_patches, &self.counters));
+        to.u8(version(self));
         to.u8(u8::from(self.kind == Kind::Local) | if self.is_expiry { EXPIRY } else { 0 });
         to.u8(match self.isolation {
             Isolation::Snapshot => 0,
@@ -119,6 +127,9 @@ impl<'o> Draft<'o> {
         to.raw(&stamp_of(TransactionId { origin: 0, sequence: 1 }, 0));
         to.u64(self.snapshot.0);
         to.i64(self.byte_delta);
+        if !self.emptied.is_empty() {
+            emptying::encode(&self.emptied, &mut to);
+        }
         put_count(&mut to, self.dependencies.len());
         self.dependencies.iter().for_each(|point| to.u64(*point));
         put_count(&mut to, self.changes.len());
@@ -130,7 +141,7 @@ impl<'o> Draft<'o> {
         }
         put_count(&mut to, self.additions.len());
         self.additions.iter().for_each(|addition| addition.encode(&mut to));
-        if !self.counters.is_empty() {
+        if self.has_counters() {
             put_count(&mut to, self.counters.len());
             self.counters.iter().for_each(|counter| counter.encode(&mut to));
         }
@@ -166,7 +177,7 @@ const STAMP_BYTES: usize = 16 + 8 + 8;
 pub(crate) fn stamp(write_set: &mut [u8], id: TransactionId, low_water: u64) {
     debug_assert!(write_set.len() >= HEADER_BYTES, "a write set of {} bytes", write_set.len());
     debug_assert!(
-        (VERSION..=VERSION_WITH_COUNTERS).contains(&write_set[0]),
+        (VERSION..=VERSION_WITH_EMPTYINGS).contains(&write_set[0]),
         "version {}",
         write_set[0]
     );

@@ -8,10 +8,13 @@ use smallvec::SmallVec;
 
 use super::changes::{DELETE, PATCH};
 use super::draft::OPERATION_BYTES;
-use super::listed_weight;
+use super::{WriteSet, emptying, listed_weight};
 
 /// The time to decode, certify and apply the change of one record on an ordinary machine, us.
 const RECORD_US: usize = 3;
+
+/// The records of an emptied class that are checked and freed in a microsecond.
+const EMPTIED_PER_US: usize = 8;
 
 /// The bytes that are checked, copied and hashed in a microsecond.
 const BYTES_PER_US: usize = 256;
@@ -38,7 +41,14 @@ pub fn effort_us(write_set: &[u8]) -> u64 {
         if COUNTED_BYTES.contains(&bytes) { records(write_set, |_, _| {}).ok() } else { None };
     let dense = bytes / DENSE_BYTES_PER_US;
     let of_records = counted.map_or(dense, |records| records * RECORD_US + bytes / BYTES_PER_US);
-    (of_records + listed_weight(write_set) / LISTED_BYTES_PER_US) as u64
+    let of_emptied = if WriteSet::has_emptying(write_set) { emptying_us(write_set) } else { 0 };
+    (of_records + of_emptied + listed_weight(write_set) / LISTED_BYTES_PER_US) as u64
+}
+
+#[cold]
+fn emptying_us(write_set: &[u8]) -> usize {
+    let from = &mut Reader::new(write_set.get(HEADER_BYTES..).unwrap_or_default());
+    emptying::skip(from).unwrap_or(0) / EMPTIED_PER_US
 }
 
 /// The classes and ids of the existing records that a write set changes. A small write set may
@@ -55,6 +65,9 @@ pub(crate) fn changed_records(write_set: &[u8]) -> SmallVec<[(u32, u64); 2]> {
 fn records(write_set: &[u8], mut changes: impl FnMut(u32, u64)) -> Result<usize, Malformed> {
     let from = &mut Reader::new(write_set);
     from.raw(HEADER_BYTES)?;
+    if WriteSet::has_emptying(write_set) {
+        emptying::skip(from)?;
+    }
     let dependencies = from.count(8)?;
     from.raw(8 * dependencies)?;
     let changed = from.count(1)?;

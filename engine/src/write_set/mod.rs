@@ -3,7 +3,8 @@
 //!
 //! ```text
 //! header        version, kind, isolation, id, low water, snapshot, byte delta
-//! dependencies  points of the targets of references newly stored
+//! emptyings     only if it has any, in order of class: see `emptying`
+//! dependencies  points of the targets of references newly stored, and their ages
 //! changes       in order of (class, id), each record once: see `changes`
 //!                 update: creation, the new image, the index keys it gives up
 //!                 patch:  an update with a slim image, and the fields that it keeps
@@ -32,6 +33,7 @@ mod counter;
 mod decode;
 mod draft;
 mod effort;
+mod emptying;
 pub(crate) mod kept;
 mod listed;
 mod operation;
@@ -46,13 +48,13 @@ use std::sync::Arc;
 use quorate_schema::bytes::Malformed;
 use quorate_schema::{ClassId, Dictionary, IndexDef, IndexKind, Key, Patch};
 
-use crate::certify::key_prefix;
+use crate::certify::{Ages, Emptying, key_prefix};
 use crate::digest::{KeyPoints, kept_point, membership_point, record_point};
 use crate::elements::by_position;
 use crate::{Footprint, Index, Isolation, TransactionId};
 
 pub(crate) use changes::{
-    Change, ChangeWriter, Changes, Removed, plain_at, plain_image_mut, put_plain,
+    Change, ChangeWriter, Changes, Removed, plain_at, plain_image_mut, put_delete, put_plain,
 };
 pub(crate) use counter::{AUTOID_MAX, Counter, RESERVED_MAX};
 pub(crate) use draft::{Draft, stamp};
@@ -80,11 +82,15 @@ const VERSION_WITH_PATCHES: u8 = 3;
 /// The version of a write set with counters, which the first two releases cannot read.
 const VERSION_WITH_COUNTERS: u8 = 4;
 
+/// The version of a write set that empties a class, which the first four releases cannot read.
+const VERSION_WITH_EMPTYINGS: u8 = 5;
+
 /// The oldest version that can hold a write set, so that older releases read as many as possible.
-fn version(has_patches: bool, counters: &[Counter]) -> u8 {
-    match counters {
+fn version(write_set: &WriteSet<'_>) -> u8 {
+    match write_set.counters[..] {
+        _ if !write_set.emptied.is_empty() => VERSION_WITH_EMPTYINGS,
         [_, ..] => VERSION_WITH_COUNTERS,
-        [] if has_patches => VERSION_WITH_PATCHES,
+        [] if write_set.changes.totals.has_patches => VERSION_WITH_PATCHES,
         [] => VERSION,
     }
 }
@@ -109,6 +115,8 @@ pub struct WriteSet<'a> {
     /// A sweep made it, so it only deletes.
     pub(crate) is_expiry: bool,
     pub(crate) byte_delta: i64,
+    /// In order of class, each once.
+    pub(crate) emptied: Vec<Emptying>,
     pub(crate) dependencies: Vec<u64>,
     pub(crate) changes: Changes<'a>,
     pub(crate) inserts: Inserts<'a>,
@@ -229,9 +237,9 @@ impl<'a> WriteSet<'a> {
         self.isolation
     }
 
-    /// How many records it inserts, updates, deletes or adds to.
+    /// How many records it inserts, updates, deletes or adds to. An emptied class counts as one.
     pub fn operation_count(&self) -> usize {
-        self.changes.len() + self.inserts.len() + self.additions.len()
+        self.changes.len() + self.inserts.len() + self.additions.len() + self.emptied.len()
     }
 
     /// True if it inserts, updates, deletes or adds to a record of this class.
@@ -239,6 +247,7 @@ impl<'a> WriteSet<'a> {
         self.changes.iter().any(|change| change.class == class)
             || self.inserts.iter().any(|insert| insert.class == class)
             || self.additions.iter().any(|addition| addition.class == class)
+            || self.empties(class)
     }
 
     /// True if it reserves autoids. It does nothing else then.
@@ -263,11 +272,14 @@ impl<'a> WriteSet<'a> {
             dependencies: self.dependencies.to_vec(),
             adders: Vec::with_capacity(self.additions.len()),
             byte_delta: self.byte_delta,
+            ages: Ages::default(),
+            emptied: Vec::new(),
         };
         let mut shrunk = None;
         for change in self.changes.iter() {
             let indexes = &dictionary.classes()[change.class.0 as usize].indexes;
             footprint.points.push(record_point(change.class, change.id));
+            footprint.ages.note(change.class, change.creation);
             if change.image.is_none() && shrunk.replace(change.class) != Some(change.class) {
                 footprint.memberships.push(membership_point(change.class));
             }
@@ -290,6 +302,10 @@ impl<'a> WriteSet<'a> {
         }
         for addition in self.additions.iter() {
             footprint.adders.push(record_point(addition.class, addition.id));
+            footprint.ages.note(addition.class, addition.creation);
+        }
+        if !self.emptied.is_empty() {
+            self.add_emptyings(dictionary, &mut footprint);
         }
         if let Some(listed) = &self.listed {
             listed.add_to(&mut footprint, dictionary, points);

@@ -64,7 +64,8 @@ impl Writer {
             allowed_bytes: self.room.allowed_local_bytes(),
         };
         let local_index = self.local_base.last().next();
-        let verdict = certify::certify(&self.local_base, &self.no_tail, request, budget);
+        let verdict = (self.check_emptyings(LOCAL, (&self.local_base, &self.no_tail), request))
+            .and_then(|()| certify::certify(&self.local_base, &self.no_tail, request, budget));
         let asked = (request.snapshot, &write_set, request.reads);
         shared.expiry.review(verdict, &self.local_sweeps, asked)?;
         self.check_replicated_reads(submission, &footprint)?;

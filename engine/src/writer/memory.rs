@@ -140,6 +140,8 @@ impl Writer {
     ) -> bool {
         // Most write sets have one short record, which needs no list of tables.
         match one_record(write_set) {
+            // Only an attempt can take an emptying back.
+            _ if !write_set.emptied.is_empty() => false,
             Some((ClassId(class), bytes)) if bytes <= SHORT_BYTES => {
                 let region = self.store.region_mut(region);
                 region.ensure_cheaply(&[(class as usize, 1)], (bytes, 0), headroom_bytes)

@@ -7,6 +7,7 @@
 //! Invariants: `base.last() == root.index` and `local_base.last() == root.local_index`; so a
 //! decision made under the lock holds for exactly the state it is applied to.
 
+mod emptying;
 mod images;
 mod local;
 mod memory;
@@ -325,6 +326,8 @@ impl Writer {
         plant!(self.params, AddersUnchecked, footprint = &footprint.without_adders());
         plant!(self.params, AddersForgotten, base = &base.without_adders());
         plant!(self.params, AddersForgotten, tail = &tail.without_adders());
+        certify::check_without_ages(base, tail, request)?;
+        self.check_emptyings(REPLICATED, (base, tail), request)?;
         certify::certify(base, tail, Request { footprint, reads, ..request }, self.budget())
     }
 
@@ -514,6 +517,10 @@ impl Writer {
         let given = given?;
         debug_assert!(given.len() >= write_set.inserts.len(), "an insert got no numbers");
         let tallies = &mut self.tallies[REPLICATED];
+        if !write_set.emptied.is_empty() {
+            self.root.digest =
+                self.root.digest.wrapping_sub(tallies.take_digests(&write_set.emptied));
+        }
         let (mut digest, touched) = step.finish(tallies);
         let region = self.store.region(REPLICATED);
         if let Some(touched) = touched {

@@ -153,10 +153,13 @@ impl Writer {
     }
 
     /// Brings the drafts up to date. A commit cannot fail, so without memory they are dropped.
+    /// So they are if it has emptied their class.
     #[cold]
     pub(super) fn follow(&mut self, number: usize, outdated: Outdated, given: &[Given]) {
         let preparation = self.preparation.as_mut().expect("it gave the outdated records");
-        if preparation.follow((number, self.store.region_mut(number)), outdated, given).is_err() {
+        if outdated.is_emptied
+            || preparation.follow((number, self.store.region_mut(number)), outdated, given).is_err()
+        {
             self.abandon_schema_change();
         }
     }
@@ -224,14 +227,15 @@ impl Writer {
     }
 
     /// Frees dropped tables or else the drafts, as a last means to apply a write set. False if
-    /// there are neither.
+    /// there are neither, or readers still have those tables.
     pub(super) fn free_hidden_tables(&mut self) -> bool {
-        if !self.store.has_rubble() {
-            if self.preparation.is_none() {
-                return false;
-            }
-            self.abandon_schema_change();
+        if self.store.clear_rubble(usize::MAX) {
+            return true;
         }
+        if self.preparation.is_none() {
+            return false;
+        }
+        self.abandon_schema_change();
         self.store.clear_rubble(usize::MAX);
         true
     }

@@ -91,7 +91,7 @@ impl<'s> Reader<'s> {
 
     /// The free place at a position of the stack, 0 being the one freed first.
     pub fn free_place(&self, table: usize, position: u64) -> u64 {
-        self.tables[table].free.get(self.segment, position).into()
+        Table::free_place(position, self.tables[table].free.get(self.segment, position))
     }
 
     /// The place behind all ever used.

@@ -26,6 +26,7 @@ mod attempt;
 mod bulk;
 mod cluster;
 mod drafts;
+mod emptying;
 mod promise;
 
 use std::io;
@@ -63,7 +64,7 @@ pub struct IndexShape {
 pub(crate) struct Table {
     pub(crate) records: Rows,
     pub(crate) live: u64,
-    /// Places of removed records by position in the stack.
+    /// Places of removed records by position in the stack: see [`Table::free_place`].
     pub(crate) free: Radix,
     pub(crate) free_count: u64,
     pub(crate) next_id: u64,
@@ -73,6 +74,13 @@ pub(crate) struct Table {
 }
 
 impl Table {
+    /// The place at a position of the stack that has this value. Without a value it follows from
+    /// the position, so the places of an emptied table need no nodes.
+    #[inline]
+    pub(crate) fn free_place(position: u64, value: u32) -> u64 {
+        if value == 0 { position + 1 } else { value.into() }
+    }
+
     pub(crate) fn empty(first_index: u32) -> Table {
         let (records, free) = (Rows::default(), Radix::default());
         Table { records, live: 0, free, free_count: 0, next_id: 1, next_autoid: 1, first_index }
@@ -446,7 +454,7 @@ impl Region {
             return id;
         };
         head.free_count = top;
-        let id = u64::from(head.free.set(&mut self.space, top, 0));
+        let id = Table::free_place(top, head.free.set(&mut self.space, top, 0));
         self.note(Step::PlaceTaken { table, id });
         id
     }

@@ -23,6 +23,7 @@
 //! Invariants: each unit behind the first ones is in exactly one object, one free place, or fresh;
 //! after `ensure(n)` objects of `n` units together can be taken without asking again.
 
+mod joining;
 mod trim;
 
 use crate::segment::{Address, UNIT_BYTES};
@@ -70,6 +71,8 @@ pub(crate) struct Slab {
     sparing_from: u32,
     /// They do so anyway, unless little is free.
     pub(crate) is_sparing: bool,
+    /// The number of places after `joining`, until they are used up. The slab is sparing meanwhile.
+    left_by_joining: Option<usize>,
     /// A promise has failed since memory was last opened. Only fresh memory can be promised, so
     /// any free place comes before it.
     is_short: bool,
@@ -144,6 +147,7 @@ impl Slab {
             touched: FIRST.min(units),
             sparing_from: (units / 8).min(SPARING_FROM_MAX),
             is_sparing: false,
+            left_by_joining: None,
             is_short: false,
             cut_units: 0,
             count_behind: 0,
@@ -265,6 +269,8 @@ impl Slab {
             None => self.make_room(2 * u64::from(units)).then(|| self.fresh(units))??,
         };
         self.cut_units += u64::from(units);
+        self.left_by_joining
+            .take_if(|_| self.trim.is_none() && self.free_units <= self.used_units / 16);
         self.put_free(self.next, start - self.next);
         self.next = end;
         self.touch(end);
@@ -279,7 +285,8 @@ impl Slab {
 
     fn is_scattered(&self) -> bool {
         self.touched > self.sparing_from && self.free_units > self.used_units
-            || self.is_sparing && self.free_units > self.used_units / 16
+            || (self.is_sparing || self.left_by_joining.is_some())
+                && self.free_units > self.used_units / 16
     }
 
     /// A place for an object of a class without free ones, at the start of a larger one.

@@ -436,6 +436,23 @@ impl Space {
         }
     }
 
+    /// [`Space::reclaim`] for very many objects, without a list of them all. `retire` retires the
+    /// next ones, or returns false.
+    pub(crate) fn free_in_slices(
+        &mut self,
+        live: &[u64],
+        mut retire: impl FnMut(&mut Space) -> bool,
+    ) {
+        let used_units = self.slab.used_units();
+        while retire(self) {
+            self.free_unseen(live, 0);
+            self.slab.join_if_many();
+        }
+        if self.slab.is_trim_due() {
+            self.trim(used_units - self.slab.used_units());
+        }
+    }
+
     /// Gives some unused memory back to the system, after `freed_units` have become free.
     #[cold]
     fn trim(&mut self, freed_units: u64) {

@@ -169,9 +169,6 @@ const OUTDATED_ROOTS_MAX: usize = 32;
 /// one must not stop commits when it ends.
 const SETTLED_AT_ONCE: usize = 4096;
 
-/// How many objects of dropped tables publishing retires: less work than a small change.
-const CLEARED_AT_ONCE: usize = 8;
-
 impl<M> Writer<M> {
     /// Publishes the regions as they are, as the first version.
     ///
@@ -278,15 +275,23 @@ impl<M> Writer<M> {
         self.number += 1;
         for region in &mut self.regions {
             region.begin_version(self.number);
-            if region.has_rubble() {
-                region.clear_rubble(CLEARED_AT_ONCE);
-            }
+        }
+        if self.has_rubble() {
+            self.trickle_rubble();
         }
         let is_due = self.regions.iter().any(|region| region.space().wants_reclaim())
             || self.outdated_roots > OUTDATED_ROOTS_MAX;
         let has_replaced = self.replaced.last().is_some_and(|last| last.death + 1 == self.number);
         if is_due || has_replaced || self.has_enough_versions() {
             self.reclaim_up_to(SETTLED_AT_ONCE);
+        }
+    }
+
+    #[cold]
+    fn trickle_rubble(&mut self) {
+        let due = self.regions.iter_mut().map(|region| region.trickle_rubble(&self.live)).max();
+        if let Some(objects @ 1..) = due {
+            self.clear_rubble(objects);
         }
     }
 
@@ -313,12 +318,14 @@ impl<M> Writer<M> {
 
     /// Retires about `objects` objects of dropped tables and indexes, and frees those that no
     /// reader can see. Publishing does that too, bit by bit.
-    pub fn clear_rubble(&mut self, objects: usize) {
-        if self.has_rubble() {
-            self.assert_own_regions();
-            self.regions.iter_mut().for_each(|region| region.clear_rubble(objects));
-            self.reclaim_up_to(objects);
+    ///
+    /// False if there are none, or all wait for their readers.
+    pub fn clear_rubble(&mut self, objects: usize) -> bool {
+        if !self.has_rubble() {
+            return false;
         }
+        self.reclaim_up_to(objects);
+        self.regions.each_mut().map(|it| it.clear_rubble(objects, &self.live)).contains(&true)
     }
 
     #[inline(never)]

@@ -15,6 +15,7 @@ mod decoded;
 mod duplicates;
 mod effort;
 mod elements;
+mod emptying;
 mod events;
 mod evolution;
 mod exactly_once;

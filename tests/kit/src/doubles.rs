@@ -48,6 +48,7 @@ struct State {
     next_id: Option<(TransactionId, u64)>,
     decide: Option<Arc<Decide>>,
     allows_patches: bool,
+    allows_emptyings: bool,
 }
 
 /// Maps a sequence to a transaction's id and low water mark.
@@ -118,6 +119,11 @@ impl Capture {
         self.state.lock().sequence
     }
 
+    /// Lets later write sets empty a class in one operation.
+    pub fn allow_emptyings(&self) {
+        self.state.lock().allows_emptyings = true;
+    }
+
     /// Lets later write sets carry patches of large records.
     pub fn allow_patches(&self) {
         self.state.lock().allows_patches = true;
@@ -155,6 +161,10 @@ impl CommitPath for Capture {
             Some(numbering) => numbering(sequence),
             None => (TransactionId { origin, sequence }, low_water.clamp(1, sequence)),
         }
+    }
+
+    fn may_send_emptyings(&self) -> bool {
+        self.state.lock().allows_emptyings
     }
 
     fn may_send_patches(&self) -> bool {

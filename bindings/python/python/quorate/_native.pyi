@@ -392,6 +392,8 @@ class Transaction:
         """Raises an integer field to a number if it is less, without reading it: as `add`."""
     def delete(self, row: Row) -> None:
         """Deletes a record. This row can still be read; its other rows raise `GoneError`."""
+    def _delete_all(self, name: str) -> None:
+        """Deletes all records of a class, without making their rows."""
     def sql(self, statement: str, parameters: Parameters | None = None) -> Result:
         """Runs a query, INSERT, UPDATE or DELETE in this transaction, and returns all its rows.
         SQL and objects see each other's writes. A statement that fails leaves the transaction

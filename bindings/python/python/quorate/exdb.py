@@ -611,9 +611,7 @@ class Connection(BaseConnection):
     def deleteAll(self, cls: str | Class) -> None:
         """Deletes all records of a class."""
         self._insert_new()
-        tx = self._transaction()
-        for row in list(tx.table(self._class(cls).name)):
-            self._waiting.delete(tx, row)
+        self._waiting.delete_all(self._transaction(), self._class(cls).name)
 
     def cursor(
         self,

@@ -19,6 +19,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use pyo3::prelude::*;
 use quorate::forks::locks::Mutex;
+use quorate::schema::ClassId;
 use quorate::{Handle, MultiplyHasher};
 
 use crate::errors::OrRaise;
@@ -91,6 +92,16 @@ impl Written {
         count
     }
 
+    /// Records the delete of all committed records of a class.
+    pub(crate) fn note_emptied(&self, class: ClassId) {
+        let mut records = self.records.lock();
+        records.insert(all_of(class), Newest::Deleted);
+        self.has_records.store(true, Ordering::Relaxed);
+        for group in &self.groups {
+            add(&group.writes, 1);
+        }
+    }
+
     /// A record's newest state, and the count at which it is current. The state is `None` if the
     /// record's rows are up to date.
     pub(super) fn newest(&self, record: Handle) -> (u32, Option<Newest>) {
@@ -98,7 +109,8 @@ impl Written {
             return (self.count(record), None);
         }
         let records = self.records.lock();
-        (self.count(record), records.get(&record).cloned())
+        let of_class = records.get(&all_of(record.class)).filter(|_| !record.is_provisional());
+        (self.count(record), of_class.or_else(|| records.get(&record)).cloned())
     }
 
     /// Shows the rows of a transaction the records that SQL has written.
@@ -131,6 +143,11 @@ fn add(count: &AtomicU32, by: u32) -> u32 {
     let now = count.load(Ordering::Relaxed).wrapping_add(by);
     count.store(now, Ordering::Relaxed);
     now
+}
+
+/// The key for all committed records of a class. It names no record itself.
+fn all_of(class: ClassId) -> Handle {
+    Handle::from_reference(class, Handle::NOTHING)
 }
 
 fn group_of(record: Handle) -> usize {

@@ -134,6 +134,9 @@ pub(super) fn run_in(
     watched.arm(py, None)?;
     let result =
         lender.detached(py, |tx| watched.execute(Some(tx), statement, given, inserts, None));
+    if let Some(class) = watched.session.take_emptied() {
+        lender.written.note_emptied(class);
+    }
     let shown = Written::follow(transaction, watched.session.take_touched());
     let outcome = watched.disarm(py, statement, result?)?;
     shown.map(|()| outcome)

@@ -8,6 +8,7 @@
 //! | patches | lacks it | lacks it | a whole record does as well |
 //! | schema features of 0.2 | lacks it | lacks it | their first use shuts older nodes out |
 //! | leases, pairs | is as it was | lacks it until a grant | they must outlast a node's failure |
+//! | emptyings | is as it was | lacks it | single deletes do as well, up to their limit |
 //! | early autoids | is as it was | has it | there is no older form to fall back on |
 //! | the default `now` | is as it was | has it, with a warning | it is used with a node down |
 //! | claims, turns, qualified votes | is as it was | has it | only connected peers matter |
@@ -28,7 +29,8 @@ use quorate_planted::plant;
 use super::Replica;
 use super::node::Node;
 use crate::capabilities::{
-    READS_AUTOIDS, READS_CLAIMS, READS_LEASES, READS_PATCHES, READS_QUALIFIED_VOTES, READS_TURNS,
+    READS_AUTOIDS, READS_CLAIMS, READS_EMPTYINGS, READS_LEASES, READS_PATCHES,
+    READS_QUALIFIED_VOTES, READS_TURNS,
 };
 
 /// The capabilities of the nodes that this process has met.
@@ -102,6 +104,11 @@ impl Replica {
     pub fn may_send_patches(&self) -> bool {
         let mut nodes = self.node.others().chain(self.node.being_removed());
         nodes.all(|id| self.node.peers.has(id, READS_PATCHES) == Some(true))
+    }
+
+    /// True if this node's write sets may empty a class in one operation.
+    pub fn may_send_emptyings(&self) -> bool {
+        self.node.unmet().next().is_none() && self.node.last_seen_without(READS_EMPTYINGS).is_none()
     }
 
     /// True if this node's write sets may reserve autoids.

@@ -296,11 +296,13 @@ impl Receiver {
             takes_changes,
             takes_calls,
             takes_ids,
+            takes_emptyings,
         } = found;
         self.leave_node();
         (self.classes, self.in_flight.node_takes_changes) = (admitted.classes, takes_changes);
         self.in_flight.node_takes_calls = takes_calls;
         self.node_takes_ids = takes_ids;
+        self.request_queue.state().node_takes_emptyings = takes_emptyings;
         let identify = FromGuest::Identify(self.request_queue.client_id.0).encode();
         let identified = if takes_ids { line.send(identify) } else { Ok(()) };
         if let Err(error) = identified.and_then(|()| self.watch.add(&mut line)) {

@@ -72,6 +72,7 @@ pub(super) struct State {
     at_loss: Vec<task::Waker>,
     pub(super) node: Option<NodeId>,
     pub(super) address: String,
+    pub(super) node_takes_emptyings: bool,
     /// Why the guest has no node, or the trouble that its node reports.
     pub(super) trouble: Option<String>,
     /// The guest has no node because its certificate is revoked.
@@ -329,6 +330,10 @@ impl Source for RequestQueue {
 impl CommitPath for RequestQueue {
     fn admit(&self, _: Access) -> Result<(), BeginError> {
         Ok(())
+    }
+
+    fn may_send_emptyings(&self) -> bool {
+        self.state().node_takes_emptyings
     }
 
     fn next_id(&self) -> (TransactionId, u64) {

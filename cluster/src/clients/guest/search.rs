@@ -12,8 +12,8 @@ use crate::error::RejectReason;
 use crate::transport::Line;
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Visit};
 use crate::wire::{
-    READS_CLIENT_IDS, READS_GUEST_CALLS, READS_GUEST_CHANGES, READS_GUEST_SCHEMA_CHANGES,
-    READS_GUESTS,
+    READS_CLIENT_IDS, READS_EMPTYINGS, READS_GUEST_CALLS, READS_GUEST_CHANGES,
+    READS_GUEST_SCHEMA_CHANGES, READS_GUESTS,
 };
 
 /// A node that admitted the guest, and is sending its image.
@@ -30,6 +30,8 @@ pub(super) struct Found {
     pub(super) takes_calls: bool,
     /// Whether it takes their ids and goodbyes.
     pub(super) takes_ids: bool,
+    /// Whether it takes write sets that empty a class.
+    pub(super) takes_emptyings: bool,
 }
 
 /// Tries `address`, then the others of the options. The error is that of `address`.
@@ -90,6 +92,7 @@ fn ask(
     let (node, takes_changes) = (client.node(), client.is_granted(READS_GUEST_CHANGES));
     let takes_calls = client.is_granted(READS_GUEST_CALLS);
     let takes_ids = client.is_granted(READS_CLIENT_IDS);
+    let takes_emptyings = client.is_granted(READS_EMPTYINGS);
     let line = client.into_line().map_err(GuestError::Io)?;
     Ok(Found {
         line,
@@ -100,6 +103,7 @@ fn ask(
         takes_changes,
         takes_calls,
         takes_ids,
+        takes_emptyings,
     })
 }
 

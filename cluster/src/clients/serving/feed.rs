@@ -6,7 +6,7 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use quorate_engine::{Index, Tap, TapEnd, Tapped};
+use quorate_engine::{Index, Tap, TapEnd, Tapped, WriteSet};
 use tracing::warn;
 
 use super::UNSENT_BYTES_MAX;
@@ -23,6 +23,9 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 pub(super) const TOO_OLD: &str = "its schema uses expiry rules or nocase, vector, prefix or \
     spatial indexes, which the guest's release cannot read. Upgrade the guest";
+
+const RELOADS: &str = "a guest must reload its data: a class was emptied, which its release \
+    cannot follow. Upgrade the guest";
 
 /// The data on its way to the guest.
 pub(super) struct Feed {
@@ -46,6 +49,12 @@ impl Feed {
                 None if host.applier.database().is_writer_busy() => break,
                 None => line.send(self.open(host)?.encode())?,
                 Some(Tapped::Piece(piece)) => line.send(FromNode::Piece(piece).encode())?,
+                Some(Tapped::Commit(_, write_set))
+                    if !host.knows_emptyings && WriteSet::has_emptying(&write_set) =>
+                {
+                    warn!(from = line.whence(), "{RELOADS}");
+                    self.tap = None;
+                }
                 Some(Tapped::Commit(index, write_set)) => {
                     reached = None;
                     line.send(FromNode::Commit(index, write_set).encode())?;

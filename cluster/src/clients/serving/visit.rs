@@ -20,8 +20,8 @@ use crate::rights::{Caller, UserRole};
 use crate::transport::Line;
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Standing, Visit, stored_names};
 use crate::wire::{
-    READS_DEFAULT_NOW, READS_GUEST_CHANGES, READS_GUEST_SCHEMA_CHANGES, READS_SCHEMA_FEATURES,
-    WANTS_BACKUP,
+    READS_DEFAULT_NOW, READS_EMPTYINGS, READS_GUEST_CHANGES, READS_GUEST_SCHEMA_CHANGES,
+    READS_SCHEMA_FEATURES, WANTS_BACKUP,
 };
 
 /// While commits flow the task looks for more after this long, so that the event loop need not wake
@@ -43,7 +43,7 @@ pub(crate) struct Arrival {
 }
 
 /// Tells whether a guest is still served.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Presence(Weak<()>);
 
 /// The node, as the service of one guest needs it.
@@ -62,6 +62,8 @@ pub(super) struct Host {
     pub(super) knows_default_now: bool,
     /// Whether it converts its copy for a schema change.
     pub(super) knows_schema_changes: bool,
+    /// Whether it reads write sets that empty a class.
+    pub(super) knows_emptyings: bool,
     pub(super) wants_backup: bool,
     _presence: Arc<()>,
 }
@@ -108,6 +110,7 @@ impl Server {
                 knows_schema_features: arrival.reads & READS_SCHEMA_FEATURES != 0,
                 knows_default_now: arrival.reads & READS_DEFAULT_NOW != 0,
                 knows_schema_changes: arrival.reads & READS_GUEST_SCHEMA_CHANGES != 0,
+                knows_emptyings: arrival.reads & READS_EMPTYINGS != 0,
                 wants_backup: arrival.reads & WANTS_BACKUP != 0,
                 _presence: held,
             };

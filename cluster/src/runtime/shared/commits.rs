@@ -245,6 +245,11 @@ impl CommitPath for Shared {
         self.all_read_patches.load(Ordering::Relaxed)
     }
 
+    fn may_send_emptyings(&self) -> bool {
+        self.all_read_emptyings.load(Ordering::Relaxed)
+            && !self.older_guests.lock().iter().any(|guest| guest.is_here())
+    }
+
     fn may_send_autoids(&self) -> bool {
         !self.has_older_node.load(Ordering::Relaxed)
     }

@@ -119,6 +119,10 @@ pub(crate) struct Shared {
     pub(super) limits: Limits,
     /// All nodes are known to read patches; see [`patches`](super::patches).
     pub(super) all_read_patches: AtomicBool,
+    /// The same for emptyings.
+    pub(super) all_read_emptyings: AtomicBool,
+    /// The guests that would have to reload their data after an emptying.
+    pub(super) older_guests: Mutex<Vec<crate::clients::serving::Presence>>,
     /// A node of the list is known not to read early autoids.
     pub(super) has_older_node: AtomicBool,
     /// The node led at the end of its last iteration.
@@ -197,6 +201,8 @@ impl Shared {
             itself: Weak::clone(itself),
             limits,
             all_read_patches: AtomicBool::new(false),
+            all_read_emptyings: AtomicBool::new(false),
+            older_guests: Mutex::default(),
             has_older_node: AtomicBool::new(false),
             is_leading: AtomicBool::new(false),
             excused_ms: AtomicU64::new(0),

@@ -47,7 +47,12 @@ fn works(guest: &Database, node: &Database) {
     expect_equal(guest, node);
 }
 
-fn send(mut stream: &TcpStream, kind: Kind, connection_epoch: u64, put: impl FnOnce(&mut Writer)) {
+pub(super) fn send(
+    mut stream: &TcpStream,
+    kind: Kind,
+    connection_epoch: u64,
+    put: impl FnOnce(&mut Writer),
+) {
     let mut frame = FrameWriter::new();
     put(frame.writer());
     for part in frame.finish(kind, Stamp { connection_epoch, ..Stamp::default() }).unwrap() {
@@ -55,7 +60,7 @@ fn send(mut stream: &TcpStream, kind: Kind, connection_epoch: u64, put: impl FnO
     }
 }
 
-fn receive(mut stream: &TcpStream) -> Vec<u8> {
+pub(super) fn receive(mut stream: &TcpStream) -> Vec<u8> {
     let (mut incoming, mut byte) = (Incoming::new(), [0]);
     loop {
         if let Some((_, payload)) = incoming.next_frame(1 << 16).unwrap() {

@@ -103,10 +103,20 @@ impl Region {
         !self.rubble.is_empty()
     }
 
-    /// Retires about `objects` objects of dropped tables and indexes.
-    pub(crate) fn clear_rubble(&mut self, objects: usize) {
-        self.rubble.clear(&mut self.space, objects);
+    /// See [`Rubble::clear`](crate::rubble::Rubble::clear).
+    pub(crate) fn clear_rubble(&mut self, objects: usize, live: &[u64]) -> bool {
+        self.rubble.clear(&mut self.space, objects, live)
     }
+
+    /// See [`Rubble::trickle`](crate::rubble::Rubble::trickle).
+    pub(crate) fn trickle_rubble(&mut self, live: &[u64]) -> usize {
+        self.rubble.trickle(&mut self.space, live)
+    }
+}
+
+/// The roots of all parts of one table.
+pub(super) fn pieces_of(space: &mut Space, table: Table, indexes: &[Index]) -> Vec<Piece> {
+    unused(space, (&[Table { first_index: 0, ..table }], indexes), |_, _| false)
 }
 
 /// The roots of all parts that are not used any more.

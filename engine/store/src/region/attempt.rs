@@ -6,6 +6,7 @@
 //! roots return, and the copies are freed.
 
 use super::{Index, Region, Table};
+use crate::reader::Reader;
 
 /// A longer image has an object of its own, whose size is known.
 const SHORT_BYTES: u64 = 4096;
@@ -53,6 +54,12 @@ impl Region {
     /// Makes sure that later changes find this much memory.
     pub fn ensure_headroom(&mut self, bytes: u64) -> bool {
         self.space.ensure_headroom(bytes)
+    }
+
+    /// A reader of the tables as they were before the attempt.
+    pub fn before_attempt(&self) -> Reader<'_> {
+        let saved = self.saved.as_ref().expect("an attempt was begun");
+        Reader::new(self.space.segment(), &saved.tables, &saved.indexes, self.seed)
     }
 
     /// Ends the attempt with its changes.

@@ -40,6 +40,14 @@ class WaitingKeys(dict[Any, tuple[Any, dict[str, Any]]]):
             self.pop(tx.handle(row), None)
             self._retry(tx)
 
+    def delete_all(self, tx: _native.Transaction, name: str) -> None:
+        """Deletes all records of a class."""
+        if self:
+            for handle in [it for it in map(tx.handle, tx.table(name)) if it in self]:
+                del self[handle]
+        tx._delete_all(name)
+        self._retry(tx)
+
     def write(self, tx: _native.Transaction) -> None:
         """Writes all waiting values, or raises ``UniqueViolation`` and keeps them."""
         if self:
