@@ -8,6 +8,8 @@ use std::{
     path::{Component, Path},
 };
 
+use quorate_forks::limits;
+
 use crate::pages::physical_bytes;
 
 /// The memory that this process may take, in bytes; none if the system does not tell.
@@ -106,20 +108,7 @@ fn unescaped(path: &str) -> String {
 /// True if memory that is promised to this process counts against a limit, or is locked, before it
 /// is used. A program may change that at any time.
 pub(crate) fn counts_promises() -> bool {
-    #[cfg(all(target_os = "linux", not(miri)))]
-    {
-        use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit};
-        /// Some libraries lock a few pages for their keys.
-        const FEW_BYTES: u64 = 1 << 20;
-        let is_limited = |it| getrlimit(it).is_ok_and(|(soft, _)| soft != RLIM_INFINITY);
-        let locked_bytes = || bytes_in(&fs::read_to_string("/proc/self/status").ok()?, "VmLck:");
-        is_limited(Resource::RLIMIT_DATA)
-            || is_limited(Resource::RLIMIT_AS)
-            || locked_bytes().is_none_or(|bytes| bytes > FEW_BYTES)
-            || never_overcommits()
-    }
-    #[cfg(not(all(target_os = "linux", not(miri))))]
-    false
+    limits::limit_bytes().is_some() || limits::locks_memory() || !cfg!(miri) && never_overcommits()
 }
 
 /// True if the system promises no more memory than it has.
