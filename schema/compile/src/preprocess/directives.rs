@@ -37,6 +37,8 @@ pub(super) struct Reader<'f> {
     pub(super) definitions: HashMap<Rc<str>, Rc<Macro>>,
     /// For each file its first macro, usually the include guard.
     pub(super) first_macros: HashMap<usize, Rc<str>>,
+    /// The files and lines of the enums under more than an include guard, which C may not see.
+    pub(super) conditional_enums: HashSet<(usize, usize)>,
     /// The schema's parser accepts the text, and passes over each `#elif`.
     ignores_elif: bool,
     has_skipped_files: bool,
@@ -67,6 +69,7 @@ impl<'f> Reader<'f> {
             has_c: false,
             warnings: Vec::new(),
             first_macros: HashMap::new(),
+            conditional_enums: HashSet::new(),
             ignores_elif,
             has_skipped_files: false,
             known_undefined: HashSet::new(),
@@ -103,6 +106,8 @@ impl<'f> Reader<'f> {
             let start = line.iter().position(|token| token.is("#")).unwrap_or(line.len());
             if counts {
                 unexpanded.extend_from_slice(&line[..start]);
+                let enums = line.iter().filter(|it| open.len() > 1 && it.is("enum"));
+                self.conditional_enums.extend(enums.map(|it| (it.origin.file, it.origin.line)));
             }
             if start < line.len() || tokens.peek().is_none() {
                 let expanded = self.expanded(&std::mem::take(&mut unexpanded))?;

@@ -79,7 +79,8 @@ impl Reader<'_> {
             let position = found.parameters.iter().flatten().position(|it| *it == part.text);
             let mut tokens = vec![part.clone()];
             if let Some(argument) = position.map(|position| &arguments[position]) {
-                (0..=argument.len()).try_for_each(|_| self.spend(name, 0))?;
+                self.spend(name, 0)?;
+                argument.iter().try_for_each(|(it, _)| self.spend(name, it.text.len()))?;
                 tokens = argument.iter().map(|(token, _)| token.clone()).collect();
                 if is_quoted {
                     let text = spelled(&tokens).replace('\\', "\\\\").replace('"', "\\\"");

@@ -96,7 +96,9 @@ struct Fault {
 
 impl Fault {
     fn at(token: &Token, message: impl Into<String>) -> Fault {
-        Fault { origin: token.origin, message: message.into() }
+        // Many members of an enum may keep a copy.
+        let message = message.into().chars().take(MESSAGE_CHARS_MAX + 1).collect();
+        Fault { origin: token.origin, message }
     }
 }
 
@@ -192,6 +194,15 @@ fn attempt<T>(
     let mut warnings = Vec::new();
     let mut folder = Folder::new(scope, &mut warnings);
     folder.fold(tokens).map_err(|fault| vec![fault])?;
+    // The dialect rewrites these words only before a `<`, which their macro used to hide.
+    let ends = reader.definitions.values().filter_map(|it| it.body.last());
+    let hidden = ends.filter(|it| it.is("hash") || it.is("char")).min_by_key(|it| it.origin.line);
+    if let Some(word) = hidden.filter(|_| is_accepted && folder.has_new_values) {
+        let why = "a leading zero in a default is read as decimal, because expanding this macro \
+                   could change the stored schema. Write defaults in decimal";
+        reader.warnings.push(Fault::at(word, why));
+        return Ok(None);
+    }
     let is_new = !is_accepted && (folder.has_expressions || reader.has_new_directives);
     let made = (is_new || folder.has_new_values).then(|| {
         let (text, origins) = written(&folder.out);
@@ -210,7 +221,8 @@ fn shared_enums(reader: &Reader<'_>, folder: &Folder<'_>) -> Vec<SharedEnum> {
         // A released application may define a macro with a value itself, and lack the header.
         let is_guard = reader.definitions.get(guard)?.body.is_empty() || guard.ends_with("_H");
         let is_shared = word.is("enum")
-            && (is_guard || reader.has_c)
+            && (is_guard && !reader.conditional_enums.contains(&(file, word.origin.line))
+                || reader.has_c)
             && headers::is_header(&reader.paths[file])
             && !body.iter().any(|it| folder.scope.unlike_c.contains_key(&it.text));
         is_shared.then(|| SharedEnum {

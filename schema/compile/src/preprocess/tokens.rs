@@ -138,7 +138,7 @@ fn blank_length(text: &str) -> Option<usize> {
         return comment.find("*/").map(|end| end + 4);
     }
     if let Some(after) = text.strip_prefix('\\') {
-        let next_line = after.trim_start_matches([' ', '\t', '\r']).strip_prefix('\n')?;
+        let next_line = after.strip_prefix('\r').unwrap_or(after).strip_prefix('\n')?;
         return Some(text.len() - next_line.len());
     }
     let spaces = length_while(text, |next| next.is_whitespace() && next != '\n');
