@@ -151,16 +151,18 @@ impl Space {
         self.huge_units = u32::try_from(end / UNIT_BYTES).unwrap_or(u32::MAX);
     }
 
-    /// Goes on in a copy of its shared memory. The old file, which it leaves to its readers, never
-    /// changes again. False if the system refuses; nothing has changed then.
-    pub(crate) fn leave_memory(&mut self) -> bool {
+    /// The memory for [`Space::leave_memory`]; none if the system refuses.
+    pub(crate) fn other_memory(&self) -> Option<(Segment, u32)> {
         let present = bytes_in(self.segment.units());
         let least = bytes_in(self.slab.opened_units()).next_multiple_of(STEP_BYTES).min(present);
-        let new = |bytes| Segment::reserve(bytes, true);
-        let Some((segment, opened)) = self.successor(least, present, new) else { return false };
+        self.successor(least, present, |bytes| Segment::reserve(bytes, true))
+    }
+
+    /// Goes on in a copy of its shared memory. The old file, which it leaves to its readers, never
+    /// changes again.
+    pub(crate) fn leave_memory(&mut self, (segment, opened): (Segment, u32)) {
         let old = self.move_to(segment, opened);
         self.copy_from(&old);
-        true
     }
 }
 

@@ -394,9 +394,11 @@ impl<M> Writer<M> {
             return;
         }
         let spaces = self.regions.iter_mut().map(|region| region.space_mut());
-        if !spaces.chain([&mut exhibit.roots]).all(Space::leave_memory) {
-            return; // some of the old files still change, so the pins go on counting
-        }
+        let spaces = spaces.chain([&mut exhibit.roots]);
+        let moves: Option<Vec<_>> =
+            spaces.map(|space| Some((space.other_memory()?, space))).collect();
+        let Some(moves) = moves else { return }; // the pins go on counting
+        moves.into_iter().for_each(|(memory, space)| space.leave_memory(memory));
         let own = pinned.into_iter().filter(|word| exhibit.number_of(*word).is_some()).collect();
         exhibit.left.push((own, bytes));
         // Workers read all these versions in the old files, the newest too until there is another.
