@@ -85,7 +85,7 @@ impl Generation {
     }
 
     /// True if a key in `range` was written in it after `snapshot`.
-    pub(super) fn range_written_after(&self, range: &RangeRead, snapshot: Index) -> bool {
+    pub(crate) fn range_written_after(&self, range: &RangeRead, snapshot: Index) -> bool {
         let (low, high) = ((range.index, range.low), (range.index, range.high));
         let first = self.ordered.partition_point(|(key, _)| *key < low);
         let inside = self.ordered[first..].iter().take_while(|(key, _)| *key <= high);

@@ -145,6 +145,13 @@ impl ImageStream {
         stream
     }
 
+    /// True if its history has the emptying of a class.
+    #[doc(hidden)]
+    pub fn has_emptying(&self) -> bool {
+        let any = &crate::certify::ages::ANY_EMPTYING;
+        self.history.generations.iter().any(|it| it.range_written_after(any, Index(0)))
+    }
+
     /// The same image without the certifier's history. Where it is installed, transactions that
     /// began before it end with `SnapshotTooOld` if they write.
     #[must_use]

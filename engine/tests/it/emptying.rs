@@ -274,3 +274,12 @@ mod slow {
         });
     }
 }
+
+#[test]
+fn an_image_tells_whether_its_history_has_an_emptying() {
+    let (db, _path) = filled(INDEXES[0], true);
+    assert!(!db.applier().image_stream().has_emptying());
+    write(&db, |tx| delete_each(tx, "B", 1));
+    assert!(db.applier().image_stream().has_emptying());
+    assert!(!db.applier().image_stream().without_history().has_emptying());
+}

@@ -150,7 +150,13 @@ impl Member {
         if self.puts_off_image(node, to) {
             return;
         }
-        let stream = node.applier.image_stream();
+        let mut stream = node.applier.image_stream();
+        // As a leader, an older release would overlook the conflicts with an emptying.
+        if stream.has_emptying()
+            && node.linked_without(crate::capabilities::READS_EMPTYINGS).is_some()
+        {
+            stream = stream.without_history();
+        }
         let last = self.applied_entry;
         let head = self.image_head(node);
         debug_assert_ne!(to, node.identity(), "a node sends an image to itself");
