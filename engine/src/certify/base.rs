@@ -382,6 +382,7 @@ mod tests {
             adders: Vec::new(),
             ages: crate::certify::Ages::default(),
             emptied: Vec::new(),
+            growth_bytes: 0,
             byte_delta: 0,
         }
     }

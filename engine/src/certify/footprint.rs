@@ -61,6 +61,8 @@ pub struct Footprint {
     /// Checked against emptyings: the records updated, deleted and added to.
     pub(crate) ages: Ages,
     pub(crate) emptied: Vec<Emptying>,
+    /// Roughly the memory that it takes while readers keep what it replaces.
+    pub(crate) growth_bytes: u64,
 }
 
 impl Footprint {
@@ -76,6 +78,7 @@ impl Footprint {
             adders: Vec::new(),
             ages: Ages::default(),
             emptied: Vec::new(),
+            growth_bytes: 0,
             byte_delta: 0,
         }
     }

@@ -262,6 +262,7 @@ pub(super) mod tests {
             adders: Vec::new(),
             ages: crate::certify::Ages::default(),
             emptied: Vec::new(),
+            growth_bytes: 0,
             byte_delta: 0,
         }
     }

@@ -29,6 +29,7 @@ pub struct Tail {
     entries: VecDeque<(Index, Entry)>,
     /// The sum of all entries' deltas.
     byte_delta: i128,
+    growth_bytes: u64,
     points: Points,
     ordered: BTreeMap<(IndexId, KeyPrefix), Index>,
     /// The outcome of each id, with the log index of the entry that settled it.
@@ -56,6 +57,7 @@ enum Entry {
 struct Writes {
     id: TransactionId,
     byte_delta: i64,
+    growth_bytes: u64,
     points: SmallVec<[u64; 3]>,
     ages: Ages,
     ordered: Vec<(IndexId, KeyPrefix)>,
@@ -74,6 +76,7 @@ impl Tail {
             next,
             entries: VecDeque::new(),
             byte_delta: 0,
+            growth_bytes: 0,
             points: Points::default(),
             ordered: BTreeMap::new(),
             known: HashMap::default(),
@@ -118,8 +121,10 @@ impl Tail {
         self.commit(index, footprint.id, footprint.low_water);
         self.byte_delta += i128::from(footprint.byte_delta);
         let (id, byte_delta, ordered) = (footprint.id, footprint.byte_delta, &footprint.ordered);
-        let ages = footprint.ages.clone();
-        let writes = Writes { id, byte_delta, points, ages, ordered: ordered.clone() };
+        let (ages, growth_bytes) = (footprint.ages.clone(), footprint.growth_bytes);
+        self.growth_bytes += growth_bytes;
+        let writes =
+            Writes { id, byte_delta, growth_bytes, points, ages, ordered: ordered.clone() };
         self.entries.push_back((index, Entry::Transaction(writes)));
         self.assert_invariants();
     }
@@ -223,6 +228,7 @@ impl Tail {
             }
         }
         self.byte_delta -= i128::from(writes.byte_delta);
+        self.growth_bytes -= writes.growth_bytes;
     }
 
     /// The outcome of a transaction according to the tail alone. Committed here means that it has
@@ -252,6 +258,11 @@ impl Tail {
             Some(keys) => written.max(self.last_in_range(&keys)),
             None => written,
         }
+    }
+
+    /// Roughly the memory that its write sets will take.
+    pub(crate) fn growth_bytes(&self) -> u64 {
+        self.growth_bytes
     }
 
     /// No emptying is newer than this.
@@ -346,6 +357,7 @@ mod tests {
             adders: Vec::new(),
             ages: Ages::default(),
             emptied: Vec::new(),
+            growth_bytes: 0,
             byte_delta,
         }
     }

@@ -250,6 +250,12 @@ impl<'a> WriteSet<'a> {
             || self.empties(class)
     }
 
+    /// Roughly the memory that it takes.
+    pub(crate) fn growth_bytes(&self) -> u64 {
+        // A hostile delta must not overflow a sum.
+        self.encoded_bytes.max(self.byte_delta.clamp(0, 1 << 40).unsigned_abs())
+    }
+
     /// True if it reserves autoids. It does nothing else then.
     pub(crate) fn is_reservation(&self) -> bool {
         self.counters.iter().any(|counter| counter.reserved > 0)
@@ -274,6 +280,7 @@ impl<'a> WriteSet<'a> {
             byte_delta: self.byte_delta,
             ages: Ages::default(),
             emptied: Vec::new(),
+            growth_bytes: self.growth_bytes(),
         };
         let mut shrunk = None;
         for change in self.changes.iter() {

@@ -26,8 +26,7 @@ impl Writer {
         tail: &Tail,
         write_set: &WriteSet<'_>,
     ) -> Result<(), Refusal> {
-        let tail_bytes = u64::try_from(tail.byte_delta_after(self.root.index)).unwrap_or(0);
-        let headroom_bytes = headroom_bytes(write_set) + tail_bytes;
+        let headroom_bytes = headroom_bytes(write_set) + tail.growth_bytes();
         if self.ensure_worst_case(REPLICATED, write_set, headroom_bytes) {
             return Ok(());
         }
@@ -93,7 +92,7 @@ impl Writer {
             (self.store.region_mut(REPLICATED), self.room.reserved_bytes());
         if region.memory().used_bytes <= reserved_bytes / 2 {
             region.raise_limit(
-                reserved_bytes.saturating_add(growth_bytes(write_set).saturating_mul(2)),
+                reserved_bytes.saturating_add(write_set.growth_bytes().saturating_mul(2)),
             );
         }
     }
@@ -114,7 +113,7 @@ impl Writer {
             REPLICATED => (self.root.used_bytes, self.allowed_bytes()),
             _ => (self.root.used_local_bytes, self.room.allowed_local_bytes()),
         };
-        let bytes = growth_bytes(write_set);
+        let bytes = write_set.growth_bytes();
         let needed_bytes = bytes.min(allowed_bytes.checked_sub(used_bytes).unwrap_or(bytes));
         Err(Refusal::SegmentFull { used_bytes, needed_bytes, allowed_bytes })
     }
@@ -226,11 +225,6 @@ fn reserve_points(dictionary: &Dictionary, write_set: &WriteSet<'_>) -> Result<V
     let mut reserve = Vec::new();
     reserve.try_reserve_exact(points * POINT_BYTES).map_err(|_| Malformed::NO_MEMORY)?;
     Ok(std::hint::black_box(reserve)) // or the compiler would remove the allocation
-}
-
-/// Roughly the memory that a write set takes.
-fn growth_bytes(write_set: &WriteSet<'_>) -> u64 {
-    write_set.encoded_bytes.max(write_set.byte_delta.max(0).unsigned_abs())
 }
 
 /// A write set up to this length frees no dropped tables before it is applied.

@@ -48,7 +48,7 @@ pub(crate) enum Values {
 }
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Rubble {
     /// Pieces by the first version that cannot see them. No list is empty.
     heaps: Vec<(u64, Vec<Piece>)>,
@@ -64,15 +64,6 @@ impl Rubble {
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
         self.heaps.is_empty()
-    }
-
-    pub(crate) fn heaps(&self) -> usize {
-        self.heaps.len()
-    }
-
-    /// Forgets the pieces that were added since it had this many heaps.
-    pub(crate) fn truncate(&mut self, heaps: usize) {
-        self.heaps.truncate(heaps);
     }
 
     /// Adds pieces that no version from `death` on can see.

@@ -7,6 +7,7 @@
 
 use super::{Index, Region, Table};
 use crate::reader::Reader;
+use crate::rubble::Rubble;
 
 /// A longer image has an object of its own, whose size is known.
 const SHORT_BYTES: u64 = 4096;
@@ -16,7 +17,7 @@ const SHORT_BYTES: u64 = 4096;
 pub(super) struct Saved {
     tables: Vec<Table>,
     indexes: Vec<Index>,
-    rubble_heaps: usize,
+    rubble: Rubble,
 }
 
 impl Region {
@@ -27,7 +28,7 @@ impl Region {
         self.saved = Some(Box::new(Saved {
             tables: self.tables.to_vec(),
             indexes: self.indexes.to_vec(),
-            rubble_heaps: self.rubble.heaps(),
+            rubble: self.rubble.clone(),
         }));
     }
 
@@ -73,7 +74,7 @@ impl Region {
         let saved = self.saved.take().expect("an attempt was begun");
         saved.tables.into_iter().enumerate().for_each(|(at, table)| self.tables[at] = table);
         saved.indexes.into_iter().enumerate().for_each(|(at, index)| self.indexes[at] = index);
-        self.rubble.truncate(saved.rubble_heaps);
+        self.rubble = saved.rubble;
         self.space.abandon_attempt();
     }
 }

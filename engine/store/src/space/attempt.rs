@@ -12,6 +12,8 @@ use crate::segment::{Address, UNIT_BYTES};
 pub(super) struct Attempt {
     /// The places that it has taken and not given back, with their units.
     taken: HashMap<u32, u32>,
+    /// Empty, with room for all of `taken`: an attempt is abandoned when memory is short.
+    sorted: Vec<(u32, u32)>,
     /// The unused places of older runs that it has given up. The saved roots still own them.
     given_up: Vec<(Address, u32)>,
     /// The space's figures from before.
@@ -42,6 +44,7 @@ impl Space {
     pub(crate) fn begin_attempt(&mut self) {
         self.attempt = Some(Box::new(Attempt {
             taken: HashMap::new(),
+            sorted: Vec::new(),
             given_up: Vec::new(),
             fresh_units: self.slab.fresh_units(),
             retired_count: self.retired.len(),
@@ -59,8 +62,10 @@ impl Space {
     /// Makes room in the lists that the next step adds to. False if the allocator refuses.
     pub(crate) fn reserve_lists(&mut self) -> bool {
         const OBJECTS: usize = 256;
-        self.attempt.as_mut().is_none_or(|attempt| attempt.taken.try_reserve(OBJECTS).is_ok())
-            && self.retired.try_reserve(OBJECTS).is_ok()
+        self.attempt.as_mut().is_none_or(|attempt| {
+            attempt.taken.try_reserve(OBJECTS).is_ok()
+                && attempt.sorted.try_reserve(attempt.taken.len() + OBJECTS).is_ok()
+        }) && self.retired.try_reserve(OBJECTS).is_ok()
     }
 
     /// Makes sure that later changes find `bytes`. Free places will do if the attempt has used no
@@ -84,7 +89,8 @@ impl Space {
         self.retired_units = attempt.retired_units;
         self.new_retired_units = attempt.new_retired_units;
         // The next attempt then gets its places in ascending order, as from fresh memory.
-        let mut taken = Vec::from_iter(attempt.taken);
+        let mut taken = attempt.sorted;
+        taken.extend(attempt.taken);
         taken.sort_unstable();
         taken.into_iter().rev().for_each(|(at, units)| self.free(Address(at), units));
     }
