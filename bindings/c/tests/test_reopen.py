@@ -35,6 +35,12 @@ def test_fill_empty_fill_and_reopen_within_64_mib(program: Path, tmp_path: Path)
     assert run(program, "v", 64, *steps, cwd=tmp_path).split() == ["0", FULL, "0", FULL, FULL]
 
 
+def test_a_node_restarts_after_it_was_emptied_and_filled(program: Path, tmp_path: Path) -> None:
+    command = program, "v", 80, f"node={free_address()}", "open"
+    run(*command, *"fill empty fill close".split(), cwd=tmp_path)
+    assert run(*command, cwd=tmp_path).split() == [FULL]
+
+
 # Under 92 and 156 MiB, one or two arenas of glibc would take the last addresses.
 @pytest.mark.parametrize("limit", ["v 92", "v 128", "v 156", "d 24"])
 def test_from_the_log(program: Path, tmp_path: Path, limit: str) -> None:

@@ -731,6 +731,12 @@ pub enum ClusterError {
         /// The owner's error, or why it did not answer.
         why: String,
     },
+    /// The node could not apply its log at its start or in `recover`. The log is intact.
+    #[error(
+        "this node has stopped: it ran out of memory while applying its log. Raise the memory \
+         limit, `ulimit -v` or `ulimit -d`, then start it again"
+    )]
+    Memory,
 }
 
 impl ClusterError {

@@ -240,7 +240,9 @@ impl OpenError {
     pub fn is_no_memory(&self) -> bool {
         match self {
             Self::Database(quorate_engine::OpenError::Memory { .. })
-            | Self::Cluster(ClusterError::Image(quorate_engine::ImageError::Memory)) => true,
+            | Self::Cluster(
+                ClusterError::Memory | ClusterError::Image(quorate_engine::ImageError::Memory),
+            ) => true,
             Self::Durable(error) => error.is_no_memory(),
             Self::Restore(error) => error.is_no_memory(),
             Self::Io { source, .. } => source.kind() == io::ErrorKind::OutOfMemory,

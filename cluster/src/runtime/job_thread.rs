@@ -106,6 +106,10 @@ impl Runtime {
 
     /// Lends the engine to the next thread that waits for it, unless it is lent.
     pub(super) fn serve_borrowers(&mut self, now: Ticks) {
+        // A lack of memory has no time limit, and their work may be what ends it.
+        if self.replica.is_paused() {
+            self.job_thread.borrowers.drain(..).for_each(|(_, is_lent)| is_lent.fill(false));
+        }
         while !self.replica.is_working()
             && let Some((effort_us, slot)) = self.job_thread.borrowers.pop_front()
         {

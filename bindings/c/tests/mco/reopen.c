@@ -93,14 +93,9 @@ static uint4 count(void) {
 }
 
 static void empty(void) {
-    Tiny tiny;
-    for (uint4 id = 0, end = count(); id < end; OK(mco_trans_commit(t))) {
-        OK(mco_trans_start(db, MCO_READ_WRITE, MCO_TRANS_FOREGROUND, &t));
-        do {
-            OK(Tiny_by_id_find(t, id, &tiny));
-            OK(Tiny_delete(&tiny));
-        } while (++id % BATCH);
-    }
+    OK(mco_trans_start(db, MCO_READ_WRITE, MCO_TRANS_FOREGROUND, &t));
+    OK(Tiny_delete_all(t));
+    OK(mco_trans_commit(t));
 }
 
 static void step(const char *name) {

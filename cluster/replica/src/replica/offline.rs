@@ -68,10 +68,10 @@ fn apply_item(
 ) -> Result<(), Malformed> {
     let index = Index(applier.applied().0 + 1);
     match item {
-        Item::Transaction(bytes) => applier.apply(index, bytes)?,
+        Item::Transaction(bytes) => retrying(applier, || applier.apply(index, bytes))?,
         Item::Calls { time_ms, lines, write_set } => {
             let settled: Vec<_> = lines.iter().map(Line::settled).collect();
-            applier.apply_batch(index, write_set, &settled)?;
+            retrying(applier, || applier.apply_batch(index, write_set, &settled))?;
             head.time_ms = time_ms;
         }
         Item::Stopped(identity) | Item::Departed(identity) => {
@@ -110,6 +110,17 @@ fn apply_item(
         }
     }
     Ok(())
+}
+
+/// The published version may keep the memory that earlier items of the window have freed.
+fn retrying(applier: &Applier, apply: impl Fn() -> Result<(), Malformed>) -> Result<(), Malformed> {
+    match apply() {
+        Err(error) if error.is_no_memory() => {
+            applier.publish();
+            apply()
+        }
+        applied => applied,
+    }
 }
 
 fn malformed(what: &'static str) -> Malformed {

@@ -335,6 +335,11 @@ impl Replica {
         reasons
     }
 
+    /// True while the engine is idle between two tries for memory. It counts as working.
+    pub fn is_paused(&self) -> bool {
+        self.node.applier.pause_end().is_some()
+    }
+
     /// The warning of a node that waits for memory.
     pub fn memory_warning(&self) -> Option<Warning> {
         let is_short = matches!(&self.stage, Stage::Member(member) if member.is_out_of_memory());

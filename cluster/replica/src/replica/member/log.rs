@@ -163,13 +163,22 @@ impl Member {
         let upkeep_us = node.applier.upkeep_us();
         let mut applying = Applying { early, finished, done, upkeep_us, job: None };
         let before = (node.counters.applied, node.applier.applied());
-        let mut lacks_memory = false;
+        let (mut lacks_memory, mut retried) = (false, None);
         while self.applied_entry < upto && applying.job.is_none() {
             let entry = self.core.entry(self.applied_entry.next()).cloned();
             let entry = entry.expect("the log holds the committed entries");
             assert_eq!(entry.index, self.applied_entry.next(), "entries are applied in order");
             if let Err(malformed) = self.apply_entry(node, &entry, &mut applying) {
                 lacks_memory = malformed.is_no_memory() && node.applier.takes_jobs();
+                let applied = node.applier.applied();
+                // A node that cannot wait, as at its start, still frees old versions once.
+                if malformed.is_no_memory()
+                    && !lacks_memory
+                    && retried.replace(applied) != Some(applied)
+                {
+                    node.applier.publish();
+                    continue;
+                }
                 if !lacks_memory {
                     return self.fail(malformed);
                 }
@@ -384,7 +393,10 @@ impl Member {
 
     /// Ends the node on a window that it cannot apply, before its state differs from the others'.
     pub(super) fn fail(&mut self, malformed: Malformed) {
-        self.end = Some(Err(ClusterError::CorruptWindow { what: malformed.what }));
+        self.end = Some(Err(match malformed.is_no_memory() {
+            true => ClusterError::Memory,
+            false => ClusterError::CorruptWindow { what: malformed.what },
+        }));
     }
 
     fn compact(&mut self, node: &mut Node) {
