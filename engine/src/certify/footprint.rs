@@ -112,10 +112,14 @@ pub struct ReadSet {
 
 /// The shortest encoding of one range, in bytes.
 const RANGE_BYTES: usize = 4 + 16 + 16;
+/// Room for a few records with their keys and ages.
+const FIRST_POINTS: usize = 16;
 /// From so many points or ranges on, a read set looks for repetitions before it grows.
 const LARGE_READS: usize = 1 << 16;
 
 impl ReadSet {
+    pub(crate) const NONE: ReadSet = ReadSet { points: Vec::new(), ranges: Vec::new() };
+
     /// True if nothing was read.
     pub fn is_empty(&self) -> bool {
         self.points.is_empty() && self.ranges.is_empty()
@@ -128,7 +132,11 @@ impl ReadSet {
 
     pub(crate) fn point(&mut self, point: u64) {
         if self.points.last() != Some(&point) {
-            if self.points.len() == self.points.capacity() && self.points.len() >= LARGE_READS {
+            if self.points.capacity() == 0 {
+                self.points = Vec::with_capacity(FIRST_POINTS);
+            } else if self.points.len() == self.points.capacity()
+                && self.points.len() >= LARGE_READS
+            {
                 self.make_room();
             }
             self.points.push(point);

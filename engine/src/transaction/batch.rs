@@ -102,15 +102,15 @@ impl<'a> Batch<'a> {
         if state.overlay.is_empty() {
             // No write set will carry the dependencies, so they become reads.
             for target in &state.overlay.dependencies {
-                state.reads.point(target.point(&mut state.found));
+                let point = target.point(state.reads.found());
+                state.reads.replicated.point(point);
             }
         }
-        state.read_ages();
+        state.reads.add_ages();
         state.reads.normalise();
-        state.local_reads.normalise();
-        if !state.local_reads.is_empty() {
+        if !state.reads.local.is_empty() {
             let writer = shared.writer.lock();
-            let checked = writer.check_local_reads(&root, &state.local_reads);
+            let checked = writer.check_local_reads(&root, &state.reads.local);
             checked.map_err(Refusal::into_commit_error)?;
         }
         expect_at_most(state.reads_bytes(), MAX_READS_BYTES)?;
@@ -133,7 +133,7 @@ impl<'a> Batch<'a> {
             snapshot,
             isolation: Isolation::Serializable,
             write_set: write_set.into(),
-            reads: state.reads,
+            reads: std::mem::take(&mut state.reads.replicated),
             attempts: 0,
             series: 0,
         })

@@ -209,7 +209,7 @@ impl Transaction<'_> {
             "a read-only transaction has writes"
         );
         debug_assert!(
-            self.is_certified() || self.state.borrow().reads.is_empty(),
+            self.is_certified() || self.state.borrow().reads.replicated.is_empty(),
             "reads that are not certified"
         );
         self.age.map_or(Ok(()), Age::check)?;
@@ -221,11 +221,10 @@ impl Transaction<'_> {
         let state = &mut *self.state.borrow_mut();
         if self.isolation == Isolation::Serializable {
             state.read_targets();
-            state.read_ages();
+            state.reads.add_ages();
         }
         if !self.may_leave_unsorted(state) {
             state.reads.normalise();
-            state.local_reads.normalise();
         }
         state.overlay.numbering.spend();
         Ok(())
@@ -253,7 +252,7 @@ impl Transaction<'_> {
     fn may_leave_unsorted(&self, state: &State) -> bool {
         self.shared.commit_path.is_none()
             && self.shared.attached.is_none()
-            && state.reads.ranges.len() + state.local_reads.ranges.len() <= 1
+            && state.reads.replicated.ranges.len() + state.reads.local.ranges.len() <= 1
             && state.reads_bytes() <= MAX_READS_BYTES
             && !self.dictionary.has_expiry()
     }
@@ -292,8 +291,8 @@ impl Transaction<'_> {
             dictionary: self.known.digest,
             local_index: self.snapshot.meta.local_index,
             retries: self.retries.get(),
-            reads: Cow::Borrowed(&state.reads),
-            local_reads: Cow::Borrowed(&state.local_reads),
+            reads: Cow::Borrowed(&state.reads.replicated),
+            local_reads: Cow::Borrowed(&state.reads.local),
             write_set: &draft.encode(),
         };
         hand_over(self.shared, &parcel, state.overlay.inserted_numbers(), options)
@@ -301,11 +300,11 @@ impl Transaction<'_> {
 
     /// Certifies the reads of local classes for a transaction on replicated classes.
     fn check_local_reads(&self, state: &State) -> Result<(), CommitError> {
-        if self.isolation != Isolation::Serializable || state.local_reads.is_empty() {
+        if self.isolation != Isolation::Serializable || state.reads.local.is_empty() {
             return Ok(());
         }
         let writer = self.shared.writer.lock();
-        let checked = writer.check_local_reads(&self.snapshot.meta, &state.local_reads);
+        let checked = writer.check_local_reads(&self.snapshot.meta, &state.reads.local);
         checked.map_err(Refusal::into_commit_error)
     }
 
@@ -327,9 +326,9 @@ impl Transaction<'_> {
             + draft.inserts.len()
             + draft.additions.len()
             + draft.listed.as_deref().map_or(0, Listed::entry_count);
-        let is_short = changes + state.reads.encoded_bytes() / 8 <= EARLY_USES_MAX;
+        let is_short = changes + state.reads.replicated.encoded_bytes() / 8 <= EARLY_USES_MAX;
         if self.retries.get().attempts == 0 && is_short {
-            self.abort_early(&mut draft, &state.reads)?;
+            self.abort_early(&mut draft, &state.reads.replicated)?;
         }
         Ok(draft.encode())
     }
@@ -342,7 +341,7 @@ impl Transaction<'_> {
     ) -> Result<CommitHandle, CommitError> {
         let shared = self.shared;
         let path = shared.commit_path.as_ref().expect(NOT_ALONE);
-        let (reads, numbers) = (state.reads.clone(), state.overlay.inserted_numbers());
+        let (reads, numbers) = (state.reads.replicated.clone(), state.overlay.inserted_numbers());
         // A large overlay goes before the write set is copied; a small one not before it is sent.
         let _state = (write_set.len() <= super::load::KEPT_BYTES).then_some(state);
         let (id, low_water) = path.next_id();
@@ -417,8 +416,8 @@ impl Transaction<'_> {
             write_set: draft.encode().into(),
             read: self.snapshot.meta,
             isolation: self.isolation,
-            reads: state.reads.clone(),
-            local_reads: state.local_reads.clone(),
+            reads: state.reads.replicated.clone(),
+            local_reads: state.reads.local.clone(),
         };
         let (applied, index) = shared.keep_writer(&submission.write_set, |writer| {
             let applied = writer.commit_local(self.dictionary(), &submission, shared);
@@ -443,7 +442,7 @@ pub(super) fn commit_alone(
     debug_assert_eq!(draft.kind, Kind::Replicated, "local classes have their own order");
     debug_assert!(shared.commit_path.is_none(), "the commit path would be bypassed");
     let pins = (std::mem::replace(snapshot, Pinned::Ended(draft.snapshot)), open_writer.take());
-    let reads = (&state.reads, &state.local_reads);
+    let reads = (&state.reads.replicated, &state.reads.local);
     let done = alone::commit(shared, dictionary, draft.write_set(dictionary), reads, pins);
     let (index, id, given) = done.map_err(Refusal::into_commit_error)?;
     let all = (options.acknowledge == Acknowledge::AllLive).then(|| vec![ALONE]);

@@ -15,6 +15,7 @@
 mod count;
 mod find;
 mod read;
+mod reads;
 
 mod insert;
 mod write;
@@ -76,7 +77,6 @@ pub(crate) use retry::RetryHistory;
 pub use savepoint::Savepoint;
 pub use search::{Matches, Search, SearchProgress};
 
-use crate::certify::Ages;
 use crate::clock::Age;
 use crate::database::Shared;
 use crate::dictionaries::Known;
@@ -86,6 +86,7 @@ use crate::store::{HeldSnapshot, PausedSnapshot, Root, Snapshot};
 use crate::write_set::Kind;
 use crate::{Access, Error, Index, Isolation, ReadSet};
 use overlay::Writes;
+use reads::LazyReads;
 
 /// One transaction. Dropping it rolls it back.
 ///
@@ -158,14 +159,7 @@ impl Deref for Pinned<'_> {
 #[derive(Debug, Default)]
 struct State {
     overlay: Writes,
-    /// The reads of replicated classes.
-    reads: ReadSet,
-    local_reads: ReadSet,
-    /// For a serializable transaction: the local records that new references led to.
-    /// See [`State::read_targets`].
-    local_targets: Vec<references::Dependency>,
-    /// The records that its reads have found, of both kinds of classes.
-    found: Ages,
+    reads: LazyReads,
 }
 
 impl<'c> Transaction<'c> {
@@ -305,28 +299,19 @@ impl State {
     /// write set on replicated classes says nothing about local classes.
     fn read_targets(&mut self) {
         if self.overlay.kind == Some(Kind::Replicated) {
-            for target in &self.local_targets {
-                self.local_reads.point(target.point(&mut self.found));
-            }
+            self.reads.read_targets();
         }
-    }
-
-    /// Completes the reads. An age of the other kind of classes is never written, and does no harm.
-    #[inline]
-    fn read_ages(&mut self) {
-        self.reads.add_ages(&self.found);
-        self.local_reads.add_ages(&self.found);
     }
 
     /// The size of both read sets in their encoding.
     #[inline]
     fn reads_bytes(&self) -> usize {
-        self.reads.encoded_bytes() + self.local_reads.encoded_bytes()
+        self.reads.replicated.encoded_bytes() + self.reads.local.encoded_bytes()
     }
 
     /// The read set that reads of `class` go to.
     fn reads_of(&mut self, class: &ClassDef) -> &mut ReadSet {
-        if class.local { &mut self.local_reads } else { &mut self.reads }
+        if class.local { &mut self.reads.local } else { &mut self.reads.replicated }
     }
 }
 

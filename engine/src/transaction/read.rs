@@ -214,7 +214,7 @@ impl<'c> Transaction<'c> {
         let state = &mut *self.state.borrow_mut();
         state.reads_of(class).point(point);
         if is_found {
-            state.found.note(class.id, handle.creation);
+            state.reads.found().note(class.id, handle.creation);
         }
     }
 

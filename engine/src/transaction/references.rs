@@ -126,7 +126,7 @@ impl Transaction<'_> {
             if !target.is_provisional() {
                 records.push(Dependency::Record(target));
                 if class.local && self.is_certified() {
-                    self.state.borrow_mut().local_targets.push(Dependency::Record(target));
+                    self.state.borrow_mut().reads.local_targets.push(Dependency::Record(target));
                 }
             }
         }

@@ -189,7 +189,7 @@ impl Transaction<'_> {
             Learned::RecordThere(record) => {
                 state.overlay.dependencies.push(Dependency::Record(record));
                 if classes[record.class.0 as usize].local {
-                    state.local_targets.push(Dependency::Record(record));
+                    state.reads.local_targets.push(Dependency::Record(record));
                 }
             }
         }

@@ -111,7 +111,7 @@ impl<'c> Transaction<'c> {
         if self.is_certified() {
             // A delete is certified as a read is, so a scan that deletes need keep no reads.
             state.reads_of(class).points.pop_if(|last| *last == record_point(class.id, handle.id));
-            state.found.note(class.id, handle.creation);
+            state.reads.found().note(class.id, handle.creation);
         }
         Ok(())
     }
@@ -378,7 +378,7 @@ impl<'c> Transaction<'c> {
     ) -> Result<(), Error> {
         let Some(holder) = self.holder(class, index, &key.bytes, record) else { return Ok(()) };
         if let Some(stored) = holder.committed().and_then(|id| self.table(class).place(id)) {
-            self.state.borrow_mut().found.note(class.id, stored.creation);
+            self.state.borrow_mut().reads.found().note(class.id, stored.creation);
         }
         self.note_key(class, index, &key.bytes, false);
         Err(Error::UniqueViolation {

@@ -154,7 +154,6 @@ impl Space {
         let units = units_for(bytes);
         let unopened_units = self.segment.units() - self.slab.opened_units();
         units <= CHEAP_UNITS.max(self.slab.used_units() / 8)
-            || self.has_fresh(bytes)
             || units <= unopened_units.into() && !counts_promises()
     }
 

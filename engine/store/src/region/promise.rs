@@ -88,12 +88,14 @@ impl Region {
         more: u64,
         headroom_bytes: Option<u64>,
     ) -> bool {
-        let has_bundles = changes.iter().any(|(table, _)| self.is_clustered(*table));
         let worst = self.worst_case_bytes(changes, bytes, more, true);
         if let Some(headroom_bytes) = headroom_bytes {
             let all = worst.saturating_add(headroom_bytes);
-            return self.space.is_cheap(all) && self.space.ensure(all) && self.space.ensure(worst);
+            let has_all =
+                self.space.has_fresh(all) || self.space.is_cheap(all) && self.space.ensure(all);
+            return has_all && self.space.ensure(worst);
         }
+        let has_bundles = changes.iter().any(|(table, _)| self.is_clustered(*table));
         self.space.ensure(worst)
             || has_bundles && {
                 let worst = self.worst_case_bytes(changes, bytes, more, false);
@@ -102,6 +104,7 @@ impl Region {
     }
 
     /// [`Region::growth_bytes`], after clustered tables were told whether to make tight bundles.
+    #[inline(always)]
     pub(super) fn worst_case_bytes(
         &mut self,
         changes: &[(usize, u64)],
