@@ -99,11 +99,11 @@ mod injected {
                 let state = |db: &Database| (db.state_hash(), db.statistics().memory_bytes);
                 let (before, mut connection) = (state(&db), db.connect().unwrap());
                 let reader = connection.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
-                // The region keeps what it got, so each round gets one step further.
+                // The region keeps what it got, so later rounds get further.
                 let refusals = (0..100).take_while(|round| {
                     assert_eq!(state(&db), before, "{class}");
                     db.check().unwrap();
-                    refuse_memory(round % 3..u64::MAX);
+                    refuse_memory(*round..u64::MAX);
                     !commits(&db, |tx| mix(tx, class))
                 });
                 assert!((3..100).contains(&refusals.count()), "{class}");

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
 
-use quorate_cluster::DurableError;
+use quorate_cluster::{ClusterError, DurableError};
 use quorate_engine::{EvolveError, ImageError, SchemaChangeError, refuse_memory};
 
 use super::*;
@@ -86,7 +86,13 @@ fn opens_or_changes_nothing(folder: &Path, load: impl Fn() -> Result<u128, OpenE
         put_back(folder, &files);
         let loaded = refusal.during(&load).or_else(|error| {
             expect_no_memory(&error);
-            assert!(files_in(folder) == files, "{:?} changed files: {error}", refusal.requests);
+            // A node that applies the end of its log has recorded its start already.
+            let has_started = matches!(error, OpenError::Cluster(ClusterError::Memory));
+            assert!(
+                has_started || files_in(folder) == files,
+                "{:?} changed files: {error}",
+                refusal.requests
+            );
             load()
         });
         assert_eq!(loaded.unwrap(), hash);

@@ -4,10 +4,10 @@
 //! for a job (see `work`), and tries again. Meanwhile it serves reads of the older state.
 
 use quorate_consensus::Ticks;
-use tracing::{info, warn};
 
 use super::super::node::Node;
 use super::Member;
+use crate::logging::{info, warn};
 use crate::problems::OUT_OF_MEMORY;
 
 /// A pause is as long as the shortage so far, within these bounds, ms.

@@ -100,7 +100,7 @@ fn a_header_hides_no_schema_text() {
 
 #[test]
 fn an_octal_default_changes_nothing_else_of_a_released_schema() {
-    let class = "declare database d; class A { uint4 k = 0644; IDX<k> by_k[9]; };";
+    let class = "class A { uint4 k = 0644; IDX<k> by_k[9]; };";
     let source =
         |macros| compiled(&format!("{macros}\n{class}"), &[]).unwrap().files.pop().unwrap();
     assert!(!source("#define IDX hash").text.contains("unique"));
@@ -110,6 +110,6 @@ fn an_octal_default_changes_nothing_else_of_a_released_schema() {
 #[test]
 fn the_arguments_of_macros_count_towards_the_limit() {
     let (name, uses) = ("L".repeat(100_000), "x ".repeat(1000));
-    let text = format!("#define {name}\n#define F(x) {uses}\ndeclare database d; F({name})");
+    let text = format!("#define {name}\n#define F(x) {uses}\nF({name})");
     assert!(compiled(&text, &[]).unwrap_err().to_string().contains("exceeds"));
 }
