@@ -18,8 +18,8 @@ use nix::libc;
 
 const ARENA_BYTES: usize = 64 << 20;
 
-/// An arena must leave this much: a thread without one is slow, and takes a page per allocation.
-const LEFT_BYTES: usize = 32 << 20;
+/// An arena must leave this much, as it does when glibc cuts it out of twice its size.
+const LEFT_BYTES: usize = ARENA_BYTES;
 
 /// Fits into each gap that an arena fits into, even if the system pads it for huge pages.
 const PROBE_BYTES: usize = ARENA_BYTES - (4 << 20);
