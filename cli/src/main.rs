@@ -1,14 +1,11 @@
 //! The program `quorate`.
 
+mod allocator;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod name_services;
 
 use std::env;
 use std::process::ExitCode;
-
-/// A busy ZooKeeper server spends a sixth of its time in the C library's allocator.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]

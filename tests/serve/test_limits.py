@@ -20,26 +20,26 @@ def start(site: Site, *limits: str) -> list[Node]:
         node.wrapper = ["prlimit", limit]
         restart(node)
     site.attempt("member", "transfer", 0)
-    site.quorate("sql", "CREATE TABLE t (id INTEGER PRIMARY KEY, v INTEGER, body BLOB)")
-    site.quorate("sql", "CREATE INDEX by_v ON t (v)")
+    site.quorate("query", "CREATE TABLE t (id INTEGER PRIMARY KEY, v INTEGER, body BLOB)")
+    site.quorate("query", "CREATE INDEX by_v ON t (v)")
     return nodes
 
 
 def fill(site: Site, batches: int, rows: int, length: int) -> None:
     for first in range(0, batches * rows, rows):
         values = f"i + {first}, (i + {first}) * 2654435761 % 4294967296, zeroblob({length})"
-        site.quorate("sql", f"{numbers(rows)} INSERT INTO t SELECT {values} FROM n")
+        site.quorate("query", f"{numbers(rows)} INSERT INTO t SELECT {values} FROM n")
 
 
 def has_rows(site: Site, node: Node, count: int) -> bool:
     query = "SELECT 'has ' || count(*) || '.' FROM t"
-    return f"has {count}." in site.attempt("sql", "--node", node.address, query).stdout
+    return f"has {count}." in site.attempt("query", "--node", node.address, query).stdout
 
 
 def test_followers_with_limits_apply_a_large_delete_and_start_again(site: Site) -> None:
     nodes = start(site, f"--data={192 * MIB}", f"--as={1024 * MIB}")
     fill(site, 10, 10_000, 0)
-    site.quorate("sql", "DELETE FROM t WHERE id > 7")
+    site.quorate("query", "DELETE FROM t WHERE id > 7")
     for node in nodes[1:]:
         until(lambda node=node: has_rows(site, node, 7))
         node.kill()

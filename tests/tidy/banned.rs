@@ -76,6 +76,7 @@ const UNSAFE: &[&str] = &[
     "bindings/python/src/procedures.rs",
     "bindings/python/src/shortcuts.rs",
     "bindings/python/src/sqlite.rs",
+    "cli/src/allocator.rs",
     "cli/src/name_services.rs",
     "cluster/src/transport/mpi/calls.rs",
     "cluster/tests/it/sockets/forks.rs",

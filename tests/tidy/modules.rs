@@ -51,7 +51,7 @@ const CLUSTER: Layers = &[
 
 const CLI: Layers = &[
     // What the subcommands share.
-    &["help", "interrupt", "name_services", "names", "output"],
+    &["help", "interrupt", "allocator", "name_services", "names", "output"],
     &["daemon", "report", "terminal"],
     &["failure"],
     &["key", "statements", "whole_file"],
