@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 use pyo3::prelude::*;
+use quorate::forks::limits::free_bytes;
 
 use crate::errors::error;
 use crate::waiting::{Process, let_go};
@@ -49,6 +50,20 @@ impl<T: Send + 'static> Errand<T> {
             thread.stack_size(STACK_BYTES).spawn(move || pool.serve(unwanted.into_inner()))?;
         }
         Ok(Self { result: Some(result), done, process: Process::this() })
+    }
+
+    /// [`Errand::start`] for a caller that would wait without a limit. Near a limit of the process
+    /// it does the work itself: a new stack would take the last memory, and abort the process.
+    pub(crate) fn start_or_run(
+        py: Python<'_>,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> PyResult<Self> {
+        if free_bytes().is_none_or(|free| free > 4 * STACK_BYTES as u64) {
+            return Self::start(work);
+        }
+        let (give, result) = bounded(1);
+        py.detach(move || drop(give.send(catch_unwind(AssertUnwindSafe(work)))));
+        Ok(Self { result: Some(result), done: Bell::new(), process: Process::this() })
     }
 
     /// The result, or `None` once `end` has passed. The outer error is that of [`Bell::until`], and

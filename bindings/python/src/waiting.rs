@@ -104,7 +104,7 @@ pub(crate) fn until_cancelled<T: Send + 'static>(
     canceller: Option<&Canceller>,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> PyResult<T> {
-    let mut errand = Errand::start(work)?;
+    let mut errand = Errand::start_or_run(py, work)?;
     errand.wait(py).or_else(|interrupted| {
         let has_ended = canceller.is_some_and(|canceller| {
             canceller.cancel();

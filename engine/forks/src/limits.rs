@@ -8,7 +8,7 @@ use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit};
 const ADDRESSES: (Resource, &str) = (Resource::RLIMIT_AS, "VmSize:");
 const DATA: (Resource, &str) = (Resource::RLIMIT_DATA, "VmData:");
 
-/// The lower of `ulimit -v` and `ulimit -d`; none if neither is set.
+/// The lower of `ulimit -v` and `ulimit -d`; none if neither is set. It never allocates.
 pub fn limit_bytes() -> Option<u64> {
     [ADDRESSES.0, DATA.0].into_iter().filter_map(limit_of).min()
 }
@@ -26,7 +26,7 @@ pub fn locks_memory() -> bool {
 }
 
 /// How much more both limits allow.
-pub(crate) fn free_bytes() -> Option<u64> {
+pub fn free_bytes() -> Option<u64> {
     [ADDRESSES, DATA].into_iter().filter_map(left_of).min()
 }
 

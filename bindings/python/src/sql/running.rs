@@ -153,7 +153,7 @@ fn by_helper(
     let interrupter = job.interrupter.unwrap_or_default();
     *watched.watch.lock() = Watch { interrupter: Some(interrupter.clone()), ..Watch::default() };
     let (statement, given) = (job.statement.to_owned(), job.given);
-    let mut errand = Errand::start(move || {
+    let mut errand = Errand::start_or_run(py, move || {
         let result = watched.execute(None, &statement, &given, inserts, None);
         watched.watch.lock().interrupter = None;
         (watched, result)
