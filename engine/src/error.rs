@@ -606,7 +606,7 @@ fn no_memory(used: u64, needed: u64, allowed: u64, wording: Wording) -> Message 
         );
         return Message::new(cause).advise(
             "Free memory on this machine, raise the process's limits (ulimit, \
-             vm.overcommit_memory), or delete records",
+             vm.overcommit_memory), or delete records in small batches",
         );
     }
     let step = if needed > allowed { "Store less" } else { "Delete records" };
