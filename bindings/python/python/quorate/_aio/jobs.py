@@ -155,7 +155,8 @@ class Sql(Job[Result]):
         freshness: str | int | None = None,
     ) -> None:
         super().__init__()
-        self._statement = _native.Statement(native, text, parameters, freshness)
+        self.text = text
+        self.statement = _native.Statement(native, text, parameters, freshness)
 
     def start_on_loop(self) -> bool:
         return self._start(may_block=False)
@@ -171,7 +172,7 @@ class Sql(Job[Result]):
 
     def _start(self, may_block: bool) -> bool:
         self.is_due = False
-        started = self._statement.start(may_block)
+        started = self.statement.start(may_block)
         if isinstance(started, Ticket):
             self.ticket = started
         else:
@@ -185,11 +186,11 @@ class Sql(Job[Result]):
             self.result = Result(*outcome)
 
     def block(self) -> Result:
-        return Result(*self._statement.finish())
+        return Result(*self.statement.finish())
 
     def abandon(self) -> None:
         super().abandon()
-        self._statement.interrupt()
+        self.statement.interrupt()
 
 
 class Call(Job[Any]):

@@ -16,10 +16,11 @@ from typing import TypeVar
 
 from .. import _native
 from .._database import Database
-from .._errors import BusyError, ConflictError, Error, ForkedError, ThreadError
+from .._errors import BusyError, CommitError, ConflictError, Error, ForkedError, ThreadError
 from .._loops import Loop, Threads, here
 from .._native import Committed, Ticket, Transaction
 from .jobs import Job
+from .turns import Turns
 
 T = TypeVar("T")
 
@@ -50,7 +51,7 @@ class Requests:
         #: A database alone runs its procedures one after the other anyway.
         self.procedures = Threads(1)
         self.turn_ends = 0.0
-        self._rooms = weakref.WeakKeyDictionary[Loop, asyncio.Semaphore]()
+        self._loops = weakref.WeakKeyDictionary[Loop, tuple[asyncio.Semaphore, Turns]]()
 
     async def native(self) -> _native.Database:
         """A forked child's first call waits for the owner."""
@@ -96,24 +97,41 @@ class Requests:
     async def finish(self, job: Job[T], threads: Threads) -> T:
         """``threads`` run the job's blocking form."""
         loop = here()
-        if (room := self._rooms.get(loop)) is None:
-            room = self._rooms[loop] = asyncio.Semaphore(_JOBS)
+        if (shared := self._loops.get(loop)) is None:
+            shared = self._loops[loop] = asyncio.Semaphore(_JOBS), Turns()
+        room, turns = shared
+        place, is_blocking = None, False
         try:
             await self.give_turn()
-            async with room:
-                while job.is_due and job.starts_left > 0:
-                    await self._try(job, loop)
-        except asyncio.CancelledError:
-            job.abandon()
-            await loop.leave(threads, job.outlive_task)
-            raise
-        if not job.is_due:
+            if turns.contests:
+                place = turns.enter(job)
+            while job.is_due and not is_blocking:
+                if place and place.turn:
+                    await place.turn  # outside of the room, which a long line would fill
+                async with room:
+                    while job.is_due and job.starts_left > 0:
+                        await self._try(job, loop)
+                        if job.is_due and (place := turns.retry(job, place)) and place.turn:
+                            break
+                    else:
+                        is_blocking = job.is_due
+            if is_blocking:
+                job.result = await loop.call(threads, job.block)
+            if place:
+                place.succeed(is_blocking)
             return job.result
-        try:
-            return await loop.call(threads, job.block)
         except asyncio.CancelledError:
             job.abandon()
+            if not is_blocking:
+                await loop.leave(threads, job.outlive_task)
             raise
+        except CommitError:
+            if place:
+                place.open_line()  # or each statement in it would fail only after the one before
+            raise
+        finally:
+            if place:
+                turns.leave(place)
 
     async def _try(self, job: Job[T], loop: Loop) -> None:
         job.starts_left -= 1
