@@ -75,7 +75,7 @@ impl Difference {
         };
         let mut all = Difference::default();
         for (position, index) in dictionary.classes()[class.0 as usize].indexes.iter().enumerate() {
-            if !index.parts.iter().all(stays) {
+            if !dictionary.stored_index(index).parts.iter().all(stays) {
                 let entries = |image: Option<&[u8]>| {
                     let keys = image.map(|image| keys_of(dictionary, index, image));
                     keys.unwrap_or_default().into_iter().map(move |key| (position, key))

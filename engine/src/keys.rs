@@ -46,6 +46,7 @@ pub(crate) fn with_buffer<R>(with: impl FnOnce(&mut Vec<u8>) -> R) -> R {
 
 /// True if a key of the index may hold numbers that are given out only when it is applied, so
 /// that certification cannot know it. Such writes count as changes of the class's membership.
+/// A suffix does not count: see `certify::suffixes`.
 pub(crate) fn may_await_patches(dictionary: &Dictionary, index: &IndexDef) -> bool {
     index
         .parts

@@ -6,6 +6,7 @@ use quorate_schema::{ClassDef, ClassId, Dictionary, IndexDef, IndexId, IndexKind
 
 use crate::database::Shared;
 use crate::dictionaries::{Dictionaries, Known};
+use crate::keys::may_await_patches;
 use crate::names::nearest;
 use crate::store::ClassView;
 use crate::{Database, Error};
@@ -35,6 +36,8 @@ pub(crate) struct Indexed {
     pub(crate) needs_check: bool,
     /// The fast way to build its keys, if it is single and has such a form.
     pub(crate) form: Option<KeyForm>,
+    /// See [`may_await_patches`].
+    pub(crate) may_await_patches: bool,
 }
 
 impl Indexed {
@@ -44,7 +47,8 @@ impl Indexed {
             let is_single = ClassView::is_single(dictionary, index);
             let form = dictionary.key_form(index).filter(|_| is_single);
             let (tree, needs_check) = (tree_of(dictionary, index), needs_check(dictionary, index));
-            Indexed { position, is_single, tree, needs_check, form }
+            let may_await_patches = may_await_patches(dictionary, index);
+            Indexed { position, is_single, tree, needs_check, form, may_await_patches }
         };
         let classes = dictionary.classes().iter();
         classes.flat_map(|class| class.indexes.iter().enumerate()).map(indexed).collect()
@@ -71,6 +75,7 @@ fn are_twins(dictionary: &Dictionary, tree: &IndexDef, hash: &IndexDef) -> bool 
         && hash.unique
         && paths.eq(tree.parts.iter().map(|part| &part.path))
         && dictionary.is_plain(tree)
+        && dictionary.key_suffix(tree).is_none()
 }
 
 impl Lookup {

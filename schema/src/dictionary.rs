@@ -17,6 +17,7 @@ use crate::clustering::Clustering;
 use crate::ddl::spelled;
 use crate::derived::Recipes;
 use crate::expiry::Rules;
+use crate::suffix::Suffixed;
 use crate::{Layout, Value};
 
 /// The number of a class in its dictionary: its position in declaration order.
@@ -58,6 +59,7 @@ pub struct Dictionary {
     /// By [`ClassId`]; empty if no class has a rule of expiry.
     pub(crate) rules: Vec<Rules>,
     pub(crate) recipes: Recipes,
+    pub(crate) suffixed: Suffixed,
 }
 
 /// One class: the fields of its records, and its indexes.
@@ -245,6 +247,7 @@ impl Dictionary {
             clustering,
             rules: Vec::new(),
             recipes: Recipes::default(),
+            suffixed: Suffixed::default(),
         }
     }
 
@@ -372,6 +375,7 @@ impl Dictionary {
         (&own.name, own.kind, own.unique) == (&other.name, other.kind, other.unique)
             && own.parts == other.parts
             && self.derivation(own) == of.derivation(other)
+            && self.key_suffix(own) == of.key_suffix(other)
     }
 
     /// How many indexes all classes have together.

@@ -22,6 +22,7 @@ mod derived;
 mod network;
 mod plot;
 mod short;
+mod suffix;
 mod values;
 mod wanted;
 
@@ -104,7 +105,8 @@ pub fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
 }
 
 impl Dictionary {
-    /// The key of `record` in `index`, with the patches its provisional ids need.
+    /// The key of `record` in `index`, with the patches its provisional ids need. It ends with
+    /// the field after `then`, if the index has one.
     ///
     /// # Panics
     ///
@@ -112,7 +114,8 @@ impl Dictionary {
     /// [by element](Dictionary::is_by_element): [`Dictionary::push_keys`] serves all.
     #[inline]
     pub fn key(&self, index: &IndexDef, record: RecordRef<'_>) -> Key {
-        if let Some(recipe) = self.recipe_for(index, record) {
+        let (index, recipe) = self.recipe_for(index, record);
+        if let Some(recipe) = recipe {
             return self.derived_key(index, recipe, record);
         }
         let mut key = ShortKey::default();
@@ -131,8 +134,10 @@ impl Dictionary {
     #[doc(hidden)]
     #[inline]
     pub fn push_key(&self, index: &IndexDef, record: RecordRef<'_>, keys: &mut Vec<Key>) {
+        let is_whole = record.layout().plain_class == index.class
+            || record.class().id == index.class && self.suffixed(index).is_none();
         let integer = match &index.parts[..] {
-            [part] if record.class().id == index.class => integer_part(record, part),
+            [part] if is_whole => integer_part(record, part),
             _ => None,
         };
         let Some((number, length)) = integer else { return keys.push(self.key(index, record)) };
@@ -176,7 +181,8 @@ impl Dictionary {
     #[doc(hidden)]
     #[inline]
     pub fn put_key(&self, index: &IndexDef, record: RecordRef<'_>, to: &mut Vec<u8>) {
-        if let Some(recipe) = self.recipe_for(index, record) {
+        let (index, recipe) = self.recipe_for(index, record);
+        if let Some(recipe) = recipe {
             return self.put_derived_key(index, recipe, record, to);
         }
         let mut key = ShortKey::default();
@@ -194,7 +200,8 @@ impl Dictionary {
     /// If `record` is not of the index's class.
     #[doc(hidden)]
     pub fn has_key(&self, index: &IndexDef, record: RecordRef<'_>, key: &[u8]) -> bool {
-        if let Some(recipe) = self.recipe_for(index, record) {
+        let (index, recipe) = self.recipe_for(index, record);
+        if let Some(recipe) = recipe {
             return self.has_derived_key(index, recipe, record, key);
         }
         let parts = short::forms(record.layout(), index);
@@ -339,10 +346,11 @@ impl Dictionary {
     /// autoid not given out is null. `nocase` text is folded, an address is masked, and the key of
     /// a spatial index has no values. For tests and people.
     ///
-    /// Total on any bytes; bytes that it accepts are the one key of the values it gives.
+    /// Total on any bytes; bytes that it accepts are the one key of the values it gives. The field
+    /// after `then` is passed over.
     pub fn key_values(&self, index: &IndexDef, bytes: &[u8]) -> Result<Vec<Value>, Malformed> {
         let mut values = Vec::with_capacity(index.parts.len());
-        let mut offset = 0;
+        let (bytes, mut offset) = (self.split_key(index, bytes).0, 0);
         let network = match self.recipe(index).map(|recipe| &recipe.method) {
             Some(Method::Spatial(_)) => return Err(Malformed { what: "a spatial key", offset }),
             Some(Method::Masked(network)) => Some(network),

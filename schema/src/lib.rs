@@ -30,6 +30,7 @@ mod key;
 mod now;
 mod plane;
 mod record;
+mod suffix;
 pub mod typed;
 mod value;
 

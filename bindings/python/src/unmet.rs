@@ -31,6 +31,10 @@ fn declarations(schema: &Schema) -> Vec<(String, String)> {
         let indexes = class.indexes.iter();
         for index in indexes.filter(|index| !schema.is_hidden(class, index.parts[0].path[0])) {
             all.push((format!("the index {}.{}", class.name, index.name), schema.index_ddl(index)));
+            if let Some(suffix) = schema.key_suffix(index) {
+                let name = format!("the suffix of the index {}.{}", class.name, index.name);
+                all.push((name, format!("then {}", class.fields[suffix.0 as usize].name)));
+            }
         }
     }
     // Names that end with two underscores only record changes of the schema.

@@ -27,7 +27,7 @@ pub(crate) fn key_prefix(key: &[u8]) -> KeyPrefix {
 ///
 /// An excluded bound that is not cut excludes its own prefix as well: keys are prefix-free, so no
 /// smaller key equals the bound after padding with zeros.
-pub(crate) fn key_prefix_up_to(high: Bound<&[u8]>) -> Option<KeyPrefix> {
+fn key_prefix_up_to(high: Bound<&[u8]>) -> Option<KeyPrefix> {
     match high {
         Bound::Unbounded => Some([0xFF; 16]),
         Bound::Excluded(key) if key.len() <= 16 => {
@@ -160,6 +160,16 @@ impl ReadSet {
         // Doubling keeps the time of the sorts in proportion to the reads.
         self.points.reserve(self.points.len());
         self.ranges.reserve(self.ranges.len());
+    }
+
+    /// Adds the keys from `low`, itself included, up to `high`.
+    #[inline]
+    pub(crate) fn keys(&mut self, index: IndexId, low: &[u8], high: Bound<&[u8]>) {
+        let low = key_prefix(low);
+        // A range that ends before it starts can hold no key.
+        if let Some(high) = key_prefix_up_to(high).filter(|high| low <= *high) {
+            self.range(index, low, high);
+        }
     }
 
     /// Adds a range. A range that touches the previous range widens it, so that a cursor's steps

@@ -13,7 +13,8 @@
 //!
 //! A transaction depends on *points* (64-bit hashes of a record, of a key of a unique index, of the
 //! membership of a class) and, if serializable, on *ranges* of index keys, cut to 16 bytes. A
-//! collision of hashes or of cut keys costs an unneeded conflict and never hides one.
+//! collision of hashes or of cut keys costs an unneeded conflict and never hides one. `suffixes`
+//! has the keys of an index that ends with the record's integer key.
 //!
 //! | | is checked against | is remembered as written |
 //! | --- | --- | --- |
@@ -43,13 +44,14 @@ mod history;
 mod points;
 mod reservations;
 mod runs;
+mod suffixes;
 mod tail;
 mod turns;
 
 pub(crate) use ages::{Ages, Emptying};
 pub(crate) use base::{BOUNDARY, Base};
 pub use footprint::{Footprint, ReadSet};
-pub(crate) use footprint::{RangeRead, key_prefix, key_prefix_up_to};
+pub(crate) use footprint::{RangeRead, key_prefix};
 pub(crate) use history::{Generation, History};
 pub(crate) use reservations::RESERVE_ATTEMPTS;
 pub use reservations::Reservations;

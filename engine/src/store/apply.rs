@@ -831,7 +831,8 @@ fn check_keys(
                 return Err(refused("a removed key that the record does not have"));
             }
         } else if let Some(image) = change.image
-            && !index.parts.iter().all(|part| layout.has_same(part.path[0], old.image, image))
+            && let parts = &dictionary.stored_index(index).parts
+            && !parts.iter().all(|part| layout.has_same(part.path[0], old.image, image))
         {
             let key = key_of(dictionary, index, image);
             if !key.patches.is_empty() || key.bytes != old_key().bytes {

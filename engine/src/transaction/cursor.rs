@@ -10,6 +10,7 @@
 mod each;
 mod elements;
 mod newer;
+mod suffix;
 
 use std::ops::Bound;
 
@@ -273,6 +274,7 @@ impl<'t> Cursor<'t> {
                     let is_there = seek(&mut entries, &entry.0, entry.1, false);
                     self.arrive_in_snapshot(entries, is_there, Way::Forward)
                 }
+                None if self.may_be_renumbered(&entry) => self.forward_from_pending(entry),
                 None => self.forward(Bound::Excluded(entry)),
             },
             At::End => {
@@ -329,6 +331,11 @@ impl<'t> Cursor<'t> {
         };
         let here = Bound::Included(&*entry.0);
         self.transaction.note_range(self.class, self.index, &entry.0, here);
+        if self.may_be_renumbered(&entry) {
+            return self
+                .present_entry(&entry)
+                .map(|_| self.transaction.at_record(self.class, entry.1));
+        }
         let found = self.first_from(Bound::Included(entry.clone()))?;
         (found == entry).then(|| self.transaction.at_record(self.class, entry.1))
     }

@@ -25,7 +25,8 @@ type PutKey<'p> = &'p dyn Fn(usize, &mut Vec<u8>) -> Result<(), ValueError>;
 impl<'c> Transaction<'c> {
     /// The first record with exactly this key in an index. In a unique index, a key without a null
     /// has only one record. Among several records, it returns the record with the lowest place,
-    /// which need not be the oldest: a new record reuses the place of a deleted record.
+    /// which need not be the oldest: a new record reuses the place of a deleted record. If the
+    /// index ends with `then id`, it returns the record with the lowest `id`.
     ///
     /// Errors: unknown names; values of another number or type than the parts of the key.
     pub fn find_record(
@@ -183,6 +184,9 @@ impl<'c> Transaction<'c> {
         let place @ Place { class, index, position } = self.place_of(lookup);
         keys::with_buffer(|key| {
             self.put_whole_key(place, values, key)?;
+            if self.dictionary.key_suffix(index).is_some() {
+                return Ok(self.cursor_of(lookup)?.first_with_prefix(key));
+            }
             if self.is_certified() {
                 let has_null = (0..index.parts.len()).any(|at| values.key_part_at(at).is_null());
                 self.note_key(class, index, key, has_null);

@@ -54,7 +54,8 @@ impl Transaction<'_> {
             return Ok(first(whole));
         }
         let longest = self.search_of(lookup)?.longest_prefix(key)?;
-        let longest = longest.map(|(_, it)| dictionary.key(index, it.view()).bytes.to_vec());
+        let declared = |key: &[u8]| dictionary.split_key(index, key).0.to_vec();
+        let longest = longest.map(|(_, it)| declared(&dictionary.key(index, it.view()).bytes));
         let likest = || {
             let shared = [Cursor::prev, Cursor::next].into_iter().filter_map(|step| {
                 let mut cursor = before(whole);
@@ -66,7 +67,7 @@ impl Transaction<'_> {
         };
         Ok(match opcode {
             BEST => likest().or_else(|| last(&longest?)),
-            _ => longest.or_else(|| likest()?.0.key_bytes()).and_then(|key| first(&key)),
+            _ => longest.or_else(|| likest()?.0.key_bytes()).and_then(|key| first(&declared(&key))),
         })
     }
 }

@@ -9,9 +9,8 @@ use super::overlay::RecordKey;
 use super::record::Image;
 use super::view::Place;
 use super::{Record, Transaction};
-use crate::certify::{key_prefix, key_prefix_up_to};
 use crate::digest::{membership_point, record_point};
-use crate::{Error, Handle, Lookup, keys};
+use crate::{Error, Handle, Lookup};
 
 /// How many lookups are overlapped.
 pub(super) const SIDE_BY_SIDE: usize = 16;
@@ -238,7 +237,7 @@ impl<'c> Transaction<'c> {
         let mut state = self.state.borrow_mut();
         let reads = state.reads_of(class);
         reads.point(self.shared.key_points.point(index.id, key));
-        if keys::may_await_patches(self.dictionary(), index) {
+        if self.known.indexes[index.id.0 as usize].may_await_patches {
             reads.point(membership_point(class.id));
         }
     }
@@ -257,12 +256,14 @@ impl<'c> Transaction<'c> {
         }
         let mut state = self.state.borrow_mut();
         let reads = state.reads_of(class);
-        let low = key_prefix(low);
-        // A range that ends before it starts can hold no key.
-        if let Some(high) = key_prefix_up_to(high).filter(|high| low <= *high) {
-            reads.range(index.id, low, high);
+        match self.dictionary.key_suffix(index) {
+            None => reads.keys(index.id, low, high),
+            suffix => {
+                let next_autoid = (suffix == class.autoid).then(|| self.table(class).next_autoid());
+                reads.suffixed_keys((self.dictionary, index), (low, high), next_autoid);
+            }
         }
-        if keys::may_await_patches(self.dictionary(), index) {
+        if self.known.indexes[index.id.0 as usize].may_await_patches {
             reads.point(membership_point(class.id));
         }
     }

@@ -171,10 +171,10 @@ impl Listed {
         for Rekeyed { class, entries: Difference { lost, gained }, .. } in self.all() {
             let indexes = &dictionary.classes()[class.0 as usize].indexes;
             for (position, key) in lost {
-                add_key(to, points, &indexes[*position], &key.bytes, key.has_null);
+                add_key(to, dictionary, points, &indexes[*position], &key.bytes, key.has_null);
             }
             for (position, key) in gained {
-                add_new_key(to, points, &indexes[*position], key);
+                add_new_key(to, dictionary, points, &indexes[*position], key);
             }
             let Some(keep) = dictionary.keep(*class) else { continue };
             let is_kept = |entry: &&Entry| indexes[entry.0].id == keep.index;

@@ -292,9 +292,9 @@ impl<'a> WriteSet<'a> {
             }
             for removed in change.removed() {
                 let index = &indexes[removed.position];
-                add_key(&mut footprint, points, index, removed.key, removed.has_null);
+                add_key(&mut footprint, dictionary, points, index, removed.key, removed.has_null);
                 if let Some(key) = change.new_key(dictionary, removed) {
-                    add_new_key(&mut footprint, points, index, &key);
+                    add_new_key(&mut footprint, dictionary, points, index, &key);
                 }
             }
         }
@@ -303,7 +303,13 @@ impl<'a> WriteSet<'a> {
             let indexes = by_position(dictionary, run[0].class);
             for insert in run {
                 for (position, index) in indexes.iter().enumerate() {
-                    add_new_key(&mut footprint, points, index, &insert.key(dictionary, position));
+                    add_new_key(
+                        &mut footprint,
+                        dictionary,
+                        points,
+                        index,
+                        &insert.key(dictionary, position),
+                    );
                 }
             }
         }
@@ -351,6 +357,7 @@ fn is_lowered(old: &[u8], new: &Key) -> bool {
 
 fn add_key(
     footprint: &mut Footprint,
+    dictionary: &Dictionary,
     points: KeyPoints,
     index: &IndexDef,
     key: &[u8],
@@ -361,15 +368,28 @@ fn add_key(
         if index.kind == IndexKind::Hash {
             return; // a lookup of such a key reads the point, not a range
         }
+    } else if dictionary.key_suffix(index).is_some() {
+        return footprint.add_suffixed(dictionary, index, key);
     }
     footprint.ordered.push((index.id, key_prefix(key)));
 }
 
 /// A key that awaits patches is not known yet. No other transaction can have the same key, since
 /// its number is new, but a range may contain it: such ranges read the membership of the class.
-fn add_new_key(footprint: &mut Footprint, points: KeyPoints, index: &IndexDef, key: &Key) {
-    if key.patches.is_empty() {
-        add_key(footprint, points, index, &key.bytes, key.has_null);
+/// A pending autoid in a suffix needs none of that: see `certify::suffixes`.
+fn add_new_key(
+    footprint: &mut Footprint,
+    dictionary: &Dictionary,
+    points: KeyPoints,
+    index: &IndexDef,
+    key: &Key,
+) {
+    let is_in_suffix = |patch: &Patch| {
+        dictionary.has_key_suffixes()
+            && patch.offset as usize >= dictionary.split_key(index, &key.bytes).0.len()
+    };
+    if key.patches.iter().all(is_in_suffix) {
+        add_key(footprint, dictionary, points, index, &key.bytes, key.has_null);
     } else {
         footprint.memberships.push(membership_point(index.class));
     }

@@ -192,7 +192,7 @@ impl Open<'_, '_> {
                 break key;
             }
         };
-        let at = choice as usize % class.indexes.len();
+        let at = (choice as usize + self.steps.len()) % class.indexes.len();
         let (low, high) = (key(at), key(at));
         if class.indexes[at].kind == IndexKind::Hash || random.one_in(3) {
             return Step::Find(class.id, at, low);

@@ -49,6 +49,7 @@ mod searches;
 mod shortage;
 #[cfg(target_os = "linux")]
 mod small_machines;
+mod suffixes;
 mod support;
 mod threads;
 mod typed;

@@ -629,8 +629,12 @@ impl Comparison<'_> {
         let (old_written, new_written) = (&self.written.0.classes, &self.written.1.classes);
         let old_written = texts(self.written.0, &old_written[old.id.0 as usize]);
         let new_written = texts(self.written.1, &new_written[new.id.0 as usize]);
-        for (text, written) in old_texts.iter().zip(old_written) {
-            match new_texts.iter().position(|now| now == text) {
+        for (at, (text, written)) in old_texts.iter().zip(old_written).enumerate() {
+            let same = new_texts.iter().position(|now| now == text);
+            if let Some(now) = same {
+                self.suffix(within, (old, at), (new, now));
+            }
+            match same {
                 None => self.note(Some(within), (Some(written), None), None),
                 Some(now) if new_written[now] != written => {
                     let change = (Some(written), Some(new_written[now].clone()));
@@ -652,6 +656,20 @@ impl Comparison<'_> {
         if is_stored {
             self.addresses(within, (old, new));
         }
+    }
+
+    /// Another suffix is told only if a program's schema asks for it.
+    fn suffix(&mut self, within: &str, old: (&ClassDef, usize), new: (&ClassDef, usize)) {
+        let suffix = self.new.suffix_name(&new.0.indexes[new.1]);
+        if suffix == self.old.suffix_name(&old.0.indexes[old.1]) {
+            return;
+        }
+        let text = |of: &Dictionary, (class, at): (&ClassDef, usize)| {
+            Some(of.suffixed_index_text(&of.classes[class.id.0 as usize], at))
+        };
+        let texts = (text(self.written.0, old), text(self.written.1, new));
+        let is_hidden = suffix.is_none() || self.new.is_changed();
+        self.aside_if(is_hidden, |this| this.note(Some(within), texts, None));
     }
 
     fn addresses(&mut self, within: &str, (old, new): (&ClassDef, &ClassDef)) {

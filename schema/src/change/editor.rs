@@ -211,12 +211,14 @@ impl<'d> Editor<'d> {
             let class = &mut editor.schema.classes[at];
             let position = field_position(class, field)?;
             let first = rename(&mut class.fields[position].name, new);
-            let parts = class.indexes.iter_mut().flat_map(|index| &mut index.parts);
+            let parts = class.indexes.iter_mut().flat_map(|index| {
+                index.parts.iter_mut().map(|part| &mut part.path[0]).chain(&mut index.suffix)
+            });
             let events = class.events.iter_mut().filter_map(|event| match &mut event.kind {
                 EventKindSyntax::Field(name) => Some(name),
                 _ => None,
             });
-            let uses = parts.map(|part| &mut part.path[0]).chain(events);
+            let uses = parts.chain(events);
             let uses = uses.chain(class.rules.iter_mut().map(|rule| &mut rule.field));
             uses.filter(|name| name.text == field).for_each(|name| *name = Name::new(new));
             let key = (class.name.first().to_owned(), first);
@@ -245,8 +247,28 @@ impl<'d> Editor<'d> {
             let name = editor.member_name(at, &index.name, Kind::Index);
             let parts = index.parts.iter().enumerate().map(part).collect();
             let NewIndex { form, unique, .. } = *index;
-            let index = IndexSyntax { name, tree: true, form, unique, clustered: None, parts };
+            let index = IndexSyntax {
+                name,
+                tree: true,
+                form,
+                unique,
+                clustered: None,
+                parts,
+                suffix: None,
+            };
             editor.schema.classes[at].indexes.push(index);
+            Ok(())
+        })
+    }
+
+    /// Lets the keys of an index end with a field, unless that has a
+    /// [refusal](Dictionary::suffix_refusal).
+    #[doc(hidden)]
+    pub fn set_key_suffix(self, class: &str, index: &str, field: &str) -> Self {
+        self.in_class(class, |editor, at| {
+            let class = &mut editor.schema.classes[at];
+            let at = index_position(class, index)?;
+            class.indexes[at].suffix = Some(Name::new(field));
             Ok(())
         })
     }
@@ -254,10 +276,8 @@ impl<'d> Editor<'d> {
     /// Removes an index from a class. It must not be the only tree that a rule of expiry can use.
     pub fn drop_index(self, class: &str, index: &str) -> Self {
         self.in_class(class, |editor, at| {
-            let indexes = &mut editor.schema.classes[at].indexes;
-            let found = indexes.iter().position(|found| found.name.text == index);
-            let found = found.ok_or_else(|| format!("class `{class}` has no index `{index}`"))?;
-            let index = indexes.remove(found).name;
+            let class = &mut editor.schema.classes[at];
+            let index = class.indexes.remove(index_position(class, index)?).name;
             editor.unlabel(at, &index);
             Ok(())
         })
@@ -463,6 +483,11 @@ impl<'d> Editor<'d> {
 fn field_position(class: &ClassSyntax, name: &str) -> Result<usize, String> {
     let found = class.fields.iter().position(|field| field.name.text == name);
     found.ok_or_else(|| format!("class `{}` has no field `{name}`", class.name.text))
+}
+
+fn index_position(class: &ClassSyntax, name: &str) -> Result<usize, String> {
+    let found = class.indexes.iter().position(|index| index.name.text == name);
+    found.ok_or_else(|| format!("class `{}` has no index `{name}`", class.name.text))
 }
 
 /// Gives a thing a new name, and returns its first one.

@@ -127,6 +127,7 @@ impl<'d> ClassEvolution<'d> {
     /// True if `new`, an index of the newer class, is of the same kind as `old`, one of the older
     /// class, and every record has the same key in both.
     pub fn keeps_entries(&self, old: &IndexDef, new: &IndexDef) -> bool {
+        let (old, new) = (self.old.0.stored_index(old), self.new.0.stored_index(new));
         let keeps_part = |(before, now): (&IndexPart, &IndexPart)| {
             let (old_type, was_nullable) = self.old.0.part_type(old, before);
             let (new_type, is_nullable) = self.new.0.part_type(new, now);

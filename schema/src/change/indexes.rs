@@ -4,6 +4,8 @@
 //! have different ones for it, above all where a field has another name: many make the name of the
 //! index of it. Indexes that differ in `nocase` or in their form are never the same: they find
 //! other records, so data that serves both programs has both.
+//!
+//! An index with a suffix serves a program that declares none, and keeps its suffix.
 
 use super::rules::Of;
 use crate::derived::Derivation;
@@ -24,6 +26,7 @@ struct Indexed<'d> {
     paths: Vec<Vec<&'d str>>,
     descending: Vec<bool>,
     derivation: Derivation,
+    suffix: Option<&'d str>,
 }
 
 impl<'d> IndexPairs<'d> {
@@ -66,7 +69,7 @@ impl<'d> IndexPairs<'d> {
         self.pairs.iter().enumerate().filter_map(|(at, pair)| Some((at, (*pair)?)))
     }
 
-    /// The pairs that are alike in everything but the name.
+    /// The pairs that are alike in everything but the name, and a suffix that one lacks.
     pub(crate) fn equal(&self) -> impl Iterator<Item = (usize, usize)> + '_ {
         self.all().filter(|(wanted, found)| self.found[*found].is_equal(&self.wanted[*wanted]))
     }
@@ -75,6 +78,24 @@ impl<'d> IndexPairs<'d> {
     pub(crate) fn serve(&self) -> bool {
         let does = |(wanted, found): (usize, usize)| self.found[found].does(&self.wanted[wanted]);
         self.all().filter(|pair| does(*pair)).count() == self.wanted.len()
+    }
+}
+
+impl Dictionary {
+    /// A program's dictionary with the suffixes that its indexes have in `data`. `words` is this
+    /// dictionary in the words of the data.
+    pub(super) fn with_suffixes_of(mut self, data: &Dictionary, words: &Dictionary) -> Dictionary {
+        for class in words.classes.iter().filter(|_| data.has_key_suffixes()) {
+            let Some(found) = data.namesake(class) else { continue };
+            for (own, at) in IndexPairs::new((data, found), (words, class)).all() {
+                let suffix = data.suffix_name(&found.indexes[at]);
+                if let Some((field, _)) = suffix.and_then(|name| class.field(name)) {
+                    // The suffix goes if the program's index or field cannot have it.
+                    let _ = self.set_suffix(class.indexes[own].id, field);
+                }
+            }
+        }
+        self
     }
 }
 
@@ -102,13 +123,19 @@ impl<'d> Indexed<'d> {
         let paths =
             index.parts.iter().map(|part| dictionary.path_names(class, part).collect()).collect();
         let descending = index.parts.iter().map(|part| part.descending).collect();
-        Indexed { index, paths, descending, derivation: dictionary.derivation(index) }
+        let (derivation, suffix) = (dictionary.derivation(index), dictionary.suffix_name(index));
+        Indexed { index, paths, descending, derivation, suffix }
+    }
+
+    fn has_other_suffix(&self, wanted: &Indexed<'_>) -> bool {
+        self.suffix.zip(wanted.suffix).is_some_and(|(own, wanted)| own != wanted)
     }
 
     fn is_equal(&self, wanted: &Indexed<'_>) -> bool {
         (self.index.kind, self.index.unique) == (wanted.index.kind, wanted.index.unique)
             && (&self.paths, &self.descending) == (&wanted.paths, &wanted.descending)
             && self.derivation == wanted.derivation
+            && !self.has_other_suffix(wanted)
     }
 
     /// True if the one can be changed into the other: they make keys alike of the same fields.
@@ -116,6 +143,7 @@ impl<'d> Indexed<'d> {
         let are_trees = (self.index.kind, wanted.index.kind) == (IndexKind::Tree, IndexKind::Tree);
         self.paths == wanted.paths
             && self.derivation == wanted.derivation
+            && !self.has_other_suffix(wanted)
             && (!are_trees || self.descending == wanted.descending)
     }
 
@@ -124,5 +152,6 @@ impl<'d> Indexed<'d> {
         self.is_same(wanted)
             && (self.index.kind == IndexKind::Tree || wanted.index.kind == IndexKind::Hash)
             && (self.index.unique || !wanted.index.unique)
+            && (self.index.unique || self.suffix.is_some() || wanted.suffix.is_none())
     }
 }

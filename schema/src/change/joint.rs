@@ -140,7 +140,7 @@ impl Dictionary {
         let words = program.in_words_of(&data);
         match data.for_older(&words) {
             Some(newer) => newer.seen_by(program),
-            None => program.with_names_in(&words),
+            None => program.with_names_in(&words).with_suffixes_of(&data, &words),
         }
     }
 
@@ -330,7 +330,11 @@ impl Join<'_> {
     fn index(&self, found: &IndexDef, wanted: Option<&IndexDef>) -> IndexSyntax {
         let unique = found.unique || wanted.is_some_and(|wanted| wanted.unique);
         match wanted.filter(|wanted| wanted.kind == IndexKind::Tree) {
-            Some(wanted) => IndexSyntax { unique, ..self.program.index_syntax(wanted) },
+            Some(wanted) => {
+                let suffix = self.program.suffix_name(wanted).or(self.data.suffix_name(found));
+                let suffix = suffix.map(Name::new);
+                IndexSyntax { unique, suffix, ..self.program.index_syntax(wanted) }
+            }
             None => IndexSyntax { unique, ..self.data.index_syntax(found) },
         }
     }

@@ -92,7 +92,8 @@ pub(crate) fn dictionary(
     dictionary.past = past;
     dictionary.clustering = clustering;
     dictionary.rules = rules::numbered(&declarations.classes, &dictionary);
-    Some(dictionary)
+    indexes::add_suffixes(&declarations.classes, &mut dictionary, errors);
+    errors.is_empty().then_some(dictionary)
 }
 
 fn database_name(declarations: &Declarations, errors: &mut Errors<'_>) -> Option<String> {

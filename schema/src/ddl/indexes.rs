@@ -8,8 +8,8 @@ use super::syntax::*;
 use super::types::is_broken;
 use crate::derived::Derivation;
 use crate::{
-    ClassDef, FieldId, IndexDef, IndexForm, IndexId, IndexKind, IndexPart, MAX_INDEXED_ELEMENTS,
-    Type,
+    ClassDef, Dictionary, FieldId, IndexDef, IndexForm, IndexId, IndexKind, IndexPart,
+    MAX_INDEXED_ELEMENTS, Type,
 };
 
 /// A part whose path was followed.
@@ -79,6 +79,27 @@ pub(super) fn index(
         parts: parts.into_iter().map(part).collect(),
     };
     Some((index, derivation))
+}
+
+/// Gives the indexes their suffixes. A suffix that comes from no text goes silently once it no
+/// longer fits: it is hidden, so it must not hinder a change of its field or index.
+pub(super) fn add_suffixes(classes: &[ClassSyntax], to: &mut Dictionary, errors: &mut Errors<'_>) {
+    let indexes = classes.iter().flat_map(|class| class.indexes.iter().map(move |it| (class, it)));
+    for (id, (class, index)) in (0..).map(IndexId).zip(indexes) {
+        let Some(Name { text, span, .. }) = &index.suffix else { continue };
+        let names = || class.fields.iter().map(|field| field.name.text.as_str());
+        let field = names().position(|name| name == text);
+        let (message, hint) = match field.map(|at| to.set_suffix(id, FieldId(at as u32))) {
+            Some(Ok(())) => continue,
+            _ if *span == NOWHERE => continue,
+            Some(Err(why)) => (why.to_owned(), Some(format!("remove `then {text}`"))),
+            None => {
+                let message = format!("class `{}` has no field `{text}`", class.name.text);
+                (message, did_you_mean(text, names()))
+            }
+        };
+        errors.add_with_hint(span, message, hint);
+    }
 }
 
 fn follow<'a>(

@@ -77,7 +77,15 @@ fn add(class: &mut ClassSyntax, ty: &str, parts: Vec<PartSyntax>, span: &Range<u
     if !parts.is_empty() {
         let name = Name::at("by_oid", span.clone());
         let (tree, form, unique, clustered) = (false, crate::IndexForm::Values, true, None);
-        class.indexes.push(IndexSyntax { name, tree, form, unique, clustered, parts });
+        class.indexes.push(IndexSyntax {
+            name,
+            tree,
+            form,
+            unique,
+            clustered,
+            parts,
+            suffix: None,
+        });
     }
 }
 

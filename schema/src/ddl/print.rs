@@ -77,8 +77,14 @@ impl Dictionary {
         printer.text(|out| out.field(scope, at))
     }
 
+    /// An index as DDL declares it, without its suffix.
     pub(crate) fn index_text(&self, class: &ClassDef, at: usize) -> String {
-        Printer::canonical(self).text(|out| out.index(class, at))
+        Printer::canonical(self).text(|out| out.index(class, at, None))
+    }
+
+    pub(crate) fn suffixed_index_text(&self, class: &ClassDef, at: usize) -> String {
+        let suffix = self.suffix_name(&class.indexes[at]);
+        Printer::canonical(self).text(|out| out.index(class, at, suffix))
     }
 
     pub(crate) fn event_text(&self, class: &ClassDef, event: &EventDef) -> String {
@@ -184,7 +190,8 @@ impl<'d> Printer<'d> {
             if !self.hides(class, index.parts[0].path[0])
                 || !is_implied(&self.of.index_syntax(index))
             {
-                self.line(|out| out.index(class, at));
+                let suffix = self.of.suffix_name(index);
+                self.line(|out| out.index(class, at, suffix));
             }
         }
         self.of.rules_of(class.id).for_each(|rule| self.out.extend(["    ", &rule.text(), "\n"]));
@@ -249,10 +256,13 @@ impl<'d> Printer<'d> {
         self.out.push(';');
     }
 
-    fn index(&mut self, class: &ClassDef, at: usize) {
+    fn index(&mut self, class: &ClassDef, at: usize, suffix: Option<&str>) {
         self.key(class, &class.indexes[at]);
         self.out.push(' ');
         self.name_and_past((Scope::Class(class.id.0 as usize), Kind::Index, at));
+        if let Some(field) = suffix {
+            self.out.extend([" then ", &spelled(field)]);
+        }
         self.out.push(';');
     }
 

@@ -233,13 +233,15 @@ pub(crate) struct IndexSyntax {
     /// The place of `clustered`.
     pub(crate) clustered: Option<Range<usize>>,
     pub(crate) parts: Vec<PartSyntax>,
+    /// The field after `then`.
+    pub(crate) suffix: Option<Name>,
 }
 
 impl IndexSyntax {
     /// An index of one field.
     pub(crate) fn of(name: Name, tree: bool, unique: bool, field: Name) -> IndexSyntax {
         let (form, parts) = (IndexForm::Values, vec![PartSyntax::of(vec![field])]);
-        IndexSyntax { name, tree, form, unique, clustered: None, parts }
+        IndexSyntax { name, tree, form, unique, clustered: None, parts, suffix: None }
     }
 
     /// True for a plain tree whose first part is this field, ascending.

@@ -70,6 +70,7 @@ impl Dictionary {
             unique: index.unique,
             clustered: None,
             parts: index.parts.iter().enumerate().map(part).collect(),
+            suffix: self.suffix_name(index).map(Name::new),
         }
     }
 

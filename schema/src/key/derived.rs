@@ -127,15 +127,19 @@ impl Dictionary {
         }
     }
 
-    /// The recipe of an index, which must be of the record's class. In a class without derived
-    /// keys this is one comparison.
+    /// The stored form and the recipe of an index, which must be of the record's class. In a class
+    /// without derived keys and suffixes this is one comparison.
     #[inline(always)]
-    pub(super) fn recipe_for(&self, index: &IndexDef, record: RecordRef<'_>) -> Option<&Recipe> {
+    pub(super) fn recipe_for<'d>(
+        &'d self,
+        index: &'d IndexDef,
+        record: RecordRef<'_>,
+    ) -> (&'d IndexDef, Option<&'d Recipe>) {
         if record.layout().plain_class == index.class {
-            return None;
+            return (index, None);
         }
         assert_eq!(record.class().id, index.class, "index {} of another class", index.name);
-        self.recipe(index)
+        (self.stored_index(index), self.recipe(index))
     }
 
     #[inline(never)]

@@ -112,7 +112,7 @@ impl Dictionary {
     /// If `index` is not of this dictionary.
     #[doc(hidden)]
     pub fn key_form(&self, index: &IndexDef) -> Option<KeyForm> {
-        if !self.is_plain(index) {
+        if !self.is_plain(index) || self.suffixed(index).is_some() {
             return None;
         }
         let parts: Box<[_]> = forms(self.layout(index.class), index).collect::<Option<_>>()?;

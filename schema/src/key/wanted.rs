@@ -66,7 +66,7 @@ impl Dictionary {
         if is_address && given < index.parts.len() {
             key.push(8 * (key.len() - start) as u8);
         }
-        let is_whole = is_address || given == index.parts.len();
+        let is_whole = is_address || given == self.stored_index(index).parts.len();
         Ok(Some(Wanted { key, start, is_address, is_whole }))
     }
 

@@ -42,8 +42,8 @@ pub const MAX_VARIABLE_BYTES: usize = 64 << 20;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Layout {
     pub(crate) class: ClassId,
-    /// `class` if all its indexes are plain, else the id of no class. One comparison then shows
-    /// both that an index is of this class and that it is plain.
+    /// `class` if all its indexes are plain and have no suffix, else the id of no class. One
+    /// comparison then shows both that an index is of this class and that its parts are its key.
     pub(crate) plain_class: ClassId,
     pub(crate) slots: Vec<Slot>,
     pub(crate) null_bits: u32,

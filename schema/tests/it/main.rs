@@ -21,4 +21,5 @@ mod joint;
 mod keys;
 mod renames;
 mod short_keys;
+mod suffixes;
 mod suggestions;

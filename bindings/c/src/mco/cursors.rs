@@ -415,7 +415,8 @@ unsafe extern "C" fn quorate_mco_compare(
             let (schema, def) = (tx.dictionary(), session.catalog.index(tx, name)?.def);
             place.handle(session, tx)?.ok_or_else(nowhere)?;
             let given = schema.key_from_values(def, &Key::values(schema, def, key)?);
-            order.set(place.key(session, tx, name)?.cmp(&given.map_err(Failure::value)?) as c_int);
+            let (own, given) = (place.key(session, tx, name)?, given.map_err(Failure::value)?);
+            order.set(schema.split_key(def, &own).0.cmp(&given[..]) as c_int);
             Ok(S_OK)
         })
     })

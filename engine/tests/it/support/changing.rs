@@ -34,6 +34,7 @@ struct Index {
     head: String,
     /// A field, and the rest of the part.
     parts: Vec<(String, &'static str)>,
+    has_suffix: bool,
 }
 
 /// A class, or the struct.
@@ -169,7 +170,10 @@ impl Declared {
         self.indexes.retain(|index| index.number != number);
         if !parts.is_empty() {
             let at = random.below(self.indexes.len() as u64 + 1) as usize;
-            self.indexes.insert(at, Index { number, head: format!("{unique}{kind}"), parts });
+            let is_plain = !is_by_element && parts.iter().all(|part| !part.1.contains("nocase"));
+            let has_suffix = self.has_autoid && is_tree && is_plain && unique.is_empty() && at != 1;
+            self.indexes
+                .insert(at, Index { number, head: format!("{unique}{kind}"), parts, has_suffix });
         }
     }
 
@@ -187,9 +191,10 @@ impl Declared {
             let default = if is_null { String::new() } else { format!(" = {default}") };
             body += &format!("{nullable}{ty} {}{was}{default}; ", name(&field.name));
         }
-        for Index { number, head, parts } in &self.indexes {
+        for Index { number, head, parts, has_suffix } in &self.indexes {
             let parts: Vec<String> = parts.iter().map(|(field, rest)| name(field) + rest).collect();
-            body += &format!("{head}<{}> i{number}; ", parts.join(", "));
+            let then = if *has_suffix { " then id" } else { "" };
+            body += &format!("{head}<{}> i{number}{then}; ", parts.join(", "));
         }
         body + &self.drops
     }

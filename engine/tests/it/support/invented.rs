@@ -72,6 +72,7 @@ struct Part { unsigned<1> a; nullable string b; ref<C0> c; };
             ddl += "    autoid id;\n";
         }
         ddl += &indexes(random, &keys, &lists);
+        ddl += &suffixed_index(random, &keys);
         ddl += "    list;\n};\n";
     }
     if others == 0 { ddl.replace("ref<C0>", "ref<Last>") } else { ddl }
@@ -110,6 +111,28 @@ fn indexes(random: &mut Random, keys: &[String], lists: &[Vec<String>]) -> Strin
         ddl += &format!("    {unique}{kind}<{}> i{index};\n", parts.join(", "));
     }
     ddl
+}
+
+/// Sometimes a tree that ends with the autoid, or with an integer key of its own.
+fn suffixed_index(random: &mut Random, keys: &[String]) -> String {
+    let is_by_autoid = keys.iter().any(|key| key == "id") && !random.one_in(8);
+    let is_part = |key: &&String| !(key.ends_with("nocase") || is_by_autoid && *key == "id");
+    let mut left: Vec<String> = keys.iter().filter(is_part).cloned().collect();
+    if left.is_empty() || !(is_by_autoid || random.one_in(5)) {
+        return String::new();
+    }
+    let count = left.len().min(1 + random.below(2) as usize);
+    let part = |_| {
+        let field = left.swap_remove(random.below(left.len() as u64) as usize);
+        if random.one_in(3) { field + " desc" } else { field }
+    };
+    let index = format!("tree<{}> suffixed", (0..count).map(part).collect::<Vec<_>>().join(", "));
+    match is_by_autoid {
+        true => format!("    {index} then id;\n"),
+        false => {
+            format!("    {} k; unique hash<k> by_k; {index} then k;\n", random.pick(&KEYS[1..9]))
+        }
+    }
 }
 
 /// Gives values for fields; references lead to `targets`.

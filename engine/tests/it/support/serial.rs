@@ -103,7 +103,9 @@ impl<'d> View<'d> {
                 let index = &self.class(*class).indexes[*index];
                 let key = self.folded(index, key);
                 let has_key = |row: &&Row| self.has_key(index, &row.1, &key);
-                Answer::Found(self.of(*class).find(has_key).into_iter().cloned().collect())
+                let first =
+                    self.of(*class).filter(has_key).min_by_key(|row| self.suffix(index, row));
+                Answer::Found(first.into_iter().cloned().collect())
             }
             Step::Walk(class, index, walk) => self.walk(*class, *index, walk),
             Step::Scan(class) => Answer::Found(self.of(*class).cloned().collect()),
@@ -219,6 +221,15 @@ impl<'d> View<'d> {
         values[autoid.0 as usize].is_null() && index.parts.iter().any(|part| part.path == [autoid])
     }
 
+    /// The number that orders equal keys, if the index has a suffix.
+    fn suffix(&self, index: &IndexDef, row: &Row) -> Option<i128> {
+        Some(match row.1[self.dictionary.key_suffix(index)?.0 as usize] {
+            Value::Signed(number) => number.into(),
+            Value::Unsigned(number) => number.into(),
+            _ => i128::MAX,
+        })
+    }
+
     fn has_key(&self, index: &IndexDef, values: &[Value], key: &[Value]) -> bool {
         self.keys(index, values).iter().any(|own| is_same(own, key))
     }
@@ -304,6 +315,7 @@ impl<'d> View<'d> {
             .of(class)
             .flat_map(|row| self.keys(index, &row.1).into_iter().map(|key| (key, row.clone())));
         let mut found: Vec<_> = all.filter(|(key, _)| is_within(key)).collect();
+        found.sort_by_key(|(_, row)| self.suffix(index, row));
         found.sort_by(|(a, _), (b, _)| order(a, b));
         if walk.backward {
             found.reverse();

@@ -1,5 +1,5 @@
-//! The syntax of indexes. A kind is followed by `<`, as no declared type is, and `nocase` stands
-//! where no name can. So none of these words is reserved.
+//! The syntax of indexes. A kind is followed by `<`, as no declared type is, and `nocase` and
+//! `then` stand where no name can. So none of these words is reserved.
 
 use super::{Lost, Parsed, Parser};
 use crate::IndexForm;
@@ -88,10 +88,15 @@ impl Parser<'_, '_> {
         let mut name = self.any_name("the name of the index")?;
         self.size_hint()?;
         name.was = self.former_names()?;
+        let mut suffix = None;
+        if self.peek_word() == Some("then") {
+            self.advance();
+            suffix = Some(self.any_name("the name of a field")?);
+        }
         self.end_of_statement(&["`;`"])?;
         class.tries.extend(matches!(kind, "patricia" | "trie").then_some(class.indexes.len()));
         let tree = kind != "hash";
-        class.indexes.push(IndexSyntax { name, tree, form, unique, clustered, parts });
+        class.indexes.push(IndexSyntax { name, tree, form, unique, clustered, parts, suffix });
         Ok(())
     }
 
