@@ -105,6 +105,10 @@ pub const READS_PAIRS: u64 = 1 << 49;
 /// new image instead. In a guest's welcome: the node takes such write sets.
 pub const READS_EMPTYINGS: u64 = 1 << 52;
 
+/// Capability: the application reads indexes that end with the record's key (`then id`). No node or
+/// guest without it is admitted while the cluster's schema has one.
+pub const READS_KEY_SUFFIXES: u64 = 1 << 57;
+
 /// The capabilities that this application has as a node and as an operator.
 pub const READS: u64 = READS_COMPRESSED
     | READS_LOSSES
@@ -116,6 +120,7 @@ pub const READS: u64 = READS_COMPRESSED
     | READS_CLAIMS
     | READS_CLOCKS
     | READS_HEALTH
+    | READS_KEY_SUFFIXES
     | READS_LEASES
     | READS_LOCKS
     | READS_PAIRS

@@ -657,8 +657,8 @@ pub enum ClusterError {
     /// read.
     #[error(
         "nothing was changed: node {node} runs an older release, which lacks a feature of this \
-         schema: the default `now`, expiry, or nocase, vector, prefix or spatial indexes. Upgrade \
-         all nodes, then change the schema"
+         schema: the default `now`, expiry, `then`, or nocase, vector, prefix or spatial indexes. \
+         Upgrade all nodes, then change the schema"
     )]
     OlderMember {
         /// The member.

@@ -22,7 +22,7 @@ use crate::progress::Progress;
 use crate::replica::Status;
 use crate::status::ClusterMember;
 use crate::wall_clock::unix_ms;
-use crate::wire::Checkup;
+use crate::wire::{Checkup, READS_KEY_SUFFIXES};
 
 /// The time between two rounds, ms.
 const ROUND_MS: Ticks = 500;
@@ -80,6 +80,8 @@ struct Patient {
     silent_since: Option<Ticks>,
     lag: Option<u64>,
     behind_since: Option<Ticks>,
+    /// As of its last question.
+    has_older_guest: bool,
 }
 
 impl Checkups {
@@ -181,7 +183,7 @@ impl Runtime {
         self.compare_clocks();
         self.report_progress();
         self.checkups.note_certificates(self.own, self.certificates());
-        let question = Checkup { asked_us: self.now_us(), answer: None };
+        let (asked_us, has_older) = (self.now_us(), self.guests.has_older());
         let checkups = &mut self.checkups;
         let stall = checkups.begin(now);
         checkups.note_overdue(
@@ -201,6 +203,8 @@ impl Runtime {
             transport.excuse_silence(stall, now);
         }
         for node in &self.connected {
+            let has_older_guest = has_older && transport.reads(*node) & READS_KEY_SUFFIXES != 0;
+            let question = Checkup { asked_us, answer: None, has_older_guest };
             if transport.send_checkup(*node, &question) {
                 checkups.nodes.entry(*node).or_default().silent_since.get_or_insert(now);
             }
@@ -215,10 +219,19 @@ impl Runtime {
         }
     }
 
-    pub(super) fn hear_checkup(&mut self, node: NodeId, Checkup { asked_us, answer }: Checkup) {
+    /// A node with a guest that cannot read key suffixes.
+    pub(super) fn host_of_older_guest(&self) -> Option<NodeId> {
+        let other = self.checkups.nodes.iter().find(|(_, patient)| patient.has_older_guest);
+        self.guests.has_older().then_some(self.own).or(other.map(|(node, _)| *node))
+    }
+
+    pub(super) fn hear_checkup(&mut self, node: NodeId, checkup: Checkup) {
+        let Checkup { asked_us, answer, has_older_guest } = checkup;
         let Some(health) = answer else {
+            self.checkups.nodes.entry(node).or_default().has_older_guest = has_older_guest;
             let answer = Some(Box::new(self.health(&self.replica.status())));
-            self.transport().send_checkup(node, &Checkup { asked_us, answer });
+            let answer = Checkup { asked_us, answer, has_older_guest: false };
+            self.transport().send_checkup(node, &answer);
             return;
         };
         let round_trip = Duration::from_micros(self.now_us().saturating_sub(asked_us));

@@ -19,7 +19,8 @@ use crate::rights::UserRole;
 use crate::wall_clock::unix_ms;
 use crate::wire::guest::Standing;
 use crate::wire::{
-    READS_CLIENT_IDS, READS_EMPTYINGS, READS_GUEST_CALLS, READS_GUEST_CHANGES, WANTS_BACKUP,
+    READS_CLIENT_IDS, READS_EMPTYINGS, READS_GUEST_CALLS, READS_GUEST_CHANGES, READS_KEY_SUFFIXES,
+    WANTS_BACKUP,
 };
 
 /// This many operators can visit even if other guests have taken all places.
@@ -49,6 +50,7 @@ struct Visit {
     role: UserRole,
     /// Backups have places of their own.
     is_backup: bool,
+    reads_key_suffixes: bool,
 }
 
 impl Guests {
@@ -70,6 +72,11 @@ impl Guests {
     /// How many guests are here now.
     pub(super) fn present(&self) -> u32 {
         self.running(false).count() as u32
+    }
+
+    /// True if a guest that is here cannot read key suffixes.
+    pub(super) fn has_older(&self) -> bool {
+        self.running(false).any(|visit| !visit.reads_key_suffixes)
     }
 
     pub(super) fn listed(&self) -> Vec<GuestInfo> {
@@ -133,7 +140,17 @@ impl Runtime {
                     older.retain(Presence::is_here);
                     older.push(presence.clone());
                 }
-                self.guests.visits.push(Visit { presence, info, role, is_backup });
+                let reads_key_suffixes = reads & READS_KEY_SUFFIXES != 0;
+                if !reads_key_suffixes && !self.guests.has_older() {
+                    self.checkups.due_at = 0; // the next round tells the other nodes
+                }
+                self.guests.visits.push(Visit {
+                    presence,
+                    info,
+                    role,
+                    is_backup,
+                    reads_key_suffixes,
+                });
             }
             Err(error) => warn!(
                 %error,

@@ -186,6 +186,7 @@ impl Runtime {
             Command::Panic => panic!("planted"),
             Command::Status(slot) => return slot.fill(Some(self.status())),
             Command::Change(request, asks, slot) => {
+                self.replica.set_host_of_older_guest(self.host_of_older_guest());
                 return slot.fill(Some(self.replica.change(now, &request, asks)));
             }
             Command::Standing(slot) => return slot.fill(self.standing()),

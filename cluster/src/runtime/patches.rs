@@ -10,7 +10,7 @@ impl Runtime {
     /// Runs before anything is sent: see `replica::schema_features`.
     pub(super) fn keep_older_nodes_out(&mut self) {
         if let Some(transport) = &mut self.transport {
-            transport.need_schema_features(self.replica.shuts_out_older_nodes());
+            transport.need_capability(self.replica.needed_capability());
         }
     }
 
@@ -70,7 +70,7 @@ mod tests {
         assert!(progress.contains("node 1 is unreachable or runs an older release"), "{progress}");
 
         runtime.transport().pretend_reads(NodeId(1), !READS_SCHEMA_FEATURES);
-        runtime.transport().need_schema_features(true);
+        runtime.transport().need_capability(Some(READS_SCHEMA_FEATURES));
         assert!(!runtime.transport().is_up(NodeId(1)));
     }
 

@@ -14,14 +14,14 @@ use super::{LinkEvent, Transport};
 use crate::error::RejectReason;
 use crate::tls::Who;
 use crate::wire::{
-    Card, FrameWriter, Hello, Kind, READS, READS_SCHEMA_FEATURES, VERSION, VERSION_MIN,
-    VERSION_SCHEMA_FEATURES, Welcome, encode_reject, reject_for, seen_from_here,
+    Card, FrameWriter, Hello, Kind, READS, READS_KEY_SUFFIXES, VERSION, VERSION_KEY_SUFFIXES,
+    VERSION_MIN, VERSION_SCHEMA_FEATURES, Welcome, encode_reject, reject_for, seen_from_here,
 };
 
 impl Transport {
-    /// Says whether the schema has schema features. If so, the links to older nodes end.
-    pub(crate) fn need_schema_features(&mut self, needs: bool) {
-        if std::mem::replace(&mut self.needs_schema_features, needs) || !needs {
+    /// Says which capability the schema needs. The links to nodes without it end.
+    pub(crate) fn need_capability(&mut self, needed: Option<u64>) {
+        if std::mem::replace(&mut self.needed_capability, needed) == needed {
             return;
         }
         for node in (0..self.links.len() as u32).map(NodeId) {
@@ -42,14 +42,21 @@ impl Transport {
     }
 
     fn is_too_old(&self, reads: u64) -> bool {
-        self.needs_schema_features && reads & READS_SCHEMA_FEATURES == 0
+        self.needed_capability.is_some_and(|needed| reads & needed == 0)
+    }
+
+    /// The protocol version that stands for the needed capability.
+    fn demanded_version(&self) -> Option<u16> {
+        self.needed_capability.map(|needed| match needed {
+            READS_KEY_SUFFIXES => VERSION_KEY_SUFFIXES,
+            _ => VERSION_SCHEMA_FEATURES,
+        })
     }
 
     /// The hello in a form that a node refuses if it is too old, so that it learns the reason.
     pub(super) fn demanding(&self, mut hello: Hello) -> Hello {
-        if self.needs_schema_features {
-            (hello.version_min, hello.version_max) =
-                (VERSION_SCHEMA_FEATURES, VERSION_SCHEMA_FEATURES);
+        if let Some(version) = self.demanded_version() {
+            (hello.version_min, hello.version_max) = (version, version);
         }
         hello
     }
@@ -103,9 +110,8 @@ impl Transport {
         let Some(version) = hello.common_version() else {
             return Err(RejectReason::VersionUnsupported { min: VERSION_MIN, max: VERSION });
         };
-        if self.is_too_old(hello.reads) {
-            let (min, max) = (VERSION_SCHEMA_FEATURES, VERSION_SCHEMA_FEATURES);
-            return Err(RejectReason::VersionUnsupported { min, max });
+        if let Some(demanded) = self.demanded_version().filter(|_| self.is_too_old(hello.reads)) {
+            return Err(RejectReason::VersionUnsupported { min: demanded, max: demanded });
         }
         if theirs.identity == ours.identity && theirs.nonce == ours.nonce {
             return Err(RejectReason::SelfConnection);

@@ -199,8 +199,8 @@ pub(crate) struct Transport {
     provenance: Provenance,
     /// The size limit of this node's segment, bytes, which handshakes also carry.
     segment_bytes: u64,
-    /// The schema has words that older nodes cannot read, so none is admitted.
-    needs_schema_features: bool,
+    /// A node without this capability cannot read the schema, and is not admitted.
+    needed_capability: Option<u64>,
     /// The process that bound this transport; a forked child has another id.
     process: u32,
     /// Reports ready sockets; `None` while a thread has taken it to wait elsewhere.
@@ -266,7 +266,7 @@ impl Transport {
         let transport = Self {
             provenance: Provenance::default(),
             segment_bytes: 0,
-            needs_schema_features: false,
+            needed_capability: None,
             process: std::process::id(),
             links: (0..).zip(&settings.addresses).map(link).collect(),
             has_member_list: false,

@@ -8,6 +8,7 @@ mod doors;
 pub(crate) mod emptying;
 mod faults;
 mod roles;
+mod suffixes;
 mod wire;
 
 use std::sync::atomic::{AtomicBool, Ordering};

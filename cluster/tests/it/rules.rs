@@ -1,6 +1,6 @@
 //! Rules of expiry and derived keys in schema changes, and beside nodes that cannot read them.
 
-use quorate_cluster::wire::READS_SCHEMA_FEATURES;
+use quorate_cluster::wire::{READS_KEY_SUFFIXES, READS_SCHEMA_FEATURES};
 use quorate_cluster::{ClusterError, Database, Durability, Options};
 use quorate_consensus::NodeId;
 use quorate_engine::{Access, Isolation};
@@ -68,6 +68,21 @@ fn a_program_with_derived_keys_is_refused_beside_an_older_node() {
         let cause = "nothing was changed: node 1 runs an older";
         assert!(error.starts_with(cause) && error.contains("indexes"), "{error}");
         assert!(!mini.nodes[0].database.dictionary().has_new_words());
+    }
+}
+
+#[test]
+fn a_program_with_a_key_suffix_is_refused_only_beside_an_older_node() {
+    let ddl = with("int8 id = 0; unique hash<id> by_id; tree<name> i then id;");
+    for lacked in [READS_KEY_SUFFIXES, 0] {
+        let mut mini = Mini::start(&RANKS);
+        mini.commit_when_ready("old");
+        restart(&mut mini, 2, &ddl, &[0, 1]);
+        mini.relink_without(2, 1, lacked);
+        mini.run(7000);
+        let refusal = Err(ClusterError::OlderMember { node: NodeId(1) });
+        assert_eq!(mini.nodes[2].finished, (lacked != 0).then_some(refusal));
+        assert_eq!(mini.nodes[0].database.dictionary().has_key_suffixes(), lacked == 0);
     }
 }
 

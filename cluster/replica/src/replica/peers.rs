@@ -7,6 +7,7 @@
 //! | --- | --- | --- | --- |
 //! | patches | lacks it | lacks it | a whole record does as well |
 //! | schema features of 0.2 | lacks it | lacks it | their first use shuts older nodes out |
+//! | key suffixes | lacks it | lacks it | the same, and SQL can do without |
 //! | leases, pairs | is as it was | lacks it until a grant | they must outlast a node's failure |
 //! | emptyings | is as it was | lacks it | single deletes do as well, up to their limit |
 //! | early autoids | is as it was | has it | there is no older form to fall back on |
@@ -39,6 +40,8 @@ pub(crate) struct Peers {
     met: BTreeMap<NodeId, Peer>,
     /// The capabilities that any connection has lacked. It spares commits the search in `met`.
     ever_lacked: u64,
+    /// A node, perhaps this one, that serves a guest without key suffixes.
+    pub(super) host_of_older_guest: Option<NodeId>,
 }
 
 #[derive(Debug, Default)]

@@ -4,6 +4,10 @@
 //! its log, only while every node is linked and has said that it reads them. From then on the
 //! transport admits no older node, so later changes need not wait for anyone.
 //!
+//! **Key suffixes** cannot be read before 0.3, and pass the same gate. SQL adds them unasked, so a
+//! running application's change also spares older guests, and is never held back for a node that
+//! fails later: SQL repeats a refused change without the suffix.
+//!
 //! **The default `now`** is read by all releases, but before 0.2.0-2 as a time in 2262. A
 //! field gets it only if no node is known to be that old. Clusters exist that have both such a
 //! field and such a node, and may need its vote. So no node is shut out, a schema from a disk or a
@@ -16,7 +20,7 @@ use quorate_schema::{ClassId, Dictionary};
 use super::message::{Claim, Standing};
 use super::node::Node;
 use super::{Replica, Stage};
-use crate::capabilities::{READS_DEFAULT_NOW, READS_SCHEMA_FEATURES};
+use crate::capabilities::{READS_DEFAULT_NOW, READS_KEY_SUFFIXES, READS_SCHEMA_FEATURES};
 use crate::error::ClusterError;
 use crate::logging::warn;
 
@@ -51,7 +55,7 @@ impl SchemaGate {
             _ => Ok(false),
         };
         if node.who_may_not_read(wanted).is_some() {
-            return refuse(node.linked_without(READS_SCHEMA_FEATURES));
+            return refuse(newest_feature(wanted).and_then(|it| node.linked_without(it)));
         }
         if !node.adds_default_now(wanted) {
             return Ok(true);
@@ -77,7 +81,8 @@ impl SchemaGate {
             self.warn_of_held_change(node, older);
             return false;
         }
-        node.who_may_not_read(wanted).is_none()
+        node.who_may_lack_features(wanted).is_none()
+            && !(wanted.has_key_suffixes() && node.linked_without(READS_KEY_SUFFIXES).is_some())
     }
 
     fn warn_of_held_change(&mut self, node: &Node, id: NodeId) {
@@ -97,10 +102,27 @@ pub fn has_default_now(dictionary: &Dictionary) -> bool {
     fields_with_now(dictionary).next().is_some()
 }
 
+/// The capability that a reader of the schema needs. A release that has it has the earlier ones.
+fn newest_feature(dictionary: &Dictionary) -> Option<u64> {
+    let earlier = dictionary.has_new_words().then_some(READS_SCHEMA_FEATURES);
+    dictionary.has_key_suffixes().then_some(READS_KEY_SUFFIXES).or(earlier)
+}
+
 impl Replica {
-    /// True if the cluster's schema has features of 0.2. Only a member knows that schema.
+    /// True if some release cannot read the cluster's schema.
     pub fn shuts_out_older_nodes(&self) -> bool {
-        self.node.lineage.dictionary.has_new_words() && matches!(self.stage, Stage::Member(_))
+        self.needed_capability().is_some()
+    }
+
+    /// The capability that the cluster's schema asks of a node. Only a member knows that schema.
+    pub fn needed_capability(&self) -> Option<u64> {
+        let is_member = matches!(self.stage, Stage::Member(_));
+        newest_feature(&self.node.lineage.dictionary).filter(|_| is_member)
+    }
+
+    /// Names a node with a guest that cannot read key suffixes, for the next [`Replica::change`].
+    pub fn set_host_of_older_guest(&mut self, host: Option<NodeId>) {
+        self.node.peers.host_of_older_guest = host;
     }
 }
 
@@ -111,7 +133,7 @@ impl Node {
         let mut standings = self.links.values().map(|link| &link.standing);
         let is_restored = self.backup.is_some()
             || standings.any(|it| matches!(it, Some(Standing::Claiming(Claim::Backup { .. }))));
-        let unable = self.linked_without(READS_SCHEMA_FEATURES).filter(|_| own.has_new_words());
+        let unable = newest_feature(own).and_then(|it| self.linked_without(it));
         let mistaken = self.linked_without(READS_DEFAULT_NOW);
         let node = unable.or(mistaken.filter(|_| !is_restored && has_default_now(own)))?;
         Some(ClusterError::OlderMember { node })
@@ -119,7 +141,8 @@ impl Node {
 
     /// Checks a running application's change before it is sent for the first time.
     pub(super) fn check_schema_change(&self, wanted: &Dictionary) -> Result<(), SchemaChangeError> {
-        let reason = if let Some(id) = self.who_may_not_read(wanted) {
+        self.check_first_suffix(wanted)?;
+        let reason = if let Some(id) = self.who_may_lack_features(wanted) {
             format!(
                 "node {id} is unreachable or runs an older release. Expiry rules and nocase, \
                  vector, prefix and spatial indexes need 0.2 on every node. Start or upgrade node \
@@ -137,6 +160,30 @@ impl Node {
             return Ok(());
         };
         Err(SchemaChangeError::Unavailable { reason })
+    }
+
+    /// The refusal is `Unsupported`, as that of an older node to its guest. So a caller can tell it
+    /// from a lost quorum, where a second try would only wait again.
+    fn check_first_suffix(&self, wanted: &Dictionary) -> Result<(), SchemaChangeError> {
+        const NEED: &str = "An index that ends with the table's key needs 0.3 everywhere";
+        if !self.adds_first_suffix(wanted) {
+            return Ok(());
+        }
+        let reason = if let Some(id) = self.possibly_without(READS_KEY_SUFFIXES) {
+            format!(
+                "node {id} is unreachable or runs an older release. {NEED}. Start or upgrade node \
+                 {id}"
+            )
+        } else if let Some(id) = self.peers.host_of_older_guest {
+            format!("a guest of node {id} runs an older release. {NEED}. Upgrade the guest")
+        } else {
+            return Ok(());
+        };
+        Err(SchemaChangeError::Unsupported { reason })
+    }
+
+    fn adds_first_suffix(&self, wanted: &Dictionary) -> bool {
+        wanted.has_key_suffixes() && !self.lineage.dictionary.has_key_suffixes()
     }
 
     /// Names the nodes that misread the cluster's schema, after a handshake or a schema change.
@@ -165,8 +212,14 @@ impl Node {
         }
     }
 
-    /// A listed node that keeps the cluster from its first feature of 0.2: it is older, or away.
+    /// A listed node that keeps the cluster from the first use of a feature: it is older, or down.
     pub(super) fn who_may_not_read(&self, wanted: &Dictionary) -> Option<NodeId> {
+        let older = self.possibly_without(READS_KEY_SUFFIXES);
+        older.filter(|_| self.adds_first_suffix(wanted)).or(self.who_may_lack_features(wanted))
+    }
+
+    /// The same for the features of 0.2 only.
+    fn who_may_lack_features(&self, wanted: &Dictionary) -> Option<NodeId> {
         let is_first = wanted.has_new_words() && !self.lineage.dictionary.has_new_words();
         self.possibly_without(READS_SCHEMA_FEATURES).filter(|_| is_first)
     }

@@ -327,7 +327,7 @@ impl Replica {
         let joins = "it must receive the new cluster's state and its vote";
         reasons.extend(self.node.awaited_voters.iter().map(|node| (*node, Message::new(joins))));
         if !self.node.schema_settled {
-            let reads = "it must be connected and support the 0.2 features in this node's schema";
+            let reads = "it must be connected and support the features in this node's schema";
             let awaited = self.node.who_may_not_read(&self.node.brought);
             reasons.extend(awaited.map(|node| (node, Message::new(reads))));
         }

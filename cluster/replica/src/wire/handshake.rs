@@ -30,6 +30,9 @@ const MAGIC: u64 = u64::from_le_bytes(*b"QUORATE1");
 /// 1. Older nodes know no refusal for that, but an unknown version makes them ask for an update.
 pub const VERSION_SCHEMA_FEATURES: u16 = 200;
 
+/// The same for a sender whose schema has key suffixes.
+pub const VERSION_KEY_SUFFIXES: u16 = 201;
+
 /// A node's description of itself in the handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Card {
@@ -106,7 +109,7 @@ impl Hello {
 
     /// The newest version that both sides speak.
     pub fn common_version(&self) -> Option<u16> {
-        if self.version_min == VERSION_SCHEMA_FEATURES {
+        if matches!(self.version_min, VERSION_SCHEMA_FEATURES | VERSION_KEY_SUFFIXES) {
             return Some(VERSION_MIN);
         }
         let common = self.version_max.min(VERSION);

@@ -68,6 +68,8 @@ pub struct Checkup {
     pub asked_us: u64,
     /// `None` in a question.
     pub answer: Option<Box<NodeHealth>>,
+    /// The sender has a guest that cannot read key suffixes. Only for a peer that can read them.
+    pub has_older_guest: bool,
 }
 
 impl Checkup {
@@ -78,11 +80,16 @@ impl Checkup {
         if let Some(health) = &self.answer {
             health.encode(writer);
         }
+        if self.has_older_guest {
+            writer.u8(1);
+        }
     }
 
     /// Reads what `encode` wrote.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-        Ok(Self { asked_us: reader.u64()?, answer: Option::decode(reader)?.map(Box::new) })
+        let (asked_us, answer) = (reader.u64()?, Option::decode(reader)?.map(Box::new));
+        let has_older_guest = reader.remaining() == 1 && reader.u8()? == 1;
+        Ok(Self { asked_us, answer, has_older_guest })
     }
 }
 

@@ -30,7 +30,10 @@ pub use frame::{
     FrameError, FrameWriter, HANDSHAKE_BYTES_MAX, HEADER_BYTES, Header, Incoming, Kind, Outgoing,
     PAYLOAD_BYTES_MAX, Part, Stamp, VERSION, VERSION_MIN,
 };
-pub use handshake::{Card, Hello, VERSION_SCHEMA_FEATURES, Welcome, decode_reject, encode_reject};
+pub use handshake::{
+    Card, Hello, VERSION_KEY_SUFFIXES, VERSION_SCHEMA_FEATURES, Welcome, decode_reject,
+    encode_reject,
+};
 pub use message::{decode, encode, encode_for, is_sent_to};
 pub use refusal::seen_from_here;
 pub use secret::{Offer, PROOFS_MAX, Proof, decode_proofs, encode_proofs};

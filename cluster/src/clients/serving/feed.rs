@@ -21,9 +21,6 @@ pub(super) const TAKES_A_STEP: usize = 4096;
 /// The pause before a guest that fell behind gets its next image.
 const PAUSE: Duration = Duration::from_millis(250);
 
-pub(super) const TOO_OLD: &str = "its schema uses expiry rules or nocase, vector, prefix or \
-    spatial indexes, which the guest's release cannot read. Upgrade the guest";
-
 const RELOADS: &str = "a guest must reload its data: a class was emptied, which its release \
     cannot follow. Upgrade the guest";
 
@@ -86,6 +83,7 @@ impl Feed {
     /// change has given it a class with records, or taken one that it may no longer read.
     fn schema_change(&mut self, host: &Host, index: Index) -> Option<FromNode> {
         let tap = self.tap.as_mut().filter(|_| host.knows_schema_changes)?;
+        host.expect_readable(tap.dictionary()).ok()?;
         let classes = host.readable(tap.dictionary(), self.classes.as_deref());
         let digest = tap.follow_schema_change(classes.as_deref())?;
         Some(FromNode::SchemaChanged { index, ddl: tap.dictionary().to_kept_ddl(), digest })
@@ -94,9 +92,8 @@ impl Feed {
     fn open(&mut self, host: &Host) -> io::Result<FromNode> {
         let waker = host.waker.clone();
         let tap = host.applier.tap(host.queue_bytes, move || waker.wake_by_ref());
-        if tap.dictionary().has_new_words() && !host.knows_schema_features {
-            return Err(io::Error::other(TOO_OLD)); // its next visit is told so
-        }
+        // Its next visit is told the reason.
+        host.expect_readable(tap.dictionary()).map_err(io::Error::other)?;
         // Such a guest gets a new image after each schema change, so it passes here then too.
         if !host.knows_default_now && has_default_now(tap.dictionary()) {
             warn!(

@@ -10,7 +10,7 @@ use quorate_engine::Applier;
 use quorate_schema::Dictionary;
 use tracing::info;
 
-use super::feed::{Feed, TAKES_A_STEP, TOO_OLD};
+use super::feed::{Feed, TAKES_A_STEP};
 use super::pool::{Context, Next, Task};
 use super::requests::{Requests, TICK};
 use super::{Common, Server, UNSENT_BYTES_MAX, backup, expect_spare_descriptors};
@@ -21,7 +21,7 @@ use crate::transport::Line;
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Standing, Visit, stored_names};
 use crate::wire::{
     READS_DEFAULT_NOW, READS_EMPTYINGS, READS_GUEST_CHANGES, READS_GUEST_SCHEMA_CHANGES,
-    READS_SCHEMA_FEATURES, WANTS_BACKUP,
+    READS_KEY_SUFFIXES, READS_SCHEMA_FEATURES, WANTS_BACKUP,
 };
 
 /// While commits flow the task looks for more after this long, so that the event loop need not wake
@@ -57,7 +57,9 @@ pub(super) struct Host {
     /// Whether the guest's release reads refusals for lack of rights.
     pub(super) knows_roles: bool,
     /// Whether it reads the schema features of 0.2.
-    pub(super) knows_schema_features: bool,
+    knows_schema_features: bool,
+    /// Whether it reads indexes that end with the record's key.
+    knows_key_suffixes: bool,
     /// Whether it stores the current time for the default `now`.
     pub(super) knows_default_now: bool,
     /// Whether it converts its copy for a schema change.
@@ -108,6 +110,7 @@ impl Server {
                 caller: arrival.line.caller().clone(),
                 knows_roles: arrival.reads & READS_GUEST_CHANGES != 0,
                 knows_schema_features: arrival.reads & READS_SCHEMA_FEATURES != 0,
+                knows_key_suffixes: arrival.reads & READS_KEY_SUFFIXES != 0,
                 knows_default_now: arrival.reads & READS_DEFAULT_NOW != 0,
                 knows_schema_changes: arrival.reads & READS_GUEST_SCHEMA_CHANGES != 0,
                 knows_emptyings: arrival.reads & READS_EMPTYINGS != 0,
@@ -240,6 +243,20 @@ impl Following {
 }
 
 impl Host {
+    /// Refuses a schema that is too new for the guest's release.
+    pub(super) fn expect_readable(&self, dictionary: &Dictionary) -> Result<(), String> {
+        let feature = if dictionary.has_new_words() && !self.knows_schema_features {
+            "expiry rules or nocase, vector, prefix or spatial indexes"
+        } else if dictionary.has_key_suffixes() && !self.knows_key_suffixes {
+            "an index that ends with its table's key"
+        } else {
+            return Ok(());
+        };
+        Err(format!(
+            "its schema uses {feature}, which the guest's release cannot read. Upgrade the guest"
+        ))
+    }
+
     /// The stored names of the classes that the guest may read, among those that it has chosen;
     /// `None` for all. Rights go by present names, which a schema change can pass to other classes.
     pub(super) fn readable(
@@ -299,8 +316,8 @@ fn admit(host: &Host, visit: &Visit, (cluster_id, standing): (Option<u128>, Stan
     if let Some(denial) = host.denial(visit, dictionary) {
         return denial;
     }
-    if dictionary.has_new_words() && !host.knows_schema_features {
-        return unable(TOO_OLD);
+    if let Err(why) = host.expect_readable(dictionary) {
+        return unable(&why);
     }
     let classes = match &visit.classes {
         Some(names) if visit.holds.is_none() => {

@@ -109,6 +109,9 @@ impl Release {
     }
 
     fn of_schema(dictionary: &Dictionary) -> Self {
+        if dictionary.has_key_suffixes() {
+            return Current;
+        }
         if dictionary.has_new_words() { Third } else { First }
     }
 

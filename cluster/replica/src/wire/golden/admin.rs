@@ -43,7 +43,11 @@ pub(super) fn add(lines: &mut Lines) {
         Some(health(Phase::Joining, Role::PreCandidate, StorageState::Ok)),
         Some(health(Phase::Stopping, Role::Candidate, stuck)),
     ];
-    let checkups = healths.map(|health| Checkup { asked_us: 1, answer: health.map(Box::new) });
+    let checkups = healths.map(|health| Checkup {
+        asked_us: 1,
+        answer: health.map(Box::new),
+        has_older_guest: false,
+    });
     lines.add_part("checkup", &checkups, Checkup::encode, Checkup::decode);
 }
 
