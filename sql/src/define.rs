@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use quorate::schema::{FieldDef, Type};
-use quorate::{Dictionary, EvolveError, Isolation, SchemaChangeError, Value};
+use quorate::schema::{FieldDef, FieldId, Type};
+use quorate::{Dictionary, EvolveError, Index, Isolation, SchemaChangeError, Value};
 
 use crate::change::OwnedRow;
 use crate::convert::misfit;
@@ -30,6 +30,22 @@ pub(crate) fn query_start(tokens: &[Token<'_>]) -> Option<usize> {
     Reader(tokens).take("CREATE TABLE").then(|| tokens[word].end())
 }
 
+/// True if `ALTER INDEX ... REBUILD` would let the index at this position end with the table's key.
+pub(crate) fn can_get_suffix(table: &Table, index: usize) -> bool {
+    let (dictionary, index) = (&table.dictionary, &table.class().indexes[index]);
+    !table.is_internal()
+        && dictionary.key_suffix(index).is_none()
+        && key_field(table).is_some_and(|key| dictionary.suffix_refusal(index, key).is_none())
+}
+
+fn key_field(table: &Table) -> Option<FieldId> {
+    table.row_key.map(|column| table.columns[column].path[0])
+}
+
+fn key_name(table: &Table) -> Option<String> {
+    key_field(table).map(|key| table.class().fields[key.0 as usize].name.clone())
+}
+
 impl Session {
     pub(crate) fn define(&mut self, sql: &str, values: &[SqlValue<'_>]) -> Result<(), Error> {
         let tokens = shape::statement(sql)?;
@@ -40,6 +56,9 @@ impl Session {
         let mut told = Vec::new();
         let is_changed = match query_start(&tokens) {
             Some(start) => self.create_from_query(sql, start, values, &mut told)?,
+            None if Reader(&tokens).take("ALTER INDEX") => {
+                self.change_schema(|session, _| session.edit_of_rebuild(&tokens[2..]))?
+            }
             None => self.change_schema(|session, from| match expiry::alteration(&tokens)? {
                 Some((table, rules)) => session.edit_of_rules(&table, rules).map(Some),
                 None => session.edit_of(sql, &tokens, from, &mut told),
@@ -66,7 +85,7 @@ impl Session {
             let Some(edit) = edit_of(self, from)? else { return Ok(false) };
             self.expect_no_snapshot()?;
             let made = self.explicit.is_some().then(|| Made::by(&edit)).transpose()?;
-            match self.commit_schema(from, &edit.apply(from)?, None) {
+            match self.commit_edit(from, &edit.apply(from)?, &edit.step) {
                 Ok(index) => {
                     if let Some(explicit) = &mut self.explicit {
                         explicit.made.extend(made);
@@ -81,6 +100,22 @@ impl Session {
             }
         }
         Err(SchemaChangeError::Stale.into())
+    }
+
+    /// A new index goes without its suffix while a node or guest may be unable to read the first.
+    fn commit_edit(
+        &self,
+        from: &Dictionary,
+        to: &Dictionary,
+        step: &Step,
+    ) -> Result<Index, SchemaChangeError> {
+        let is_first = to.has_key_suffixes() && !from.has_key_suffixes();
+        match (self.commit_schema(from, to, None), step) {
+            (Err(SchemaChangeError::Unsupported { .. }), Step::AddIndex { .. }) if is_first => {
+                self.commit_schema(from, &to.without_key_suffixes(), None)
+            }
+            (result, _) => result,
+        }
     }
 
     /// A change of the schema ends the snapshots before it, so the transaction could not commit.
@@ -157,7 +192,7 @@ impl Session {
                 let index = scratch.index(&table.name, &index, field)?.with_form(form);
                 using::check_address(table, &index, form)?;
                 *told = warnings(tokens, &table.name);
-                (table.class().name.clone(), Step::AddIndex(index))
+                (table.class().name.clone(), Step::AddIndex { index, suffix: key_name(table) })
             }
             Definition::DropIndex { table, index } => {
                 let table = self.changeable(&table)?;
@@ -168,6 +203,33 @@ impl Session {
             }
         };
         Ok(Some(Edit { class, step }))
+    }
+
+    /// `tokens` are those behind `ALTER INDEX`.
+    fn edit_of_rebuild(&mut self, tokens: &[Token<'_>]) -> Result<Option<Edit>, Error> {
+        let mut reader = Reader(tokens);
+        reader.take("main .");
+        let name = reader.name()?;
+        if !reader.take("REBUILD") || !reader.0.is_empty() {
+            return Err(reader.unexpected().with_note("write ALTER INDEX name REBUILD"));
+        }
+        let found = self.tables.all.iter().find_map(|table| {
+            Some((table, table.indexes.iter().position(|it| it.name.eq_ignore_ascii_case(&name))?))
+        });
+        let unknown = || Error::new(ErrorKind::Statement, format!("no such index: {name}"));
+        let (table, at) = found.ok_or_else(unknown)?;
+        let class = self.changeable(&table.name)?.class();
+        if let Some(suffix) = key_name(table).filter(|_| can_get_suffix(table, at)) {
+            let step = Step::RebuildIndex { name: class.indexes[at].name.clone(), suffix };
+            return Ok(Some(Edit { class: class.name.clone(), step }));
+        }
+        if table.dictionary.key_suffix(&class.indexes[at]).is_none() {
+            self.warn(&format!(
+                "the index {name} is unchanged: REBUILD adds a table's integer primary key only to \
+                 a plain index that is not unique and lacks that column"
+            ));
+        }
+        Ok(None)
     }
 
     fn edit_of_rules(&self, name: &str, rules: Vec<Rule>) -> Result<Edit, Error> {

@@ -15,6 +15,7 @@ pub(crate) struct Edit {
 }
 
 /// What happens to the class. `numeric` names the fields that were declared `NUMERIC`.
+/// `suffix` names the field that the keys of an index end with, if that index can have a suffix.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
     Create { fields: Vec<FieldDef>, indexes: Vec<NewIndex>, numeric: Vec<String>, rules: Rules },
@@ -23,7 +24,8 @@ pub(crate) enum Step {
     AddField { field: FieldDef, numeric: Vec<String> },
     DropField { name: String },
     RenameField { name: String, new: String },
-    AddIndex(NewIndex),
+    AddIndex { index: NewIndex, suffix: Option<String> },
+    RebuildIndex { name: String, suffix: String },
     DropIndex { name: String },
     SetRules(Rules),
 }
@@ -41,7 +43,11 @@ impl Edit {
             Step::AddField { field, .. } => editor.add_field(class, field),
             Step::DropField { name } => editor.drop_field(class, name),
             Step::RenameField { name, new } => editor.rename_field(class, name, new),
-            Step::AddIndex(index) => editor.add_index(class, index),
+            Step::AddIndex { index, suffix: None } => editor.add_index(class, index),
+            Step::AddIndex { index, suffix: Some(suffix) } => {
+                editor.add_index(class, index).set_key_suffix(class, &index.name, suffix)
+            }
+            Step::RebuildIndex { name, suffix } => editor.set_key_suffix(class, name, suffix),
             Step::DropIndex { name } => editor.drop_index(class, name),
             Step::SetRules(_) => editor,
         };

@@ -48,7 +48,7 @@ impl Made {
         match edit.step.clone() {
             Step::Create { .. } => Ok(Made::Table { class, rows: 0 }),
             Step::AddField { field, .. } => Ok(Made::Field { class, name: field.name }),
-            Step::AddIndex(index) => Ok(Made::Index { class, name: index.name }),
+            Step::AddIndex { index, .. } => Ok(Made::Index { class, name: index.name }),
             Step::Rename { new } => {
                 Ok(Made::Name { class: new.clone(), name: new, back: Step::Rename { new: class } })
             }
@@ -56,6 +56,9 @@ impl Made {
                 let back = Step::RenameField { name: new.clone(), new: name };
                 Ok(Made::Name { class, name: new, back })
             }
+            Step::RebuildIndex { .. } => Err(Error::refused(
+                "ALTER INDEX cannot run inside a transaction. Run COMMIT or ROLLBACK first",
+            )),
             Step::SetRules(_) => Err(Error::refused(
                 "SET EXPIRES and SET KEEP cannot run inside a transaction, because expired rows \
                  cannot be restored. Run COMMIT or ROLLBACK first",

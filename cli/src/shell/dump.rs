@@ -65,7 +65,15 @@ pub(super) fn declare(console: &mut Console<'_>, classes: &str) -> Result<(), Fa
             from.name()
         ));
     }
-    transfer::change_schema(&opened.database, |editor| editor.add_all(&alone)).map_err(Failure::new)
+    let add = |new: &Dictionary| transfer::change_schema(&opened.database, |it| it.add_all(new));
+    let added = add(&alone).or_else(|error| match error.downcast_ref() {
+        // As CREATE INDEX does beside an older node or guest.
+        Some(quorate::SchemaChangeError::Unsupported { .. }) if alone.has_key_suffixes() => {
+            add(&alone.without_key_suffixes())
+        }
+        _ => Err(error),
+    });
+    added.map_err(Failure::new)
 }
 
 /// Whether a statement has the form of those that repeat the comment of a dump for SQLite.

@@ -1,6 +1,8 @@
 //! A declaration is kept, refused or named in a warning; a rollback leaves the schema as it was.
 
 use quorate::{Access, Database, Durability, Freshness, Isolation, Options, SchemaChangeError};
+use quorate_kit::cluster::{Cluster, Node};
+use quorate_kit::until;
 use quorate_sql::{ErrorKind, Session};
 
 use crate::support::{ask, dictionary, failure, session, warnings};
@@ -210,4 +212,87 @@ fn a_drop_never_takes_a_write_along_in_memory_or_on_disk() {
         let database = Database::open("test", dictionary(""), options).unwrap();
         a_drop_never_takes_a_write_along(&database, &mut Session::new(&database).unwrap());
     }
+}
+
+/// The names of the indexes that end with their table's key.
+fn suffixed(session: &Session) -> Vec<String> {
+    let dictionary = session.database().dictionary();
+    let all = dictionary.classes().iter().flat_map(|class| &class.indexes);
+    all.filter(|it| dictionary.key_suffix(it).is_some()).map(|it| it.name.clone()).collect()
+}
+
+#[test]
+fn a_new_plain_index_ends_with_the_integer_key_and_hides_that() {
+    for key in ["INTEGER PRIMARY KEY", "INTEGER PRIMARY KEY AUTOINCREMENT"] {
+        let mut session = with_table();
+        let script = format!(
+            "CREATE TABLE job (id {key}, state TEXT, n INT); CREATE INDEX plain ON job (state);
+             CREATE UNIQUE INDEX one ON job (n); CREATE INDEX keyed ON job (n, id DESC);
+             CREATE INDEX folded ON job (state COLLATE CASEFOLD);
+             INSERT INTO job (id, state) VALUES (3, 'a'), (1, 'a'), (2, 'a');
+             ALTER TABLE job RENAME id TO [the id]"
+        );
+        session.execute_script(&script).unwrap();
+        let told = warnings(&mut session);
+        for index in ["plain", "by_a", "one", "keyed", "folded"] {
+            ask(&mut session, &format!("ALTER INDEX {index} REBUILD"));
+            assert_eq!(told.try_iter().count(), usize::from(index != "plain"), "{index}");
+        }
+        assert_eq!(suffixed(&session), ["plain"]);
+        assert_eq!(ask(&mut session, "SELECT name FROM pragma_index_info('plain')"), "state");
+        assert_eq!(ask(&mut session, "SELECT [the id] FROM job WHERE state = 'a'"), "1, 2, 3");
+        session.database().check().unwrap();
+    }
+}
+
+const JOB: &str =
+    "class job { int8 id; string state; unique hash<id> by_id; tree<state> by_state; };";
+
+#[test]
+fn a_rebuilt_index_keeps_its_suffix_when_its_application_returns() {
+    let folder = tempfile::tempdir().unwrap();
+    let open = || {
+        let options = Options::default().durable(Durability::sync(folder.path()));
+        Session::new(&Database::open("test", dictionary(JOB), options).unwrap()).unwrap()
+    };
+    let mut session = open();
+    session.execute_script("INSERT INTO job VALUES (2, 'a'), (1, 'a'); REINDEX; BEGIN").unwrap();
+    assert_eq!(failure(&mut session, "ALTER INDEX by_state REBUILD").kind(), ErrorKind::Refused);
+    ask(&mut session, "ROLLBACK");
+    for slip in ["", "by_state", "by_state REBUILD now", "job REBUILD", "temp.by_state REBUILD"] {
+        let error = failure(&mut session, &format!("ALTER INDEX {slip}"));
+        assert_eq!(error.kind(), ErrorKind::Statement, "{slip}");
+    }
+    assert!(suffixed(&session).is_empty());
+    ask(&mut session, "alter index main.BY_STATE rebuild");
+    let index = session.database().visible_index();
+    drop(session);
+    let mut session = open();
+    assert_eq!(session.database().visible_index(), index, "the data was converted");
+    assert_eq!(suffixed(&session), ["by_state"]);
+    assert_eq!(ask(&mut session, "SELECT id FROM job WHERE state = 'a'"), "1, 2");
+    session.database().check().unwrap();
+}
+
+#[test]
+fn only_the_first_suffix_needs_all_nodes() {
+    let mut cluster = Cluster::start_by(&[1, 1, 1], |params| {
+        Database::open("test", dictionary(JOB), params).map(Node::listen)
+    });
+    let mut session = Session::new(cluster.db(0)).unwrap();
+    cluster.kill(2);
+    until(|| !cluster.db(0).cluster_status().unwrap().members[2].connected);
+    until(|| session.execute("CREATE INDEX IF NOT EXISTS early ON job (state DESC)", ()).is_ok());
+    let error = failure(&mut session, "ALTER INDEX by_state REBUILD").to_string();
+    assert!(error.contains("node 2 is unreachable") && suffixed(&session).is_empty(), "{error}");
+    cluster.open_all(&[2]);
+    until(|| session.execute("ALTER INDEX by_state REBUILD", ()).is_ok());
+    ask(&mut session, "INSERT INTO job VALUES (2, 'a'), (1, 'a')");
+    cluster.settle();
+    cluster.kill(2);
+    until(|| session.execute("ALTER INDEX early REBUILD", ()).is_ok());
+    cluster.open_all(&[2]);
+    cluster.settle();
+    assert_eq!(suffixed(&Session::new(cluster.db(2)).unwrap()), ["by_state", "early"]);
+    cluster.db(2).check().unwrap();
 }
