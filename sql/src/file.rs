@@ -20,7 +20,7 @@ use crate::guard::{STEPS_PER_LOOK, VOLATILE, add_functions};
 use crate::memory::{self, Meter};
 use crate::plan::Planning;
 use crate::shape::{self, Reader};
-use crate::sqlite::{IS_VOLATILE, Statement};
+use crate::sqlite::{IS_VOLATILE, READS_VIEW, Statement};
 use crate::tables::Tables;
 use crate::transaction::engine;
 use crate::{Column, Error, ErrorKind, Params, SqlValue, vtab};
@@ -91,7 +91,6 @@ impl FileSession {
         self.is_committing.store(false, Ordering::Relaxed);
         self.context.planning.replace(Planning::new(&tokens));
         self.context.is_planned.set(false);
-        // Only a statement that reads a class may be rewritten: the file keeps the text of others.
         let mut compiled = Statement::verbatim(&self.connection, sql);
         if self.context.is_planned.get() {
             let encoding: String = self
@@ -100,6 +99,9 @@ impl FileSession {
                 .map_err(internal)?;
             self.context.is_utf16.set(encoding != "UTF-8");
             compiled = Statement::new(&self.connection, sql);
+        } else if !starts("CREATE VIEW") && !starts("CREATE TRIGGER") {
+            // The file keeps the text of those two, so they are never rewritten.
+            compiled = compiled.and_then(|statement| statement.with_guarded_joins(sql));
         }
         let statement = compiled.map_err(|error| self.explained(error))?;
         Params::from(()).in_order(&statement.parameter_names())?;
@@ -180,6 +182,9 @@ fn configure(
             && VOLATILE.contains(&function_name)
         {
             IS_VOLATILE.set(true);
+        }
+        if context.accessor.is_some() {
+            READS_VIEW.set(true);
         }
         Authorization::Allow
     }))?;

@@ -13,7 +13,7 @@ use rusqlite::{Connection, OpenFlags};
 
 use crate::error::{IN_FILES, internal};
 use crate::interrupt::Interrupt;
-use crate::sqlite::{IS_VOLATILE, Statement, add_instant_collation};
+use crate::sqlite::{IS_VOLATILE, READS_VIEW, Statement, add_instant_collation};
 use crate::{Error, calendar, casefold, functions};
 
 /// Pragmas that only describe, whatever their argument.
@@ -160,6 +160,9 @@ impl Facts {
     /// Notes one action of a statement, or says why it is refused.
     fn note(&mut self, context: &AuthContext<'_>) -> Result<(), String> {
         let is_temporary = context.database_name == Some("temp");
+        if context.accessor.is_some() {
+            READS_VIEW.set(true);
+        }
         match context.action {
             AuthAction::Read { table_name, column_name } => {
                 if is_catalog(table_name) {

@@ -6,6 +6,7 @@
 pub(crate) mod counts;
 pub(crate) mod hazards;
 pub(crate) mod least;
+pub(crate) mod right_joins;
 pub(crate) mod row_values;
 
 use quorate::Isolation;

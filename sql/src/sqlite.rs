@@ -18,7 +18,7 @@ use rusqlite::{Connection, ffi};
 
 use crate::calendar::compare_instant_bytes;
 use crate::context::Context;
-use crate::shape::row_values;
+use crate::shape::{right_joins, row_values};
 use crate::typing::{STORED, stored};
 use crate::vtab::hidden::plain_type;
 use crate::vtab::items;
@@ -121,6 +121,8 @@ thread_local! {
     /// Set by the guard before the planner runs: the statement calls a function such as `random()`,
     /// so the other side of a condition may differ from row to row.
     pub(crate) static IS_VOLATILE: Cell<bool> = const { Cell::new(false) };
+    /// Set by the guard if the statement that was compiled last may read a view.
+    pub(crate) static READS_VIEW: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Beside `c = 1` SQLite puts 1 for `c` in other conditions, but `MATCH` must see its column read.
@@ -153,26 +155,48 @@ pub(crate) struct ResultColumn {
 }
 
 impl Statement {
-    /// Compiles the first statement of `sql`; a second time if [`row_values`] must be hidden.
+    /// Compiles the first statement of `sql`; again for [`row_values`] and [`right_joins`].
     pub(crate) fn new(connection: &Rc<Connection>, sql: &str) -> Result<Statement, Error> {
         FEARS_ROW_VALUES.set(false);
         IS_VOLATILE.set(false);
         HAS_MATCH.set(false);
-        CALLS_MATCH.set(false);
-        let mut statement = Statement::verbatim(connection, sql)?;
-        if CALLS_MATCH.get() {
-            stop_propagating_constants(connection);
-            statement = Statement::verbatim(connection, sql)?;
-        }
+        let statement = Statement::compile(connection, sql)?;
         let Some(text) = row_values::hidden(sql, FEARS_ROW_VALUES.get(), HAS_MATCH.get()) else {
-            return Ok(statement);
+            return statement.with_guarded_joins(sql);
         };
-        let mut hidden = Statement::verbatim(connection, &text).map_err(|error| error.at(None))?;
-        hidden.names = statement.columns().into_iter().map(|column| column.name).collect();
-        Ok(hidden)
+        statement.rewritten(&text)?.with_guarded_joins(&text)
+    }
+
+    /// Applies [`right_joins`] to a statement that was just compiled from `sql`.
+    pub(crate) fn with_guarded_joins(self, sql: &str) -> Result<Statement, Error> {
+        let Some(text) = right_joins::guarded(sql, READS_VIEW.get()) else { return Ok(self) };
+        match self.rewritten(&text) {
+            // `INDEXED BY` a partial index has no plan without the term.
+            Err(error) if error.kind() == ErrorKind::Statement => Ok(self),
+            result => result,
+        }
+    }
+
+    /// Compiles an equivalent text, and keeps the names of the columns.
+    fn rewritten(&self, text: &str) -> Result<Statement, Error> {
+        let mut other =
+            Statement::compile(&self.connection, text).map_err(|error| error.at(None))?;
+        other.names = self.columns().into_iter().map(|column| column.name).collect();
+        Ok(other)
+    }
+
+    fn compile(connection: &Rc<Connection>, sql: &str) -> Result<Statement, Error> {
+        CALLS_MATCH.set(false);
+        let statement = Statement::verbatim(connection, sql)?;
+        if !CALLS_MATCH.get() {
+            return Ok(statement);
+        }
+        stop_propagating_constants(connection);
+        Statement::verbatim(connection, sql)
     }
 
     pub(crate) fn verbatim(connection: &Rc<Connection>, sql: &str) -> Result<Statement, Error> {
+        READS_VIEW.set(false);
         let wrong = |message| Error::new(ErrorKind::Statement, message);
         let length = c_int::try_from(sql.len()).map_err(|_| wrong("the statement is too long"))?;
         let (mut raw, text) = (ptr::null_mut(), sql.as_ptr().cast());

@@ -31,8 +31,7 @@ pub(crate) fn hidden(sql: &str, is_feared: bool, has_match: bool) -> Option<Stri
     let tokens: Vec<Token<'_>> = Tokens::new(sql).collect();
     let hides_all = has_match || tokens.iter().any(|token| token.is_any(&["RIGHT", "FULL"]));
     // The plans of a view are made later, by the statements that use it.
-    let is_view = tokens[0].is("CREATE") && tokens.iter().take(3).any(|token| token.is("VIEW"));
-    if !(is_feared || hides_all || is_view) {
+    if !(is_feared || hides_all || is_view(&tokens)) {
         return None;
     }
     let mut insertions = Vec::new();
@@ -41,7 +40,17 @@ pub(crate) fn hidden(sql: &str, is_feared: bool, has_match: bool) -> Option<Stri
             insertions.extend([(tokens[at].start, " +("), (last.end(), ")")]);
         }
     }
-    insertions.sort_unstable();
+    with_insertions(sql, insertions)
+}
+
+pub(super) fn is_view(tokens: &[Token<'_>]) -> bool {
+    let mut words = tokens.iter().skip_while(|token| token.is(";")).take(3);
+    words.next().is_some_and(|word| word.is("CREATE")) && words.any(|word| word.is("VIEW"))
+}
+
+/// The text with pieces inserted at their offsets. None if there are none.
+pub(super) fn with_insertions(sql: &str, mut insertions: Vec<(usize, &str)>) -> Option<String> {
+    insertions.sort_by_key(|(at, _)| *at);
     let (mut text, mut copied) = (String::new(), 0);
     for (at, insertion) in &insertions {
         text.extend([&sql[copied..*at], insertion]);

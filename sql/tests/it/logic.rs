@@ -90,6 +90,33 @@ fn results_are_described_in_the_words_of_the_user() {
 }
 
 #[test]
+fn a_full_join_on_a_file_has_no_extra_row_and_keeps_its_indexes() {
+    let schema = quorate::Dictionary::parse("declare database joins;").unwrap();
+    let database = quorate::Database::open("joins", schema, quorate::Options::default()).unwrap();
+    let file = rusqlite::Connection::open_in_memory().unwrap();
+    file.execute_batch(
+        "CREATE TABLE p AS SELECT 1 c; CREATE TABLE r AS SELECT 1 id;
+         CREATE TABLE q (a UNIQUE, b UNIQUE); INSERT INTO q VALUES (3, 3);
+         CREATE VIEW v AS SELECT * FROM q WHERE a = 3 OR b = 1",
+    )
+    .unwrap();
+    let join = "SELECT count(*) FROM p CROSS JOIN v FULL JOIN r ON id = c WHERE c IS NULL";
+    let extra: i64 = file.query_row(join, [], |row| row.get(0)).unwrap();
+    assert_eq!(extra, 1, "SQLite is corrected: delete shape/right_joins.rs");
+
+    let mut session = quorate_sql::FileSession::new(&database, file, || false).unwrap();
+    let mut run = |sql: &str| {
+        let mut statement = session.prepare(sql).unwrap();
+        std::iter::from_fn(|| statement.next_row().unwrap()).flatten().collect::<Vec<_>>()
+    };
+    assert_eq!(run(join), [SqlValue::Integer(0)]);
+    assert!(run(&format!("EXPLAIN QUERY PLAN {join}")).contains(&"MULTI-INDEX OR".into()));
+    let view = format!("CREATE VIEW stored AS {join}");
+    run(&view);
+    assert_eq!(run("SELECT sql FROM sqlite_schema WHERE name = 'stored'"), [view.as_str().into()]);
+}
+
+#[test]
 fn a_join_finds_great_numbers_behind_a_leading_semicolon_too() {
     let mut session = session("class t { uint8 v; };");
     session.execute("INSERT INTO t VALUES (1), ('18446744073709551615')", ()).unwrap();
