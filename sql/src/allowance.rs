@@ -6,9 +6,14 @@
 //! The allocator also guards the stack. SQLite follows a chain of views or of `WITH` tables to any
 //! depth, and allocates at each level. So a refusal ends the statement before the stack overflows,
 //! which would end the process.
+//!
+//! A refusal also ends a compilation that is interrupted. Most of SQLite's passes over a statement
+//! never call the progress handler, but they allocate.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
 
+use crate::interrupt::Interrupt;
 use crate::memory::{self, LIMIT_MIN_BYTES, Meter};
 use crate::{Error, ErrorKind, status};
 
@@ -36,6 +41,8 @@ struct Account {
 
 thread_local! {
     static ACCOUNT: Cell<Option<Account>> = const { Cell::new(None) };
+    /// The interrupt of the session that compiles in this thread.
+    static COMPILING: RefCell<Option<Arc<Interrupt>>> = const { RefCell::new(None) };
 }
 
 /// Takes the account from the thread again, also after a panic.
@@ -100,6 +107,19 @@ impl Drop for Entered<'_> {
     }
 }
 
+/// Runs `compile`, for which an allowance has no room once the interrupt is due.
+pub(crate) fn interruptible<R>(interrupt: Arc<Interrupt>, compile: impl FnOnce() -> R) -> R {
+    struct Compiling;
+    impl Drop for Compiling {
+        fn drop(&mut self) {
+            COMPILING.set(None);
+        }
+    }
+    COMPILING.set(Some(interrupt));
+    let _compiling = Compiling;
+    compile()
+}
+
 /// True inside of [`Allowance::within`].
 pub(crate) fn is_in_force() -> bool {
     ACCOUNT.get().is_some()
@@ -111,6 +131,7 @@ pub(crate) fn has_room(bytes: u64) -> bool {
     ACCOUNT.get().is_none_or(|account| {
         account.used_bytes.saturating_add(bytes) <= account.limit_bytes
             && account.stack_start.abs_diff(stack_position()) <= DEPTH_BYTES_MAX
+            && !COMPILING.with_borrow(|it| it.as_deref().is_some_and(Interrupt::is_due))
     })
 }
 

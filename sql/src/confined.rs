@@ -11,24 +11,33 @@
 //!
 //! Files, extensions and SQLite's pragmas are closed to every session, by `guard`.
 
+use std::sync::Arc;
+
 use quorate::schema::ClassId;
 use quorate::{
     Client, CommitError, Dictionary, Freshness, Index, SchemaChangeError, Transaction, UserRole,
 };
 
 use crate::context::Context;
+use crate::guard::STEPS_PER_LOOK;
 use crate::memory::Meter;
 use crate::pragmas::Pragma;
 use crate::prepare::Action;
 use crate::rowid::LastRow;
 use crate::shape::Control;
 use crate::tables::Table;
-use crate::tokens::Tokens;
+use crate::tokens::{Kind, Tokens};
 use crate::transaction::engine;
-use crate::{Error, ErrorKind, Session};
+use crate::{Error, ErrorKind, Session, StatementKind, allowance};
 
 /// The memory that compiling takes outside of SQLite, for each token of a statement.
 const TOKEN_BYTES: u64 = 128;
+
+/// As [`STEPS_PER_LOOK`], but a few rows: a function may take long for each of them.
+const CLIENT_STEPS_PER_LOOK: i32 = 100;
+
+/// The length at which [`Session::redacted`] cuts a statement.
+const REDACTED_BYTES: usize = 200;
 
 /// What a session outside of a transaction remembers, apart from temporary tables. With it another
 /// session can take its place.
@@ -58,6 +67,53 @@ impl Session {
         let session = Session::new(database)?;
         session.context.client.get_or_init(|| client);
         Ok(session)
+    }
+
+    /// As [`Session::describe`]. Within an allowance, an interrupt ends SQLite's compiler too.
+    pub fn describe_interruptibly(&mut self, sql: &str) -> Result<StatementKind, Error> {
+        self.finish();
+        self.context.interrupt.clear();
+        self.refresh()?;
+        let interrupt = Arc::clone(&self.context.interrupt);
+        let describe = || self.describe(sql).map(|it| it.kind);
+        let kind = allowance::interruptible(Arc::clone(&interrupt), describe);
+        if !matches!(kind, Ok(StatementKind::Transaction)) && interrupt.is_due() {
+            // A pass may have taken the refusal of memory for an answer, so its result must go.
+            self.is_stale = true;
+            self.context.failure.take();
+            return Err(self.follow_sqlite(Error::interrupted()));
+        }
+        let kind = kind?;
+        let steps = match self.cache.current().action {
+            // SQLite commits these itself, and reports an interrupt at a look that follows that.
+            Action::Temporary { .. } | Action::Control(_) => STEPS_PER_LOOK,
+            _ => CLIENT_STEPS_PER_LOOK,
+        };
+        self.main.trusted(|it| it.progress_handler(steps, Some(move || interrupt.is_due())))?;
+        Ok(kind)
+    }
+
+    /// The start of a statement in one line, for people who may not read its data. Each value is a
+    /// `?`, and comments are left out.
+    pub fn redacted(sql: &str) -> String {
+        let (mut text, mut end, mut is_default) = (String::new(), 0, false);
+        for token in Tokens::new(sql) {
+            let is_value = match token.kind {
+                Kind::Text | Kind::Number => true,
+                // SQLite takes a name behind DEFAULT for a text.
+                Kind::Word | Kind::Quoted if is_default => !token.is("VALUES"),
+                _ => token.is_any(&["TRUE", "FALSE"]),
+            };
+            let gap = (end > 0 && token.start > end).then_some(' ');
+            for letter in gap.into_iter().chain(if is_value { "?" } else { token.text }.chars()) {
+                if text.len() >= REDACTED_BYTES {
+                    return text + "...";
+                }
+                text.push_str(&quorate::printable(letter.encode_utf8(&mut [0; 4])));
+            }
+            (end, is_default) = (token.end(), token.is("DEFAULT"));
+        }
+        text
     }
 
     /// True if the statement that was just described can commit a write or change the schema.

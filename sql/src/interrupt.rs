@@ -31,8 +31,9 @@ impl Interrupt {
         self.is_asked.store(false, Ordering::Relaxed);
     }
 
-    pub(crate) fn set_check(&self, check: Option<Check>) {
-        *self.check.lock().unwrap_or_else(PoisonError::into_inner) = check;
+    /// Returns the check before.
+    pub(crate) fn set_check(&self, check: Option<Check>) -> Option<Check> {
+        std::mem::replace(&mut self.check.lock().unwrap_or_else(PoisonError::into_inner), check)
     }
 
     /// Once true it stays so for the statement, since a check may say yes only once.

@@ -103,6 +103,36 @@ fn an_allowance_limits_one_session_and_its_stack(database: &Database) {
     assert_eq!(its_own.within(|| number(&mut other, &sum)), 901);
 }
 
+/// The interrupt comes at each of the compiler's allocations in turn.
+fn an_interrupted_compilation_leaves_nothing_behind(database: &Database, text: &str) {
+    let mut session = Session::new(database).unwrap();
+    let script = "CREATE TABLE IF NOT EXISTS flags (up BOOLEAN); INSERT INTO flags VALUES (1);
+                  CREATE TEMP VIEW seen AS SELECT * FROM flags; CREATE TEMP TABLE notes (n)";
+    session.execute_script(script).unwrap();
+    for looks in 0.. {
+        session.execute_script("BEGIN; INSERT INTO notes VALUES (1)").unwrap();
+        let sql = format!("{text} -- {looks}");
+        let mut left = 0..looks;
+        session.set_interrupt_check(move || left.next().is_none());
+        let described = Allowance::default().within(|| session.describe_interruptibly(&sql));
+        session.set_interrupt_check(|| false);
+        if session.describe(&sql).unwrap().columns.is_empty() {
+            assert!(!session.may_commit(), "{looks}: it was taken for a change of the schema");
+        } else {
+            assert_eq!(number(&mut session, &sql), 1, "{looks}");
+        }
+        let notes = number(&mut session, "SELECT count(*) FROM notes");
+        assert_eq!(notes, i64::from(session.in_transaction()), "{looks}");
+        if session.in_transaction() {
+            session.execute("ROLLBACK", ()).unwrap();
+        }
+        match described {
+            Ok(_) => return assert!(looks > 10, "the allocator did not look"),
+            Err(error) => assert_eq!(error.kind(), ErrorKind::Interrupted, "{looks}: {error}"),
+        }
+    }
+}
+
 #[test]
 fn a_statement_ends_at_the_limit_and_the_session_goes_on() {
     assert!(Allowance::install());
@@ -114,6 +144,12 @@ fn a_statement_ends_at_the_limit_and_the_session_goes_on() {
     let limited = database.clone();
     let limited = thread.spawn(move || an_allowance_limits_one_session_and_its_stack(&limited));
     limited.unwrap().join().unwrap();
+    // A short query would fit into the blocks that SQLite keeps for its connection.
+    let list = ", 1".repeat(450);
+    let query = format!("SELECT count(*) FROM seen WHERE up = 'true' AND 1 IN (1{list})");
+    for sql in [&query, "CREATE TABLE temp.more (n)"] {
+        an_interrupted_compilation_leaves_nothing_behind(&database, sql);
+    }
     let mut session = Session::new(&database).unwrap();
     session.execute("PRAGMA memory_limit = 0", ()).unwrap();
     assert!(number(&mut session, "PRAGMA memory_limit") > 16 << 20);

@@ -29,7 +29,7 @@ use crate::convert::integer_range;
 use crate::prepare::Prepared;
 use crate::tables::{Table, TableColumn};
 use crate::tokens::{Kind, Token, parameter_numbers};
-use crate::{Error, Session, SqlValue, shape};
+use crate::{Error, ErrorKind, Session, SqlValue, shape};
 pub(crate) use comparisons::{STORED, stored};
 pub(crate) use doubts::Doubt;
 use queries::{Relation, Scope};
@@ -178,6 +178,8 @@ struct Typer<'a> {
     tokens: &'a [Token<'a>],
     at: usize,
     depth: usize,
+    /// The operands and queries that it has read.
+    steps: usize,
     /// The tables of the enclosing queries, the innermost last.
     scopes: Vec<Scope>,
     /// Those of `WITH`.
@@ -218,6 +220,12 @@ impl Session {
             let text = edited(sql, tokens, &edits);
             match self.compile_verbatim(&text, &shape::statement(&text)?) {
                 Ok(again) => prepared = Prepared { description: prepared.description, ..again },
+                // Without its conversions the statement would stay in the cache, with other rows.
+                Err(error)
+                    if matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::Memory) =>
+                {
+                    return Err(error);
+                }
                 // It refers to an edited expression by its text, as a UNION's ORDER BY may.
                 Err(_) => self.warn(UNCONVERTED),
             }
@@ -275,6 +283,7 @@ impl<'a> Typer<'a> {
             tokens,
             at: 0,
             depth,
+            steps: 0,
             scopes: Vec::new(),
             named: Vec::new(),
             has_union: false,
@@ -349,6 +358,9 @@ impl<'a> Typer<'a> {
             self.warnings.push(UNCONVERTED.to_owned());
             return None;
         }
+        self.steps += 1;
+        let looked = self.session.context.interrupt.at_step(self.steps);
+        looked.map_err(|error| self.refusal = Some(error)).ok()?;
         self.depth += 1;
         read(self).inspect(|_| self.depth -= 1)
     }
