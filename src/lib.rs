@@ -194,11 +194,11 @@ pub use quorate_cluster::{
 
 // For the crates that are built on this one.
 #[doc(hidden)]
-pub use quorate_cluster::arbiter;
-#[doc(hidden)]
 pub use quorate_cluster::{ConnectionSlot, OwnerSlots, SlotError, SlotRequest, SlotTable, Welcome};
 #[doc(hidden)]
 pub use quorate_cluster::{LOCK_SERVICE, LeaderLock, LockError, LockHolder, LockStatus};
+#[doc(hidden)]
+pub use quorate_cluster::{StatementInfo, arbiter};
 #[doc(hidden)]
 pub use quorate_engine::{Remedy, Written, message, released_texts};
 #[doc(hidden)]

@@ -75,6 +75,8 @@ pub use event::{ClusterEvent, NodeInfo, NotifyCallback, QuorumCallback};
 pub use exdb::{ConnectionSlot, OwnerSlots, SlotError, SlotRequest, SlotTable, Welcome};
 pub use expiry::Expiry;
 pub use fresh::{FreshError, Freshness};
+#[doc(hidden)]
+pub use health::StatementInfo;
 pub use health::{ArbiterStatus, GuestInfo, Hindrance, Latency, NodeHealth, StorageState};
 #[doc(hidden)]
 pub use leader_locks::{LOCK_SERVICE, LockHolder};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate::{
     ArbiterStatus, ClusterMember, Expiry, GuestInfo, Latency, NodeHealth, Problem, Role,
-    StorageState, WorkerInfo,
+    StatementInfo, StorageState, WorkerInfo,
 };
 use serde_json::{Value, json};
 
@@ -130,6 +130,18 @@ fn node(health: &NodeHealth) -> Value {
         "workers": health.workers,
         "worker_list": health.worker_list.iter().map(worker).collect::<Value>(),
         "arbiter": health.arbiter.as_ref().map(arbiter),
+        "statements": health.statements,
+        "statement_list": health.statement_list.iter().map(statement).collect::<Value>(),
+    })
+}
+
+/// Without the text, since this port has no password.
+fn statement(it: &StatementInfo) -> Value {
+    json!({
+        "client": it.client,
+        "waiting": it.is_waiting,
+        "elapsed_seconds": it.elapsed_ms as f64 / 1e3,
+        "busy_seconds": it.busy_ms as f64 / 1e3,
     })
 }
 

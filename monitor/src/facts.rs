@@ -172,6 +172,7 @@ fn clean_health(health: &mut NodeHealth) {
         clean_address(&mut guest.address);
         guest.name = printable(&guest.name).to_string();
     }
+    health.statement_list.iter_mut().for_each(|statement| clean_address(&mut statement.client));
     health.name = printable(&health.name).to_string();
     health.version = printable(&health.version).to_string();
     health.misplaced_at.iter_mut().for_each(clean_address);

@@ -54,6 +54,8 @@ pub fn check(settings: &Settings, program: &Program) -> Result<Vec<Finding>, Err
         found.extend(settings.port(key).map(|address| (key.name, address)));
     }
     found.extend(settings.share().map(|name| ("workers", format!("attach to {name}"))));
+    let limit = settings.statement_timeout();
+    found.extend(limit.map(|limit| ("statements", format!("are interrupted after {limit:?}"))));
     if let Some(Backups { folder, interval, keep, .. }) = Backups::of(settings, 0, 0) {
         expect_writable(settings, BACKUP_FOLDER, &folder)?;
         let text = format!("every {interval:?} into {}; {keep} are kept", folder.display());

@@ -20,7 +20,7 @@ use crate::member_list_writer::{MemberListWriter, Notice};
 use crate::opening::Plan;
 use crate::program::Program;
 use crate::settings::Settings;
-use crate::settings::keys::{ARBITER, RESTORE, TLS, ZOOKEEPER};
+use crate::settings::keys::{ARBITER, RESTORE, STATEMENT_TIMEOUT, TLS, ZOOKEEPER};
 use crate::{credentials, options, ports};
 
 /// How long a leader that ends waits for another node to take over.
@@ -35,6 +35,7 @@ const HAND_OVER_LIMIT: Duration = Duration::from_secs(3);
 pub struct Node {
     settings: Settings,
     identity: Identity,
+    has_application: bool,
     ending: Ending,
     notices: Sender<Notice>,
     /// The member list writer's end, until it runs.
@@ -126,6 +127,7 @@ impl Node {
             coordination: coordination.map_err(Error::io("cannot set up the znode tree"))?,
             settings,
             identity,
+            has_application: !program.is_absent,
             ending: Ending::default(),
             notices,
             unread: Some(unread),
@@ -201,6 +203,12 @@ impl Node {
         self.identity.address()
     }
 
+    /// The present `statement_timeout`, which `quorate serve` carries out.
+    #[doc(hidden)]
+    pub fn statement_timeout(&self) -> Option<Duration> {
+        self.settings.statement_timeout()
+    }
+
     /// A handle that waits for the node to stop, as after its removal or the failure of its disk.
     pub fn ending(&self) -> Ending {
         self.ending.clone()
@@ -215,8 +223,11 @@ impl Node {
     /// [`Error::Setting`]; the node continues as before.
     pub fn reload(&mut self) -> Result<Vec<&'static str>, Error> {
         let (mut settings, newer) = (self.settings.clone(), self.settings.read_again()?);
+        if self.has_application {
+            newer.expect_no_statement_timeout()?;
+        }
         let switches_tls = newer.has(TLS) != settings.has(TLS);
-        let keys = [credentials::RELOADED, &[ARBITER]].concat();
+        let keys = [credentials::RELOADED, &[ARBITER, STATEMENT_TIMEOUT]].concat();
         let waiting = settings.adopt(&newer, if switches_tls { &[] } else { &keys });
         let params = options::cluster(&settings, &self.identity)?;
         let params = credentials::with_user_secret(&settings, params);
@@ -232,6 +243,10 @@ impl Node {
                 .map_err(Error::io("the arbiter was not changed"))?;
             let address = settings.text(ARBITER).unwrap_or("none");
             info!(address, "the arbiter was changed. Set the same arbiter on the other node");
+        }
+        if settings.statement_timeout() != self.statement_timeout() {
+            let limit = settings.statement_timeout().map_or("none".into(), |it| format!("{it:?}"));
+            info!(limit, "statement_timeout was changed");
         }
         self.settings = settings;
         let _ = self.notices.send(Notice::Reloaded); // the member list writer may never have run

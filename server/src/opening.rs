@@ -36,6 +36,9 @@ impl<'p> Plan<'p> {
     /// Reads all files that the settings name. Changes nothing, and uses no network.
     pub(crate) fn new(settings: &'p Settings, program: &'p Program) -> Result<Self, Error> {
         settings.expect_all_kept()?;
+        if !program.is_absent {
+            settings.expect_no_statement_timeout()?;
+        }
         let mut dictionary = options::dictionary(settings, program.dictionary.clone())?;
         if let Some(key) = settings.tree_key().or(program.tree.as_ref().map(|_| ZOOKEEPER)) {
             let joined = with_tree(&dictionary);

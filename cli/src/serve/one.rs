@@ -44,7 +44,7 @@ pub(super) fn run(
         })?;
     }
     let Some(mut node) = await_start(settings, &sender, &events)? else { return Ok(()) };
-    let statements = crate::statements::offer(node.database())?;
+    let statements = crate::statements::offer(node.database(), node.statement_timeout())?;
     let sweeper = super::abandoned::sweep(node.database())?;
     let ending = node.ending();
     report(&sender, move || Event::Left(ending.wait()))?;
@@ -56,7 +56,10 @@ pub(super) fn run(
     }
     let ended = loop {
         match events.recv() {
-            Ok(Event::Asked(Request::Reload)) => reload(&mut node),
+            Ok(Event::Asked(Request::Reload)) => {
+                reload(&mut node);
+                statements.iter().for_each(|it| it.set_timeout(node.statement_timeout()));
+            }
             Ok(Event::Left(left)) => break left,
             _ => break Ok(()),
         }

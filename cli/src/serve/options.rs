@@ -16,7 +16,7 @@ Examples:
 
 Each setting can be a key in the file (backup_folder = \"...\"), an environment variable \
 (QUORATE_SERVE_BACKUP_FOLDER) or an option. An option overrides a variable, and a variable \
-overrides the file. SIGHUP reloads certificates and secrets.
+overrides the file. SIGHUP reloads certificates, secrets, arbiter and statement_timeout.
 
 Exit status:
   0    stopped by SIGTERM or SIGINT, or --check found no errors

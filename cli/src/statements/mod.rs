@@ -7,7 +7,7 @@
 //!
 //! The command is a guest that holds only the schema. Its `link` sends numbered requests, and the
 //! node's `pool` keeps one session for it. A session has a thread only while it works on an order:
-//! between two batches of rows it is parked. `wire` has the messages.
+//! between two batches of rows it is parked. `wire` has the messages, and `timer` the time limit.
 //!
 //! Invariants:
 //!
@@ -25,6 +25,7 @@ mod runner;
 mod slot;
 #[cfg(test)]
 mod tests;
+mod timer;
 mod wire;
 
 use std::io;
@@ -37,6 +38,7 @@ use tracing::warn;
 
 pub(crate) use link::{Link, Loss, greet};
 use pool::Pool;
+use timer::Timers;
 pub(crate) use wire::{Cause, End, Order, Problem, Rows, Spelling, State, Step};
 
 /// The name of the service. Other messages need another name.
@@ -62,10 +64,13 @@ const LIMITS: Limits = Limits {
 };
 
 /// The service of a node. Dropping it ends all sessions, which releases the database.
-pub(crate) struct Service(Arc<Pool>);
+pub(crate) struct Service {
+    pool: Arc<Pool>,
+    timers: Arc<Timers>,
+}
 
 /// Lets clients run statements at this node. Call it before any thread can use SQLite.
-pub(crate) fn offer(database: &Database) -> io::Result<Option<Service>> {
+pub(crate) fn offer(database: &Database, timeout: Option<Duration>) -> io::Result<Option<Service>> {
     if !Allowance::install() {
         warn!(
             "cannot limit the memory of SQL statements, because this process has already used \
@@ -73,23 +78,36 @@ pub(crate) fn offer(database: &Database) -> io::Result<Option<Service>> {
         );
         return Ok(None);
     }
-    Service::start(database, LIMITS).map(Some)
+    Service::start(database, LIMITS, timeout).map(Some)
 }
 
 impl Service {
-    fn start(database: &Database, limits: Limits) -> io::Result<Service> {
-        let service = Service(Pool::new(database, limits));
-        service.0.start()?;
-        let pool = Arc::clone(&service.0);
+    fn start(
+        database: &Database,
+        limits: Limits,
+        timeout: Option<Duration>,
+    ) -> io::Result<Service> {
+        let timers = Arc::<Timers>::default();
+        timers.set_limit(timeout);
+        let pool = Pool::new(database, limits, Arc::clone(&timers));
+        let service = Service { pool, timers: Arc::clone(&timers) };
+        service.pool.start()?;
+        database.report_statements(move || timers.statements());
+        let pool = Arc::clone(&service.pool);
         database.on_departure(SERVICE, move |client, how| pool.part_from(client, how));
-        let pool = Arc::clone(&service.0);
+        let pool = Arc::clone(&service.pool);
         database.offer_deferred_service(SERVICE, UserRole::Reader, move |it| pool.hear(it));
         Ok(service)
+    }
+
+    /// Changes the time limit of statements, including those that run.
+    pub(crate) fn set_timeout(&self, timeout: Option<Duration>) {
+        self.timers.set_limit(timeout);
     }
 }
 
 impl Drop for Service {
     fn drop(&mut self) {
-        self.0.stop();
+        self.pool.stop();
     }
 }

@@ -19,6 +19,7 @@ use quorate_sql::Allowance;
 use super::Limits;
 use super::runner::{Runner, Signals, Task};
 use super::slot::Slot;
+use super::timer::Timers;
 use super::wire::{self, Answer, Cause, Numbered, Part, Problem, Request};
 
 /// A session that another can replace is kept so long, for its compiled statements. So is the last
@@ -54,6 +55,7 @@ struct State {
     database: Option<Database>,
     slots: BTreeMap<ClientId, Slot>,
     queue: VecDeque<Job>,
+    timers: Arc<Timers>,
     threads: usize,
     busy_threads: usize,
 }
@@ -74,11 +76,12 @@ struct Asked {
 }
 
 impl Pool {
-    pub(super) fn new(database: &Database, limits: Limits) -> Arc<Pool> {
+    pub(super) fn new(database: &Database, limits: Limits, timers: Arc<Timers>) -> Arc<Pool> {
         let state = Mutex::new(State {
             database: Some(database.clone()),
             slots: BTreeMap::new(),
             queue: VecDeque::new(),
+            timers,
             threads: 0,
             busy_threads: 0,
         });
@@ -265,7 +268,7 @@ impl State {
         if self.slots.len() >= most || self.queue.len() >= 2 * most {
             return Some(gone(FULL, true));
         }
-        self.slots.insert(client.id, Slot::new(database, client, numbered.number));
+        self.slots.insert(client.id, Slot::new(database, client, &self.timers, numbered.number));
         None
     }
 

@@ -13,6 +13,7 @@ use quorate::{Client, CommitError, Database};
 use quorate_sql::{Allowance, Carried, Error, ErrorKind, Session, SqlValue, StatementKind};
 use quorate_sqlite::{CLASSES, Files};
 
+use super::timer::Timer;
 use super::wire::{self, Cause, End, Order, Problem, Reply, Rows, Spelling, State, Step};
 
 /// A batch of rows ends at this size, so that it is usually one piece.
@@ -48,6 +49,7 @@ struct Work {
     database: Database,
     client: Client,
     signals: Arc<Signals>,
+    timer: Arc<Timer>,
     /// None before the first order.
     session: Option<Session>,
     warnings: Arc<Mutex<Vec<String>>>,
@@ -70,11 +72,17 @@ impl Signals {
 }
 
 impl Runner {
-    pub(super) fn new(database: Database, client: Client, signals: Arc<Signals>) -> Runner {
+    pub(super) fn new(
+        database: Database,
+        client: Client,
+        signals: Arc<Signals>,
+        timer: Arc<Timer>,
+    ) -> Runner {
         let work = Work {
             database,
             client,
             signals,
+            timer,
             session: None,
             warnings: Arc::default(),
             unconfirmed: None,
@@ -124,6 +132,11 @@ impl Work {
         if let Some(session) = self.session.as_mut().filter(|_| !self.has_cursor) {
             session.end_query();
         }
+        if matches!(end, End::More | End::Confirm { .. }) {
+            self.timer.pause();
+        } else {
+            self.timer.stop();
+        }
         let warnings = std::mem::take(&mut *self.warnings.lock());
         let state = self.session.as_ref().map(|_| self.state());
         wire::encode(&Reply { warnings, columns: draft.columns, end, state }, draft.rows.as_slice())
@@ -146,8 +159,8 @@ impl Work {
     ) -> Result<End, Problem> {
         let senseless = || Problem::new(Cause::Other, "nothing was run: invalid request");
         let (Order { step, carried }, tail) = wire::decode(order).ok_or_else(senseless)?;
-        let signals = Arc::clone(&self.signals);
-        let failed = |error: Error| problem(&error, &signals);
+        let (signals, timer) = (Arc::clone(&self.signals), Arc::clone(&self.timer));
+        let failed = |error: Error| problem(&error, &signals, &timer);
         if signals.is_stopped() {
             return Err(failed(Error::interrupted()));
         }
@@ -156,10 +169,18 @@ impl Work {
             None => self.open(carried).map_err(failed)?,
         };
         let session = self.session.insert(session);
+        timer.resume();
         match step {
+            // A query with few steps for each batch might not look at the time itself.
+            Step::Fetch if timer.exceeded().is_some() => Err(failed(Error::interrupted())),
             Step::Run { is_read_only } => {
                 let text = str::from_utf8(tail).map_err(|_| senseless())?;
-                let kind = session.describe(text).map_err(failed)?.kind;
+                timer.start(text);
+                let kind = session.describe_interruptibly(text).map_err(failed)?;
+                // An interrupted COMMIT would lose the work of statements that were in time.
+                if kind == StatementKind::Transaction {
+                    timer.lift_limit();
+                }
                 if is_read_only && matches!(kind, StatementKind::Write | StatementKind::Schema) {
                     return Err(Problem::new(Cause::ReadOnly, "the session is read-only"));
                 }
@@ -187,8 +208,8 @@ impl Work {
     fn open(&self, carried: Carried) -> Result<Session, Error> {
         let mut session = Session::for_client(&self.database, self.client.clone())?;
         session.take_over(carried)?;
-        let signals = Arc::clone(&self.signals);
-        session.set_interrupt_check(move || signals.is_stopped());
+        let (signals, timer) = (Arc::clone(&self.signals), Arc::clone(&self.timer));
+        session.set_interrupt_check(move || signals.is_stopped() || timer.exceeded().is_some());
         let warnings = Arc::clone(&self.warnings);
         session.set_warning_handler(move |text| warnings.lock().push(text.to_owned()));
         Ok(session)
@@ -265,7 +286,8 @@ fn length(value: &SqlValue<'_>) -> u64 {
     }
 }
 
-/// Ctrl-C does not end the wait for a commit, whose outcome the user needs. The limit does.
+/// Neither Ctrl-C nor `statement_timeout` ends the wait for a commit, whose outcome the user needs.
+/// The client's own limit does.
 fn limit_commit(session: &mut Session, limit: Duration, signals: Arc<Signals>) {
     let mut began = None;
     session.set_commit_check(move || {
@@ -273,7 +295,20 @@ fn limit_commit(session: &mut Session, limit: Duration, signals: Arc<Signals>) {
     });
 }
 
-fn problem(error: &Error, signals: &Signals) -> Problem {
+fn problem(error: &Error, signals: &Signals, timer: &Timer) -> Problem {
+    if error.kind() == ErrorKind::Interrupted
+        && !signals.is_stopped()
+        && let Some((limit, statement)) = timer.exceeded().zip(timer.info())
+    {
+        let (client, sql) = (statement.client, statement.sql);
+        tracing::warn!(client, sql, ?limit, "interrupted a statement at statement_timeout");
+        let message = format!(
+            "{error}. It reached the node's statement_timeout of {limit:?}. Process fewer rows at \
+             a time, or pass --classes to run it on a local copy of those tables"
+        );
+        // Every release knows this cause, and none runs the statement again for it.
+        return Problem::new(Cause::Other, message);
+    }
     match (signals.ended.get(), error.engine()) {
         (Some(why), _) if error.kind() == ErrorKind::Interrupted => {
             Problem::new(Cause::Ended, *why)

@@ -9,6 +9,7 @@ use std::time::Instant;
 use quorate::{Client, ServiceRequest};
 
 use super::runner::{Runner, Signals};
+use super::timer::Timers;
 use super::wire::{self, Answer, PIECE_BYTES};
 
 /// Invariant: while `is_busy`, a job has the runner, and the request `number` has no answer yet.
@@ -37,11 +38,17 @@ pub(super) struct Slot {
 
 impl Slot {
     /// A slot for the request `number`, which the caller goes on to take.
-    pub(super) fn new(database: quorate::Database, client: &Client, number: u64) -> Slot {
+    pub(super) fn new(
+        database: quorate::Database,
+        client: &Client,
+        timers: &Arc<Timers>,
+        number: u64,
+    ) -> Slot {
         let signals = Arc::<Signals>::default();
+        let timer = timers.add(client.name.clone());
         Slot {
             client: client.clone(),
-            runner: Some(Runner::new(database, client.clone(), Arc::clone(&signals))),
+            runner: Some(Runner::new(database, client.clone(), Arc::clone(&signals), timer)),
             signals,
             is_busy: false,
             number,

@@ -15,7 +15,7 @@ const ENDLESS: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 F
 fn served(limits: Limits) -> (Database, Service) {
     let dictionary = Dictionary::parse("declare database d; class t { int4 a; };").unwrap();
     let database = Database::open("d", dictionary, Options::default()).unwrap();
-    let service = Service::start(&database, limits).unwrap();
+    let service = Service::start(&database, limits, None).unwrap();
     (database, service)
 }
 
@@ -124,4 +124,47 @@ fn an_order_without_a_thread_waits_and_is_then_refused_or_cancelled() {
         let (reply, _) = link.exchange(&order(RUN), "SELECT 1", true, &|| is_cancelled).unwrap();
         assert!(matches!(reply.end, End::Failed(problem) if problem.cause == cause));
     }
+}
+
+#[test]
+fn the_limit_counts_the_work_of_all_batches_and_not_the_wait_between_them() {
+    let (database, service) = served(LIMITS);
+    let mut link = Link::new(&database, LIMIT);
+    let mut ask = |step, text| link.exchange(&order(step), text, true, &|| false).unwrap().0.end;
+    let endless = format!("{ENDLESS} SELECT i FROM n");
+    assert!(matches!(ask(RUN, &endless), End::More));
+    let listed = || service.timers.statements().remove(0);
+    let busy_ms = listed().busy_ms;
+    service.set_timeout(Some(Duration::from_millis(busy_ms + 500)));
+    until(|| listed().elapsed_ms > busy_ms + 500);
+    assert!(listed().is_waiting && listed().busy_ms == busy_ms);
+    let end = std::iter::repeat_with(|| ask(Step::Fetch, "")).find(|it| !matches!(it, End::More));
+    assert!(matches!(end, Some(End::Failed(it)) if it.message.contains("statement_timeout")));
+    assert_eq!(service.timers.statements(), []);
+}
+
+#[test]
+fn a_transaction_outlives_a_statement_that_reaches_the_limit() {
+    let (database, service) = served(LIMITS);
+    let mut link = Link::new(&database, LIMIT);
+    let mut ask = |step, text| link.exchange(&order(step), text, true, &|| false).unwrap().0.end;
+    ask(RUN, "BEGIN");
+    ask(RUN, "INSERT INTO t VALUES (1)");
+    service.set_timeout(Some(Duration::from_millis(50)));
+    let endless = format!("{ENDLESS} SELECT max(i) FROM n");
+    assert!(matches!(ask(RUN, &endless), End::Failed(it) if it.cause == Cause::Other));
+    service.set_timeout(Some(Duration::from_millis(1)));
+    let slow = format!("COMMIT {}", "/**/".repeat(200_000));
+    let End::Confirm { ticket } = ask(RUN, &slow) else { panic!("it was interrupted") };
+    assert!(matches!(ask(Step::Commit { ticket }, ""), End::Done));
+    assert_eq!(records(&database), 1);
+}
+
+#[test]
+fn a_listed_statement_is_one_short_line_without_values() {
+    let redacted = quorate_sql::Session::redacted;
+    let sql = " SELECT \"a\nb\", x'00' /* pin */ FROM t1\nWHERE a IN ('it''s', 4.5, true, 'open";
+    assert_eq!(redacted(sql), "SELECT \"a\\nb\", x? FROM t1 WHERE a IN (?, ?, ?, ?");
+    assert_eq!(redacted("ALTER TABLE t ADD b DEFAULT \"pin\""), "ALTER TABLE t ADD b DEFAULT ?");
+    assert_eq!(redacted(&"é".repeat(9000)), "é".repeat(100) + "...");
 }

@@ -89,6 +89,28 @@ pub struct NodeHealth {
     /// Applications get these from [`NodeHealth::problems`].
     #[doc(hidden)]
     pub warnings: Vec<Warning>,
+    /// How many SQL statements it runs for clients. Only `quorate serve` runs any.
+    #[doc(hidden)]
+    pub statements: u32,
+    /// Those statements. A report that comes over a connection has room for about ten long ones.
+    #[doc(hidden)]
+    pub statement_list: Vec<StatementInfo>,
+}
+
+/// An SQL statement that a node runs for a client.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StatementInfo {
+    /// The client's name and address.
+    pub client: String,
+    /// Its start, without values: the role monitor sees it.
+    pub sql: String,
+    /// It waits for its client, or for a thread to continue in.
+    pub is_waiting: bool,
+    /// The time since it began.
+    pub elapsed_ms: u64,
+    /// The part of that time in which it did not wait so.
+    pub busy_ms: u64,
 }
 
 /// A pair's arbiter, as one node sees it.
@@ -269,6 +291,8 @@ impl NodeHealth {
             guest_list: Vec::new(),
             workers: worker_list.len() as u32,
             worker_list,
+            statements: 0,
+            statement_list: Vec::new(),
         }
     }
 }

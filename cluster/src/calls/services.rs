@@ -16,6 +16,7 @@ use tracing::warn;
 
 use super::{CallHandle, Reply};
 use crate::client_id::ClientId;
+use crate::health::StatementInfo;
 use crate::procedure::{
     ANSWER, ARGUMENTS, CALL_BYTES_MAX, CallError, CallRequest, CallResult, at_most,
 };
@@ -23,6 +24,7 @@ use crate::rights::{Caller, UserRole};
 
 type Service = dyn Fn(ServiceRequest) + Send + Sync;
 type Listener = dyn Fn(ClientId, Departure) + Send + Sync;
+type Statements = dyn Fn() -> Vec<StatementInfo> + Send + Sync;
 
 /// Who asks a service.
 #[derive(Clone, Debug)]
@@ -66,6 +68,7 @@ pub struct ServiceRequest {
 pub(crate) struct Services {
     offered: RwLock<BTreeMap<String, (UserRole, Arc<Service>)>>,
     listeners: RwLock<BTreeMap<String, Arc<Listener>>>,
+    statements: RwLock<Option<Box<Statements>>>,
     own: OnceLock<Arc<Client>>,
 }
 
@@ -130,6 +133,15 @@ impl Services {
 
     pub(crate) fn listen(&self, name: &str, listener: Arc<Listener>) {
         let _dropped_unlocked = self.listeners.write().insert(name.to_owned(), listener);
+    }
+
+    pub(crate) fn report_statements(&self, list: Box<Statements>) {
+        *self.statements.write() = Some(list);
+    }
+
+    /// The SQL statements that a service runs now.
+    pub(crate) fn statements(&self) -> Vec<StatementInfo> {
+        self.statements.read().as_ref().map_or_else(Vec::new, |list| list())
     }
 
     /// The client that this database is when it asks itself.

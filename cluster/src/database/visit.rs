@@ -9,6 +9,7 @@ use super::route::Route;
 use crate::calls::{CallHandle, Departure, ServiceRequest};
 use crate::client_id::ClientId;
 use crate::clients::guest::{Guest, GuestError, GuestOptions, GuestStatus};
+use crate::health::StatementInfo;
 use crate::procedure::{CallOptions, CallRequest};
 use crate::rights::UserRole;
 use crate::sweeper::{Order, Sweeper, Sweeping};
@@ -104,6 +105,13 @@ impl Database {
         listener: impl Fn(ClientId, Departure) + Send + Sync + 'static,
     ) {
         self.services.listen(name, Arc::new(listener));
+    }
+
+    /// Has a node's status list the SQL statements that a service runs. The event loop calls
+    /// `list`, so it must return at once.
+    #[doc(hidden)]
+    pub fn report_statements(&self, list: impl Fn() -> Vec<StatementInfo> + Send + Sync + 'static) {
+        self.services.report_statements(Box::new(list));
     }
 
     /// The id by which services know this database.

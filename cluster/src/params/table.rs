@@ -233,6 +233,11 @@ table! {
             .help("How many guests the node serves at a time (0 rejects all guests)")
             .advice("[Guests](../guides/guests.md) are clients that hold a copy of the data. \
                      Workers do not count.");
+        STATEMENT_TIMEOUT = row("statement_timeout", Time(0, DAY), FILE)
+            .by_default("no limit")
+            .help("How long `quorate serve` may work on one SQL statement of a client, such as 30s \
+                   (0s for no limit)")
+            .advice("See [long statements](../operating/serve.md#long-statements).");
         SHARE = row("share", Text, OWNER)
             .alias("shared")
             .help("The name by which this user's processes on this machine can attach as workers \

@@ -282,6 +282,9 @@ impl Runtime {
         health.disk_free_bytes = disk_free_bytes;
         health.guests = self.guests.present();
         health.guest_list = self.guests.listed();
+        let (_, services) = self.handlers();
+        health.statement_list = services.statements();
+        health.statements = health.statement_list.len() as u32;
         health.phase = status.phase;
         health.role = status.role;
         health.ready = status.ready;

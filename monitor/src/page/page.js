@@ -259,6 +259,16 @@ function workers({ node, health }) {
   return more > 0 ? [...listed, entry(`at node ${node}`, "", `${more} not listed`)] : listed;
 }
 
+function statements({ node, health }) {
+  const listed = health.statement_list.map((it) => {
+    const time = `busy for ${it.busy_seconds.toFixed(1)} of ${it.elapsed_seconds.toFixed(1)} s`;
+    return entry(`${it.waiting ? "waiting" : "running"} at node ${node}`, "", time,
+      element("small", {}, it.client));
+  });
+  const more = health.statements - listed.length;
+  return more > 0 ? [...listed, entry(`at node ${node}`, "", `${more} not listed`)] : listed;
+}
+
 function certificates({ node, health }) {
   return health.certificates.map(({ kind, days_left: days, due }) => {
     const owner = kind === "ca" ? `CA of node ${node}` : `node ${node}`;
@@ -308,6 +318,7 @@ function show(facts) {
   fill(byId("plots"), ...plots(facts));
   fill(byId("classes"), ...facts.classes.map((it) => entry(it.name, "", count(it.records))));
   fill(byId("protection"), lastBackup(facts), ...encryption(members));
+  showList("statements", facts.members, statements);
   showList("workers", facts.members, workers);
   showList("guests", facts.members, guests);
   showList("certificates", facts.members, certificates);

@@ -25,8 +25,8 @@ use self::keys::{
     ADDRESS, ARBITER, BACKUP_FOLDER, BACKUP_INTERVAL, BACKUP_KEEP, COORDINATION, FOLDER,
     FORMER_KEY_FILE, FORMER_SECRET_FILE, JOIN, KEY_FILE, KEYS, Key, LISTEN, LOG_FORMAT, LOG_LEVEL,
     MONITOR_SECRET_FILE, NODE_ID, NODES, OPERATOR_SECRET_FILE, PREFIX, READER_SECRET_FILE, RESTORE,
-    SECRET_FILE, SECRET_OPTIONAL, SETTINGS, SHARE, STATUS, STATUS_HOSTS, TLS, WRITER_SECRET_FILE,
-    ZOOKEEPER, ZOOKEEPER_TLS,
+    SECRET_FILE, SECRET_OPTIONAL, SETTINGS, SHARE, STATEMENT_TIMEOUT, STATUS, STATUS_HOSTS, TLS,
+    WRITER_SECRET_FILE, ZOOKEEPER, ZOOKEEPER_TLS,
 };
 use self::value::Raw;
 use crate::error::Error;
@@ -371,6 +371,23 @@ impl Settings {
     pub fn share(&self) -> Option<String> {
         let (name, id) = (self.text(SHARE)?, self.count().and(self.node_id()));
         Some(id.filter(|id| *id > 0).map_or_else(|| name.to_owned(), |id| format!("{name}-{id}")))
+    }
+
+    pub(crate) fn statement_timeout(&self) -> Option<Duration> {
+        self.time(STATEMENT_TIMEOUT).filter(|limit| !limit.is_zero())
+    }
+
+    /// An application would take the limit for one on its own statements.
+    pub(crate) fn expect_no_statement_timeout(&self) -> Result<(), Error> {
+        if self.statement_timeout().is_none() {
+            return Ok(());
+        }
+        let why = format!(
+            "an application's node runs no statements for clients. Remove the setting (for \
+             `quorate serve`, use the variable {})",
+            keys::of(STATEMENT_TIMEOUT).variable()
+        );
+        Err(self.refuse(STATEMENT_TIMEOUT.name, why))
     }
 
     /// The key that asks for ZooKeeper's tree.

@@ -166,6 +166,16 @@ fn a_program_keeps_or_refuses_the_keys_of_a_process() {
 }
 
 #[test]
+fn an_application_refuses_a_limit_on_statements() {
+    let desk = Desk::new();
+    let settings = desk.settings("statement_timeout = '5s'").unwrap();
+    let checked = crate::check(&settings, &crate::Program::default());
+    assert_refused(checked.map_err(|it| it.to_string()), "line 2: statement_timeout: an app");
+    assert_eq!(desk.settings("statement_timeout = '0s'").unwrap().statement_timeout(), None);
+    assert_refused(desk.settings("statement_timeout = 5"), "unit");
+}
+
+#[test]
 fn two_names_of_a_setting_compete_only_in_one_source() {
     let desk = Desk::new();
     let both = desk.settings("memory = '1GiB'\nsegment_size_bytes = 2000000");

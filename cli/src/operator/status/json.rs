@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate::{
     ArbiterStatus, ClusterMember, ClusterStatus, Expiry, GuestInfo, NodeHealth, NodeId, Problem,
-    StorageState, WorkerInfo,
+    StatementInfo, StorageState, WorkerInfo,
 };
 use serde::Serialize;
 
@@ -111,6 +111,17 @@ struct ShownHealth<'a> {
     workers: u32,
     worker_list: Vec<ShownWorker>,
     arbiter: Option<ShownArbiter<'a>>,
+    statements: u32,
+    statement_list: Vec<ShownStatement<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct ShownStatement<'a> {
+    client: &'a str,
+    sql: &'a str,
+    waiting: bool,
+    elapsed_seconds: f64,
+    busy_seconds: f64,
 }
 
 #[derive(Debug, Serialize)]
@@ -247,6 +258,18 @@ fn health(health: &NodeHealth) -> ShownHealth<'_> {
         workers: health.workers,
         worker_list: health.worker_list.iter().map(worker).collect(),
         arbiter: health.arbiter.as_ref().map(arbiter),
+        statements: health.statements,
+        statement_list: health.statement_list.iter().map(statement).collect(),
+    }
+}
+
+fn statement(it: &StatementInfo) -> ShownStatement<'_> {
+    ShownStatement {
+        client: &it.client,
+        sql: &it.sql,
+        waiting: it.is_waiting,
+        elapsed_seconds: it.elapsed_ms as f64 / 1e3,
+        busy_seconds: it.busy_ms as f64 / 1e3,
     }
 }
 

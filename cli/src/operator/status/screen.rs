@@ -19,6 +19,7 @@ pub(super) fn screen(status: &ClusterStatus, width: usize) -> String {
         table::guests(status, width),
         wrapped(reports(status).filter_map(unlisted_guests).collect()),
         wrapped(reports(status).flat_map(workers).collect()),
+        wrapped(reports(status).flat_map(statements).collect()),
         wrap(&counts(status), width),
     ];
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
@@ -146,6 +147,18 @@ fn workers((node, health): (NodeId, &NodeHealth)) -> Vec<String> {
     });
     let first = format!("worker processes of node {node}: {}", all.join(", "));
     [first].into_iter().chain(old).collect()
+}
+
+fn statements((node, health): (NodeId, &NodeHealth)) -> impl Iterator<Item = String> {
+    let listed = health.statement_list.iter().map(move |it| {
+        let [elapsed, busy] = [it.elapsed_ms, it.busy_ms].map(|ms| ms as f64 / 1e3);
+        let state = if it.is_waiting { "waiting" } else { "running" };
+        let time = format!("busy for {busy:.1} of {elapsed:.1} s");
+        format!("statement at node {node}, {state}, {time}, from {}: {}", it.client, it.sql)
+    });
+    let more = (health.statements as usize).saturating_sub(health.statement_list.len());
+    listed
+        .chain((more > 0).then(|| format!("statements at node {node} that are not listed: {more}")))
 }
 
 fn counts(status: &ClusterStatus) -> String {

@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::process::{Child, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -34,6 +35,7 @@ impl Served {
     fn start(has_tls: bool) -> Served {
         let (place, address) = (Place::new(), free_addresses(1).remove(0));
         place.write("d.ddl", SCHEMA);
+        place.write("node.toml", "");
         place.write("secret", "5f1c0b7e9a3d2486\n");
         if has_tls {
             place.good(&["cert", "ca", "certs"]);
@@ -48,7 +50,7 @@ impl Served {
     fn restart(&mut self) {
         self.node = None;
         let access = if self.has_tls { "--tls=certs" } else { "--secret-file=secret" };
-        let words = ["serve", "--folder=data", "--schema=d.ddl", access];
+        let words = ["serve", "node.toml", "--folder=data", "--schema=d.ddl", access];
         let mut command = self.place.command(&words);
         command.args(["--nodes", &self.address]);
         let log = File::create(self.place.0.path().join("log")).unwrap();
@@ -89,6 +91,12 @@ impl Served {
         let child = self.spawn(&self.address, user, &[&script]);
         until(|| self.has_table("marker"));
         child
+    }
+
+    /// Changes the settings file of the node while it runs.
+    fn set_timeout(&mut self, limit: &str) {
+        self.place.write("node.toml", &format!("statement_timeout = '{limit}'"));
+        self.node.as_mut().unwrap().signal(Signal::SIGHUP).unwrap();
     }
 
     fn log(&self) -> String {
@@ -276,4 +284,57 @@ fn a_session_outlives_a_restart_unless_it_has_a_transaction() {
     assert_eq!(plain.0, Some(0), "{}", plain.2);
     assert!(open.0 == Some(4) && open.2.contains("nothing was written"), "{}", open.2);
     assert_eq!(served.csv("SELECT * FROM Secret"), "pin\n1\n");
+}
+
+#[test]
+fn the_status_lists_a_statement_until_a_new_limit_ends_it() {
+    let (mut served, port) = (Served::start(false), free_addresses(1).remove(0));
+    served.place.write("node.toml", &format!("status = '{port}'"));
+    served.restart();
+    let status = |served: &Served, form| {
+        served.place.good(&["status", "--node", &served.address, "--secret-file=secret", form])
+    };
+    let sql = format!("{NUMBERS} SELECT max(i) FROM n WHERE i <> 'private'");
+    let endless = served.spawn(&served.address, "", &[&sql]);
+    until(|| status(&served, "--json").contains("FROM n WHERE i <> ?"));
+    let screen = status(&served, "--timeout=60");
+    assert!(screen.contains("statement at node 0, running") && !screen.contains("private"));
+    until(|| {
+        let (mut stream, mut page) = (TcpStream::connect(&port).unwrap(), String::new());
+        let head = format!("GET /status.json HTTP/1.1\r\nHost: {port}\r\nConnection: close");
+        stream.write_all(format!("{head}\r\n\r\n").as_bytes()).unwrap();
+        stream.read_to_string(&mut page).unwrap();
+        assert!(!page.contains("SELECT"), "{page}");
+        page.contains("busy_seconds")
+    });
+    served.set_timeout("50ms");
+    let (code, _, error) = finish(endless);
+    assert!(code == Some(1) && error.contains("statement_timeout of 50ms"), "{error}");
+    assert!(!status(&served, "--json").contains("SELECT"));
+    until(|| served.log().contains("WHERE i <> ?"));
+}
+
+#[test]
+fn the_limit_ends_long_compilations_slow_rows_and_writes() {
+    let mut served = Served::start(false);
+    served.place.write("node.toml", "statement_timeout = '200ms'");
+    served.restart();
+    let check = ["serve", "node.toml", "--folder=data", "--secret-file=secret", "--check"];
+    assert!(served.place.good(&check).contains("interrupted after 200ms"));
+    // SQLite's parser compares each name with all before it, and calls no progress handler.
+    let tables = String::from_iter((1..60_000).map(|at| format!(", t{at} AS (SELECT 1)")));
+    for sql in [
+        format!("WITH t0 AS (SELECT 1){tables} SELECT 1"),
+        format!("{NUMBERS} SELECT sum(length(randomblob(2000000))) FROM n"),
+        format!("{NUMBERS} INSERT INTO Secret SELECT i FROM n WHERE i < 9"),
+        format!("CREATE TABLE marker AS {NUMBERS} SELECT max(i) m FROM n"),
+    ] {
+        served.place.write("long.sql", &format!("{sql};"));
+        let (code, _, error) = served.run("", &[".read long.sql"]);
+        assert!(code == Some(1) && error.contains("statement_timeout of 200ms"), "{error}");
+    }
+    served.set_timeout("0s");
+    until(|| served.log().contains("reloaded"));
+    assert_eq!(served.csv("SELECT count(*) n FROM Secret"), "n\n0\n");
+    assert!(!served.has_table("marker"));
 }

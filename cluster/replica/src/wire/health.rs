@@ -12,7 +12,7 @@ use super::admin::text;
 use crate::codec::{Sink, Wire, decode_list, decode_option, wire_enum, wire_struct};
 use crate::expiry::Expiry;
 use crate::health::{
-    ArbiterStatus, GuestInfo, Hindrance, Latency, NodeHealth, StorageState, Warning,
+    ArbiterStatus, GuestInfo, Hindrance, Latency, NodeHealth, StatementInfo, StorageState, Warning,
 };
 use crate::limits::NODE_IDS_MAX;
 use crate::problem_kind::ProblemKind;
@@ -54,6 +54,12 @@ const WARNING_KINDS: [ProblemKind; 7] = [
 
 /// The byte before the arbiter, which follows the warnings. Earlier releases stop reading here.
 const ARBITER: u8 = 5;
+
+/// The byte before the statements, which follow the arbiter. Earlier releases stop reading here.
+const STATEMENTS: u8 = 6;
+
+/// No further statement is listed once they are this long. They take their room from the guests.
+const STATEMENTS_UNTIL_BYTES: usize = 3 << 10;
 
 /// The most warnings in a report. They take their room from the guests.
 const WARNINGS_MAX: usize = 8;
@@ -161,6 +167,8 @@ impl Wire for NodeHealth {
             guest_list: Vec::new(),
             workers: 0,
             worker_list: Vec::new(),
+            statements: 0,
+            statement_list: Vec::new(),
         };
         let mut tag = reader.u8().ok();
         if tag == Some(HINDRANCE) {
@@ -182,7 +190,8 @@ fn encode_operation(health: &NodeHealth, writer: &mut Writer) {
     if opened_unix_ms.is_none() && certificates.is_empty() && guest_list.is_empty() {
         return;
     }
-    let warnings = [encode_warnings(health), encode_arbiter(health)].concat();
+    let tail =
+        [encode_warnings(health), encode_arbiter(health), encode_statements(health)].concat();
     writer.u8(OPERATION);
     opened_unix_ms.encode(writer);
     health.last_backup_unix_ms.encode(writer);
@@ -192,7 +201,7 @@ fn encode_operation(health: &NodeHealth, writer: &mut Writer) {
     certificates.encode(writer);
     health.guests.encode(writer);
     for GuestInfo { name, role, address, serial, since_unix_ms } in guest_list {
-        if writer.as_slice().len() + warnings.len() >= GUESTS_UNTIL_BYTES {
+        if writer.as_slice().len() + tail.len() >= GUESTS_UNTIL_BYTES {
             break;
         }
         true.encode(writer);
@@ -208,7 +217,7 @@ fn encode_operation(health: &NodeHealth, writer: &mut Writer) {
         health.workers.encode(writer);
         listed.to_vec().encode(writer);
     }
-    writer.raw(&warnings);
+    writer.raw(&tail);
 }
 
 fn encode_warnings(health: &NodeHealth) -> Vec<u8> {
@@ -236,6 +245,32 @@ fn encode_arbiter(health: &NodeHealth) -> Vec<u8> {
     }
     writer.finish()
 }
+
+fn encode_statements(health: &NodeHealth) -> Vec<u8> {
+    if health.statements == 0 {
+        return Vec::new();
+    }
+    let mut writer = Writer::new();
+    writer.u8(STATEMENTS);
+    writer.u32(health.statements);
+    for statement in &health.statement_list {
+        if writer.len() >= STATEMENTS_UNTIL_BYTES {
+            break;
+        }
+        true.encode(&mut writer);
+        statement.encode(&mut writer);
+    }
+    false.encode(&mut writer);
+    writer.finish()
+}
+
+wire_struct!(StatementInfo {
+    client: (encode_text, text),
+    sql: (encode_text, text),
+    is_waiting,
+    elapsed_ms,
+    busy_ms,
+});
 
 wire_struct!(ArbiterStatus {
     address: (encode_optional_text, decode_optional_text),
@@ -290,6 +325,13 @@ fn decode_operation(health: &mut NodeHealth, reader: &mut Reader<'_>) -> Result<
     }
     if tag == Some(ARBITER) {
         health.arbiter = Some(Wire::decode(reader)?);
+        tag = reader.u8().ok();
+    }
+    if tag == Some(STATEMENTS) {
+        health.statements = reader.u32()?;
+        while bool::decode(reader)? {
+            health.statement_list.push(Wire::decode(reader)?);
+        }
     }
     Ok(())
 }

@@ -15,7 +15,7 @@ use crate::counters::Counters;
 use crate::epoch::Epoch;
 use crate::error::RejectReason;
 use crate::event::NodeInfo;
-use crate::health::{Latency, NodeHealth, StorageState};
+use crate::health::{Latency, NodeHealth, StatementInfo, StorageState};
 use crate::phase::Phase;
 use crate::status::{ClusterMember, ClusterStatus};
 
@@ -67,6 +67,11 @@ fn member() -> impl Strategy<Value = ClusterMember> {
         })
 }
 
+fn statement(client: &str, sql: &str, is_waiting: bool, n: [u64; 9]) -> StatementInfo {
+    let (client, sql) = (client.to_owned(), sql.to_owned());
+    StatementInfo { client, sql, is_waiting, elapsed_ms: n[0], busy_ms: n[1] }
+}
+
 fn health() -> impl Strategy<Value = NodeHealth> {
     let stuck = |(since_unix_ms, reason)| StorageState::Stuck { since_unix_ms, reason };
     let storage = prop_oneof![
@@ -101,11 +106,9 @@ fn health() -> impl Strategy<Value = NodeHealth> {
                     trouble: Some(name.clone()),
                 }),
                 disk_free_bytes: Some(n[3]),
-                certificates: vec![crate::expiry::Expiry {
-                    is_ca: ready,
-                    begins_unix_s: n[4],
-                    ends_unix_s: n[5],
-                }],
+                certificates: vec![crate::expiry::Expiry::new(ready, n[4], n[5])],
+                statements: 2,
+                statement_list: vec![statement(&name, &version, ready, n)],
                 workers: 1,
                 worker_list: vec![quorate_engine::WorkerInfo::new(nodes[1], Some(Index(n[0])))],
                 guests: nodes[1],
