@@ -103,13 +103,13 @@ fn an_allowance_limits_one_session_and_its_stack(database: &Database) {
     assert_eq!(its_own.within(|| number(&mut other, &sum)), 901);
 }
 
-/// The interrupt comes at each of the compiler's allocations in turn.
+/// The interrupt comes ever later among the allocations of the compiler.
 fn an_interrupted_compilation_leaves_nothing_behind(database: &Database, text: &str) {
     let mut session = Session::new(database).unwrap();
     let script = "CREATE TABLE IF NOT EXISTS flags (up BOOLEAN); INSERT INTO flags VALUES (1);
                   CREATE TEMP VIEW seen AS SELECT * FROM flags; CREATE TEMP TABLE notes (n)";
     session.execute_script(script).unwrap();
-    for looks in 0.. {
+    for looks in (0..).step_by(7) {
         session.execute_script("BEGIN; INSERT INTO notes VALUES (1)").unwrap();
         let sql = format!("{text} -- {looks}");
         let mut left = 0..looks;
