@@ -186,13 +186,18 @@ impl Runtime {
             Command::Panic => panic!("planted"),
             Command::Status(slot) => return slot.fill(Some(self.status())),
             Command::Change(request, asks, slot) => {
-                self.replica.set_host_of_older_guest(self.host_of_older_guest());
-                return slot.fill(Some(self.replica.change(now, &request, asks)));
+                return slot.fill(Some(self.informed_replica().change(now, &request, asks)));
             }
             Command::Standing(slot) => return slot.fill(self.standing()),
             Command::Abandon => return self.abandon(now),
         };
         self.replica.step(now, input, &mut self.outputs);
+    }
+
+    /// The replica, which knows of older guests only through this.
+    fn informed_replica(&mut self) -> &mut crate::replica::Replica {
+        self.replica.set_host_of_older_guest(self.host_of_older_guest());
+        &mut self.replica
     }
 
     fn abandon(&mut self, now: Ticks) {

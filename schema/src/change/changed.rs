@@ -19,6 +19,7 @@ impl Dictionary {
     pub fn changed_to(&self, to: &Dictionary, stamp: u64) -> Option<Dictionary> {
         let data = self.as_stored();
         let words = to.in_words_of(&data);
+        let words = Dictionary::clone(&words).with_suffixes_of(&data, &words);
         let mut editor = words.edit();
         let schema = &mut editor.schema;
         for (class, written) in words.classes.iter().zip(&mut schema.classes) {

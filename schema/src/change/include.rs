@@ -75,9 +75,10 @@ impl Dictionary {
         let name = other.name_of((Scope::Top, kind, at));
         let mut all = self.places().take_while(|(place, _)| place.0 == Scope::Top);
         all.find(|(place, own)| place.1 == kind && own == name).is_some_and(|(place, _)| {
-            let wanted = other.declaration_text(kind, at);
-            let is_in = |own: &Dictionary| own.declaration_text(kind, place.2) == wanted;
-            is_in(self) || self.has_key_suffixes() && is_in(&self.without_key_suffixes())
+            let own = self.declaration_text(kind, place.2);
+            let is_in = |other: &Dictionary| other.declaration_text(kind, at) == own;
+            is_in(other)
+                || self.has_key_suffixes() && is_in(&other.clone().with_suffixes_of(self, other))
         })
     }
 }

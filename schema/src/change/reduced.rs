@@ -219,11 +219,15 @@ impl<'d> Reduction<'d> {
         programs: &[(&Dictionary, &ClassDef)],
     ) -> Vec<Option<IndexSyntax>> {
         let mut wanted: Vec<Vec<&IndexDef>> = vec![Vec::new(); class.indexes.len()];
+        let mut suffixes = vec![None; class.indexes.len()];
         for (program, declared) in programs {
             let pairs = IndexPairs::new((self.data, class), (program, declared));
-            pairs.all().for_each(|(own, found)| wanted[found].push(&declared.indexes[own]));
+            for (own, found) in pairs.all() {
+                wanted[found].push(&declared.indexes[own]);
+                suffixes[found] = suffixes[found].or(program.suffix_name(&declared.indexes[own]));
+            }
         }
-        let reduced = |(index, wanted): (&IndexDef, Vec<&IndexDef>)| {
+        let reduced = |((index, wanted), suffix): ((&IndexDef, Vec<&IndexDef>), Option<&str>)| {
             if class.keeps(&index.name) {
                 return Some(self.data.index_syntax(index));
             }
@@ -234,9 +238,14 @@ impl<'d> Reduction<'d> {
                 reduced.kind = IndexKind::Hash;
                 reduced.parts.iter_mut().for_each(|part| part.descending = false);
             }
-            (!wanted.is_empty()).then(|| self.data.index_syntax(&reduced))
+            let mut syntax = self.data.index_syntax(&reduced);
+            // While it was unique, it could not have the suffix that a program declares.
+            if index.unique && !unique {
+                syntax.suffix = suffix.map(Name::new);
+            }
+            (!wanted.is_empty()).then_some(syntax)
         };
-        class.indexes.iter().zip(wanted).map(reduced).collect()
+        class.indexes.iter().zip(wanted).zip(suffixes).map(reduced).collect()
     }
 }
 

@@ -42,6 +42,12 @@ fn a_program_adds_a_suffix_and_none_takes_it_away() {
     assert!(data.diff(&plain).changes().is_empty());
     assert!(plain.diff(&data).to_string().contains("+     tree<state> i then id;"));
     assert_eq!(data.reduced_to(&[&plain]), None);
+    assert_eq!(suffix(&data.changed_to(&plain, 1).unwrap()), suffix(&data));
+    let unique = parse(&PLAIN.replace("tree", "unique tree")).unwrap();
+    assert_eq!(unique.reduced_to(&[&data]).unwrap(), data);
+    let mixed = format!("class A {{ string state; {SUFFIXED} tree<state desc> j; }};");
+    let both = parse(&format!("{SUFFIXED} tree<state desc> j then id;")).unwrap();
+    assert_eq!(both.including(&mixed).unwrap(), both);
     for (found, program) in [(&data, &plain), (&plain, &data)] {
         assert_eq!(found.for_program(program), data);
         assert_eq!(found.with_newer(program).unwrap(), data);
