@@ -224,6 +224,25 @@ impl<'c> Transaction<'c> {
         }
     }
 
+    /// True if another transaction's key up to `high` may be unknown until it is applied.
+    #[inline]
+    fn may_meet_pending(&self, class: &ClassDef, index: &IndexDef, high: Bound<&[u8]>) -> bool {
+        self.known.indexes[index.id.0 as usize].may_await_patches
+            && !self.is_below_new_autoids(class, index, high)
+    }
+
+    /// The applier gives no number below the counter, and others are known when they are certified.
+    #[inline(never)]
+    fn is_below_new_autoids(&self, class: &ClassDef, index: &IndexDef, high: Bound<&[u8]>) -> bool {
+        let ([part], Bound::Included(high) | Bound::Excluded(high)) = (&index.parts[..], high)
+        else {
+            return false;
+        };
+        part.path[..] == *class.autoid.as_slice()
+            && !part.descending
+            && *high < self.table(class).next_autoid().to_be_bytes()[..]
+    }
+
     /// Notes that exactly this key was looked up.
     pub(super) fn note_key(&self, class: &ClassDef, index: &IndexDef, key: &[u8], has_null: bool) {
         debug_assert_eq!(index.class, class.id, "index {} is of another class", index.name);
@@ -237,7 +256,7 @@ impl<'c> Transaction<'c> {
         let mut state = self.state.borrow_mut();
         let reads = state.reads_of(class);
         reads.point(self.shared.key_points.point(index.id, key));
-        if self.known.indexes[index.id.0 as usize].may_await_patches {
+        if self.may_meet_pending(class, index, Bound::Included(key)) {
             reads.point(membership_point(class.id));
         }
     }
@@ -263,7 +282,7 @@ impl<'c> Transaction<'c> {
                 reads.suffixed_keys((self.dictionary, index), (low, high), next_autoid);
             }
         }
-        if self.known.indexes[index.id.0 as usize].may_await_patches {
+        if self.may_meet_pending(class, index, high) {
             reads.point(membership_point(class.id));
         }
     }

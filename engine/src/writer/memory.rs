@@ -218,10 +218,12 @@ fn reserve_points(dictionary: &Dictionary, write_set: &WriteSet<'_>) -> Result<V
     const POINT_BYTES: usize = 48;
     let classes = dictionary.classes();
     let new_keys = write_set.inserts.iter().map(|it| classes[it.class.0 as usize].indexes.len());
-    let points = write_set.operation_count()
-        + write_set.changes.totals.removed_keys
+    let keys = write_set.changes.totals.removed_keys
         + write_set.listed.as_ref().map_or(0, |listed| listed.entry_count())
         + new_keys.sum::<usize>();
+    // A key with a suffix is remembered in up to three forms.
+    let forms = if dictionary.has_key_suffixes() { 3 } else { 1 };
+    let points = write_set.operation_count() + forms * keys;
     let mut reserve = Vec::new();
     reserve.try_reserve_exact(points * POINT_BYTES).map_err(|_| Malformed::NO_MEMORY)?;
     Ok(std::hint::black_box(reserve)) // or the compiler would remove the allocation
