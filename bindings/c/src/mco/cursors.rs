@@ -172,8 +172,11 @@ impl Place {
     fn key(&self, session: &mut Session, tx: Tx, index: &'static IndexName) -> Answer<Vec<u8>> {
         let kept = self.key[..self.key_length.min(KEY_BYTES)].iter();
         // SAFETY: `keep` has written these bytes.
-        let kept: Vec<u8> = kept.map(|byte| unsafe { byte.assume_init() }).collect();
+        let mut kept: Vec<u8> = kept.map(|byte| unsafe { byte.assume_init() }).collect();
         if self.key_length <= KEY_BYTES {
+            if self.object.handle().is_provisional() && !self.is_of(session) {
+                self.number_suffix(session, tx, index, &mut kept)?;
+            }
             return Ok(kept);
         }
         let index = *session.catalog.index(tx, index)?;
@@ -181,6 +184,26 @@ impl Place {
         let all = keys(tx, index.def, &self.current(session, tx)?.1);
         let mut all = all.filter(|key| !index.is_by_element || fits(key));
         all.next().filter(|_| all.next().is_none()).ok_or_else(nowhere)
+    }
+
+    /// Puts the autoid that the commit gave to its object at the end of a key that ends with it.
+    fn number_suffix(
+        &self,
+        session: &mut Session,
+        tx: Tx,
+        index: &'static IndexName,
+        key: &mut [u8],
+    ) -> Answer<()> {
+        let index = session.catalog.index(tx, index)?.def;
+        let class = session.catalog.class(tx, self.class)?.def;
+        let handle = Handle { class: class.id, ..self.object.handle() };
+        if tx.dictionary().key_suffix(index) == class.autoid
+            && let Some(autoid) = session.committed.as_ref().and_then(|last| last.autoid(handle))
+            && let Some(suffix) = key.last_chunk_mut()
+        {
+            *suffix = autoid.to_be_bytes();
+        }
+        Ok(())
     }
 
     fn keep(&mut self, key: &[u8]) {
